@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { readObserverState } from "../packages/server/src/data-directory/observer-state-file.ts";
-import { readCopy } from "../packages/server/src/offline-tools/recovery-source.ts";
+import { readDirectory } from "../packages/server/src/offline-tools/recovery-source.ts";
 import { machinePlatform } from "../packages/server/src/offline-tools/staging-directory.ts";
 import { MAIN, NODE, ServerProcess } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
@@ -34,7 +34,8 @@ describe("a data directory of an earlier release opens without loss", () => {
       const path = join(directory, "data");
       unpackFolder(join(RECORDED, name, "data"), path);
       assert.equal(readObserverState(path).peerUrls.length, 1);
-      const copy = await readCopy({ path, scratch: join(directory, "scratch") }, machinePlatform(silentLog));
+      const paths = { dataDirectory: path, walDirectory: `${path}/member/wal` };
+      const copy = await readDirectory(paths, join(directory, "scratch"), machinePlatform(silentLog));
       assert.deepEqual([copy.isObservers, copy.revision, copy.isAuthEnabled], [true, revision, true]);
       const hashed = execFileSync(NODE, [MAIN, "utl", "hashkv", copy.snapshotPath], { encoding: "utf8" });
       assert.match(hashed, new RegExp(`\\b${hash}\\b`));

@@ -150,6 +150,8 @@ describe("a reinstalled machine that has started a second cluster", {
         const said = await a.run(`${rejoin} --yes`);
         assert.match(said, /It holds 1 change\./);
         assert.equal(/--after-revision 1 --endpoints=/.test(said), way !== "--join-secret", said);
+        const merge = /run here: .*?(cluster merge .*)/.exec(said)![1]!;
+        assert.match(await a.run(`${merge} --dry-run`), /put +stray/);
         await mergeAdvisedAt(b);
         await a.kill();
         await a.serve().untilLogged(READY);

@@ -100,9 +100,10 @@ export { DatabaseSet, databasesIn, removeSnapshotFiles, WITNESS_MARKER_DIRECTORY
 export {
   changesAfter,
   type FindSurvivors,
-  ForceNewClusterMarker,
   type ForceNewClusterPlan,
+  hasForcedMarker,
   type Survivor,
+  writeForcedMarker,
 } from "./startup/force-new-cluster.ts";
 export { MemberIdFile } from "./startup/member-id-file.ts";
 export { OfflineWal } from "./startup/offline-wal.ts";

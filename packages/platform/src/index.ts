@@ -33,7 +33,7 @@ export type {
   Timers,
   VolumeSpace,
 } from "./io-interfaces.ts";
-export { HIDDEN, silentLog, sleep, UNLIMITED_VOLUME, withoutUrlPasswords } from "./io-interfaces.ts";
+export { HIDDEN, settled, silentLog, sleep, UNLIMITED_VOLUME, withoutUrlPasswords } from "./io-interfaces.ts";
 export { plainAddress } from "./ip-address.ts";
 export { ShardedMap } from "./sharded-map.ts";
 export { readSmallFile, writeFileDurably } from "./small-files.ts";

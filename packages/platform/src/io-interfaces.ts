@@ -161,6 +161,13 @@ export function sleep(timers: Timers, delayMs: number): Promise<void> {
   return new Promise((resolve) => timers.after(delayMs, resolve));
 }
 
+/** Starts an operation that reports to a callback, and resolves with its result or rejects with its error. */
+export function settled<Result = void>(
+  begin: (done: (error?: Error | null, result?: Result | null) => void) => void,
+): Promise<Result> {
+  return new Promise((resolve, reject) => begin((error, result) => (error ? reject(error) : resolve(result!))));
+}
+
 /** The placeholder for a redacted value. */
 export const HIDDEN = "(hidden)";
 

@@ -8,7 +8,7 @@ const WAL_REPLAY = "lifecycle/src/disaster-recovery/wal-replay.ts";
 const JOIN_SERVICE = "lifecycle/src/join/join-service.ts";
 const CLIENT_SNAPSHOTS = "member/src/snapshots/client-snapshots.ts";
 
-const FORCES_AGAIN: Edit = { file: FORCED, find: "if (marker.exists()) {", put: "if (false) {" };
+const FORCES_AGAIN: Edit = { file: FORCED, find: "if (hasForcedMarker(memberDirectory, disk)) {", put: "if (false) {" };
 
 const RESTORES: readonly KnownBug[] = [
   {
@@ -47,7 +47,7 @@ const RESTORES: readonly KnownBug[] = [
     id: "SN-12",
     fault: "A restored database keeps the applied index of the old Raft log, which does not match the new log.",
     losesData: true,
-    edits: [{ file: RESTORED, find: '[Buffer.from("consistent_index"), bigEndian64(entries.length)],', put: "" }],
+    edits: [{ file: RESTORED, find: '[Buffer.from("consistent_index"), bigEndian64(start.index)],', put: "" }],
   },
   {
     id: "SN-12b",

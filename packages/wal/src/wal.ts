@@ -59,7 +59,7 @@ export interface CreateOptions {
   readonly random: Random;
   readonly log: Log;
   /** The size of each segment file: a multiple of 4096, from 16 KiB to 1 GiB. Default 16 MiB. */
-  readonly segmentBytes?: number;
+  readonly segmentBytes?: number | undefined;
 }
 
 export interface OpenOptions {
@@ -67,7 +67,7 @@ export interface OpenOptions {
   readonly directory: string;
   readonly log: Log;
   /** Size of new segments; existing ones keep theirs. Default 16 MiB. */
-  readonly segmentBytes?: number;
+  readonly segmentBytes?: number | undefined;
   /** Returns true if the snapshot that a marker refers to can be loaded. By default every snapshot is usable. */
   readonly isUsable?: (mark: SnapshotMark) => boolean;
   /**

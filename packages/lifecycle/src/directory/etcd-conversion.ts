@@ -29,8 +29,10 @@
  *
  * These must hold after any crash, so crash-points.test.ts checks them with a crash before each disk call.
  */
+
 import { databasesIn } from "@quorate/member";
 import { assert, type Disk } from "@quorate/platform";
+import { RefusedError } from "../disaster-recovery/refused-error.ts";
 import { asideName, type Files, move, moveContents, moveOut, namesIn, unusedName } from "./file-operations.ts";
 import type { MemberPaths } from "./layout.ts";
 
@@ -49,11 +51,6 @@ const ETCD_SNAPSHOT = /^[0-9a-f]{16}-[0-9a-f]{16}\.snap$/;
 const WAL_FILE = /\.(wal|tmp|broken)($|\.)/;
 const OUTGOING = "outgoing.";
 const INCOMING = "incoming";
-
-/** Thrown if the data or WAL directory differs from the one with which the conversion began. Nothing was changed. */
-export class ConversionPathError extends Error {
-  readonly kind = "ConversionPath";
-}
 
 /**
  * Returns true if the WAL directory, which may be missing, contains etcd WAL segments. The {@link FENCE_NAME} directory
@@ -116,7 +113,8 @@ export function commitConversion(
 
 /**
  * Completes a committed conversion, or rolls back an uncommitted one. Does nothing if no conversion has begun. The
- * caller must hold the data directory's lock. Throws {@link ConversionPathError} or a file system error. After an
+ * caller must hold the data directory's lock. Throws if the WAL directory differs from the one with which the conversion began,
+ * or a file system error. After an
  * error, calling this function again performs the remaining steps.
  */
 export function finishConversion(paths: MemberPaths, files: Files): void {
@@ -157,8 +155,8 @@ function hasDatabase(disk: Disk, member: string): boolean {
   return disk.exists(`${member}/snap/db`) || databasesIn(disk, member).length > 0;
 }
 
-function wrongWalDirectory({ dataDirectory, walDirectory }: MemberPaths): ConversionPathError {
-  return new ConversionPathError(
+function wrongWalDirectory({ dataDirectory, walDirectory }: MemberPaths): Error {
+  return new RefusedError(
     `the conversion of ${dataDirectory} was interrupted, and its WAL is not in ${walDirectory}: give the --wal-dir with which it began`,
   );
 }

@@ -50,24 +50,16 @@ export function inspect(disk: Disk, paths: MemberPaths): Inspection {
 export function exportObstacle({ kind }: Contents): string | null {
   const start = 'start "quorate serve" on it, which repairs it or says why';
   const merge = 'Keep the directory: "quorate cluster merge" lists its writes that the cluster lacks';
-  switch (kind) {
-    case "diverged":
-      return `its history differs from its cluster's. ${merge}`;
-    case "superseded":
-      return `another cluster has replaced its own. ${merge}`;
-    case "removed":
-      return `it was removed from its cluster; ${start}`;
-    case "rolledBack":
-      return `its WAL lacks entries that it had acknowledged; ${start}`;
-    case "staged":
-      return `a rescue or a restore has left newer data beside it; ${start}`;
-    case "switchRequested":
-      return `"quorate cluster rejoin" has told it to leave its cluster; ${start}`;
-    case "repairUnfinished":
-      return `the repair of its database was interrupted; ${start}`;
-    default:
-      return null;
-  }
+  const obstacles: Partial<Record<Contents["kind"], string>> = {
+    diverged: `its history differs from its cluster's. ${merge}`,
+    superseded: `another cluster has replaced its own. ${merge}`,
+    removed: `it was removed from its cluster; ${start}`,
+    rolledBack: `its WAL lacks entries that it had acknowledged; ${start}`,
+    staged: `a rescue or a restore has left newer data beside it; ${start}`,
+    switchRequested: `"quorate cluster rejoin" has told it to leave its cluster; ${start}`,
+    repairUnfinished: `the repair of its database was interrupted; ${start}`,
+  };
+  return obstacles[kind] ?? null;
 }
 
 function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): Contents {

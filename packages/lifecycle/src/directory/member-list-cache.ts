@@ -1,8 +1,3 @@
-/**
- * The cached member list in `member/roster.json`: a member's IDs and its cluster's members, for when the WAL or the
- * database is unreadable.
- */
-import type { MemberView } from "@quorate/member";
 import { decodeMember, encodeMember, idText, type Member, type Witness } from "@quorate/membership";
 import { lineageOf } from "../disaster-recovery/lineage.ts";
 
@@ -29,23 +24,12 @@ export interface CachedWitness extends Pick<Witness, "id" | "location"> {
   readonly usedFrom?: string;
 }
 
-export function cachedMemberListOf({
-  id,
-  state,
-}: {
-  readonly id: bigint;
-  readonly state: Pick<MemberView["state"], "backend" | "membership">;
-}): CachedMemberList {
-  const { membership } = state;
-  const replaces = lineageOf(state)?.replaces ?? [];
-  const witness = membership.witness && { id: membership.witness.id, location: membership.witness.location };
-  return {
-    clusterId: membership.clusterId,
-    memberId: id,
-    members: membership.members(),
-    replaces,
-    ...(witness && { witness }),
-  };
+type ListedState = { readonly id: bigint; readonly state: Parameters<typeof lineageOf>[0] };
+
+export function cachedMemberListOf({ id: memberId, state }: ListedState): CachedMemberList {
+  const { clusterId, witness } = state.membership;
+  const list = { clusterId, memberId, members: state.membership.members(), replaces: lineageOf(state)?.replaces ?? [] };
+  return witness === null ? list : { ...list, witness: { id: witness.id, location: witness.location } };
 }
 
 export function encodeCachedMemberList({ clusterId, memberId, members, replaces, witness }: CachedMemberList): string {

@@ -8,7 +8,7 @@
  *
  * A crash at any point is harmless: the next start performs the remaining steps.
  */
-import { createWal, ForceNewClusterMarker, type Platform, type WalIdentity } from "@quorate/member";
+import { createWal, hasForcedMarker, type Platform, type WalIdentity, writeForcedMarker } from "@quorate/member";
 import { assert, type Disk, silentLog } from "@quorate/platform";
 import { asideName, type Files } from "./file-operations.ts";
 import type { MemberPaths } from "./layout.ts";
@@ -129,8 +129,7 @@ export function adopt(paths: MemberPaths, kind: StagedKind, files: Files, why: s
   disk.syncDirectory(dataDirectory);
   // A file in member/ records that --force-new-cluster has already been applied. Carry that record over to the new
   // files. Otherwise the flag, if left in a systemd unit file, would take effect a second time.
-  if (new ForceNewClusterMarker(`${dataDirectory}/member`, files).exists())
-    new ForceNewClusterMarker(claimed, files).write();
+  if (hasForcedMarker(`${dataDirectory}/member`, disk)) writeForcedMarker(claimed, files);
   disk.syncDirectory(claimed);
   beginSwap(paths, claimed, asideName(why, files), files);
   withdraw(dataDirectory, "following", files);

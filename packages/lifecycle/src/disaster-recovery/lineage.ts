@@ -11,11 +11,11 @@
  * so it needs no Raft log entry. The lineage applies only in the cluster whose ID it records, because a backup may be
  * restored with any IDs, including the old cluster's.
  */
-import type { BackupSettings, LogEnd, RescueRevisions } from "@quorate/health";
+import type { BackupSettings, LogEnd, RescuePoint, RescueRevisions } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
-import type { LineagePoint, RescuedFork } from "./unmerged-writes.ts";
+import type { Fork } from "../identity/history.ts";
 
 /**
  * The notice that a cluster created by disaster recovery sends to a member of the old cluster, to say that the old
@@ -63,6 +63,27 @@ export interface Lineage extends Omit<Supersession, "memberId"> {
   readonly successors: Readonly<Record<string, string>>;
   /** The replaced cluster's backup settings; absent if it had none, or they are unknown. */
   readonly backups?: BackupSettings | undefined;
+}
+
+/**
+ * Describes the first step of this sequence: --force-new-cluster split cluster B off from cluster A, and `cluster
+ * rescue` (recovery from quorum loss) later built this cluster from B's data.
+ *
+ * A and B have the same cluster ID. So an old member that connects with that ID may come from A, and its Raft log then
+ * cannot be compared with B's.
+ */
+export interface RescuedFork extends Pick<Fork, "authVersion" | "removedIds" | "upTo"> {
+  /** The IDs of the members of the cluster that --force-new-cluster created. */
+  readonly keptIds: readonly string[];
+  /**
+   * The last revision that the cluster created by --force-new-cluster certainly shares with the cluster that it split
+   * off from.
+   */
+  readonly shared: number;
+}
+
+export interface LineagePoint extends RescuePoint {
+  readonly fork?: RescuedFork | undefined;
 }
 
 const KEY = Buffer.from("quorateLineage");

@@ -220,18 +220,9 @@ export interface Choices {
 }
 
 export function isChosen({ change, obstacle }: MergeStep, { overwrites, createsMissing }: Choices): boolean {
-  switch (obstacle) {
-    case null:
-      return true;
-    case "conflict":
-      return overwrites;
-    case "missing":
-      return overwrites || createsMissing;
-    case "lease":
-      return overwrites && change === "put";
-    case "extra":
-      return false;
-  }
+  const lease = overwrites && change === "put";
+  const chosen = { conflict: overwrites, missing: overwrites || createsMissing, lease, extra: false };
+  return obstacle === null || chosen[obstacle];
 }
 
 function existing(version: KeyVersion | undefined): KeyVersion | undefined {

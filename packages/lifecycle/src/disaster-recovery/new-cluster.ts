@@ -18,9 +18,8 @@ import { ascending, idText, type Member } from "@quorate/membership";
 import { assert } from "@quorate/platform";
 import type { CachedMemberList } from "../directory/member-list-cache.ts";
 import type { ForcedHistory } from "../identity/history.ts";
-import { type Lineage, lineageRow } from "./lineage.ts";
+import { type Lineage, lineageRow, type RescuedFork } from "./lineage.ts";
 import type { Contents } from "./restored-member.ts";
-import type { RescuedFork } from "./unmerged-writes.ts";
 import type { CopyContents } from "./wal-replay.ts";
 
 export type OldMember = Pick<Member, "id" | "name" | "peerUrls">;

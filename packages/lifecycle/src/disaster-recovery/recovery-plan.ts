@@ -18,7 +18,7 @@ import type { NewClusterOptions, OldMember } from "./new-cluster.ts";
 import { RefusedError } from "./refused-error.ts";
 import type { RunningPeer } from "./surviving-members.ts";
 import type { CopyContents } from "./wal-replay.ts";
-import { type WitnessReading, witnessLossOf } from "./witness-loss.ts";
+import { unseenQuorum, type WitnessReading, witnessLossOf } from "./witness-loss.ts";
 
 export interface Candidate extends CopyContents {
   /** The path or URL by which the operator knows the copy. */
@@ -176,10 +176,8 @@ function lossesOfRescue(
             `${revision}; the amount is unknown. Starting ${name} instead loses nothing. If only its disk is left, give a copy of its data directory.`,
     );
   }
-  // A write is acknowledged once a quorum has it, so it can be missing if the voters with unknown logs are a quorum.
-  const voters = members.filter(({ isLearner }) => !isLearner);
-  const unseen = voters.filter(({ id }) => !seenIds.includes(id));
-  if (2 * unseen.length > voters.length) {
+  const unseen = unseenQuorum({ members, seenIds });
+  if (unseen.length > 0) {
     losses.push(
       `What ${names(unseen)} acknowledged without the others after revision ${revision} could be ` +
         "missing. If a disk of theirs can be read, give a copy of its data directory.",

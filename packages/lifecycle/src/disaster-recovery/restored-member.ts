@@ -3,23 +3,22 @@
  * installs the result: restore-snapshot.ts for a restore, or recovery/recovery-target.ts for `cluster rescue` (recovery
  * from quorum loss). restore-snapshot.ts lists the invariants.
  */
+
 import {
   type Bootstrap,
   bootstrapEntries,
   bootstrapHardState,
   CONF_STATE_KEY,
   confStateJson,
-  createWal,
   type Platform,
 } from "@quorate/member";
-import { decodeWitness, encodeMember, idText, type Member } from "@quorate/membership";
-import { Backend, type Storage, type StoragePlatform, type Table, type TableChange } from "@quorate/mvcc";
-import { type Log, NO_BYTES, silentLog } from "@quorate/platform";
-import { EMPTY_CONF_STATE, index, type Term, term } from "@quorate/raft";
-import { Wal } from "@quorate/wal";
+import { decodeWitness, encodeMember, idText } from "@quorate/membership";
+import { Backend, type Storage, type StoragePlatform, type TableChange } from "@quorate/mvcc";
+import { type Log, NO_BYTES, settled } from "@quorate/platform";
+import { EMPTY_CONF_STATE, index, term } from "@quorate/raft";
 import { type History, restoredHistoryId } from "../identity/history.ts";
 import { newIdentity, writeFirstIdentity } from "../identity/member-identity.ts";
-import { closeDatabase, commitRows, databaseFromSnapshot } from "./database-steps.ts";
+import { closeDatabase, commitRows, databaseFromSnapshot, type FirstLog, writeWal } from "./database-steps.ts";
 import { RefusedError } from "./refused-error.ts";
 
 /** The initial data of a new cluster's members. */
@@ -49,6 +48,14 @@ export async function buildMember(
   bootstrap: Bootstrap,
   platform: Platform & { readonly storage: StoragePlatform },
 ): Promise<void> {
+  // The WAL lacks the entries that add the members, because the database has applied them.
+  const added = bootstrapEntries(bootstrap);
+  const log = {
+    start: { index: index(added.length), term: term(1) },
+    confState: { ...EMPTY_CONF_STATE, voters: bootstrap.members.map(({ id }) => id) },
+    entries: [],
+    hardState: bootstrapHardState(added),
+  };
   const storage = await databaseFromSnapshot(snapshotPath, `${memberDirectory}/db`, platform.storage);
   try {
     const revision = latestRevisionOf(storage);
@@ -62,7 +69,7 @@ export async function buildMember(
     writeFirstIdentity(memberDirectory, newIdentity(bootstrap, history), platform.disk);
     if (bumpRevision > 0) await raiseRevision(storage, revision, bumpRevision, platform.log);
     warnOfWitness(storage, platform.log);
-    await commitRows(storage, newClusterChanges(storage, bootstrap));
+    await commitRows(storage, newClusterChanges(storage, bootstrap, log));
     const removals = [...new Set(removedIds)].map(
       (id): TableChange => ({ table: "members_removed", key: Buffer.from(idText(id)), value: Buffer.from("removed") }),
     );
@@ -70,7 +77,7 @@ export async function buildMember(
   } finally {
     await closeDatabase(storage);
   }
-  await buildLog(walDirectory, bootstrap, platform);
+  await writeWal(walDirectory, bootstrap, log, platform);
 }
 
 /**
@@ -90,16 +97,12 @@ async function raiseRevision(storage: Storage, latest: number, amount: number, l
   const backend = new Backend({ storage });
   backend.append(raised, 0, false, NO_BYTES, 0, 0);
   log.info("marking revision compacted", { revision: raised });
-  const revision = Buffer.alloc(REVISION_BYTES);
-  revision.writeBigUInt64BE(BigInt(raised));
-  revision.write("_", 8, "latin1");
+  // An encoded revision is the main part, "_" and the sub part.
+  const revision = Buffer.concat([bigEndian64(raised), Buffer.from("_"), bigEndian64(0)]);
   backend.put("meta", Buffer.from("scheduledCompactRev"), revision);
   backend.applied(backend.appliedIndex, backend.appliedTerm);
-  await new Promise<void>((done, failed) => backend.flush((error) => (error === null ? done() : failed(error))));
+  await settled((done) => backend.flush(done));
 }
-
-/** The size of an encoded revision: main as u64be, "_", sub as u64be. */
-const REVISION_BYTES = 17;
 
 /** Returns the latest revision in the storage, or 0. Uses binary search, because a scan would read every record. */
 function latestRevisionOf(storage: Storage): number {
@@ -134,62 +137,27 @@ function warnOfWitness(storage: Storage, log: Log): void {
   });
 }
 
-function newClusterChanges(storage: Storage, bootstrap: Bootstrap): TableChange[] {
-  const entries = bootstrapEntries(bootstrap);
+function newClusterChanges(storage: Storage, { members }: Bootstrap, { start, confState }: FirstLog): TableChange[] {
   const changes: TableChange[] = [];
-  const members = new Map<string, Member>(bootstrap.members.map((member) => [idText(member.id), member]));
   for (const table of ["members", "members_removed"] as const) {
-    for (const key of keysOf(storage, table)) {
-      if (table === "members" && members.has(Buffer.from(key).toString())) continue;
-      changes.push({ table, key, value: null });
-    }
+    storage.scan(table, (key) => {
+      const isKept = table === "members" && members.some(({ id }) => idText(id) === Buffer.from(key).toString());
+      if (!isKept) changes.push({ table, key: Uint8Array.from(key), value: null });
+    });
   }
-  for (const [id, member] of members) {
-    changes.push({ table: "members", key: Buffer.from(id), value: Buffer.from(encodeMember(member)) });
-  }
+  for (const member of members)
+    changes.push({ table: "members", key: Buffer.from(idText(member.id)), value: Buffer.from(encodeMember(member)) });
   const meta: [Uint8Array, Uint8Array][] = [
-    [Buffer.from("consistent_index"), bigEndian64(entries.length)],
-    [Buffer.from("term"), bigEndian64(FIRST_TERM)],
-    [CONF_STATE_KEY, Buffer.from(confStateJson(confStateOf(bootstrap)))],
+    [Buffer.from("consistent_index"), bigEndian64(start.index)],
+    [Buffer.from("term"), bigEndian64(start.term)],
+    [CONF_STATE_KEY, Buffer.from(confStateJson(confState))],
   ];
   for (const [key, value] of meta) changes.push({ table: "meta", key, value });
   return changes;
-}
-
-const FIRST_TERM: Term = term(1);
-
-function confStateOf({ members }: Bootstrap): typeof EMPTY_CONF_STATE {
-  return { ...EMPTY_CONF_STATE, voters: members.map(({ id }) => id) };
-}
-
-function keysOf(storage: Storage, table: Table): Uint8Array[] {
-  const keys: Uint8Array[] = [];
-  storage.scan(table, (key) => keys.push(Uint8Array.from(key)));
-  return keys;
 }
 
 function bigEndian64(value: number): Uint8Array {
   const bytes = Buffer.alloc(8);
   bytes.writeBigUInt64BE(BigInt(value));
   return bytes;
-}
-
-/**
- * Creates the WAL of a restored member. The WAL has no bootstrap entries, because the database has already applied
- * them. It starts with a snapshot record instead.
- */
-async function buildLog(directory: string, bootstrap: Bootstrap, platform: Platform): Promise<void> {
-  createWal(bootstrap, directory, { ...platform, log: silentLog });
-  const { disk, log, segmentBytes } = platform;
-  const { wal } = Wal.open({ disk, directory, log, ...(segmentBytes === undefined ? {} : { segmentBytes }) });
-  try {
-    const entries = bootstrapEntries(bootstrap);
-    const confState = Buffer.from(confStateJson(confStateOf(bootstrap)));
-    const mark = { index: index(entries.length), term: FIRST_TERM, confState };
-    await new Promise<void>((done, failed) => {
-      wal.replaceWithSnapshot(mark, bootstrapHardState(entries), (error) => (error === null ? done() : failed(error)));
-    });
-  } finally {
-    await new Promise<void>((resolve) => wal.close(resolve));
-  }
 }

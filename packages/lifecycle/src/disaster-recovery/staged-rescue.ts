@@ -6,23 +6,18 @@
  */
 import { hasMajority } from "@quorate/health";
 import type { Member } from "@quorate/member";
+import type { Member as Listed } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
-
-export interface OldMemberView {
-  readonly isLearner: boolean;
-  /** True if a process that may be this member accepts connections at its peer URL. */
-  readonly isReachable: boolean;
-  /** True if the member has reported a leader. */
-  readonly hasLeader: boolean;
-}
+import type { RunningPeer } from "./surviving-members.ts";
 
 /**
  * Returns true if a pending `cluster rescue` (recovery from quorum loss) is no longer needed, because the old cluster
  * has a leader or a reachable quorum. Called when the member is about to start on the recovered data. `members` has all
- * old members, and the starting member counts as unreachable.
+ * old members, and the starting member is not among the `running` ones.
  */
-export function isRescueObsolete(members: readonly OldMemberView[]): boolean {
-  return members.some(({ hasLeader }) => hasLeader) || hasMajority(members);
+export function isRescueObsolete(members: readonly Listed[], running: readonly RunningPeer[]): boolean {
+  const states = members.map((each) => ({ ...each, isReachable: running.some(({ member }) => member.id === each.id) }));
+  return running.some(({ report }) => typeof report?.leader === "string") || hasMajority(states);
 }
 
 /**

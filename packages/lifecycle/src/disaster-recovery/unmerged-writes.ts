@@ -9,18 +9,15 @@
  * 4. The response fences the old member. The old cluster's writes then exist only in the old members' data directories.
  * 5. The new cluster reports those writes until an operator has copied them in (merge-plan.ts) or dismissed them.
  */
-import {
-  compareLogEnds,
-  type LogEnd,
-  type RescuePoint,
-  type RescueRevisions,
-  type UnmergedWrites,
-} from "@quorate/health";
+
+import { compareLogEnds, type LogEnd, type RescuePoint, type UnmergedWrites } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
-import { idText, type Member } from "@quorate/membership";
+import { idText } from "@quorate/membership";
 import { assert } from "@quorate/platform";
-import type { Fork, HistoryView } from "../identity/history.ts";
+import type { CachedMemberList } from "../directory/member-list-cache.ts";
+import type { HistoryView } from "../identity/history.ts";
 import { authVersionOf } from "./auth-differences.ts";
+import type { Lineage, LineagePoint, RescuedFork } from "./lineage.ts";
 
 /**
  * The HTTP header in which a member sends its revision and Raft log {@link Position}, as
@@ -55,51 +52,14 @@ export interface OldCaller extends Position {
   readonly peerUrl: string;
 }
 
-/**
- * Describes the first step of this sequence: --force-new-cluster split cluster B off from cluster A, and `cluster
- * rescue` (recovery from quorum loss) later built this cluster from B's data.
- *
- * A and B have the same cluster ID. So an old member that connects with that ID may come from A, and its Raft log then
- * cannot be compared with B's.
- */
-export interface RescuedFork extends Pick<Fork, "authVersion" | "removedIds" | "upTo"> {
-  /** The IDs of the members of the cluster that --force-new-cluster created. */
-  readonly keptIds: readonly string[];
-  /**
-   * The last revision that the cluster created by --force-new-cluster certainly shares with the cluster that it split
-   * off from.
-   */
-  readonly shared: number;
-}
-
-export interface LineagePoint extends RescuePoint {
-  readonly fork?: RescuedFork | undefined;
-}
-
-/**
- * The stored facts about the disaster recovery that created this cluster: the fields of Lineage (lineage.ts) that this
- * file uses.
- */
-interface Rescue {
-  readonly replaces: readonly string[];
-  readonly upTo?: LogEnd | undefined;
-  readonly revisions?: RescueRevisions | undefined;
-  readonly fork?: RescuedFork | undefined;
-  readonly earlierRescues?: readonly LineagePoint[] | undefined;
-}
+/** The stored facts about the disaster recovery that created this cluster. */
+type Rescue = Pick<Lineage, "earlierRescues" | "fork" | "replaces" | "revisions" | "upTo">;
 
 /**
  * Describes the Raft log from which `cluster rescue` (recovery from quorum loss) built a cluster: which cluster the log
  * came from, and where it ended. Members exchange these fields in a Profile (identity/identity-protocol.ts).
  */
 type RescuedWal = Pick<Rescue, "replaces" | "upTo"> & { readonly isForked?: true | undefined };
-
-/** The IDs and the member list found in an old member's data directory (directory/member-list-cache.ts). */
-interface CopyMemberList {
-  readonly clusterId: bigint;
-  readonly memberId: bigint;
-  readonly members: readonly Member[];
-}
 
 /**
  * The maximum number of records of writes that an old member holds and this cluster lacks. This is far more than a
@@ -108,16 +68,10 @@ interface CopyMemberList {
 export const UNMERGED_MAX = 32;
 
 export function positionOf({ state, consensus }: Pick<MemberView, "consensus" | "state">): Position {
-  const {
-    lastEntry: { term, index },
-    appliedIndex,
-  } = consensus;
-  return {
-    revision: state.store.revision,
-    lastEntry: { term, index },
-    appliedIndex,
-    authVersion: authVersionOf(state.auth),
-  };
+  const { term, index } = consensus.lastEntry;
+  const { revision } = state.store;
+  const { appliedIndex } = consensus;
+  return { revision, lastEntry: { term, index }, appliedIndex, authVersion: authVersionOf(state.auth) };
 }
 
 export function positionText(member: Pick<MemberView, "consensus" | "state">): string {
@@ -294,7 +248,7 @@ export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | 
  */
 export function recordsOfCopy(
   known: readonly UnmergedWrites[],
-  { clusterId, memberId, members }: CopyMemberList,
+  { clusterId, memberId, members }: Pick<CachedMemberList, "clusterId" | "memberId" | "members">,
   currentIds: readonly string[],
 ): UnmergedWrites[] {
   const records = known.filter((each) => each.clusterId === idText(clusterId));

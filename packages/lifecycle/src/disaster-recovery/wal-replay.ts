@@ -5,6 +5,7 @@
  * Entries not known to be committed are applied too: a follower learns of a commit only with later entries, so the
  * newest acknowledged writes are among them. They may include a few writes that were never acknowledged.
  */
+
 import type { BackupSettings, LogEnd } from "@quorate/health";
 import {
   type AppliedState,
@@ -15,14 +16,14 @@ import {
   usableWitnessOf,
 } from "@quorate/member";
 import type { Witness } from "@quorate/membership";
-import { assert } from "@quorate/platform";
+import { assert, settled } from "@quorate/platform";
 import { EMPTY_HARD_STATE } from "@quorate/raft";
 import { type CachedMemberList, cachedMemberListOf } from "../directory/member-list-cache.ts";
 import { authVersionOf } from "./auth-differences.ts";
 import { storedBackupSettings } from "./backup-settings.ts";
-import { closeDatabase } from "./database-steps.ts";
-import { storedLineage } from "./lineage.ts";
-import { type LineagePoint, rescuePointsOf } from "./unmerged-writes.ts";
+import { closeFiles } from "./database-steps.ts";
+import { type LineagePoint, storedLineage } from "./lineage.ts";
+import { rescuePointsOf } from "./unmerged-writes.ts";
 
 /** The contents of a copy of a cluster's data: a data directory or a snapshot. */
 export interface CopyContents {
@@ -98,7 +99,7 @@ export async function applyWholeLog(
     });
     const { state } = member;
     const known = { roster: cachedMemberListOf(member), isObservers: parts.isObserver, ...knownOf(state) };
-    await settled((done) => state.backend.storage.writeSnapshot(snapshotPath, done));
+    await settled<unknown>((done) => state.backend.storage.writeSnapshot(snapshotPath, done));
     await settled((done) => member.stop(done));
     return { snapshotPath, lastEntry, committedRevision, ...known, committedAuthVersion, witness };
   } finally {
@@ -107,7 +108,8 @@ export async function applyWholeLog(
 }
 
 /** Marks the whole Raft log as committed, closes the member, and resolves with the last entry's position. */
-async function commitAll({ parts: { raft, wal, logStorage, state }, locks }: Opened): Promise<LogEnd> {
+async function commitAll({ parts, locks }: Opened): Promise<LogEnd> {
+  const { raft, wal, logStorage } = parts;
   try {
     const last = raft.lastEntryId;
     const saved = logStorage.initialState().hardState ?? EMPTY_HARD_STATE;
@@ -115,8 +117,7 @@ async function commitAll({ parts: { raft, wal, logStorage, state }, locks }: Ope
     await settled((done) => wal.save([], { ...saved, commit: last.index }, done));
     return last;
   } finally {
-    await new Promise<void>((resolve) => wal.close(resolve));
-    await closeDatabase(state.backend.storage);
+    await closeFiles(parts);
     for (const lock of locks) lock.release();
   }
 }
@@ -136,10 +137,6 @@ export function knownOf(
     backups: storedBackupSettings(state) ?? storedLineage(state)?.backups,
     isAuthEnabled: state.auth.isEnabled,
   };
-}
-
-function settled(begin: (done: (error: Error | null) => void) => void): Promise<void> {
-  return new Promise((resolve, reject) => begin((error) => (error === null ? resolve() : reject(error))));
 }
 
 function nothing(): void {}

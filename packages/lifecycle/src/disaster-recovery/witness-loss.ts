@@ -104,6 +104,16 @@ export function witnessLossOf(reading: WitnessReading, data: RecoveredData): Wit
   return { kind: "unknown", problem: "its record is newer than the data, which may be an old copy", unseen };
 }
 
+/**
+ * Returns the voters whose logs are unknown if they are a quorum, and otherwise none. A write is acknowledged once a
+ * quorum has it, so it can be missing only then.
+ */
+export function unseenQuorum({ members, seenIds }: Pick<RecoveredData, "members" | "seenIds">): Member[] {
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  const unseen = voters.filter(({ id }) => !seenIds.includes(id));
+  return 2 * unseen.length > voters.length ? unseen : [];
+}
+
 /** True if a leader has engaged or released the witness between two readings, which shows that the old cluster works. */
 export function wasUsedBetween(before: WitnessReading, after: WitnessReading): boolean {
   if ("problem" in before || "problem" in after) return false;

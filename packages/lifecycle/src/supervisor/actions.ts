@@ -2,9 +2,11 @@
  * The actions that the state machine (state-machine.ts) can request, and the events that it receives. supervisor.ts
  * passes the actions to a host (the real or simulated server process), and passes the events back.
  */
+
 import type { Inspection } from "../directory/inspect.ts";
 import type { Marker } from "../directory/markers.ts";
 import type { StagedKind } from "../directory/staging.ts";
+import type { Supersession } from "../disaster-recovery/lineage.ts";
 
 /**
  * Why a member's files are unusable, so that it must rejoin as a new member. The directory to which the old files are
@@ -107,20 +109,10 @@ export type Exit =
  * The notice that disaster recovery has replaced this member's cluster with a new one. A member of the new cluster
  * sends it.
  */
-export interface Superseded {
+export interface Superseded extends Omit<Supersession, "upTo"> {
   readonly kind: "superseded";
-  readonly by: "rescue" | "restore";
-  /** The Unix time (ms) of the disaster recovery that created the new cluster. */
-  readonly atMs: number;
   /** The peer URL of the member that sent the notification. */
   readonly peerUrl: string;
-  /** The hexadecimal ID of the new cluster. */
-  readonly clusterId: string;
-  /**
-   * The hexadecimal ID under which the new cluster expects this member; null if the new cluster does not include this
-   * member.
-   */
-  readonly memberId: string | null;
 }
 
 /** Why a running member cannot continue. */

@@ -35,7 +35,7 @@ import { BootstrapError, isDatabaseCorruption } from "@quorate/member";
 import { assert, Backoff } from "@quorate/platform";
 import { isoTimeText } from "@quorate/platform/formats";
 import type { Inspection } from "../directory/inspect.ts";
-import type { Action, Event, Exit, Interruption, RejoinCause, Superseded } from "./actions.ts";
+import type { Action, Event, Exit, Interruption, RejoinCause, ResyncCause, Superseded } from "./actions.ts";
 
 /**
  * How this machine is admitted to a cluster: by etcd's flags or --address alone ("flags"), by --join ("token"), or by
@@ -88,6 +88,8 @@ const REPAIR_BACKOFF = new Backoff({ minMs: 5000, maxMs: 60 * 60_000 });
  */
 const WAIT_BACKOFF = new Backoff({ minMs: 250, maxMs: 4000 });
 const ROLLED_BACK = "this member's log lacks entries that it had confirmed, as an old copy does";
+const REMOVED = "this member was removed from the cluster";
+const MERGED = "this member's history differs from the cluster's, and its writes were merged";
 const CLOSE: Action = { kind: "close" };
 
 export function initialState(admission: Admission, mayConvert = false): State {
@@ -203,21 +205,10 @@ function afterAnnouncement(state: State, isMember: boolean, directory: Inspectio
   if (directory.kind !== "diverged") return start(state, directory);
   if (!isMember) {
     const text = `${directory.text}, and the cluster has gone on without it. Keep its data: "quorate cluster merge" recovers its writes`;
-    return giveUpFiles(
-      state,
-      directory,
-      "removed",
-      new Error(directory.isMerged ? "this member was removed from the cluster" : text),
-    );
+    const why = directory.isMerged ? REMOVED : text;
+    return giveUpFiles(state, directory, "removed", new Error(why));
   }
-  if (state.action.isMerged) {
-    return giveUpFiles(
-      state,
-      directory,
-      "damaged",
-      new Error("this member's history differs from the cluster's, and its writes were merged"),
-    );
-  }
+  if (state.action.isMerged) return giveUpFiles(state, directory, "damaged", new Error(MERGED));
   return wait(
     state,
     `${directory.text}: the cluster has lost acknowledged writes, as after a revert of another member's VM or disk. Keep this data ` +
@@ -269,9 +260,7 @@ function start(state: State, directory: Inspection): Step {
 }
 
 function giveUpFiles(state: State, { isObserver }: Inspection, cause: RejoinCause, error: Error | null): Step {
-  if (state.remedy === "rejoin") {
-    return exit(state, { kind: "failed", error: error ?? new Error("this member was removed from the cluster") });
-  }
+  if (state.remedy === "rejoin") return exit(state, { kind: "failed", error: error ?? new Error(REMOVED) });
   if (!isObserver) return take(state, { kind: "rejoin", cause, error });
   return take(state, { kind: "resync", cause, why: error?.message ?? "it was removed from the cluster" });
 }
@@ -292,30 +281,27 @@ function afterInterruption(state: State, interruption: Interruption, hasServed: 
       return take(barred, { kind: "mark", marker: "rolledBack", text: "" }, CLOSE);
     }
     case "diverged":
-      if (directory.isObserver)
-        return take(state, CLOSE, { kind: "resync", cause: "diverged", why: interruption.text });
+      if (directory.isObserver) return resync(state, "diverged", interruption.text);
       return take(state, { kind: "mark", marker: "diverged", text: interruption.text }, CLOSE);
     case "obsolete":
-      return take(state, CLOSE, { kind: "resync", cause: interruption.cause, why: interruption.why });
+      return resync(state, interruption.cause, interruption.why);
     case "removed":
       return leftOut(state, { kind: "removed" }, hasServed);
     case "duplicate":
       // This data directory is a copy of a member that runs on another machine. Write no marker file about that,
       // because the operator may still decide to stop the other machine and run the member here.
-      return take(
-        state,
-        CLOSE,
-        directory.isObserver
-          ? { kind: "resync", cause: "cloned", why: interruption.text }
-          : { kind: "rejoin", cause: "cloned", error: new Error(interruption.text) },
-      );
+      if (directory.isObserver) return resync(state, "cloned", interruption.text);
+      return take(state, CLOSE, { kind: "rejoin", cause: "cloned", error: new Error(interruption.text) });
     case "historyReplaced":
-      if (directory.isObserver)
-        return take(state, CLOSE, { kind: "resync", cause: "superseded", why: interruption.text });
+      if (directory.isObserver) return resync(state, "superseded", interruption.text);
       return leftOut(state, { kind: "superseded", text: interruption.text }, hasServed);
     case "superseded":
       return afterSuperseded(state, interruption, hasServed, directory);
   }
+}
+
+function resync(state: State, cause: ResyncCause, why: string): Step {
+  return take(state, CLOSE, { kind: "resync", cause, why });
 }
 
 function afterSuperseded(state: State, news: Superseded, hasServed: boolean, { isObserver }: Inspection): Step {
@@ -324,7 +310,7 @@ function afterSuperseded(state: State, news: Superseded, hasServed: boolean, { i
     return take(state, CLOSE, { kind: "follow", ...ids });
   }
   const why = `the cluster was ${news.by === "rescue" ? "rescued" : "restored"} at ${isoTimeText(news.atMs)}`;
-  if (isObserver) return take(state, CLOSE, { kind: "resync", cause: "superseded", why });
+  if (isObserver) return resync(state, "superseded", why);
   const text =
     `${why}, as ${news.peerUrl} says, and goes on without this member. ` +
     'Keep its data directory, which may have writes that the cluster lacks: "quorate cluster merge" with the cluster\'s --endpoints lists them';

@@ -20,7 +20,7 @@
 
 import { corruptionIn } from "@quorate/health";
 import type { Storage } from "@quorate/mvcc";
-import { type Disk, sleep, throwIfBroken } from "@quorate/platform";
+import { type Disk, settled, sleep, throwIfBroken } from "@quorate/platform";
 import { fanOut } from "../peers/fan-out.ts";
 import type { Failed, Unreachable } from "../peers/peer-requests.ts";
 import { type DatabaseSet, databasesIn, removeTree } from "./database-set.ts";
@@ -193,9 +193,7 @@ export class DatabaseRepair {
       disk.syncDirectory(this.#member);
       const path = `${directory}/snapshot`;
       const index = await donor.download(wal.leastIndex, path);
-      const storage = await new Promise<Storage>((resolve, reject) => {
-        databasesAt(directory).receive(path, index, (error, made) => (made === null ? reject(error) : resolve(made)));
-      });
+      const storage = await settled<Storage>((done) => databasesAt(directory).receive(path, index, done));
       await closing(storage, () => wal.check(storage));
       disk.syncDirectory(directory);
       disk.rename(directory, this.#readyDirectory);

@@ -12,6 +12,7 @@
  *
  * A crash before the file is written is harmless: the next start finds no other members to remove.
  */
+
 import {
   ascending,
   decodeChange,
@@ -22,7 +23,7 @@ import {
   type MembershipChange,
   type Witness,
 } from "@quorate/membership";
-import { type Disk, type Log, throwIfBroken } from "@quorate/platform";
+import { type Disk, type Log, settled, throwIfBroken } from "@quorate/platform";
 import {
   decodeConfChange,
   EMPTY_HARD_STATE,
@@ -107,17 +108,23 @@ export function forcedEntries({ self, members, witnessId, term, lastIndex }: For
   });
 }
 
-interface ForceOptions {
+export interface ForceOptions {
+  /** The directory that holds the database, the saved key index and the member ID file. */
+  readonly memberDirectory: string;
+  readonly settings: { readonly maxLearners: number };
+  readonly platform: { readonly disk: Disk; readonly log: Log };
+  /** Probes for other members that are still running, before they are removed. */
+  readonly findSurvivors: FindSurvivors;
+  /** Called when the checks have passed, before the WAL is changed. */
+  readonly onForcing?: ((plan: ForceNewClusterPlan) => void | Promise<void>) | undefined;
+}
+
+interface OpenedFiles {
   readonly replay: Replay;
   readonly wal: Wal;
   /** The applied state stored in the database. Later entries in the WAL are not applied yet. */
   readonly state: AppliedState;
   readonly memberId: bigint;
-  readonly maxLearners: number;
-  readonly marker: ForceNewClusterMarker;
-  readonly findSurvivors: FindSurvivors;
-  readonly onForcing?: ((plan: ForceNewClusterPlan) => void | Promise<void>) | undefined;
-  readonly log: Log;
 }
 
 /**
@@ -131,9 +138,11 @@ interface ForceOptions {
  * Resolves with the new, durable contents of the WAL. Rejects with {@link BootstrapError} if another member is running
  * or the WAL contains this member's removal. Rejects with the WAL's error if the write fails.
  */
-export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
-  const { replay, wal, state, memberId, marker, log } = options;
-  if (marker.exists()) {
+export async function forceNewCluster(files: OpenedFiles, options: ForceOptions): Promise<Replay> {
+  const { replay, wal, state, memberId } = files;
+  const { memberDirectory, platform, settings } = options;
+  const { disk, log } = platform;
+  if (hasForcedMarker(memberDirectory, disk)) {
     log.warn(
       "--force-new-cluster is ignored, because it took effect at an earlier start: remove it. If the quorum is lost " +
         "again, start this member once without the flag before you use it again",
@@ -142,7 +151,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   }
   // Compute the membership by the same rules as the applier, because the WAL may also contain membership changes that
   // every member rejects when applying them.
-  const atEnd = state.membership.after(changesAfter(state.backend.flushedIndex, replay.entries), options.maxLearners);
+  const atEnd = state.membership.after(changesAfter(state.backend.flushedIndex, replay.entries), settings.maxLearners);
   if (atEnd.isRemoved(memberId)) {
     throw new BootstrapError(
       "--force-new-cluster cannot be used on this member: its WAL contains its own removal, and a removed ID cannot be reused. Use the flag on " +
@@ -151,7 +160,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   }
   const members = atEnd.members();
   const others = members.filter(({ id }) => id !== memberId);
-  if (others.length > 0) await rejectIfPeersRun(others, options);
+  if (others.length > 0) await rejectIfPeersRun(others, files, options);
   const saved = replay.hardState ?? EMPTY_HARD_STATE;
   const at: Term = term(Math.max(saved.term, state.backend.flushedTerm));
   const { flushedIndex, flushedTerm } = state.backend;
@@ -160,7 +169,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
     memberId,
     own: members.find(({ id }) => id === memberId),
     others,
-    witness: usableWitness(state, replay.entries, saved.commit, options.maxLearners),
+    witness: usableWitness(state, replay.entries, saved.commit, settings.maxLearners),
     lastEntry: { term: replay.entries.at(-1)?.term ?? flushedTerm, index: replay.lastIndex },
     uncommittedCount: replay.lastIndex - Math.max(saved.commit, flushedIndex),
     state,
@@ -169,10 +178,8 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   const entries = forcedEntries({ self: memberId, members, witnessId, term: at, lastIndex: replay.lastIndex });
   const last = index(replay.lastIndex + entries.length);
   const hardState: HardState = { term: at, vote: saved.vote, commit: last };
-  await new Promise<void>((resolve, reject) => {
-    wal.save(entries, hardState, (error) => (error === null ? resolve() : reject(error)));
-  });
-  marker.write();
+  await settled((done) => wal.save(entries, hardState, done));
+  writeForcedMarker(memberDirectory, platform);
   log.warn("forcing a new cluster of this member alone", {
     "local-member-id": idText(memberId),
     "removed-member-ids": others.map(({ id }) => idText(id)),
@@ -180,12 +187,12 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   return { ...replay, hardState, entries: [...replay.entries, ...entries], lastIndex: last };
 }
 
-async function rejectIfPeersRun(others: readonly Member[], options: ForceOptions): Promise<void> {
-  const { replay, state, findSurvivors, log } = options;
-  log.info("looking for the other members before --force-new-cluster removes them", {
+async function rejectIfPeersRun(others: readonly Member[], files: OpenedFiles, options: ForceOptions): Promise<void> {
+  const { replay, state } = files;
+  options.platform.log.info("looking for the other members before --force-new-cluster removes them", {
     "member-ids": others.map(({ id }) => idText(id)),
   });
-  const survivors = await findSurvivors(others, state.membership);
+  const survivors = await options.findSurvivors(others, state.membership);
   if (survivors.length === 0) return;
   const found = survivors.map(({ member, url, revision }) => {
     const name = member.name || idText(member.id);
@@ -231,42 +238,25 @@ export function changesAfter(appliedIndex: number, entries: readonly Entry[]): M
     .map(({ data }) => decodeChange(decodeConfChange(data)));
 }
 
-/** The marker file which records that --force-new-cluster took effect at an earlier start and must be ignored. */
-export class ForceNewClusterMarker {
-  readonly #disk: Disk;
-  readonly #directory: string;
-  readonly #path: string;
-  readonly #log: Log;
+/** True if a marker file records that --force-new-cluster took effect at an earlier start, and must be ignored. */
+export function hasForcedMarker(memberDirectory: string, disk: Disk): boolean {
+  return disk.exists(`${memberDirectory}/forced`);
+}
 
-  constructor(directory: string, { disk, log }: { readonly disk: Disk; readonly log: Log }) {
-    this.#disk = disk;
-    this.#directory = directory;
-    this.#path = `${directory}/forced`;
-    this.#log = log;
+/** Creates the marker. A failure, such as a full disk, is only a warning, because the new cluster already exists. */
+export function writeForcedMarker(memberDirectory: string, { disk, log }: ForceOptions["platform"]): void {
+  if (hasForcedMarker(memberDirectory, disk)) return;
+  try {
+    disk.open(`${memberDirectory}/forced`, "create").close();
+    disk.syncDirectory(memberDirectory);
+  } catch (error) {
+    throwIfBroken(error);
+    log.warn("cannot record that --force-new-cluster has taken effect: remove the flag", { error });
   }
+}
 
-  exists(): boolean {
-    return this.#disk.exists(this.#path);
-  }
-
-  /**
-   * Creates the marker file. A failure, such as a full disk, is only logged as a warning, because the new cluster
-   * already exists.
-   */
-  write(): void {
-    if (this.exists()) return;
-    try {
-      this.#disk.open(this.#path, "create").close();
-      this.#disk.syncDirectory(this.#directory);
-    } catch (error) {
-      throwIfBroken(error);
-      this.#log.warn("cannot record that --force-new-cluster has taken effect: remove the flag", { error });
-    }
-  }
-
-  remove(): void {
-    if (!this.exists()) return;
-    this.#disk.remove(this.#path);
-    this.#disk.syncDirectory(this.#directory);
-  }
+export function clearForcedMarker(memberDirectory: string, disk: Disk): void {
+  if (!hasForcedMarker(memberDirectory, disk)) return;
+  disk.remove(`${memberDirectory}/forced`);
+  disk.syncDirectory(memberDirectory);
 }

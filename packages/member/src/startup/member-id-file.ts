@@ -21,33 +21,30 @@ export interface MemberIdFileOptions {
 }
 
 export class MemberIdFile {
-  readonly #disk: Disk;
-  readonly #directory: string;
+  readonly #options: MemberIdFileOptions;
   readonly #path: string;
-  readonly #log: Log;
 
-  constructor({ disk, directory, log }: MemberIdFileOptions) {
-    this.#disk = disk;
-    this.#directory = directory;
-    this.#path = `${directory}/owner`;
-    this.#log = log;
+  constructor(options: MemberIdFileOptions) {
+    this.#options = options;
+    this.#path = `${options.directory}/owner`;
   }
 
   /**
    * Returns the ID of the member that owns the database, or null if it is unknown. Throws if the file cannot be read.
    */
   read(): bigint | null {
-    const text = readSmallFile(this.#disk, this.#path, FILE_BYTES + 1) ?? "";
+    const text = readSmallFile(this.#options.disk, this.#path, FILE_BYTES + 1) ?? "";
     return ID_TEXT.test(text) ? BigInt(`0x${text.trim()}`) : null;
   }
 
   /** Writes the file durably. A failure, such as a full disk, is only a warning, because the next start retries. */
   write(memberId: bigint): void {
+    const { disk, log } = this.#options;
     try {
-      writeFileDurably(this.#disk, this.#path, `${memberId.toString(16).padStart(16, "0")}\n`);
+      writeFileDurably(disk, this.#path, `${memberId.toString(16).padStart(16, "0")}\n`);
     } catch (error) {
       throwIfBroken(error);
-      this.#log.warn("cannot record which member owns this database", { "local-member-id": idText(memberId), error });
+      log.warn("cannot record which member owns this database", { "local-member-id": idText(memberId), error });
     }
   }
 
@@ -55,9 +52,10 @@ export class MemberIdFile {
    * Removes the file durably. Call before creating a new member's WAL, in case a deleted database left the file behind.
    */
   remove(): void {
-    if (!this.#disk.exists(this.#path)) return;
-    this.#disk.remove(this.#path);
-    this.#disk.syncDirectory(this.#directory);
+    const { disk, directory } = this.#options;
+    if (!disk.exists(this.#path)) return;
+    disk.remove(this.#path);
+    disk.syncDirectory(directory);
   }
 }
 

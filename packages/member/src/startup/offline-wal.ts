@@ -9,13 +9,15 @@
  * So the member loses no acknowledged entry that can still be committed. Its term never decreases, and it keeps its
  * vote unless the term increases.
  */
+
 import type { Storage } from "@quorate/mvcc";
+import { settled } from "@quorate/platform";
 import { EMPTY_HARD_STATE, index, NO_NODE, term } from "@quorate/raft";
 import { type Replay, Wal } from "@quorate/wal";
 import { UselessSnapshot } from "../snapshots/snapshot-installation.ts";
-import { AppliedState, type AppliedStateOptions, confStateJson } from "../state-machine/applied-state.ts";
+import { AppliedState, confStateJson } from "../state-machine/applied-state.ts";
 import type { WalIdentity } from "./bootstrap.ts";
-import { decodeIdentity, type Platform, segmentSize, termAt } from "./open-member.ts";
+import { decodeIdentity, type Platform, termAt } from "./open-member.ts";
 
 export class OfflineWal {
   readonly identity: WalIdentity;
@@ -25,7 +27,7 @@ export class OfflineWal {
 
   /** Throws the errors of `Wal.open`. The caller must hold the directory's lock, and must call {@link close}. */
   constructor(directory: string, platform: Platform) {
-    const { wal, replay } = Wal.open({ disk: platform.disk, directory, log: platform.log, ...segmentSize(platform) });
+    const { wal, replay } = Wal.open({ ...platform, directory });
     this.#wal = wal;
     this.#replay = replay;
     this.#platform = platform;
@@ -37,18 +39,13 @@ export class OfflineWal {
     return Math.max(1, this.#replay.snapshotMark?.index ?? 0);
   }
 
-  /** Throws UselessSnapshot if the member cannot use this database, or StorageCorruptError. Reads no keys. */
-  check(storage: Storage): void {
-    this.#stateOver(storage);
-  }
-
   /**
    * Makes the WAL continue from this database, which must be durable, and resolves when the WAL is durable too. Call it
    * once; after a crash it may be called again on the reopened WAL. Rejects with the errors of {@link check}, leaving
    * the WAL unchanged, or with the WAL's error.
    */
   async adopt(storage: Storage): Promise<void> {
-    const { backend, confState } = this.#stateOver(storage);
+    const { backend, confState } = this.check(storage);
     const last = { index: index(backend.appliedIndex), term: term(backend.appliedTerm) };
     if (termAt(this.#replay, last.index) === last.term) return;
     const saved = this.#replay.hardState ?? EMPTY_HARD_STATE;
@@ -56,9 +53,7 @@ export class OfflineWal {
     const hardState = { term: promised.term, vote: promised.vote, commit: last.index };
     const marker = { ...last, confState: Buffer.from(confStateJson(confState)) };
     try {
-      await new Promise<void>((resolve, reject) => {
-        this.#wal.replaceWithSnapshot(marker, hardState, (error) => (error === null ? resolve() : reject(error)));
-      });
+      await settled((done) => this.#wal.replaceWithSnapshot(marker, hardState, done));
       this.#wal.release(marker.index);
     } finally {
       // A WAL that has been written closes asynchronously, which {@link close} would not wait for.
@@ -70,7 +65,8 @@ export class OfflineWal {
     this.#wal.close();
   }
 
-  #stateOver(storage: Storage): AppliedState {
+  /** Returns the database's state. Throws UselessSnapshot if the member cannot use it, or StorageCorruptError. Reads no keys. */
+  check(storage: Storage): AppliedState {
     const { clock, log } = this.#platform;
     const { clusterId, memberId } = this.identity;
     const state = new AppliedState(storage, { ...UNUSED_LEASE_TIMING, clusterId, clock, log });
@@ -93,8 +89,4 @@ export class OfflineWal {
 }
 
 /** The state is only inspected, so the lease timing does not matter. */
-const UNUSED_LEASE_TIMING: Pick<AppliedStateOptions, "electionTicks" | "heartbeatMs" | "leaseCheckpointMs"> = {
-  electionTicks: 10,
-  heartbeatMs: 100,
-  leaseCheckpointMs: null,
-};
+const UNUSED_LEASE_TIMING = { electionTicks: 10, heartbeatMs: 100, leaseCheckpointMs: null };

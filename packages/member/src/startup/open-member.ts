@@ -17,7 +17,8 @@
 import { type Member as ClusterMember, idText, tooOldMessage, VERSIONS, type Witness } from "@quorate/membership";
 import { Backend, type Storage } from "@quorate/mvcc";
 import type { Clock, Disk, Log, Random, Timers } from "@quorate/platform";
-import { type Entry, type HardState, index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
+import { settled } from "@quorate/platform";
+import { index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
 import { type Replay, Wal, WalSnapshotMissingError } from "@quorate/wal";
 import { entriesOf, RaftLogStorage } from "../consensus/raft-log-storage.ts";
 import { RequestIds } from "../consensus/request-ids.ts";
@@ -30,11 +31,11 @@ import type { VolumePaths } from "../volumes/volume-monitor.ts";
 import { type Bootstrap, bootstrapEntries, bootstrapHardState, type WalIdentity } from "./bootstrap.ts";
 import {
   changesAfter,
-  type FindSurvivors,
-  ForceNewClusterMarker,
-  type ForceNewClusterPlan,
+  clearForcedMarker,
+  type ForceOptions,
   forceNewCluster,
   usableWitness,
+  writeForcedMarker,
 } from "./force-new-cluster.ts";
 import { isOwnedBy, MemberIdFile } from "./member-id-file.ts";
 
@@ -53,7 +54,7 @@ export interface Platform {
   /** The logger for Raft's own log lines, which tools expect under the logger name "raft". */
   readonly raftLog: Log;
   /** The size of new WAL segments. For the default, see packages/wal. */
-  readonly segmentBytes?: number;
+  readonly segmentBytes?: number | undefined;
   /** The memory that the member may use, by which it sizes its queues. Default: unlimited. */
   readonly memoryBytes?: number | undefined;
   /**
@@ -118,14 +119,12 @@ export interface StartupSettings {
   readonly bootstrapDefragBytes: number;
 }
 
-export interface OpenOptions {
+export interface OpenOptions extends ForceOptions {
   readonly settings: StartupSettings &
     Pick<MemberSettings, "heartbeatMs" | "electionTicks" | "leaseCheckpointMs" | "maxLearners" | "preVote">;
   /** All complete databases that were found. Startup uses one database and discards the rest. */
   readonly storages: readonly Storage[];
   readonly databases: Databases;
-  /** The directory that holds the database, the saved key index and the member ID file. */
-  readonly memberDirectory: string;
   readonly platform: Platform;
   /** The identity with which the WAL was created during this startup. Null if the WAL already existed. */
   readonly created: Bootstrap | null;
@@ -133,10 +132,6 @@ export interface OpenOptions {
   readonly identify: (stored: WalIdentity) => Promise<Bootstrap>;
   /** See `serverVersion` in MemberOptions. Defaults to this server's version. */
   readonly serverVersion?: string | undefined;
-  /** Probes for other members that are still running. Called before `forceNewCluster` removes the other members. */
-  readonly findSurvivors: FindSurvivors;
-  /** Called when `forceNewCluster` has passed its checks, before it changes the WAL. */
-  readonly onForcing?: ((plan: ForceNewClusterPlan) => void | Promise<void>) | undefined;
 }
 
 const MESSAGE_BYTES_MAX = 1024 * 1024;
@@ -158,7 +153,7 @@ export function createWal(bootstrap: Bootstrap, directory: string, platform: Pla
     metadata: encodeIdentity(bootstrap),
     random: platform.random,
     log: platform.log,
-    ...segmentSizeIn(directory, platform),
+    segmentBytes: segmentBytesIn(directory, platform),
   }).close();
   const { memberId, clusterId } = bootstrap;
   platform.log.info("starting local member", { "local-member-id": idText(memberId), "cluster-id": idText(clusterId) });
@@ -214,7 +209,7 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     disk,
     directory: settings.walDirectory,
     log,
-    ...segmentSizeIn(settings.walDirectory, platform),
+    segmentBytes: segmentBytesIn(settings.walDirectory, platform),
     // Every applied entry was durable in the WAL before it was applied. So a WAL that ends before the database's
     // applied index has lost entries.
     mustReach: index(least.flushedIndex),
@@ -271,13 +266,12 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     term: flushedTerm as Term,
     confState: state.confState,
   });
-  const marker = new ForceNewClusterMarker(memberDirectory, { disk, log });
-  if (!settings.forceNewCluster) marker.remove();
+  if (!settings.forceNewCluster) clearForcedMarker(memberDirectory, disk);
   let initialPeers: readonly ClusterMember[] = [];
   if (replay.lastIndex === 0) {
     // The Raft log is empty, so --force-new-cluster has no members to remove. Still write the file that marks the flag
     // as used. Otherwise a flag left in the configuration would remove members at a later start.
-    if (settings.forceNewCluster) marker.write();
+    if (settings.forceNewCluster) writeForcedMarker(memberDirectory, platform);
     const bootstrap = options.created ?? (await options.identify(identity));
     // Reject a configuration whose IDs differ from those in the WAL, because it describes a different member list. The
     // initial entries list all members and must be identical on every member. With a different list they would conflict
@@ -293,15 +287,17 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
       // the member forgot that vote, it could vote twice in a term and elect two leaders.
       logStorage.restore(replay, flushedIndex);
     } else {
-      const { entries, hardState } = await bootstrapCluster(bootstrap, wal);
+      // As in etcd, the initial entries are identical on every member. If the process crashes before this write, the WAL
+      // stays empty, and the next start writes them.
+      const entries = bootstrapEntries(bootstrap);
+      const hardState = bootstrapHardState(entries);
+      await settled((done) => wal.save(entries, hardState, done));
       logStorage.append(entries);
       logStorage.setHardState(hardState);
     }
   } else {
-    const { findSurvivors, onForcing } = options;
-    const { maxLearners } = settings;
-    const forced = { replay, wal, state, memberId, maxLearners, marker, findSurvivors, onForcing, log };
-    logStorage.restore(settings.forceNewCluster ? await forceNewCluster(forced) : replay, flushedIndex);
+    const stored = settings.forceNewCluster ? await forceNewCluster({ replay, wal, state, memberId }, options) : replay;
+    logStorage.restore(stored, flushedIndex);
   }
   const limits = queueLimitsFor(platform.memoryBytes ?? Number.POSITIVE_INFINITY);
   const raft = new RawNode({
@@ -382,38 +378,17 @@ export function checkWalOwner(
  * Defragments the database before clients are served, if that frees enough space. A failure leaves the database
  * unchanged.
  */
-function defragmentAtStart(storage: Storage, thresholdBytes: number, log: Log): Promise<void> {
+async function defragmentAtStart(storage: Storage, thresholdBytes: number, log: Log): Promise<void> {
+  if (thresholdBytes === 0) return;
   const sizes = {
     "current-db-size-bytes": storage.sizeBytes(),
     "current-db-size-in-use-bytes": storage.sizeInUseBytes(),
   };
-  if (thresholdBytes === 0) return Promise.resolve();
-  if (storage.sizeBytes() - storage.sizeInUseBytes() < thresholdBytes) {
-    log.info("Skipping defragmentation", { ...sizes, "bootstrap-defrag-threshold-bytes": thresholdBytes });
-    return Promise.resolve();
-  }
-  return new Promise((resolve) => {
-    storage.defragment((error) => {
-      if (error === null) log.info("defragmented at start", { ...sizes, "new-db-size-bytes": storage.sizeBytes() });
-      else log.warn("failed to defragment at start", { ...sizes, error });
-      resolve();
-    });
-  });
-}
-
-/**
- * Writes a new cluster's initial entries, which are identical on every member, as in etcd: one committed entry per
- * member. If the process crashes before this write, the WAL stays empty, and the next start writes the entries.
- */
-function bootstrapCluster(bootstrap: Bootstrap, wal: Wal): Promise<{ entries: Entry[]; hardState: HardState }> {
-  const entries = bootstrapEntries(bootstrap);
-  const hardState = bootstrapHardState(entries);
-  return new Promise((resolve, reject) => {
-    wal.save(entries, hardState, (error) => {
-      if (error === null) resolve({ entries, hardState });
-      else reject(error);
-    });
-  });
+  if (storage.sizeBytes() - storage.sizeInUseBytes() < thresholdBytes)
+    return log.info("Skipping defragmentation", { ...sizes, "bootstrap-defrag-threshold-bytes": thresholdBytes });
+  const error = await new Promise<Error | null>((resolve) => storage.defragment(resolve));
+  if (error === null) log.info("defragmented at start", { ...sizes, "new-db-size-bytes": storage.sizeBytes() });
+  else log.warn("failed to defragment at start", { ...sizes, error });
 }
 
 function encodeIdentity({ kind, memberId, clusterId }: Bootstrap): Uint8Array {
@@ -446,12 +421,7 @@ function describe({ memberId, clusterId }: WalIdentity): string {
  * Returns the WAL segment size for this directory. A small volume gets smaller segments, because the default size would
  * take up too much of it.
  */
-function segmentSizeIn(directory: string, platform: Platform): { segmentBytes?: number } {
-  const { disk } = platform;
-  if (platform.segmentBytes !== undefined || !disk.exists(directory)) return segmentSize(platform);
-  return disk.spaceOf(directory).totalBytes < SMALL_VOLUME_BYTES ? { segmentBytes: SMALL_SEGMENT_BYTES } : {};
-}
-
-export function segmentSize(platform: Platform): { segmentBytes?: number } {
-  return platform.segmentBytes === undefined ? {} : { segmentBytes: platform.segmentBytes };
+function segmentBytesIn(directory: string, { disk, segmentBytes }: Platform): number | undefined {
+  if (segmentBytes !== undefined || !disk.exists(directory)) return segmentBytes;
+  return disk.spaceOf(directory).totalBytes < SMALL_VOLUME_BYTES ? SMALL_SEGMENT_BYTES : undefined;
 }

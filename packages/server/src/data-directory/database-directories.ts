@@ -31,11 +31,6 @@ export class DatabaseDirectories extends DatabaseSet implements Databases {
     mkdirSync(snapshotDirectory, { recursive: true, mode: 0o700 });
   }
 
-  /** True if there is a database. */
-  hasState(): boolean {
-    return hasDatabase(this.#directory);
-  }
-
   /**
    * Converts databases written by an earlier release. Call it before {@link open}, which rejects those. `onProgress`
    * receives a status line every few seconds. Rejects with StorageCorruptError or ConversionError.
@@ -62,7 +57,7 @@ export class DatabaseDirectories extends DatabaseSet implements Databases {
   openOutgoing(path: string): OutgoingFile {
     const descriptor = openSync(path, "r");
     rmSync(path);
-    return new DescriptorFile(descriptor);
+    return outgoingFile(descriptor);
   }
 
   freeBytes(): number {
@@ -75,43 +70,28 @@ export function hasDatabase(directory: string): boolean {
   return databasesIn(storageDisk(true).disk, directory).some((each) => readdirSync(each).length > 0);
 }
 
-class DescriptorFile implements OutgoingFile {
-  readonly #descriptor: number;
-  #readings = 0;
-  #isClosed = false;
-
-  constructor(descriptor: number) {
-    this.#descriptor = descriptor;
-  }
-
-  read(into: Uint8Array, position: number, done: (error: Error | null, readBytes: number) => void): void {
-    assert(!this.#isClosed, "a closed file is not read");
-    this.#readings++;
-    let at = 0;
-    const next = (): void => {
-      read(this.#descriptor, into, at, into.length - at, position + at, (error, readBytes) => {
-        at += readBytes ?? 0;
-        if (error === null && readBytes > 0 && at < into.length && !this.#isClosed) return next();
-        this.#readings--;
-        if (!this.#isClosed) done(error, at);
-        else if (this.#readings === 0) this.#release();
-      });
-    };
-    next();
-  }
-
-  /**
-   * Closes the file descriptor once no read is pending, because the kernel may immediately reuse its number for another
-   * file.
-   */
-  close(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    if (this.#readings === 0) this.#release();
-  }
-
-  #release(): void {
-    // Errors are ignored, because the file is read-only and already unlinked.
-    close(this.#descriptor, () => {});
-  }
+/** Takes ownership of the descriptor of a file that is read-only and unlinked. */
+function outgoingFile(descriptor: number): OutgoingFile {
+  let isClosed = false;
+  // Counts the owner and each pending read. The kernel may reuse the descriptor's number as soon as it is closed.
+  let userCount = 1;
+  const leave = (): void => void (--userCount === 0 && close(descriptor, () => {}));
+  return {
+    read(into, position, done) {
+      assert(!isClosed, "a closed file is not read");
+      userCount++;
+      const readFrom = (at: number): void =>
+        read(descriptor, into, at, into.length - at, position + at, (error, readBytes) => {
+          const end = at + (readBytes ?? 0);
+          if (error === null && end > at && end < into.length && !isClosed) return readFrom(end);
+          leave();
+          if (!isClosed) done(error, end);
+        });
+      readFrom(0);
+    },
+    close() {
+      if (!isClosed) leave();
+      isClosed = true;
+    },
+  };
 }

@@ -29,11 +29,10 @@
  * A directory that holds etcd's data or another version's data, is in use, or is not writable is rejected without being
  * modified.
  */
-import { constants, existsSync, mkdirSync, realpathSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, realpathSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
 import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "@quorate/lifecycle";
-import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
 import {
   type Bootstrap,
   createWal,
@@ -57,7 +56,6 @@ import { isMissing, listedMounts, placementOf } from "../system/mount-points.ts"
 import { lockedFiles } from "../system/proc-locks.ts";
 import { DatabaseDirectories, hasDatabase } from "./database-directories.ts";
 import type { HeldFiles } from "./held-files.ts";
-import { warnOfMissedRevocations } from "./missed-revocations.ts";
 import { rescueCommandFor } from "./salvage-advice.ts";
 
 export interface OpenedMember {
@@ -79,7 +77,7 @@ export function snapshotDirectoryOf(config: Config): string {
  * - `findSurvivors` looks for other members that still run, before --force-new-cluster removes them. The default finds
  *   none, and is for tools that never use that flag.
  * - `onConverting` receives the progress of converting an earlier release's database.
- * - `fenceWitness` runs before --force-new-cluster changes the WAL. The default does nothing.
+ * - `onForcing` runs before --force-new-cluster changes the WAL. The default does nothing.
  *
  * Rejects with {@link DataDirectoryError}, DirectoryLockError, BootstrapError, or a WAL or database error, after
  * releasing all locks.
@@ -90,7 +88,7 @@ export async function openDataDirectory(
   discover: (stored: WalIdentity | null) => Promise<Bootstrap>,
   findSurvivors: FindSurvivors = () => Promise.resolve([]),
   onConverting: (text: string) => void = () => {},
-  fenceWitness: (forcing: ForceNewClusterPlan) => Promise<void> = () => Promise.resolve(),
+  onForcing?: (forcing: ForceNewClusterPlan) => Promise<void>,
 ): Promise<OpenedMember> {
   const memberDirectory = `${config.dataDirectory}/member`;
   rejectEtcdData(config, platform.disk);
@@ -103,7 +101,7 @@ export async function openDataDirectory(
     const databases = new DatabaseDirectories(memberDirectory, snapshotDirectoryOf(config), platform.log, machine);
     const hasLog = (): boolean => Wal.exists({ disk: platform.disk, directory: config.walDirectory });
     if (!hasLog()) await rejectMissingVolume(config.walDirectory);
-    if (!hasLog() && databases.hasState()) throw lostWalError(config);
+    if (!hasLog() && hasDatabase(memberDirectory)) throw lostWalError(config);
     // Lock the WAL too: two members with separate data directories could still share it, through --wal-dir or a copied
     // symbolic link.
     makePrivate(config.walDirectory, platform);
@@ -125,11 +123,6 @@ export async function openDataDirectory(
     await databases.convert(onConverting);
     const storages = databases.open();
     const options = { settings: config, storages, databases, memberDirectory, platform, created, findSurvivors };
-    const onForcing = (forcing: ForceNewClusterPlan): Promise<void> => {
-      recordForcedStart(forcing, config.advertisePeerUrls, config.dataDirectory, platform);
-      if (config.builtInCa !== null) warnOfMissedRevocations(forcing, platform.log);
-      return fenceWitness(forcing);
-    };
     return { parts: await openMember({ ...options, identify: discover, onForcing }), locks };
   } catch (error) {
     for (const lock of locks) lock.release();
@@ -199,8 +192,13 @@ export function rejectEtcdData({ dataDirectory, walDirectory }: Config, disk: Di
  */
 export function makePrivate(directory: string, { disk, log }: { disk: Disk; log: Log }): void {
   makeDurably(directory, { disk, log });
-  const loose = describeLoosePermissions(directory);
-  if (loose !== null) log.warn("check file permission", { error: loose });
+  const { mode } = statSync(directory);
+  if ((mode & 0o777) === 0o700) return;
+  // This is etcd's warning, with the mode formatted as by Go's FileMode.String: "dgrwxrwxr-x".
+  const special = [..."ugt"].filter((_, at) => mode & (0o4000 >> at)).join("");
+  const access = [..."rwxrwxrwx"].map((letter, at) => (mode & (0o400 >> at) ? letter : "-")).join("");
+  const error = `directory ${JSON.stringify(directory)} exist, but the permission is "d${special}${access}". The recommended permission is "-rwx------" to prevent possible unprivileged access to the data`;
+  log.warn("check file permission", { error });
 }
 
 /**
@@ -220,33 +218,6 @@ export function makeDurably(directory: string, { disk, log }: { disk: Disk; log:
     if ((error as NodeJS.ErrnoException).code !== "EACCES") throw error;
     log.warn("cannot sync the directory above the data directory", { directory: parent, error });
   }
-}
-
-const RECOMMENDED = 0o700;
-const SETUID = 0o4000;
-const SETGID = 0o2000;
-const STICKY = 0o1000;
-
-/**
- * Returns etcd's warning about a data directory that other users can access, with the mode formatted as in Go.
- *
- * Returns null if the directory, which must exist, has the recommended permissions.
- */
-function describeLoosePermissions(directory: string): string | null {
-  const { mode } = statSync(directory);
-  if ((mode & 0o777) === RECOMMENDED) return null;
-  return `directory ${JSON.stringify(directory)} exist, but the permission is "${modeText(mode)}". The recommended permission is "${modeText(RECOMMENDED)}" to prevent possible unprivileged access to the data`;
-}
-
-/** Formats a mode like Go's FileMode.String, for files and directories: "dgrwxrwxr-x". */
-function modeText(mode: number): string {
-  let text = (mode & constants.S_IFMT) === constants.S_IFDIR ? "d" : "";
-  if ((mode & SETUID) !== 0) text += "u";
-  if ((mode & SETGID) !== 0) text += "g";
-  if ((mode & STICKY) !== 0) text += "t";
-  if (text === "") text = "-";
-  for (let bit = 8; bit >= 0; bit--) text += (mode & (1 << bit)) === 0 ? "-" : "rwx"[(8 - bit) % 3];
-  return text;
 }
 
 interface MemberLocation {
@@ -341,13 +312,11 @@ function contentsOf(path: string, disk: Disk): "nothing" | "data" | "unreadable"
     const appliedIndex = database.get(META, APPLIED_INDEX);
     if (appliedIndex?.some((byte) => byte !== 0)) return "data";
     let isFound = false;
-    const visitor = {
-      visit: (): boolean => {
-        isFound = true;
-        return false;
-      },
+    const visit = (): boolean => {
+      isFound = true;
+      return false;
     };
-    for (const name of database.bucketNames()) if (!META.equals(name)) database.visit(name, visitor);
+    for (const name of database.bucketNames()) if (!META.equals(name)) database.visit(name, { visit });
     return isFound ? "data" : "nothing";
   } catch (error) {
     // A corrupt database may still contain valuable data.

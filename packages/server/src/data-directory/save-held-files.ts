@@ -20,7 +20,16 @@ import { basename, dirname, relative, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 import { shellQuote } from "@quorate/health";
-import { asideName, hasEtcdWal, hasOffer, type MemberPaths, markerPath, planWriteBack } from "@quorate/lifecycle";
+import {
+  asideName,
+  hasEtcdWal,
+  hasOffer,
+  type MemberPaths,
+  markerPath,
+  planWriteBack,
+  stage,
+  stagedIn,
+} from "@quorate/lifecycle";
 import { DataDirectoryError, MemberIdFile, type Platform } from "@quorate/member";
 import { sleep, throwIfBroken } from "@quorate/platform";
 import { Wal, walIdentityOf } from "@quorate/wal";
@@ -28,7 +37,7 @@ import { DirectoryLock } from "../system/directory-lock.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { type HeldFile, type HeldFiles, isInPlace } from "./held-files.ts";
 import { makeDurably } from "./open-data-directory.ts";
-import { stage, stagedIn, swapIn } from "./staging-and-quarantine.ts";
+import { adoptStaged, filesOf } from "./staging-and-quarantine.ts";
 
 const RETRY_MS = 2000;
 const SWAP_ATTEMPTS_MAX = 5;
@@ -106,7 +115,7 @@ export async function saveHeldFiles(
   if (isReplaced && isMarked && ownerFile.read() === memberId) ownerFile.remove();
   const isClaimed = isReplaced || (ownerFile.read() ?? memberId) !== memberId || (await DirectoryLock.isHeld(member));
   // In a retry, a journal or a claimed directory is the earlier attempt's own, and may lack files.
-  const isStaged = attempt === 1 ? stagedIn(dataDirectory) !== null : hasOffer(dataDirectory, disk);
+  const isStaged = attempt === 1 ? stagedIn(dataDirectory, disk) !== null : hasOffer(dataDirectory, disk);
   const plan = planWriteBack({ files: "lost", hasOtherWal: isReplaced, isClaimed, isStaged });
   if (plan.kind === "saveBeside") {
     const kept = `${dataDirectory}/aside/${asideName("saved", platform)}`;
@@ -117,9 +126,10 @@ export async function saveHeldFiles(
     if (!plan.mustExit) return;
     throw new DataDirectoryError(`${member} now belongs to another member or process; this one's files are in ${kept}`);
   }
+  // The copy waits under the name of any claimed directory, so that an earlier release would adopt it too.
+  stage(copy, dataDirectory, "following", filesOf(platform));
   if (attempt > SWAP_ATTEMPTS_MAX) {
-    // A WAL opens even without its last segments, so the next start must not use what is left in member/.
-    stage(copy, dataDirectory, "following", platform);
+    // The next start adopts the copy, instead of a WAL that would open even without its last segments.
     throw new DataDirectoryError(
       `files in ${member} were deleted again each time this member wrote them back; the next start puts a complete copy in place`,
     );
@@ -127,7 +137,7 @@ export async function saveHeldFiles(
   // From here on, it is the member itself that moves its directories.
   held.releaseDirectories();
   // Whatever deleted the files may strike again, and the swap keeps the copy inside member/.
-  const isComplete = await swapIn(paths, copy, "damaged", platform).then(
+  const isComplete = await adoptStaged(paths, platform, "damaged").then(
     () => held.missingPaths().length === 0,
     (error: Error) => {
       if (((error.cause ?? error) as NodeJS.ErrnoException).code === "ENOENT") return false;

@@ -4,14 +4,15 @@ import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
+import { stagedIn, withdraw } from "@quorate/lifecycle";
 import { silentLog } from "@quorate/platform";
 import { machinePlatform } from "../offline-tools/staging-directory.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
-import { adoptStaged, requireSpaceToAdopt, stagedIn, withdraw } from "./staging-and-quarantine.ts";
+import { adoptStaged, filesOf, requireSpaceToAdopt } from "./staging-and-quarantine.ts";
 
 const root = fs.mkdtempSync(join(tmpdir(), "directories-"));
 after(() => fs.rmSync(root, { recursive: true }));
-const platform = machinePlatform(silentLog);
+const platform = filesOf(machinePlatform(silentLog));
 
 /**
  * Creates a member with two WAL segments, and a staged directory with one. Each file's contents identify its origin.
@@ -69,7 +70,7 @@ for (const isLogElsewhere of [false, true]) {
       const at = paths(isLogElsewhere);
       isDone = await takeOverUntil(count, at);
       await adoptStaged(at, platform);
-      assert.equal(stagedIn(at.dataDirectory), null);
+      assert.equal(stagedIn(at.dataDirectory, platform.disk), null);
       assert.deepEqual(contents(`${at.dataDirectory}/member/db`), ["data new"], `step ${count}`);
       assert.deepEqual(contents(at.walDirectory), ["1.wal new"], `step ${count}`);
       const aside = contents(`${at.dataDirectory}/aside`).map((line) => line.replace(/^[\w-]+\//, ""));
@@ -90,8 +91,8 @@ test("a running member is not modified, and its staged directory can be withdraw
   const lock = await DirectoryLock.acquire(`${at.dataDirectory}/member`);
   await assert.rejects(adoptStaged(at, platform), { kind: "DirectoryLock" });
   lock.release();
-  assert.ok(withdraw(at.dataDirectory, "restored"));
-  assert.ok(!withdraw(at.dataDirectory, "restored"));
+  assert.ok(withdraw(at.dataDirectory, "restored", platform));
+  assert.ok(!withdraw(at.dataDirectory, "restored", platform));
   await adoptStaged(at, platform);
   assert.deepEqual(contents(at.dataDirectory), ["member/db/data old", "member/wal/1.wal old", "member/wal/2.wal old"]);
 });

@@ -1,82 +1,28 @@
 /**
- * Runs the data directory operations of lifecycle/src/directory on the real disk, under the member's lock:
- * - writing marker files;
- * - staging: preparing a new member directory that will replace the current one;
- * - adopting: replacing the current member directory with the staged one;
+ * Runs the operations of lifecycle/src/directory on the real disk. Those that replace a member's files take its locks:
+ * - adopting: replacing the current member directory with a staged one;
  * - quarantining: moving the current member's files aside.
  */
-import { closeSync, copyFileSync, existsSync, fsyncSync, openSync, readdirSync, rmSync, statSync } from "node:fs";
-import type { Marker, MemberPaths, StagedKind } from "@quorate/lifecycle";
+
+import { copyFileSync, existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { join } from "node:path";
+import type { MemberPaths } from "@quorate/lifecycle";
 import * as lifecycle from "@quorate/lifecycle";
 import type { Platform, WalIdentity } from "@quorate/member";
-import type { Log } from "@quorate/platform";
 import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
-import { NodeDisk } from "../system/disk.ts";
 import { mountKindOf } from "../system/mounts.ts";
 import { volumeSpace } from "../system/volume-space.ts";
 import { makeDurably } from "./open-data-directory.ts";
 
 type FileDeps = Pick<Platform, "clock" | "disk" | "log">;
 
-/** Runs `lifecycle.writeMarker` on the real disk. */
-export function writeMarker(dataDirectory: string, marker: Marker, text: string, log: Log): void {
-  lifecycle.writeMarker(dataDirectory, marker, text, { disk: new NodeDisk(), log });
-}
-
-/** Runs `lifecycle.removeMarker` on the real disk. */
-export function removeMarker(dataDirectory: string, marker: Marker, log: Log): void {
-  lifecycle.removeMarker(dataDirectory, marker, { disk: new NodeDisk(), log });
-}
-
 /**
- * Returns the kind of the staged directory (a prepared replacement for the member's files), or null if there is none.
- */
-export function stagedIn(dataDirectory: string): StagedKind | null {
-  return lifecycle.stagedIn(dataDirectory, new NodeDisk());
-}
-
-/**
- * Atomically removes a staged directory (a prepared replacement for the member's files). Returns false if it does not
- * exist, for example because it has already replaced those files.
- */
-export function withdraw(dataDirectory: string, kind: StagedKind): boolean {
-  return lifecycle.withdraw(dataDirectory, kind, { disk: new NodeDisk(), removeAll });
-}
-
-/**
- * Registers `directory` as the pending replacement for the member's files, superseding any earlier replacement.
- * `directory` must be durable and on the same file system as the data directory. Throws file system errors.
- */
-export function stage(directory: string, dataDirectory: string, kind: StagedKind, platform: FileDeps): void {
-  lifecycle.stage(directory, dataDirectory, kind, filesOf(platform));
-}
-
-/** Runs `lifecycle.buildFollower` on the real disk. */
-export function buildFollower(dataDirectory: string, identity: Omit<WalIdentity, "kind">, platform: Platform): string {
-  return lifecycle.buildFollower(dataDirectory, identity, filesOf(platform), platform);
-}
-
-/** Runs `lifecycle.discardFollower` on the real disk. */
-export function discardFollower(dataDirectory: string): void {
-  lifecycle.discardFollower(dataDirectory, { removeAll });
-}
-
-/**
- * Replaces the member's files with the directory that {@link stage} has prepared, if there is one. `why` is as for
+ * Replaces the member's files with the directory that `stage` has prepared, if there is one. `why` is as for
  * `lifecycle.adopt`. Rejects with DirectoryLockError or a file system error.
  */
 export async function adoptStaged(paths: MemberPaths, platform: FileDeps, why?: string): Promise<void> {
-  const kind = stagedIn(paths.dataDirectory);
+  const kind = lifecycle.stagedIn(paths.dataDirectory, platform.disk);
   if (kind !== null) await whileLocked(paths, platform, () => lifecycle.adopt(paths, kind, filesOf(platform), why));
-}
-
-/**
- * Replaces the member's files with `directory` at once, and names the old ones `why`. Rejects like {@link adoptStaged}.
- * The directory waits under the name of any claimed one, so that an earlier release would adopt it too.
- */
-export async function swapIn(paths: MemberPaths, directory: string, why: string, platform: FileDeps): Promise<void> {
-  stage(directory, paths.dataDirectory, "following", platform);
-  await adoptStaged(paths, platform, why);
 }
 
 /**
@@ -92,11 +38,6 @@ export function quarantineDirectoryOf(dataDirectory: string): string {
   return lifecycle.quarantineDirectoryOf(dataDirectory, { mountKindOf });
 }
 
-/** Returns why mount points or symbolic links prevent replacing the member's files, or null if they do not. */
-export function layoutProblem(paths: MemberPaths, platform: FileDeps): string | null {
-  return lifecycle.layoutProblem(paths, filesOf(platform));
-}
-
 /**
  * Throws ENOSPC unless the volume of member/ has enough free space to replace the member's files with `directory`. The
  * replacement may copy two things onto that volume: `directory` itself, and a WAL that is stored elsewhere. The check
@@ -105,8 +46,8 @@ export function layoutProblem(paths: MemberPaths, platform: FileDeps): string | 
 export function requireSpaceToAdopt(paths: MemberPaths, directory: string): void {
   const member = `${paths.dataDirectory}/member`;
   const copiedBytes =
-    (lifecycle.isMemberApart(paths.dataDirectory, { mountKindOf }) ? bytesIn(directory) : 0) +
-    (lifecycle.isWalApart(paths, { mountKindOf }) ? bytesIn(paths.walDirectory, /\.wal$/) : 0);
+    (lifecycle.isMemberApart(paths.dataDirectory, { mountKindOf }) ? bytesOf(filesBelow(directory)) : 0) +
+    (lifecycle.isWalApart(paths, { mountKindOf }) ? bytesOf(filesBelow(paths.walDirectory, /\.wal$/)) : 0);
   if (copiedBytes === 0 || !existsSync(member)) return;
   const neededBytes = copiedBytes + SPARE_BYTES;
   const { freeBytes } = volumeSpace(member);
@@ -117,56 +58,76 @@ export function requireSpaceToAdopt(paths: MemberPaths, directory: string): void
 /** A margin for directory entries and for partly used file system blocks. */
 const SPARE_BYTES = 1024 * 1024;
 
-function bytesIn(directory: string, pattern = /./): number {
-  const entries = existsSync(directory) ? readdirSync(directory, { withFileTypes: true }) : [];
-  // Skip lost+found, because only root can read it.
-  return entries
-    .filter(({ name }) => name !== "lost+found" && pattern.test(name))
-    .reduce((sum, entry) => {
-      const path = `${directory}/${entry.name}`;
-      return sum + (entry.isDirectory() ? bytesIn(path) : (statSync(path, { throwIfNoEntry: false })?.size ?? 0));
-    }, 0);
+export interface FileStatus {
+  readonly path: string;
+  readonly sizeBytes: number;
+  readonly modifiedMs: number;
 }
 
-async function whileLocked(paths: MemberPaths, platform: FileDeps, work: () => void): Promise<void> {
-  const { dataDirectory, walDirectory } = paths;
-  makeDurably(`${dataDirectory}/member`, platform);
-  const locks = [await DirectoryLock.acquire(`${dataDirectory}/member`)];
+/**
+ * Lists the files in and below the entries of `directory` that match `pattern`, except lock files and lost+found, which
+ * only root can read. Tolerates files and directories that are removed concurrently.
+ */
+export function filesBelow(directory: string, pattern: RegExp = /./): FileStatus[] {
+  let names: string[] = [];
   try {
-    // A member with another data directory may be running on this --wal-dir.
-    if (lifecycle.hasWalElsewhere(paths) && existsSync(walDirectory))
-      locks.push(await DirectoryLock.acquire(walDirectory));
-    work();
+    names = readdirSync(directory).filter((name) => pattern.test(name) && name !== "lost+found" && !isLockName(name));
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+  }
+  return names.flatMap((name) => {
+    const path = join(directory, name);
+    const status = statSync(path, { throwIfNoEntry: false });
+    if (status === undefined) return [];
+    return status.isDirectory() ? filesBelow(path) : [{ path, sizeBytes: status.size, modifiedMs: status.mtimeMs }];
+  });
+}
+
+export function bytesOf(files: readonly FileStatus[]): number {
+  return files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+}
+
+/** Runs `work` with the locks of the existing `directories`. Rejects like `work`, or with DirectoryLockError. */
+export async function withLocks<Result>(directories: string[], work: () => Result | Promise<Result>): Promise<Result> {
+  const locks: DirectoryLock[] = [];
+  try {
+    for (const directory of directories) locks.push(await DirectoryLock.acquire(directory));
+    return await work();
   } finally {
     for (const lock of locks) lock.release();
   }
 }
 
-/** Returns the file operations that packages/lifecycle needs, on the real disk. */
-export function filesOf(platform: FileDeps): lifecycle.Files {
-  const { clock, disk, log } = platform;
+async function whileLocked(paths: MemberPaths, platform: FileDeps, work: () => void): Promise<void> {
+  const member = `${paths.dataDirectory}/member`;
+  makeDurably(member, platform);
+  // A member with another data directory may be running on this --wal-dir.
+  const isShared = lifecycle.hasWalElsewhere(paths) && existsSync(paths.walDirectory);
+  await withLocks(isShared ? [member, paths.walDirectory] : [member], work);
+}
+
+/** Adds to `platform` the file operations that packages/lifecycle needs, on the real disk. */
+export function filesOf<Deps extends FileDeps>(platform: Deps): Deps & lifecycle.Files {
   return {
-    clock,
-    disk,
-    log,
+    ...platform,
     isLockName,
     mountKindOf,
-    removeAll,
-    copyFile,
+    removeAll: (path) => rmSync(path, { recursive: true, force: true }),
     makeDurably: (directory) => makeDurably(directory, platform),
+    copyFile(from, to) {
+      copyFileSync(from, to);
+      const file = platform.disk.open(to, "write");
+      try {
+        file.sync();
+      } finally {
+        file.close();
+      }
+    },
   };
 }
 
-function removeAll(path: string): void {
-  rmSync(path, { recursive: true, force: true });
-}
-
-function copyFile(from: string, to: string): void {
-  copyFileSync(from, to);
-  const file = openSync(to, "r+");
-  try {
-    fsyncSync(file);
-  } finally {
-    closeSync(file);
-  }
+/** Stages the directory of a member that has no data yet, and will get it from the leader of this cluster. */
+export function stageFollower(dataDirectory: string, identity: Omit<WalIdentity, "kind">, platform: Platform): void {
+  const files = filesOf(platform);
+  lifecycle.stage(lifecycle.buildFollower(dataDirectory, identity, files, platform), dataDirectory, "following", files);
 }

@@ -7,11 +7,11 @@ import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import type { Resync } from "@quorate/lifecycle";
 import { hasWalElsewhere, type MemberPaths } from "@quorate/lifecycle";
 import { displacedBy, resyncPauseMs } from "@quorate/lifecycle/observer/resync";
-import { DataDirectoryError, databasesIn, MemberIdFile, type Platform } from "@quorate/member";
+import { DataDirectoryError, MemberIdFile, type Platform } from "@quorate/member";
 import { sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import { hasDatabase } from "../data-directory/database-directories.ts";
-import { quarantine, quarantineDirectoryOf } from "../data-directory/staging-and-quarantine.ts";
+import { bytesOf, filesBelow, quarantine, quarantineDirectoryOf } from "../data-directory/staging-and-quarantine.ts";
 
 /** Matches the directories that may be deleted. Those from before a recovery may hold writes that are still to be merged. */
 const SUFFIX = /-observer-(?!superseded)[a-z]+$/;
@@ -39,7 +39,8 @@ export async function quarantineForResync(
   const quarantined = earlier.map((path) => ({
     path,
     isCorrupt: path.endsWith("-damaged"),
-    sizeBytes: () => databaseBytes(`${path}/member`, platform.disk),
+    // The WAL does not count, because its segments are preallocated.
+    sizeBytes: () => bytesOf(filesBelow(`${path}/member`, /^db(\.|$)/)),
   }));
   for (const { path } of hasData ? displacedBy(cause, quarantined) : []) rmSync(path, { recursive: true, force: true });
   const pauseMs = resyncPauseMs(cause, clock.wallMs() - lastMs);
@@ -57,12 +58,4 @@ function rejectUnknownWal(paths: MemberPaths, { disk, log }: Pick<Platform, "dis
   throw new DataDirectoryError(
     `${walDirectory} has a WAL that the observer in ${dataDirectory} has never opened, and which may be a member's: give the observer an empty --wal-dir`,
   );
-}
-
-/** Returns the size of the database files. The WAL is excluded, because its segments are preallocated. */
-function databaseBytes(memberDirectory: string, disk: Platform["disk"]): number {
-  // A crash may have left the directory partly created or partly removed.
-  const databases = existsSync(memberDirectory) ? databasesIn(disk, memberDirectory) : [];
-  const files = databases.flatMap((each) => readdirSync(each).map((name) => `${each}/${name}`));
-  return files.reduce((sum, file) => sum + statSync(file).size, 0);
 }

@@ -2,6 +2,7 @@
  * `quorate utl defrag` and `migrate`: operations on the database of a stopped member, under the same lock that a
  * running member holds.
  */
+
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import type { MemberPaths } from "@quorate/lifecycle";
@@ -10,15 +11,16 @@ import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error
 import { compareVersions, parseVersion, VERSIONS, type Version } from "@quorate/membership";
 import type { Storage } from "@quorate/mvcc";
 import type { Log } from "@quorate/platform";
+import { settled } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import { DatabaseDirectories } from "../data-directory/database-directories.ts";
+import { DatabaseDirectories, hasDatabase } from "../data-directory/database-directories.ts";
 import { etcdObstacle } from "../data-directory/open-data-directory.ts";
 import { salvageAdvice } from "../data-directory/salvage-advice.ts";
 import { DirectoryLock, DirectoryLockError, lockPathsIn } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
-import { withSalvageAdvice } from "./errors.ts";
+import { EtcdRunningError, withSalvageAdvice } from "./errors.ts";
 
-interface StoppedMemberOptions {
+export interface StoppedMemberOptions {
   /** The data directory. */
   readonly directory: string;
   /** How long to wait for a process that is using the directory; 0 waits forever. */
@@ -28,14 +30,13 @@ interface StoppedMemberOptions {
   readonly log: Log;
 }
 
+type Work<Result> = (storage: Storage) => Result | Promise<Result>;
+
 /**
  * Runs `work` with exclusive access to the database. Rejects with RefusedError if the directory has no usable database,
  * with DirectoryLockError if it is still in use after the timeout, or with the error of `work`.
  */
-export function withStoppedMember<Result>(
-  options: StoppedMemberOptions,
-  work: (storage: Storage) => Result | Promise<Result>,
-): Promise<Result> {
+export function withStoppedMember<Result>(options: StoppedMemberOptions, work: Work<Result>): Promise<Result> {
   return withSalvageAdvice(pathsOf(options), () => withDatabase(options, work));
 }
 
@@ -43,22 +44,15 @@ function pathsOf({ directory }: StoppedMemberOptions): MemberPaths {
   return { dataDirectory: directory, walDirectory: `${directory}/member/wal` };
 }
 
-async function withDatabase<Result>(
-  { directory, timeoutMs, isPrivate = false, log }: StoppedMemberOptions,
-  work: (storage: Storage) => Result | Promise<Result>,
-): Promise<Result> {
+async function withDatabase<Result>(options: StoppedMemberOptions, work: Work<Result>): Promise<Result> {
+  const { directory, timeoutMs, isPrivate = false, log } = options;
   const memberDirectory = resolve(directory, "member");
   const obstacle = etcdObstacle({ memberDirectory, walDirectory: null, disk: new NodeDisk() });
   if (obstacle !== null) throw new RefusedError(obstacle);
-  const databases = existsSync(memberDirectory)
-    ? new DatabaseDirectories(memberDirectory, `${memberDirectory}/snap`, log)
-    : null;
-  if (databases === null || !databases.hasState()) {
+  if (!existsSync(memberDirectory) || !hasDatabase(memberDirectory))
     throw new RefusedError(`stat ${directory}/member/db: no such file or directory`);
-  }
-  const lock = isPrivate
-    ? null
-    : await retryWhileBusy(timeoutMs, isInUse, () => DirectoryLock.acquire(memberDirectory));
+  const databases = new DatabaseDirectories(memberDirectory, `${memberDirectory}/snap`, log);
+  const lock = isPrivate ? null : await retryWhileBusy(timeoutMs, () => DirectoryLock.acquire(memberDirectory));
   try {
     await databases.convert();
     const storages = databases.open();
@@ -80,12 +74,11 @@ const RETRY_MS = 100;
 /**
  * Waits for a directory that another process is using, such as a member that is still shutting down.
  *
- * Retries `attempt` for `timeoutMs` while it fails with an error for which `isBusy` returns true. A timeout of 0
+ * Retries `attempt` for `timeoutMs` while it fails because a member or an etcd has locked a file. A timeout of 0
  * retries forever, and undefined tries only once. Rejects with the last attempt's error.
  */
 export async function retryWhileBusy<Result>(
   timeoutMs: number | undefined,
-  isBusy: (error: unknown) => boolean,
   attempt: () => Promise<Result>,
 ): Promise<Result> {
   const endMs = timeoutMs === 0 ? Number.POSITIVE_INFINITY : performance.now() + (timeoutMs ?? 0);
@@ -93,15 +86,11 @@ export async function retryWhileBusy<Result>(
     try {
       return await attempt();
     } catch (error) {
-      if (!isBusy(error) || performance.now() + RETRY_MS > endMs) throw error;
+      const isBusy = error instanceof DirectoryLockError || error instanceof EtcdRunningError;
+      if (!isBusy || performance.now() + RETRY_MS > endMs) throw error;
       await new Promise((wake) => setTimeout(wake, RETRY_MS));
     }
   }
-}
-
-/** True if the error means that another process holds the directory lock. A predicate for {@link retryWhileBusy}. */
-export function isInUse(error: unknown): boolean {
-  return error instanceof DirectoryLockError;
 }
 
 /** Resolves with true if a process holds the data directory's lock. Rejects with file system errors. */
@@ -111,7 +100,7 @@ export async function isRunningIn(dataDirectory: string): Promise<boolean> {
     (await DirectoryLock.acquire(`${dataDirectory}/member`)).release();
     return false;
   } catch (error) {
-    if (isInUse(error) && (error as Error).cause === undefined) return true;
+    if (error instanceof DirectoryLockError && error.cause === undefined) return true;
     throw error;
   }
 }
@@ -132,17 +121,12 @@ export async function defragmentDirectory(options: StoppedMemberOptions): Promis
       "current-db-size-bytes": beforeBytes,
       "current-db-size-in-use-bytes": storage.sizeInUseBytes(),
     });
-    return new Promise<void>((done, failed) => {
-      storage.defragment((error) => {
-        if (error !== null) return failed(error);
-        log.info("finished defragmenting directory", {
-          path,
-          "current-db-size-bytes-diff": storage.sizeBytes() - beforeBytes,
-          "current-db-size-bytes": storage.sizeBytes(),
-          "current-db-size-in-use-bytes": storage.sizeInUseBytes(),
-        });
-        done();
-      });
+    await settled((done) => storage.defragment(done));
+    log.info("finished defragmenting directory", {
+      path,
+      "current-db-size-bytes-diff": storage.sizeBytes() - beforeBytes,
+      "current-db-size-bytes": storage.sizeBytes(),
+      "current-db-size-in-use-bytes": storage.sizeInUseBytes(),
     });
   });
 }

@@ -12,7 +12,7 @@ import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error
 import { openUnlinked } from "../system/unlinked-file.ts";
 import type { Decrypter, Encrypter } from "./age-library.ts";
 import { withFile, withSystemErrors } from "./errors.ts";
-import { headOf, isAge } from "./file-type-detection.ts";
+import { headOf } from "./file-type-detection.ts";
 import { availableBytesIn } from "./gzipped-snapshot.ts";
 
 /** The result of `BuiltInCa.exportState`: the CA's files and the certificate registry, as text by file name. */
@@ -25,11 +25,6 @@ export const WITHOUT_CA_ADVICE =
 const READ_BYTES = 256 * 1024;
 /** The limit on a file's header, which the library reads into memory. Sixteen post-quantum recipients need 25 KiB. */
 const HEADER_BYTES_MAX = 1024 * 1024;
-
-/** Detects the age format by the file's contents instead of its name. Returns false for an unreadable file. */
-export function isEncrypted(path: string): boolean {
-  return isAge(headOf(path));
-}
 
 /**
  * Encrypts the file `from` into the new file `to`, with mode 0600. The caller must remove that file, even after a
@@ -77,7 +72,9 @@ export async function decryptToUnlinked(
     return descriptor;
   } catch (error) {
     closeSync(descriptor);
-    throw explained(path, error as Error);
+    if (error instanceof RefusedError) throw error;
+    if (!isForOthers(error as Error)) throw damaged(path, error as Error);
+    throw new RefusedError(`${path} is not encrypted to any key in --identity`, { cause: error });
   }
 }
 
@@ -106,13 +103,6 @@ export async function decryptCa(path: string, payload: Uint8Array, identities: r
 /** True if no identity fits. The library's errors differ only in their messages. */
 function isForOthers({ message }: Error): boolean {
   return message.startsWith("no identity matched");
-}
-
-/** Converts an error of the library into a sentence. */
-function explained(subject: string, cause: Error): Error {
-  if (cause instanceof RefusedError) return cause;
-  if (!isForOthers(cause)) return damaged(subject, cause);
-  return new RefusedError(`${subject} is not encrypted to any key in --identity`, { cause });
 }
 
 /** Authenticated encryption cannot tell a truncated file from a modified one. */

@@ -50,28 +50,21 @@ export function withFile<Result>(operation: string, path: string, action: () => 
 }
 
 /** Runs `action`, and converts a system error into a {@link RefusedError} with Node's message. */
-export async function withSystemErrors<Result>(action: () => Promise<Result>): Promise<Result> {
-  try {
-    return await action();
-  } catch (error) {
-    if (!isOfSystem(error)) throw error;
-    throw new RefusedError((error as Error).message, { cause: error });
-  }
+export function withSystemErrors<Result>(action: () => Promise<Result>): Promise<Result> {
+  return action().catch((error: Error) => {
+    throw isOfSystem(error) ? new RefusedError(error.message, { cause: error }) : error;
+  });
 }
 
 /**
  * Runs `action`. If it fails because the member's files are corrupt, rejects with a {@link RefusedError} that explains
  * how to salvage them.
  */
-export async function withSalvageAdvice<Result>(paths: MemberPaths, action: () => Promise<Result>): Promise<Result> {
-  try {
-    return await action();
-  } catch (error) {
-    const advice =
-      isCorruption(error) || isCorruption((error as Error).cause) ? salvageAdvice(paths) : formatAdvice(error, paths);
-    if (advice === null) throw error;
-    throw new RefusedError(`${(error as Error).message}; ${advice}`, { cause: error });
-  }
+export function withSalvageAdvice<Result>(paths: MemberPaths, action: () => Promise<Result>): Promise<Result> {
+  return action().catch((error: Error) => {
+    const advice = isCorruption(error) || isCorruption(error.cause) ? salvageAdvice(paths) : formatAdvice(error, paths);
+    throw advice === null ? error : new RefusedError(`${error.message}; ${advice}`, { cause: error });
+  });
 }
 
 function isOfSystem(error: unknown): boolean {

@@ -10,66 +10,38 @@
  * lagging follower. The Quorate directory is opened as at startup, which runs crash recovery, and is otherwise
  * unchanged.
  */
+
 import { writeEtcdLog, writeSnapFile } from "@quorate/etcd-wal";
 import { exportObstacle, inspect } from "@quorate/lifecycle";
-import { closeDatabase } from "@quorate/lifecycle/disaster-recovery/database-steps";
+import { closeFiles } from "@quorate/lifecycle/disaster-recovery/database-steps";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { changesAfter, type Platform, type RaftLogStorage } from "@quorate/member";
 import { encodeV2Store } from "@quorate/membership";
 import type { SnapshotInfo } from "@quorate/mvcc";
-import { assert, type Disk, type Log } from "@quorate/platform";
+import { assert, type Disk, settled } from "@quorate/platform";
 import { type Entry, type Index, index, nextIndex, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import type { Config } from "../config/config.ts";
 import { type OpenedMember, openDataDirectory } from "../data-directory/open-data-directory.ts";
-import { isInUse, retryWhileBusy } from "./defrag-and-migrate.ts";
+import { retryWhileBusy } from "./defrag-and-migrate.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
-import type { MigrationSummary } from "./import-etcd.ts";
-import { configOfDirectory, machinePlatform, stagingDirectory } from "./staging-directory.ts";
-
-export interface ExportOptions {
-  /** The Quorate data directory. */
-  readonly from: string;
-  /** Quorate's WAL directory, if --wal-dir was used. */
-  readonly fromWalDirectory?: string;
-  /** The data directory for etcd. It must not exist, or be empty. */
-  readonly to: string;
-  /** The WAL directory for etcd, which must be missing or empty. Default: member/wal in etcd's data directory. */
-  readonly walDirectory?: string;
-  /** How long to wait for a Quorate member that is using the directory; 0 waits forever. Default: no waiting. */
-  readonly timeoutMs?: number;
-  readonly log: Log;
-}
+import type { MigrationOptions, MigrationSummary } from "./import-etcd.ts";
+import { configOfDirectory, createDataDirectory, machinePlatform } from "./staging-directory.ts";
 
 /**
  * Exports the member to an etcd data directory. A failed export leaves no files behind. Rejects with RefusedError, with
  * DirectoryLockError if the member is running, or with the error that starting the member would raise.
  */
-export function exportEtcd(options: ExportOptions): Promise<MigrationSummary> {
-  const paths = configOfDirectory(options.from, options.fromWalDirectory);
-  return withSystemErrors(() => withSalvageAdvice(paths, () => exportMember(options)));
-}
-
-async function exportMember(options: ExportOptions): Promise<MigrationSummary> {
-  const platform = machinePlatform(options.log);
-  const member = await openForExport(
-    configOfDirectory(options.from, options.fromWalDirectory),
-    options.timeoutMs,
-    platform,
-  );
-  try {
-    const theirs = await stagingDirectory(options.to, options.walDirectory, platform.disk);
-    try {
-      const summary = await writeEtcdMember(member, `${theirs.directory}/member`, theirs.walDirectory, platform.disk);
-      theirs.commit();
-      return summary;
-    } catch (error) {
-      theirs.discard();
-      throw error;
-    }
-  } finally {
-    await close(member);
-  }
+export function exportEtcd(options: MigrationOptions): Promise<MigrationSummary> {
+  const { from, fromWalDirectory, to, walDirectory, timeoutMs, log } = options;
+  const config = configOfDirectory(from, fromWalDirectory);
+  const platform = machinePlatform(log);
+  const run = async (): Promise<MigrationSummary> => {
+    const opened = await openForExport(config, timeoutMs, platform);
+    const build = (member: string, wal: string) => writeEtcdMember(opened, member, wal, platform.disk);
+    return createDataDirectory({ dataDirectory: to, walDirectory }, platform.disk, build).finally(() => close(opened));
+  };
+  return withSystemErrors(() => withSalvageAdvice(config, run));
 }
 
 /**
@@ -82,52 +54,42 @@ export async function openForExport(
   platform: Platform,
 ): Promise<OpenedMember> {
   const from = config.dataDirectory;
-  const obstacle = (): RefusedError | null => {
+  const obstacle = (): string | null => {
     const why = exportObstacle(inspect(platform.disk, config));
-    return why === null
-      ? null
-      : new RefusedError(`the member in ${from} cannot run as it is, not even as etcd: ${why}`);
+    return why && `the member in ${from} cannot run as it is, not even as etcd: ${why}`;
   };
   const known = obstacle();
-  if (known !== null) throw known;
+  if (known !== null) throw new RefusedError(known);
   if (!Wal.exists({ disk: platform.disk, directory: config.walDirectory })) {
     throw new RefusedError(
       `${from} is not the data directory of a Quorate member: there is no WAL in ${config.walDirectory}`,
     );
   }
-  const member = await retryWhileBusy(timeoutMs, isInUse, () => {
+  const member = await retryWhileBusy(timeoutMs, () => {
     return openDataDirectory(config, platform, () => {
       throw new RefusedError(`${from} has no entries: this member has never run, start a new one instead`);
     });
   });
   // Check again for marker files that forbid an export, because the member may have written one while this process
   // waited for the directory lock.
-  const marked = obstacle() ?? witnessObstacle(member, config);
-  if (marked === null && !member.parts.isObserver) return member;
+  const problem = obstacle() ?? contentsObstacle(member, config);
+  if (problem === null) return member;
   await close(member);
-  throw (
-    marked ??
-    new RefusedError(
-      `${from} is an observer's, and etcd has no observers: export a member's, or give etcd a snapshot by "quorate ctl snapshot save"`,
-    )
-  );
+  throw new RefusedError(problem);
 }
 
-/** etcd cannot decode a witness, whether in the database or in the entries that it would have to apply. */
-function witnessObstacle({ parts }: OpenedMember, { dataDirectory, maxLearners }: Config): RefusedError | null {
+/** etcd has no observers, and cannot decode a witness, whether in the database or in the entries that it would apply. */
+function contentsObstacle({ parts }: OpenedMember, { dataDirectory, maxLearners }: Config): string | null {
   const { isObserver, logStorage, state } = parts;
-  if (isObserver) return null;
+  if (isObserver)
+    return `${dataDirectory} is an observer's, and etcd has no observers: export a member's, or give etcd a snapshot by "quorate ctl snapshot save"`;
   const applied = index(state.backend.flushedIndex);
   const changes = changesAfter(applied, entriesBetween(logStorage, applied, logStorage.lastIndex()));
   if (state.membership.after(changes, maxLearners).witness !== null) {
-    return new RefusedError(
-      `the cluster of ${dataDirectory} has a witness, which etcd does not support: start the member, run "quorate cluster witness --remove", and stop it again`,
-    );
+    return `the cluster of ${dataDirectory} has a witness, which etcd does not support: start the member, run "quorate cluster witness --remove", and stop it again`;
   }
   if (state.membership.witness === null && !changes.some((change) => "witness" in change)) return null;
-  return new RefusedError(
-    `the database in ${dataDirectory} has not applied the removal of the witness yet: start the member, and stop it when it is ready`,
-  );
+  return `the database in ${dataDirectory} has not applied the removal of the witness yet: start the member, and stop it when it is ready`;
 }
 
 /** Writes etcd's files into the two directories, which must exist. The caller must fsync the directories. */
@@ -142,7 +104,8 @@ export async function writeEtcdMember(
   const { clusterId } = membership;
   const snapDirectory = `${memberDirectory}/snap`;
   disk.makeDirectory(snapDirectory);
-  const { appliedIndex, appliedTerm, revision } = await writeDatabase(member, `${snapDirectory}/db`);
+  const cut = await settled<SnapshotInfo>((done) => state.backend.storage.writeSnapshot(`${snapDirectory}/db`, done));
+  const { appliedIndex, appliedTerm, revision } = cut;
   const start = { index: index(appliedIndex), term: appliedTerm as Term, confState };
   if (appliedIndex > 0) writeSnapFile(disk, snapDirectory, { data: encodeV2Store(membership), metadata: start });
   disk.syncDirectory(snapDirectory);
@@ -166,19 +129,7 @@ function entriesBetween(logStorage: RaftLogStorage, after: Index, last: Index): 
   return entries;
 }
 
-function writeDatabase({ parts }: OpenedMember, path: string): Promise<SnapshotInfo> {
-  return new Promise((resolve, reject) => {
-    parts.state.backend.storage.writeSnapshot(path, (error, cut) => (error === null ? resolve(cut!) : reject(error)));
-  });
-}
-
-/** Closes the WAL and the database, and keeps the locks. */
-export async function closeFiles({ parts }: OpenedMember): Promise<void> {
-  await new Promise<void>((resolve) => parts.wal.close(resolve));
-  return closeDatabase(parts.state.backend.storage);
-}
-
 async function close(member: OpenedMember): Promise<void> {
-  await closeFiles(member);
+  await closeFiles(member.parts);
   for (const lock of member.locks) lock.release();
 }

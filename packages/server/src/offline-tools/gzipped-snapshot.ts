@@ -1,12 +1,13 @@
-/** Decompresses a gzipped snapshot into a file, because reading a database needs random access. */
-import { closeSync, createReadStream, openSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
+/** Decompresses a gzipped snapshot into an unlinked file, because reading a database needs random access. */
+
+import { closeSync, createReadStream, writeFileSync } from "node:fs";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { freeBytes } from "../storage/storage-disk.ts";
+import { openUnlinked } from "../system/unlinked-file.ts";
 import { withFile, withSystemErrors } from "./errors.ts";
-import { foreignFormatOf, HEAD_BYTES, headOf, isGzip } from "./file-type-detection.ts";
+import { foreignFormatOf, HEAD_BYTES } from "./file-type-detection.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
 /**
@@ -15,14 +16,6 @@ const CHUNK_BYTES = 1024 * 1024;
  */
 const RESERVE_BYTES_MAX = 256 * 1024 * 1024;
 
-/**
- * Detects gzip by the file's contents instead of its name. Returns false for an unreadable file, so that the caller
- * reports the error when it opens the file.
- */
-export function isGzipped(path: string): boolean {
-  return isGzip(headOf(path));
-}
-
 /** Returns how many bytes an unpacked or decrypted snapshot may take in `directory`. */
 export function availableBytesIn(directory: string): number {
   const free = freeBytes(directory);
@@ -30,23 +23,12 @@ export function availableBytesIn(directory: string): number {
 }
 
 /**
- * Decompresses `path` into the new file `to`, with mode 0600. The caller must remove that file. Rejects like
- * {@link gunzipInto}.
+ * Decompresses `path` into an unlinked file on the volume of `directory`, and resolves with that file's descriptor, which
+ * the caller must close. Rejects with RefusedError if the gzip stream is corrupt or truncated, contains another format
+ * such as tar, or would fill the disk, and with FileError if no file can be created in `directory`.
  */
-export async function gunzipTo(path: string, to: string): Promise<void> {
-  const descriptor = withFile("open", to, () => openSync(to, "wx", 0o600));
-  try {
-    await gunzipInto(path, descriptor, dirname(to));
-  } finally {
-    closeSync(descriptor);
-  }
-}
-
-/**
- * Decompresses `path` into an open file in `directory`. Rejects with RefusedError if the gzip stream is corrupt or
- * truncated, contains another format such as tar, or would fill the disk.
- */
-export async function gunzipInto(path: string, descriptor: number, directory: string): Promise<void> {
+export async function gunzipToUnlinked(path: string, directory: string): Promise<number> {
+  const descriptor = withFile("create a file in", directory, () => openUnlinked(directory));
   const availableBytes = availableBytesIn(directory);
   // The empty callback is safe: the pipeline propagates errors to its last stream, and the loop below receives them.
   const chunks: AsyncIterable<Buffer> = pipeline(
@@ -71,8 +53,10 @@ export async function gunzipInto(path: string, descriptor: number, directory: st
     }
   };
   await withSystemErrors(write).catch((error: NodeJS.ErrnoException) => {
+    closeSync(descriptor);
     if (error.code?.startsWith("Z_") !== true) throw error;
     const fault = error.code === "Z_BUF_ERROR" ? "truncated" : "corrupt";
     throw new RefusedError(`${path} is a ${fault} gzip file (${error.message}): copy it again`, { cause: error });
   });
+  return descriptor;
 }

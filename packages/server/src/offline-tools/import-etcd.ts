@@ -15,34 +15,24 @@
  * - the members are those that etcd ran with, whatever its tables say, or the directory is rejected
  *   (import-etcd-membership.ts).
  */
+
 import { existsSync, readdirSync } from "node:fs";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
 import { type EtcdLog, EtcdLogDamagedError, readEtcdLog, readSnapFile, snapFileName } from "@quorate/etcd-wal";
 import { FENCE_NAME } from "@quorate/lifecycle";
-import { closeDatabase, commitRows, databaseFromSnapshot } from "@quorate/lifecycle/disaster-recovery/database-steps";
-import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import {
-  AppliedState,
-  confStateIn,
-  confStateJson,
-  correctionsOf,
-  createWal,
-  membershipIn,
-  type Platform,
-} from "@quorate/member";
+  closeDatabase,
+  commitRows,
+  databaseFromSnapshot,
+  type FirstLog,
+  writeWal,
+} from "@quorate/lifecycle/disaster-recovery/database-steps";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
+import { AppliedState, confStateIn, correctionsOf, membershipIn, type Platform } from "@quorate/member";
 import { type MemberList, rolesOf, rolesText } from "@quorate/membership";
 import { BboltStorage } from "@quorate/mvcc";
 import { type Disk, type Log, silentLog } from "@quorate/platform";
-import {
-  type ConfState,
-  EMPTY_CONF_STATE,
-  type Entry,
-  type HardState,
-  type Index,
-  index,
-  type Snapshot,
-  type Term,
-} from "@quorate/raft";
+import { EMPTY_CONF_STATE, index, type Snapshot, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
@@ -50,20 +40,21 @@ import { retryWhileBusy } from "./defrag-and-migrate.ts";
 import { EtcdRunningError, withSystemErrors } from "./errors.ts";
 import { inBothForms, lastUnknownIndex } from "./etcd-entries.ts";
 import { checkedMembers, type EtcdRecords } from "./import-etcd-membership.ts";
-import { configOfDirectory, machinePlatform, stagingDirectory } from "./staging-directory.ts";
+import { configOfDirectory, createDataDirectory, machinePlatform } from "./staging-directory.ts";
 
-interface ImportOptions {
-  /** etcd's data directory. */
+/** The options of an import or an export. */
+export interface MigrationOptions {
+  /** The existing data directory. */
   readonly from: string;
-  /** etcd's WAL directory, if --wal-dir was used. */
+  /** Its WAL directory, if --wal-dir was used. */
   readonly fromWalDirectory?: string;
-  /** The new Quorate data directory. It must be missing or empty. */
+  /** The new data directory. It must be missing or empty. */
   readonly to: string;
   /** The new WAL directory, which must be missing or empty. Default: member/wal in the new data directory. */
   readonly walDirectory?: string;
-  /** How long to wait for an etcd that is using the directory; 0 waits forever. Default: no waiting. */
+  /** How long to wait for a server that is using `from`; 0 waits forever. Default: no waiting. */
   readonly timeoutMs?: number;
-  /** The size of the new WAL's segments. Default: see packages/wal. */
+  /** In an import, the size of the new WAL's segments. Default: see packages/wal. */
   readonly segmentBytes?: number;
   readonly log: Log;
 }
@@ -82,29 +73,21 @@ export interface MigrationSummary {
  * Imports the member. Rejects with RefusedError, EtcdLogDamagedError, EtcdLogMissingError, SnapshotCorruptError or
  * SnapshotError, whose messages name the file and the position in it. A failed import leaves no files behind.
  */
-export function importEtcd(options: ImportOptions): Promise<MigrationSummary> {
-  return withSystemErrors(() => importMember(options));
-}
-
-async function importMember(options: ImportOptions): Promise<MigrationSummary> {
+export function importEtcd(options: MigrationOptions): Promise<MigrationSummary> {
   const { from, fromWalDirectory, to, walDirectory, timeoutMs, segmentBytes, log } = options;
-  const platform: Platform = { ...machinePlatform(log), ...(segmentBytes === undefined ? {} : { segmentBytes }) };
+  const platform: Platform = { ...machinePlatform(log), segmentBytes };
   const etcd = etcdDirectoryOf(from, fromWalDirectory);
-  requireEtcdDirectory(etcd, platform.disk);
-  const isRunning = (error: unknown): boolean => error instanceof EtcdRunningError;
-  await retryWhileBusy(timeoutMs, isRunning, async () => requireNotInUse(etcd, log));
-  const source = readSource(etcd, platform.disk, log);
-  const ours = await stagingDirectory(to, walDirectory, platform.disk);
-  try {
-    const summary = await writeMember(source, `${ours.directory}/member`, ours.walDirectory, platform);
-    // Check etcd's file locks again, because an etcd may have been started on the directory during the import.
-    requireNotInUse(etcd, silentLog);
-    ours.commit();
-    return summary;
-  } catch (error) {
-    ours.discard();
-    throw error;
-  }
+  return withSystemErrors(async () => {
+    requireEtcdDirectory(etcd, platform.disk);
+    await retryWhileBusy(timeoutMs, async () => requireNotInUse(etcd, log));
+    const source = readSource(etcd, platform.disk, log);
+    return createDataDirectory({ dataDirectory: to, walDirectory }, platform.disk, async (member, wal) => {
+      const summary = await writeMember(source, member, wal, platform);
+      // Check etcd's file locks again, because an etcd may have been started on the directory during the import.
+      requireNotInUse(etcd, silentLog);
+      return summary;
+    });
+  });
 }
 
 /**
@@ -117,25 +100,20 @@ export async function writeMember(
   platform: Platform,
 ): Promise<MigrationSummary> {
   const revision = await importDatabase(source, `${memberDirectory}/db`, platform);
-  await importLog(source, walDirectory, platform);
   const { memberId, clusterId } = source.log.identity;
+  await writeWal(walDirectory, { kind: "new", memberId, clusterId, members: [], token: "" }, source, platform);
   return { memberId, clusterId, revision, appliedIndex: source.appliedIndex, lastIndex: source.lastIndex };
 }
 
 /** The contents of etcd's data directory. Everything except the database rows has been validated. */
-interface Source {
+interface Source extends FirstLog {
   readonly databasePath: string;
   /** Index of the last entry that the database has applied. */
   readonly appliedIndex: number;
   readonly appliedTerm: Term;
-  /** The members and the Raft configuration at the applied index. */
+  /** The members at the applied index. */
   readonly list: MemberList;
-  readonly confState: ConfState;
   readonly log: EtcdLog;
-  /** The imported Raft log starts after this entry, and consists of `entries`. */
-  readonly start: { readonly index: Index; readonly term: Term };
-  readonly entries: readonly Entry[];
-  readonly hardState: HardState;
   readonly lastIndex: number;
 }
 
@@ -233,7 +211,8 @@ interface EtcdDatabase extends Pick<EtcdRecords, "appliedIndex" | "stored" | "ta
  * before installing that snapshot.
  */
 function chooseDatabase(etcd: EtcdDirectory, startIndex: number, disk: Disk): EtcdDatabase {
-  for (const path of [etcd.databasePath, receivedDatabasePath(etcd, startIndex)]) {
+  const received = `${etcd.snapDirectory}/${startIndex.toString(16).padStart(16, "0")}.snap.db`;
+  for (const path of [etcd.databasePath, received]) {
     if (!existsSync(path)) continue;
     const database = readDatabase(path, disk);
     if (database.appliedIndex >= startIndex) return database;
@@ -291,33 +270,6 @@ async function importDatabase(source: Source, directory: string, platform: Platf
   }
 }
 
-async function importLog(source: Source, directory: string, platform: Platform): Promise<void> {
-  const { start, entries, hardState, confState, log } = source;
-  createWal({ kind: "new", ...log.identity, members: [], token: "" }, directory, platform);
-  const { disk, segmentBytes } = platform;
-  const { wal } = Wal.open({
-    disk,
-    directory,
-    log: platform.log,
-    ...(segmentBytes === undefined ? {} : { segmentBytes }),
-  });
-  try {
-    if (start.index > 0) {
-      const mark = { ...start, confState: Buffer.from(confStateJson(confState)) };
-      await saved((done) => wal.replaceWithSnapshot(mark, hardState, done));
-    }
-    if (entries.length > 0) await saved((done) => wal.save(entries, hardState, done));
-  } finally {
-    await new Promise<void>((resolve) => wal.close(resolve));
-  }
-}
-
-function saved(save: (done: (error: Error | null) => void) => void): Promise<void> {
-  return new Promise((resolve, reject) => {
-    save((error) => (error === null ? resolve() : reject(error)));
-  });
-}
-
 interface EtcdDirectory {
   readonly dataDirectory: string;
   readonly snapDirectory: string;
@@ -341,11 +293,6 @@ export function etcdDirectoryOf(dataDirectory: string, walDirectory: string | un
     databasePath: `${member}/snap/db`,
     walDirectory: walDirectory ?? `${member}/wal`,
   };
-}
-
-/** Path of a database that the leader sent as a snapshot at this index. */
-function receivedDatabasePath({ snapDirectory }: EtcdDirectory, index: number): string {
-  return `${snapDirectory}/${index.toString(16).padStart(16, "0")}.snap.db`;
 }
 
 /** @throws RefusedError if the directory is not that of an etcd member. */

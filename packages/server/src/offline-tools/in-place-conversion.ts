@@ -5,6 +5,7 @@
  *
  * A rejected conversion leaves the directory unchanged.
  */
+
 import { existsSync, lchownSync, readdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import {
@@ -19,19 +20,27 @@ import {
   isConversionUnfinished,
   type MemberPaths,
 } from "@quorate/lifecycle";
+import { closeFiles } from "@quorate/lifecycle/disaster-recovery/database-steps";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import type { Platform } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { Intervals, type Log, lacksSpace, silentLog } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { etcdLeftover } from "../data-directory/open-data-directory.ts";
-import { filesOf } from "../data-directory/staging-and-quarantine.ts";
+import { bytesOf, type FileStatus, filesBelow, filesOf } from "../data-directory/staging-and-quarantine.ts";
 import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
 import { convertInThread, type ImportSettings } from "./conversion-thread.ts";
-import { isInUse, retryWhileBusy } from "./defrag-and-migrate.ts";
+import { retryWhileBusy } from "./defrag-and-migrate.ts";
 import { EtcdRunningError, withSalvageAdvice, withSystemErrors } from "./errors.ts";
-import { closeFiles, openForExport, writeEtcdMember } from "./export-etcd.ts";
-import { etcdDirectoryOf, type MigrationSummary, readSource, requireNotInUse, writeMember } from "./import-etcd.ts";
+import { openForExport, writeEtcdMember } from "./export-etcd.ts";
+import {
+  etcdDirectoryOf,
+  type MigrationOptions,
+  type MigrationSummary,
+  readSource,
+  requireNotInUse,
+  writeMember,
+} from "./import-etcd.ts";
 import { configOfDirectory, machinePlatform } from "./staging-directory.ts";
 
 const REPORT_MS = 5000;
@@ -99,17 +108,15 @@ export async function importLocked(paths: ImportSettings, log: Log): Promise<voi
   const etcdFiles = (): FileStatus[] => [...filesBelow(etcd.snapDirectory), ...segmentsIn(walDirectory)];
   const before = etcdFiles();
   const took = stopwatch(platform);
-  const { summary, aside } = await convert(paths, "etcd", filesOf(platform), {
-    async build(directory) {
-      const source = readSource(etcd, platform.disk, log, paths.maxLearners);
-      log.info("checked etcd's WAL and database", { "last-index": source.lastIndex, took: took() });
-      return writeMember(source, directory, `${directory}/wal`, platform);
-    },
-    verify() {
-      requireNotInUse(etcd, silentLog);
-      if (JSON.stringify(etcdFiles()) === JSON.stringify(before)) return;
-      throw new EtcdRunningError(`an etcd has written to ${dataDirectory} during the conversion: stop it first`);
-    },
+  const build = (directory: string): Promise<MigrationSummary> => {
+    const source = readSource(etcd, platform.disk, log, paths.maxLearners);
+    log.info("checked etcd's WAL and database", { "last-index": source.lastIndex, took: took() });
+    return writeMember(source, directory, `${directory}/wal`, platform);
+  };
+  const { summary, aside } = await convert(paths, "etcd", filesOf(platform), build, () => {
+    requireNotInUse(etcd, silentLog);
+    if (JSON.stringify(etcdFiles()) === JSON.stringify(before)) return;
+    throw new EtcdRunningError(`an etcd has written to ${dataDirectory} during the conversion: stop it first`);
   });
   log.info("converted etcd's data directory; etcd's files were moved aside, and can be deleted", {
     "local-member-id": idText(summary.memberId),
@@ -149,7 +156,7 @@ function hasEtcdMemberBegun({ dataDirectory, walDirectory }: MemberPaths, { disk
 /**
  * Completes or rolls back an interrupted conversion. The work runs in the calling thread if `files` is given, and
  * otherwise in a worker thread. Rejects with DirectoryLockError, or with an error that has the message of a
- * ConversionPathError or of a file system error.
+ * RefusedError or of a file system error.
  */
 export function finishInPlace(paths: MemberPaths, log: Log, files?: Files): Promise<void> {
   const { dataDirectory, walDirectory } = paths;
@@ -160,34 +167,26 @@ export function finishInPlace(paths: MemberPaths, log: Log, files?: Files): Prom
   });
 }
 
-export interface ExportInPlaceOptions {
+export interface ExportInPlaceOptions extends Pick<MigrationOptions, "log" | "timeoutMs" | "walDirectory"> {
   readonly dataDirectory: string;
-  /** Default: member/wal of the data directory. */
-  readonly walDirectory?: string;
-  /** How long to wait for a member that is using the directory; 0 waits forever. Default: no waiting. */
-  readonly timeoutMs?: number;
-  readonly log: Log;
 }
 
 /**
  * Converts Quorate's files to etcd's format, with the same file owner as member/. Safe to rerun after a crash. Resolves
  * with null if the directory is already in etcd's format. Rejects like `exportEtcd`.
  */
-export function exportInPlace(options: ExportInPlaceOptions): Promise<Converted<MigrationSummary> | null> {
+export function exportInPlace(options: ExportInPlaceOptions): Promise<Converted | null> {
   const config = configOfDirectory(options.dataDirectory, options.walDirectory);
   return withSystemErrors(() => withSalvageAdvice(config, () => exportMember(config, options)));
 }
 
-async function exportMember(
-  config: Config,
-  { timeoutMs, log }: ExportInPlaceOptions,
-): Promise<Converted<MigrationSummary> | null> {
+async function exportMember(config: Config, { timeoutMs, log }: ExportInPlaceOptions): Promise<Converted | null> {
   const platform = machinePlatform(log);
   const { dataDirectory } = config;
   const giveToOwner = (path: string): void => chownLike(path, `${dataDirectory}/member`);
   const files = ownedFiles(filesOf(platform), giveToOwner);
   if (isConversionUnfinished(platform.disk, dataDirectory)) {
-    await retryWhileBusy(timeoutMs, isInUse, () => finishInPlace(config, log, files));
+    await retryWhileBusy(timeoutMs, () => finishInPlace(config, log, files));
   }
   const { kind } = inspect(platform.disk, config);
   if (kind === "etcd" && hasEtcdMemberBegun(config, platform)) return null;
@@ -197,50 +196,43 @@ async function exportMember(
   const member = await openForExport(config, timeoutMs, platform);
   let closed: Promise<void> | null = null;
   try {
-    return await convert(config, "quorate", files, {
-      async build(directory) {
-        const summary = await writeEtcdMember(member, directory, `${directory}/wal`, platform.disk);
-        closed = closeFiles(member);
-        await closed;
-        for (const name of readdirSync(directory, { recursive: true })) giveToOwner(join(directory, String(name)));
-        return summary;
-      },
-      // No need to verify that the old files are unchanged, because the member's directory locks are held throughout
-      // the export.
-      verify: () => {},
+    // The old files cannot change, because the member's directory locks are held throughout the export.
+    return await convert(config, "quorate", files, async (directory) => {
+      const summary = await writeEtcdMember(member, directory, `${directory}/wal`, platform.disk);
+      closed = closeFiles(member.parts);
+      await closed;
+      for (const name of readdirSync(directory, { recursive: true })) giveToOwner(join(directory, String(name)));
+      return summary;
     });
   } finally {
-    await (closed ?? closeFiles(member));
+    await (closed ?? closeFiles(member.parts));
     release(member.locks, config, platform);
   }
 }
 
-interface Conversion<Summary> {
-  /** Writes the new contents of member/ into the directory, durably. */
-  build(directory: string): Promise<Summary>;
-  /** Throws if the old files have been used since they were read. See `commitConversion`. */
-  verify(): void;
-}
-
-export interface Converted<Summary> {
-  readonly summary: Summary;
+export interface Converted {
+  readonly summary: MigrationSummary;
   /** The directory to which the old files were moved. */
   readonly aside: string;
 }
 
-/** Builds the new files and swaps them in. The caller must hold the directory lock. */
-async function convert<Summary>(
+/**
+ * Builds the new files and swaps them in. `build` durably writes the new contents of member/, and `verify` is as for
+ * `commitConversion`. The caller must hold the directory lock.
+ */
+async function convert(
   paths: MemberPaths,
   from: "etcd" | "quorate",
   files: Files,
-  conversion: Conversion<Summary>,
-): Promise<Converted<Summary>> {
-  let converted: Converted<Summary>;
+  build: (directory: string) => Promise<MigrationSummary>,
+  verify: () => void = () => {},
+): Promise<Converted> {
+  let converted: Converted;
   try {
     const built = beginConversion(paths, files);
-    const summary = await conversion.build(built);
+    const summary = await build(built);
     checkSpaceToFinish(paths, built, files);
-    converted = { summary, aside: commitConversion(paths, from, files, conversion.verify) };
+    converted = { summary, aside: commitConversion(paths, from, files, verify) };
   } catch (error) {
     finishConversion(paths, files);
     throw lacksSpace(error) ? noSpaceError(paths, files, error) : error;
@@ -340,40 +332,10 @@ function chownLike(path: string, model: string): void {
   }
 }
 
-interface FileStatus {
-  readonly path: string;
-  readonly sizeBytes: number;
-  readonly modifiedMs: number;
-}
-
 const WAL_NAME = /\.(wal|tmp)$/;
 
 function segmentsIn(walDirectory: string): FileStatus[] {
-  return filesBelow(walDirectory).filter(({ path }) => WAL_NAME.test(path));
-}
-
-/** Lists the files below a directory recursively. Tolerates files that are created or removed concurrently. */
-function filesBelow(directory: string): FileStatus[] {
-  return namesIn(directory).flatMap((name) => {
-    const path = join(directory, name);
-    const status = statSync(path, { throwIfNoEntry: false });
-    if (status === undefined || name === "lost+found" || isLockName(name)) return [];
-    return status.isDirectory() ? filesBelow(path) : [{ path, sizeBytes: status.size, modifiedMs: status.mtimeMs }];
-  });
-}
-
-/** Lists a directory, or returns nothing if it is missing. The conversion thread may remove it at any time. */
-function namesIn(directory: string): string[] {
-  try {
-    return readdirSync(directory);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
-    throw error;
-  }
-}
-
-function bytesOf(files: readonly FileStatus[]): number {
-  return files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+  return filesBelow(walDirectory, WAL_NAME);
 }
 
 function megabytes(bytes: number): string {

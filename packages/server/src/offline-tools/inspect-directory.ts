@@ -9,18 +9,17 @@ import type { MemberPaths } from "@quorate/lifecycle";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { databasesIn } from "@quorate/member";
 import { effectsOf, type MemberFiles } from "@quorate/member/salvage";
-import { Backend, BboltStorage, noLeases, RecordSpan, RecordView, revisionsOf, Store } from "@quorate/mvcc";
+import { BboltStorage, RecordSpan, RecordView, revisionsOf } from "@quorate/mvcc";
 import { Tables } from "@quorate/mvcc/salvage";
-import { type Corruption, NO_BYTES, silentLog } from "@quorate/platform";
+import { type Corruption, NO_BYTES } from "@quorate/platform";
 import { EntryType } from "@quorate/raft";
 import { salvageAdvice } from "../data-directory/salvage-advice.ts";
 import { DirectoryLock, DirectoryLockError } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
-import { isInUse, retryWhileBusy } from "./defrag-and-migrate.ts";
+import { retryWhileBusy } from "./defrag-and-migrate.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
-import { filesOf, type SalvagedCopy, salvageCopy } from "./salvage-directory.ts";
-import { SnapshotFile } from "./snapshot-file.ts";
-import { machinePlatform } from "./staging-directory.ts";
+import { readFiles, type SalvagedCopy, salvageCopy } from "./salvage-directory.ts";
+import { SnapshotFile, storeOf } from "./snapshot-file.ts";
 
 /** One row of a dump. Values of type bigint are IDs. Byte arrays are borrowed until the visitor returns. */
 export type DumpRow = Readonly<Record<string, DumpValue | readonly DumpValue[]>>;
@@ -48,7 +47,7 @@ export class InspectedDirectory {
           `there is no ${walDirectory}: give the member's --wal-dir, or create that directory if the WAL is lost`,
         );
       }
-      await retryWhileBusy(timeoutMs, isInUse, async () => {
+      await retryWhileBusy(timeoutMs, async () => {
         if (await DirectoryLock.isHeld(memberDirectory))
           throw new DirectoryLockError(memberDirectory, "its member runs: stop it first");
       });
@@ -58,7 +57,7 @@ export class InspectedDirectory {
 
   private constructor(paths: MemberPaths) {
     this.#paths = paths;
-    this.#files = filesOf(paths);
+    this.#files = readFiles(paths);
   }
 
   get corruptions(): readonly Corruption[] {
@@ -74,12 +73,7 @@ export class InspectedDirectory {
    * The latest revision, and how many of each of these were read and passed verification: database records, commits in
    * the manifest (the database's journal of committed blocks), and WAL entries.
    */
-  get totals(): {
-    readonly revision: number;
-    readonly records: number;
-    readonly commits: number;
-    readonly entries: number;
-  } {
+  get totals(): Readonly<Record<"revision" | "records" | "commits" | "entries", number>> {
     const { database, log } = this.#files;
     return {
       revision: database.revision,
@@ -100,29 +94,18 @@ export class InspectedDirectory {
    */
   dumpKeys(visit: (row: DumpRow) => void): SalvagedCopy {
     const directory = mkdtempSync(`${tmpdir()}/quorate-dump-`);
-    const remove = (): void => rmSync(directory, { recursive: true, force: true });
     let source: SnapshotFile;
     let copy: SalvagedCopy;
     try {
-      copy = salvageCopy(
-        this.#paths,
-        { scratch: `${directory}/work`, backupPaths: [], files: this.#files },
-        machinePlatform(silentLog),
-      );
+      copy = salvageCopy(this.#paths, { scratch: `${directory}/work`, backupPaths: [], files: this.#files });
       source = new SnapshotFile(copy.snapshotPath);
     } finally {
       // Remove the temporary files right away. The open file stays readable, and nothing is left behind if a closed
       // output pipe kills the process.
-      remove();
+      rmSync(directory, { recursive: true, force: true });
     }
-    try {
-      const backend = new Backend({ storage: new BboltStorage(copy.snapshotPath, source) });
-      const store = Store.open({
-        backend,
-        leases: noLeases,
-        log: silentLog,
-        restoreChunkRecords: Number.MAX_SAFE_INTEGER,
-      });
+    return source.use(() => {
+      const store = storeOf(new BboltStorage(copy.snapshotPath, source));
       const { index } = store;
       const span = new RecordSpan();
       index.walk(NO_BYTES, null, {
@@ -135,9 +118,7 @@ export class InspectedDirectory {
         },
       });
       return copy;
-    } finally {
-      source.close();
-    }
+    });
   }
 
   /**

@@ -6,9 +6,10 @@
  *   directory ─▶ copied to a scratch directory ─▶ all WAL entries are applied (wal-replay.ts) ─▶ snapshot file
  */
 
-import { cpSync, existsSync, mkdirSync, openSync, readdirSync, rmSync, statSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { NoTokens } from "@quorate/auth";
+import type { MemberPaths } from "@quorate/lifecycle";
 import { type CachedMemberList, cachedMemberListOf } from "@quorate/lifecycle/directory/member-list-cache";
 import type { Candidate } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
@@ -24,10 +25,8 @@ import { type OpenedMember, openDataDirectory } from "../data-directory/open-dat
 import { formatAdvice } from "../data-directory/salvage-advice.ts";
 import { isLockName } from "../system/directory-lock.ts";
 import { decryptCa, type ExportedCa } from "./encrypted-snapshot.ts";
-import { withFile } from "./errors.ts";
-import { gunzipTo, isGzipped } from "./gzipped-snapshot.ts";
 import { importEtcd } from "./import-etcd.ts";
-import { SnapshotFile } from "./snapshot-file.ts";
+import type { SnapshotFile } from "./snapshot-file.ts";
 import { configOfDirectory } from "./staging-directory.ts";
 
 export interface Copy extends Candidate {
@@ -39,16 +38,6 @@ export interface Copy extends Candidate {
   readonly ca?: ExportedCa;
 }
 
-interface CopyLocation {
-  readonly path: string;
-  /** Default: member/wal below `path`. */
-  readonly walDirectory?: string | undefined;
-  /** A path that does not exist yet. It receives the resulting snapshot, and the caller must remove it. */
-  readonly scratch: string;
-  /** The age identities that decrypt the CA in a snapshot's trailer. Default: none. */
-  readonly identities?: readonly string[];
-}
-
 /**
  * The number of attempts to copy the files of a running member without any of them changing. A few are enough, because
  * a member stops writing shortly after it loses quorum.
@@ -57,14 +46,11 @@ const COPY_ATTEMPTS = 5;
 const PAUSE_MS = 500;
 
 /**
- * Reads a snapshot file or data directory. Rejects with RefusedError, or with an error that describes the problem with
- * the files.
+ * Reads a data directory. `scratch` must not exist yet. It receives the resulting snapshot, and the caller must remove
+ * it. Rejects with RefusedError, or with an error that describes the problem with the files.
  */
-export async function readCopy(paths: CopyLocation, platform: Platform): Promise<Copy> {
-  const { path, scratch, identities = [] } = paths;
-  if (!existsSync(path)) throw new RefusedError("there is no such file or directory");
-  if (!statSync(path).isDirectory()) return readSnapshotWithCa(path, await plainSnapshot(paths), identities, platform);
-  const walDirectory = paths.walDirectory ?? `${path}/member/wal`;
+export async function readDirectory(paths: MemberPaths, scratch: string, platform: Platform): Promise<Copy> {
+  const { dataDirectory: path, walDirectory } = paths;
   if (!existsSync(walDirectory)) {
     const isMembers = existsSync(`${path}/member`);
     throw new RefusedError(
@@ -78,20 +64,12 @@ export async function readCopy(paths: CopyLocation, platform: Platform): Promise
   else await importEtcd({ from: path, fromWalDirectory: walDirectory, to: scratch, log: platform.log });
   const contents = await applyAll(configOfDirectory(scratch), platform).catch((error: Error) => {
     throwIfBroken(error);
-    const advice = formatAdvice(error, { dataDirectory: path, walDirectory });
+    const advice = formatAdvice(error, paths);
     throw new RefusedError(`${error.message.replaceAll(scratch, path)}${advice === null ? "" : `; ${advice}`}`, {
       cause: error,
     });
   });
   return { path, writtenMs, ...contents };
-}
-
-/** Returns the path of the snapshot itself, or of a decompressed copy if it is gzipped. */
-async function plainSnapshot({ path, scratch }: CopyLocation): Promise<string> {
-  if (!isGzipped(path)) return path;
-  mkdirSync(scratch, { recursive: true, mode: 0o700 });
-  await gunzipTo(path, `${scratch}/snapshot.db`);
-  return `${scratch}/snapshot.db`;
 }
 
 /** Returns the latest modification time of the WAL segments, in milliseconds since 1970, or 0 if there are none. */
@@ -100,59 +78,39 @@ export function lastWrittenMs(walDirectory: string): number {
   return Math.max(0, ...segments.map((name) => statSync(join(walDirectory, name)).mtimeMs));
 }
 
-/** Like {@link readSnapshot}, but also decrypts the CA that the snapshot carries, if there are `identities`. */
+/** Like {@link readSnapshot}, but also decrypts the CA that the snapshot carries, if there are age `keys`. */
 export async function readSnapshotWithCa(
-  path: string,
-  snapshotPath: string,
-  identities: readonly string[],
+  source: SnapshotFile,
+  keys: readonly string[],
   platform: Platform,
 ): Promise<Copy> {
-  const copy = readSnapshot(path, snapshotPath, platform);
-  if (identities.length === 0) return copy;
-  const source = openSnapshot(path, snapshotPath);
-  try {
-    const payload = readTrailerSection(path, source, "ca");
-    return payload === null ? copy : { ...copy, ca: await decryptCa(path, payload, identities) };
-  } finally {
-    source.close();
-  }
-}
-
-/** Opens `snapshotPath`, which may be an unpacked or decrypted copy. Errors name the original `path`. */
-function openSnapshot(path: string, snapshotPath: string): SnapshotFile {
-  return new SnapshotFile(
-    path,
-    withFile("open", path, () => openSync(snapshotPath, "r")),
-  );
+  const copy = readSnapshot(source, platform);
+  const payload = keys.length === 0 ? null : readTrailerSection(source.path, source, "ca");
+  return payload === null ? copy : { ...copy, ca: await decryptCa(source.path, payload, keys) };
 }
 
 /**
  * Reads a snapshot file. `owner` identifies the member that the data came from, which a snapshot does not record. The
- * result has a member list only if `owner` is given.
+ * result has a member list only if `owner` is given. Its `snapshotPath` may be valid only while `source` is open.
  */
 export function readSnapshot(
-  path: string,
-  snapshotPath: string,
+  source: SnapshotFile,
   { clock, log }: Platform,
   owner: Pick<CachedMemberList, "clusterId" | "memberId"> | null = null,
 ): Copy {
-  const source = openSnapshot(path, snapshotPath);
-  try {
-    // Verify the digest if there is one. A missing digest is an error only for a backup, because a plain copy of etcd's
-    // database file never has one.
-    if (source.hasDigest) source.checkDigest();
-    else if (backupOf(basename(path, ".gz")) !== null) {
-      throw new RefusedError(`the backup ${path} is incomplete: it lacks its digest`);
-    }
-    const options = { ...configOfDirectory(path), clusterId: owner?.clusterId ?? 0n, clock, log };
-    const state = AppliedState.open(new BboltStorage(path, source), options);
-    const { appliedTerm: term, appliedIndex: index } = state.backend;
-    const known = { ...knownOf(state), lastEntry: { term, index } };
-    const memberList = owner && cachedMemberListOf({ id: owner.memberId, state });
-    return { path, snapshotPath, roster: memberList, writtenMs: statSync(path).mtimeMs, ...known };
-  } finally {
-    source.close();
+  const { path, plainPath: snapshotPath } = source;
+  // Verify the digest if there is one. A missing digest is an error only for a backup, because a plain copy of etcd's
+  // database file never has one.
+  if (source.hasDigest) source.checkDigest();
+  else if (backupOf(basename(path, ".gz")) !== null) {
+    throw new RefusedError(`the backup ${path} is incomplete: it lacks its digest`);
   }
+  const options = { ...configOfDirectory(path), clusterId: owner?.clusterId ?? 0n, clock, log };
+  const state = AppliedState.open(new BboltStorage(path, source), options);
+  const { appliedTerm: term, appliedIndex: index } = state.backend;
+  const known = { ...knownOf(state), lastEntry: { term, index } };
+  const memberList = owner && cachedMemberListOf({ id: owner.memberId, state });
+  return { path, snapshotPath, roster: memberList, writtenMs: statSync(path).mtimeMs, ...known };
 }
 
 /**

@@ -1,4 +1,5 @@
 /** Tests that a restore creates a complete data directory, or leaves nothing behind. */
+
 import assert from "node:assert/strict";
 import {
   existsSync,
@@ -19,7 +20,7 @@ import { silentLog } from "@quorate/platform";
 import type { MemberResources } from "../../../member/src/startup/open-member.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
 import { openDataDirectory } from "../data-directory/open-data-directory.ts";
-import { readCopy } from "./recovery-source.ts";
+import { RecoveryTarget } from "../recovery/recovery-target.ts";
 import { type RestoreOptions, restoreSnapshot } from "./restore-snapshot.ts";
 import { keysHashOf, snapshotStatus } from "./snapshot-file.ts";
 import { visitSnapshotRecords } from "./snapshot-records.ts";
@@ -238,13 +239,19 @@ test("status reports corruption as an error, and a wrong digest alone as a warni
   await assert.rejects(snapshotStatus(path, silentLog), /snapshot file integrity check failed\. 1 errors found\.\n/);
 });
 
+async function readForRecovery(): Promise<Buffer> {
+  const recovery = await RecoveryTarget.open({ settings: new Map([["data-dir", join(root, "scratch")]]), tls: null });
+  try {
+    return readFileSync((await recovery.read(path)).snapshotPath);
+  } finally {
+    recovery.close();
+  }
+}
+
 test("every reader accepts a gzipped snapshot, whatever its name, and leaves no decompressed copy", async () => {
   const whole = await snapshotBytes();
   const readAll = async (): Promise<unknown[]> => {
-    const scratch = join(root, "scratch");
-    const copy = await readCopy({ path, scratch }, machinePlatform(silentLog));
-    assert.ok(readFileSync(copy.snapshotPath).equals(whole));
-    rmSync(scratch, { recursive: true, force: true });
+    assert.ok((await readForRecovery()).equals(whole));
     return [
       await snapshotStatus(path, silentLog),
       await keysHashOf({ path, revision: 0, timeoutMs: 0, log: silentLog }),
@@ -278,7 +285,7 @@ test("a gzip file that is truncated, corrupt or contains an archive is rejected 
   for (const [bytes, message] of refusals) {
     assert.equal(await attempt(bytes, { skipsHashCheck: true }), "Refused");
     await assert.rejects(snapshotStatus(path, silentLog), message);
-    await assert.rejects(readCopy({ path, scratch: target }, machinePlatform(silentLog)), message);
+    await assert.rejects(readForRecovery(), message);
     rmSync(target, { recursive: true, force: true });
   }
 });

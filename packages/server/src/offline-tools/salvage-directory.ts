@@ -2,13 +2,13 @@
  * Salvages a corrupt data directory: extracts the data that is still readable (member/src/salvage). The result is a
  * copy of the data from which disaster recovery can bootstrap a new cluster. The directory is never modified.
  */
+
 import { randomBytes } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
 import type { MemberPaths } from "@quorate/lifecycle";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
-import { decodeIdentity, type Platform } from "@quorate/member";
+import { decodeIdentity } from "@quorate/member";
 import {
-  type Loss,
   type MemberFiles,
   RECREATED_TTL_SECONDS,
   readMemberFiles,
@@ -17,18 +17,19 @@ import {
 } from "@quorate/member/salvage";
 import { idText } from "@quorate/membership";
 import type { Corruption } from "@quorate/platform";
+import { silentLog } from "@quorate/platform";
 import { genSaltSync, hashSync } from "bcryptjs";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { storageDisk } from "../storage/storage-disk.ts";
 import { type Copy, lastWrittenMs, readSnapshot } from "./recovery-source.ts";
-
-export type { Loss };
+import { SnapshotFile } from "./snapshot-file.ts";
+import { machinePlatform } from "./staging-directory.ts";
 
 export interface SalvagedCopy extends Omit<Copy, "loss">, Omit<Salvage, "lastEntry"> {
   readonly corruptions: readonly Corruption[];
   /**
    * The TTL of the leases that had to be granted again, because their records in the corrupt data directory were lost
-   * ({@link Loss.recreatedLeases}).
+   * (`Loss.recreatedLeases`).
    */
   readonly recreatedTtlSeconds: number;
 }
@@ -51,8 +52,8 @@ const BCRYPT_COST = 10;
 export function salvageCopy(
   paths: MemberPaths,
   { scratch, files, ...sources }: SalvageSources & { scratch: string; files: MemberFiles },
-  platform: Platform,
 ): SalvagedCopy {
+  const platform = machinePlatform(silentLog);
   const cached = readCachedMemberList(paths.dataDirectory);
   const identity = files.log.metadata === null ? cached : decodeIdentity(files.log.metadata);
   const memberIds = [...(identity === null ? [] : [identity.memberId]), ...(cached?.members.map(({ id }) => id) ?? [])];
@@ -72,7 +73,7 @@ export function salvageCopy(
     newRootPasswordHash: () => Buffer.from(hashSync(password, genSaltSync(BCRYPT_COST).replace("$2b$", "$2a$"))),
   });
   rmSync(scratchDirectory, { recursive: true });
-  const copy = readSnapshot(snapshotPath, snapshotPath, platform, identity);
+  const copy = new SnapshotFile(snapshotPath).use((source) => readSnapshot(source, platform, identity));
   const stored: CachedMemberList | null = copy.roster?.members.length ? copy.roster : null;
   const memberList = salvaged.loss?.areRowsLost === true ? (cached ?? stored) : stored;
   return {
@@ -94,6 +95,6 @@ export function salvageCopy(
  * Reads and verifies a member's files. Throws StorageVersionError or WalVersionError for files of another release, and
  * file system errors.
  */
-export function filesOf({ dataDirectory, walDirectory }: MemberPaths): MemberFiles {
+export function readFiles({ dataDirectory, walDirectory }: MemberPaths): MemberFiles {
   return readMemberFiles(storageDisk(false).disk, { memberDirectory: `${dataDirectory}/member`, walDirectory });
 }

@@ -5,7 +5,8 @@
  *
  *     │ database: pages of 4096 bytes and more │ 32 bytes │
  */
-import { createHash, type Hash } from "node:crypto";
+
+import { createHash } from "node:crypto";
 import { closeSync, fstatSync, openSync, readSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { BboltDamagedError, type BboltSource } from "@quorate/bbolt";
@@ -20,12 +21,12 @@ import {
   statusOfSnapshot,
 } from "@quorate/mvcc";
 import { type Log, silentLog } from "@quorate/platform";
-import { openUnlinked } from "../system/unlinked-file.ts";
-import { withStoppedMember } from "./defrag-and-migrate.ts";
-import { decryptToUnlinked, isEncrypted } from "./encrypted-snapshot.ts";
+import { pathOfDescriptor } from "../system/unlinked-file.ts";
+import { type StoppedMemberOptions, withStoppedMember } from "./defrag-and-migrate.ts";
+import { decryptToUnlinked } from "./encrypted-snapshot.ts";
 import { DigestError, IntegrityError, withFile } from "./errors.ts";
-import { foreignFormatOf, HEAD_BYTES } from "./file-type-detection.ts";
-import { gunzipInto, isGzipped } from "./gzipped-snapshot.ts";
+import { foreignFormatOf, HEAD_BYTES, headOf, isAge, isGzip } from "./file-type-detection.ts";
+import { gunzipToUnlinked } from "./gzipped-snapshot.ts";
 
 const DIGEST_BYTES = 32;
 const SECTOR_BYTES = 512;
@@ -34,37 +35,31 @@ const CHUNK_BYTES = 1024 * 1024;
 /** An open, read-only snapshot file. Close it after use. */
 export class SnapshotFile implements BboltSource {
   readonly path: string;
+  /** A path to the plain snapshot, which is valid until the file is closed. */
+  readonly plainPath: string;
   readonly #descriptor: number;
 
   /**
-   * Opens a snapshot that may be gzipped. A gzipped one is decompressed into an unlinked file in TMPDIR, so that no
+   * Opens a snapshot that may be gzipped. A gzipped one is decompressed into an unlinked file in `directory`, so that no
    * secrets remain on disk however the process exits. An encrypted one is decrypted in the same way, if the command
    * takes --identity and so passes `identities`. Rejects with FileError or RefusedError.
    */
-  static async open(path: string, identities?: readonly string[]): Promise<SnapshotFile> {
-    if (identities !== undefined && isEncrypted(path)) {
-      return new SnapshotFile(path, await decryptToUnlinked(path, identities, tmpdir()));
-    }
-    if (!isGzipped(path)) return new SnapshotFile(path);
-    const descriptor = withFile("create a file in", tmpdir(), () => openUnlinked(tmpdir()));
-    try {
-      await gunzipInto(path, descriptor, tmpdir());
-    } catch (error) {
-      closeSync(descriptor);
-      throw error;
-    }
-    return new SnapshotFile(path, descriptor);
+  static async open(path: string, identities?: readonly string[], directory: string = tmpdir()): Promise<SnapshotFile> {
+    const head = headOf(path);
+    if (identities && isAge(head)) return new SnapshotFile(path, await decryptToUnlinked(path, identities, directory));
+    return new SnapshotFile(path, isGzip(head) ? await gunzipToUnlinked(path, directory) : undefined);
   }
 
   /**
-   * Opens an uncompressed snapshot. If `descriptor` is given, takes ownership of that open file instead.
+   * Opens an uncompressed snapshot. If `unpacked` is given, takes ownership of that descriptor instead.
    *
    * @throws FileError if the file cannot be opened or read.
    * @throws RefusedError if the file is an archive or has another known format.
    */
-  constructor(path: string, descriptor: number = withFile("open", path, () => openSync(path, "r"))) {
+  constructor(path: string, unpacked?: number) {
     this.path = path;
-    this.#descriptor = descriptor;
+    this.plainPath = unpacked === undefined ? path : pathOfDescriptor(unpacked);
+    this.#descriptor = unpacked ?? withFile("open", path, () => openSync(path, "r"));
     try {
       const head = Buffer.alloc(Math.min(HEAD_BYTES, this.sizeBytes()));
       const format = foreignFormatOf(head.subarray(0, this.read(head, head.length, 0)));
@@ -105,7 +100,11 @@ export class SnapshotFile implements BboltSource {
     const databaseBytes = this.sizeBytes() - DIGEST_BYTES;
     const expected = Buffer.alloc(DIGEST_BYTES);
     this.read(expected, DIGEST_BYTES, databaseBytes);
-    const actual = this.#hash(createHash("sha256"), databaseBytes).digest();
+    const hash = createHash("sha256");
+    const chunk = Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, databaseBytes));
+    for (let at = 0; at < databaseBytes; at += chunk.length)
+      hash.update(chunk.subarray(0, this.read(chunk, Math.min(chunk.length, databaseBytes - at), at)));
+    const actual = hash.digest();
     if (actual.equals(expected)) return;
     throw new DigestError(`expected sha256 [${[...expected].join(" ")}], got [${[...actual].join(" ")}]`);
   }
@@ -124,17 +123,17 @@ export class SnapshotFile implements BboltSource {
     }
   }
 
-  close(): void {
-    closeSync(this.#descriptor);
+  /** Runs `work`, and then closes the file. */
+  use<Result>(work: (source: SnapshotFile) => Result): Result {
+    try {
+      return work(this);
+    } finally {
+      this.close();
+    }
   }
 
-  #hash(hash: Hash, sizeBytes: number): Hash {
-    const chunk = Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, sizeBytes));
-    for (let at = 0; at < sizeBytes; at += chunk.length) {
-      const readBytes = this.read(chunk, Math.min(chunk.length, sizeBytes - at), at);
-      hash.update(chunk.subarray(0, readBytes));
-    }
-    return hash;
+  close(): void {
+    closeSync(this.#descriptor);
   }
 }
 
@@ -168,16 +167,11 @@ interface KeysHash {
   readonly compactRevision: number;
 }
 
-interface KeysHashOptions {
+interface KeysHashOptions extends Omit<StoppedMemberOptions, "directory"> {
   /** A snapshot or database file, or a Quorate data directory. */
   readonly path: string;
   /** The revision to hash, or 0 for the latest. */
   readonly revision: number;
-  /** How long to wait for a member that is using the directory; 0 waits forever. */
-  readonly timeoutMs: number;
-  /** If true, the directory is not locked. Use it for a directory that no other process knows about. Default: false. */
-  readonly isPrivate?: boolean;
-  readonly log: Log;
 }
 
 /**
@@ -191,28 +185,23 @@ interface KeysHashOptions {
  */
 export async function keysHashOf(options: KeysHashOptions): Promise<KeysHash> {
   const { path, revision, log } = options;
-  const isDirectory = withFile("stat", path, () => statSync(path).isDirectory());
-  if (isDirectory) {
+  if (withFile("stat", path, () => statSync(path).isDirectory()))
     return withStoppedMember({ ...options, directory: path }, (storage) => hashOf(storage, revision));
-  }
-  const source = await SnapshotFile.open(path);
-  try {
+  return (await SnapshotFile.open(path)).use((source) => {
     source.warnOfDigest(log);
     return hashOf(new BboltStorage(path, source), revision);
-  } finally {
-    source.close();
-  }
+  });
+}
+
+/** Opens the keys of a database for reading. */
+export function storeOf(storage: Storage): Store {
+  // Load all records in a single scan, because a scan of a bbolt file cannot be resumed.
+  const restoreChunkRecords = Number.MAX_SAFE_INTEGER;
+  return Store.open({ backend: new Backend({ storage }), leases: noLeases, log: silentLog, restoreChunkRecords });
 }
 
 function hashOf(storage: Storage, revision: number): KeysHash {
-  // Load all records in a single scan, because a scan of a bbolt file cannot be resumed.
-  const store = Store.open({
-    backend: new Backend({ storage }),
-    leases: noLeases,
-    log: silentLog,
-    restoreChunkRecords: Number.MAX_SAFE_INTEGER,
-  });
-  const task = store.startHash(revision);
+  const task = storeOf(storage).startHash(revision);
   while (task.step(Number.MAX_SAFE_INTEGER)) {
     // Each call of `step` hashes more keys, and returns false when all keys are hashed.
   }

@@ -26,13 +26,13 @@ import { SnapshotFile } from "./snapshot-file.ts";
 export async function visitSnapshotRecords(
   path: string,
   visit: (record: KeyValue, metadata?: RevisionMetadata) => void,
-  opened: () => void,
+  opened?: () => void,
   identities?: readonly string[],
 ): Promise<{ readonly revision: number; readonly compactRevision: number; readonly hasMetadata: boolean }> {
   const source = await SnapshotFile.open(path, identities);
   let revision = 0;
   try {
-    opened();
+    opened?.();
     if (source.hasDigest) source.checkDigest();
     const storage = new BboltStorage(path, source);
     const stamps = readTrailerSection(path, source, "stamps");
@@ -71,8 +71,7 @@ export interface SnapshotOutline {
  * AuthRecordCorruptError.
  */
 export async function outlineOfSnapshot(path: string): Promise<SnapshotOutline> {
-  const source = await SnapshotFile.open(path);
-  try {
+  return (await SnapshotFile.open(path)).use((source) => {
     const storage = new BboltStorage(path, source);
     const compactRevision = storedCompactions(storage).scheduled;
     // The latest revision is at least the compaction revision, even if the compaction has removed that revision's
@@ -86,7 +85,5 @@ export async function outlineOfSnapshot(path: string): Promise<SnapshotOutline> 
     });
     const auth = new AuthStore({ scan: (table, visit) => storage.scan(table, visit), put: () => {} });
     return { revision, compactRevision, auth };
-  } finally {
-    source.close();
-  }
+  });
 }

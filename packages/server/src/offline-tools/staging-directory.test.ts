@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, beforeEach, test } from "node:test";
 import { isLockName } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
-import { StagingDirectory, stagingDirectory } from "./staging-directory.ts";
+import { createDataDirectory } from "./staging-directory.ts";
 
 const root = mkdtempSync(join(tmpdir(), "unfinished-member-"));
 after(() => rmSync(root, { recursive: true }));
@@ -18,22 +18,36 @@ beforeEach(() => {
   for (const name of readdirSync(root)) rmSync(join(root, name), { recursive: true });
 });
 
-async function staging(walTarget?: string): Promise<StagingDirectory> {
-  const unfinished = await stagingDirectory(target, walTarget, disk);
-  writeFileSync(`${unfinished.directory}/member/db`, "");
-  writeFileSync(`${unfinished.walDirectory}/segment`, "");
-  return unfinished;
+/** Starts the creation of a member, and resolves when its files are built. */
+function staging(walDirectory?: string, on: NodeDisk = disk, dataDirectory = target) {
+  return new Promise<Record<"commit" | "discard", () => Promise<void>>>((built, refused) => {
+    const created: Promise<void> = createDataDirectory({ dataDirectory, walDirectory }, on, (member, log) => {
+      writeFileSync(`${member}/db`, "");
+      writeFileSync(`${log}/segment`, "");
+      return new Promise((resolve, reject) => {
+        built({
+          commit: () => Promise.resolve(resolve()).then(() => created),
+          discard: () => Promise.resolve(reject(new Error("failed"))).then(() => assert.rejects(created, /failed/)),
+        });
+      });
+    });
+    created.catch(refused);
+  });
 }
 
 /** Simulates a process that was killed after renaming the WAL directory and before renaming the data directory. */
 async function killedBetweenRenames(walTarget: string): Promise<void> {
-  const killed = await staging(walTarget);
   const isThere = existsSync(target);
-  // Make the last rename fail, and skip the cleanup.
-  const inTheWay = isThere ? `${target}/member/x` : `${target}/x`;
-  mkdirSync(inTheWay, { recursive: true });
-  assert.throws(() => killed.commit(), { code: "ENOTEMPTY" });
-  rmSync(isThere ? `${target}/member` : target, { recursive: true });
+  // Hide all files from the cleanup.
+  const killing = Object.assign(new NodeDisk(), {
+    syncDirectory(): void {
+      if (!existsSync(`${walTarget}/segment`)) return;
+      renameSync(root, `${root}.hidden`);
+      throw new Error("killed");
+    },
+  });
+  await assert.rejects((await staging(walTarget, killing)).commit(), /killed/);
+  renameSync(`${root}.hidden`, root);
   // A killed process's lock is released.
   const tempDirectory = isThere ? `${target}/.unfinished` : `${target}.unfinished`;
   for (const each of [tempDirectory, `${walTarget}.unfinished`]) {
@@ -47,7 +61,7 @@ test("a second run is rejected while the first is in progress, and removes none 
       if (isThere) mkdirSync(target);
       const first = await staging(walTarget);
       await assert.rejects(staging(walTarget), { kind: "DirectoryLock" });
-      first.commit();
+      await first.commit();
       assert.ok(existsSync(`${target}/member/db`));
       assert.ok(existsSync(`${walTarget ?? `${target}/member/wal`}/segment`));
       await assert.rejects(staging(walTarget), /data-dir ".*" not empty/);
@@ -62,10 +76,10 @@ test("a second run is rejected while the first is in progress, and removes none 
 
 test("using one WAL directory for two data directories concurrently is rejected, and the first keeps it", async () => {
   const first = await staging(wal);
-  const second = stagingDirectory(join(root, "other"), wal, disk);
+  const second = staging(wal, disk, join(root, "other"));
   await assert.rejects(second, { kind: "DirectoryLock" });
   assert.deepEqual(readdirSync(root).sort(), ["data.unfinished", "log.unfinished"]);
-  first.commit();
+  await first.commit();
   assert.deepEqual(readdirSync(wal), ["segment"]);
 });
 
@@ -74,13 +88,13 @@ test("a WAL that a killed run had already renamed is replaced by the next run", 
     mkdirSync(target);
     await killedBetweenRenames(walTarget);
     writeFileSync(join(walTarget, "old"), "");
-    (await staging(walTarget)).commit();
+    await (await staging(walTarget)).commit();
     assert.deepEqual(readdirSync(walTarget), ["segment"]);
     assert.deepEqual(readdirSync(target).sort(), walTarget === wal ? ["member"] : ["log", "member"]);
     for (const name of readdirSync(root)) rmSync(join(root, name), { recursive: true });
   }
   await killedBetweenRenames(wal);
-  (await staging(wal)).commit();
+  await (await staging(wal)).commit();
   assert.deepEqual(readdirSync(root).sort(), ["data", "log"]);
 });
 
@@ -101,21 +115,20 @@ test("a WAL that the killed run did not create is rejected, even at the same pat
 
 test("discarding restores an empty directory to its original state, and frees it for reuse", async () => {
   mkdirSync(target);
-  (await staging(wal)).discard();
+  await (await staging(wal)).discard();
   assert.deepEqual(readdirSync(root, { recursive: true }), ["data"]);
-  (await staging()).commit();
+  await (await staging()).commit();
 });
 
 test("an empty WAL directory is rejected if it must not exist", async () => {
   mkdirSync(wal);
-  const refuse = (paths: string): Error => new Error(paths);
-  const options = { target, walTarget: wal, allowsEmptyWal: false, disk, refuse };
-  await assert.rejects(StagingDirectory.prepare(options), /wal-dir/);
+  const options = { dataDirectory: target, walDirectory: wal, needsNewWal: true };
+  await assert.rejects(createDataDirectory(options, disk, assert.fail), /wal-dir/);
   assert.deepEqual(readdirSync(root), ["log"]);
 });
 
 test("a path where no directory can be created is rejected, and not retried forever", {
   skip: !existsSync("/proc/self"),
 }, async () => {
-  await assert.rejects(stagingDirectory("/proc/nowhere/data", undefined, disk), { code: "ENOENT" });
+  await assert.rejects(staging(undefined, disk, "/proc/nowhere/data"), { code: "ENOENT" });
 });

@@ -13,7 +13,9 @@
  *   for it;
  * - the WAL is renamed first. A WAL without its member is harmless, but a member without its WAL would refuse to start.
  */
-import { existsSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { rm, rmdir } from "node:fs/promises";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import type { Platform } from "@quorate/member";
@@ -27,200 +29,100 @@ import { NodeDisk } from "../system/disk.ts";
 import { MachineRandom } from "../system/random.ts";
 
 const NAME = ".unfinished";
+const OCCUPIED = "not empty or could not be read";
 /** The name of the marker file that holds the path and inode number of the renamed WAL directory. */
 const WAL_MARKER = "log-in-place";
 
-interface StagingDirectoryOptions {
+export interface NewDirectory {
   /** The data directory: must not exist, or be empty. */
-  readonly target: string;
-  /** The WAL directory, or null for member/wal in the data directory. */
-  readonly walTarget: string | null;
-  /** True if the WAL directory may already exist, provided that it is empty. */
-  readonly allowsEmptyWal: boolean;
+  readonly dataDirectory: string;
+  /** Default: member/wal in the data directory. */
+  readonly walDirectory?: string | null | undefined;
+  /** If true, a separate WAL directory must not exist, as for etcdutl. Default: false, so it may be empty. */
+  readonly needsNewWal?: boolean;
   /** If true, the directory is not locked. Use it for a directory that no other process knows about. Default: false. */
   readonly isPrivate?: boolean;
-  readonly disk: Disk;
-  /** Creates the error to throw if a target directory is already in use. */
-  readonly refuse: (paths: "data-dir" | "wal-dir", path: string) => Error;
 }
 
-interface Move {
-  readonly from: string;
-  readonly to: string;
-}
-
-export class StagingDirectory {
-  /** The new data directory, under its temporary name. It contains an empty `member` directory. */
-  readonly directory: string;
-  /** The new WAL directory, under its temporary name. It exists and is empty. */
-  readonly walDirectory: string;
-  readonly #options: StagingDirectoryOptions;
-  readonly #target: string;
-  /** The `.unfinished` directories: one for the data directory, and one for the WAL if that is located elsewhere. */
-  readonly #tempDirectories: string[];
-  /** The rename of the WAL directory, or null if the WAL moves with the data directory. */
-  readonly #walMove: Move | null;
-  readonly #move: Move;
-  readonly #placed: string[] = [];
-  #locks: Pick<DirectoryLock, "release">[] = [];
-
-  /**
-   * Removes the leftovers of a killed process, and creates empty staging directories and their missing parents. Rejects
-   * with the error of `refuse`, DirectoryLockError or a file system error, and leaves nothing behind then.
-   */
-  static async prepare(options: StagingDirectoryOptions): Promise<StagingDirectory> {
-    const problem =
-      newDirectoryProblem("data-dir", options.target) ?? newDirectoryProblem("wal-dir", options.walTarget ?? "");
-    if (problem !== null) throw new RefusedError(problem);
-    const staging = new StagingDirectory(options);
-    staging.#rejectOccupied();
-    try {
-      await staging.#lock();
-      // Check again, because the previous lock holder may have created its member meanwhile.
-      staging.#rejectOccupied();
-    } catch (error) {
-      staging.#removeTempDirectories();
-      throw error;
+/**
+ * Creates a data directory whose files `build` writes durably into two empty directories, which are fsynced here. First
+ * removes the leftovers of a killed process. Rejects with RefusedError if a directory is occupied, or with the error of
+ * `build`, DirectoryLockError or a file system error, and leaves nothing behind then.
+ */
+export async function createDataDirectory<Result>(
+  options: NewDirectory,
+  disk: Disk,
+  build: (memberDirectory: string, walDirectory: string) => Promise<Result>,
+): Promise<Result> {
+  const { dataDirectory, walDirectory, needsNewWal = false, isPrivate = false } = options;
+  const problem = newDirectoryProblem("data-dir", dataDirectory) ?? newDirectoryProblem("wal-dir", walDirectory ?? "");
+  if (problem !== null) throw new RefusedError(problem);
+  const target = resolve(dataDirectory);
+  const wal = resolve(walDirectory ?? join(target, "member/wal"));
+  const isThere = existsSync(target);
+  const temporary = isThere ? join(target, NAME) : target + NAME;
+  const built = join(temporary, "data");
+  const [from, to] = isThere ? [join(built, "member"), join(target, "member")] : [built, target];
+  const isWalApart = !isInside(wal, to);
+  const builtWal = isWalApart ? join(wal + NAME, "log") : join(built, relative(target, wal));
+  const temporaries = isWalApart ? [temporary, wal + NAME] : [temporary];
+  const marker = join(temporary, WAL_MARKER);
+  // The inode number survives the rename of the directory.
+  const markerTextOf = (directory: string): string => `${statSync(directory).ino} ${wal}\n`;
+  /** Returns the WAL directory, if a killed process has renamed it but not the data directory. */
+  const leftoverWals = (): string[] =>
+    isWalApart && existsSync(marker) && existsSync(wal) && readFileSync(marker, "utf8") === markerTextOf(wal)
+      ? [wal]
+      : [];
+  const rejectOccupied = (): void => {
+    const ours = [...temporaries, ...leftoverWals()];
+    if (wal !== target && !isFree(target, ours))
+      throw new RefusedError(`data-dir ${JSON.stringify(needsNewWal ? dataDirectory : target)} ${OCCUPIED}`);
+    const isWalFree = !isWalApart || ours.includes(wal) || (needsNewWal ? !existsSync(wal) : isFree(wal, ours));
+    if (isWalFree && wal !== target) return;
+    const [path, why] = needsNewWal ? [walDirectory, "exists"] : [wal, OCCUPIED];
+    throw new RefusedError(`wal-dir ${JSON.stringify(path)} ${why}`);
+  };
+  // A warning that a parent directory cannot be fsynced would only confuse the user of an offline tool.
+  const make = (directory: string): void => makeDurably(directory, { disk, log: silentLog });
+  const locks: DirectoryLock[] = [];
+  /** The directories that this process must remove: its temporary ones, and those that it has renamed until it is done. */
+  const removed: string[] = [];
+  rejectOccupied();
+  try {
+    for (const directory of temporaries) {
+      make(directory);
+      if (!isPrivate) locks.push(await DirectoryLock.acquire(directory));
+      removed.push(directory);
     }
-    try {
-      staging.#clear();
-    } catch (error) {
-      staging.discard();
-      throw error;
+    for (const directory of leftoverWals()) locks.push(await DirectoryLock.acquire(directory));
+    // Check again, because the previous lock holder may have created its member meanwhile.
+    rejectOccupied();
+    const stale = temporaries.flatMap((each) =>
+      readdirSync(each).flatMap((name) => (isLockName(name) ? [] : join(each, name))),
+    );
+    for (const path of [...leftoverWals(), ...stale]) rmSync(path, { recursive: true });
+    for (const directory of [join(built, "member"), builtWal]) make(directory);
+    const result = await build(join(built, "member"), builtWal);
+    for (const directory of [builtWal, dirname(builtWal), join(built, "member"), built]) disk.syncDirectory(directory);
+    if (isWalApart) {
+      writeFileSync(marker, markerTextOf(builtWal), { flush: true, mode: 0o600 });
+      disk.syncDirectory(temporary);
     }
-    return staging;
-  }
-
-  private constructor(options: StagingDirectoryOptions) {
-    const { target, walTarget } = options;
-    this.#options = options;
-    this.#target = resolve(target);
-    const isThere = existsSync(this.#target);
-    const tempDirectory = isThere ? join(this.#target, NAME) : this.#target + NAME;
-    this.directory = join(tempDirectory, "data");
-    const wal = resolve(walTarget ?? join(this.#target, "member/wal"));
-    if (wal === this.#target) throw options.refuse("wal-dir", wal);
-    if (isInside(wal, isThere ? join(this.#target, "member") : this.#target)) {
-      this.walDirectory = join(this.directory, relative(this.#target, wal));
-      this.#walMove = null;
-      this.#tempDirectories = [tempDirectory];
-    } else {
-      this.walDirectory = join(wal + NAME, "log");
-      this.#walMove = { from: this.walDirectory, to: wal };
-      this.#tempDirectories = [tempDirectory, wal + NAME];
+    for (const [source, place] of [...(isWalApart ? [[builtWal, wal] as const] : []), [from, to] as const]) {
+      renameSync(source, place);
+      removed.unshift(place);
+      disk.syncDirectory(dirname(place));
     }
-    this.#move = isThere
-      ? { from: join(this.directory, "member"), to: join(this.#target, "member") }
-      : { from: this.directory, to: this.#target };
-  }
-
-  /**
-   * Renames the directories to their final names. The caller must have fsynced the files; the directories are fsynced
-   * here.
-   */
-  commit(): void {
-    const { disk } = this.#options;
-    const parents = [dirname(this.walDirectory), join(this.directory, "member"), this.directory];
-    for (const each of [this.walDirectory, ...parents]) disk.syncDirectory(each);
-    if (this.#walMove !== null) {
-      const { from, to } = this.#walMove;
-      writeFileSync(this.#walMarkerPath, walMarkerText(from, to), { flush: true, mode: 0o600 });
-      disk.syncDirectory(this.#tempDirectories[0]!);
-      this.#rename(this.#walMove);
-    }
-    this.#rename(this.#move);
-    this.#removeTempDirectories();
-  }
-
-  /**
-   * Removes all directories that this object has created, including those that were already renamed to their final
-   * names.
-   */
-  discard(): void {
-    for (const path of this.#placed) rmSync(path, { recursive: true, force: true });
-    this.#removeTempDirectories();
-  }
-
-  /**
-   * The disk and a silent logger. The logger is silent because a warning that a parent directory cannot be fsynced
-   * would only confuse the user of an offline tool.
-   */
-  get #platform(): { disk: Disk; log: Log } {
-    return { disk: this.#options.disk, log: silentLog };
-  }
-
-  get #walMarkerPath(): string {
-    return join(this.#tempDirectories[0]!, WAL_MARKER);
-  }
-
-  /**
-   * Returns the WAL directory that a killed process renamed to its final path before it could rename the data
-   * directory. Returns null if there is none, or if a different directory is at that path.
-   */
-  #leftoverWal(): string | null {
-    if (this.#walMove === null || !existsSync(this.#walMarkerPath)) return null;
-    const { to } = this.#walMove;
-    return existsSync(to) && readFileSync(this.#walMarkerPath, "utf8") === walMarkerText(to, to) ? to : null;
-  }
-
-  #rejectOccupied(): void {
-    const { allowsEmptyWal, refuse } = this.#options;
-    const wal = this.#walMove?.to ?? null;
-    const leftoverWal = this.#leftoverWal();
-    const ours = leftoverWal === null ? this.#tempDirectories : [...this.#tempDirectories, leftoverWal];
-    const isOurs = (path: string): boolean => ours.some((each) => isInside(each, path));
-    if (!isFree(this.#target, isOurs)) throw refuse("data-dir", this.#target);
-    if (wal === null || wal === leftoverWal) return;
-    if (!(allowsEmptyWal ? isFree(wal, isOurs) : !existsSync(wal))) throw refuse("wal-dir", wal);
-  }
-
-  async #lock(): Promise<void> {
-    for (const tempDirectory of this.#tempDirectories) {
-      makeDurably(tempDirectory, this.#platform);
-      try {
-        this.#locks.push(
-          this.#options.isPrivate === true ? { release: () => {} } : await DirectoryLock.acquire(tempDirectory),
-        );
-      } catch (error) {
-        removeIfEmpty(tempDirectory);
-        throw error;
-      }
-    }
-    const leftoverWal = this.#leftoverWal();
-    if (leftoverWal !== null) this.#locks.push(await DirectoryLock.acquire(leftoverWal));
-  }
-
-  #clear(): void {
-    const leftoverWal = this.#leftoverWal();
-    if (leftoverWal !== null) rmSync(leftoverWal, { recursive: true });
-    for (const tempDirectory of this.#tempDirectories) {
-      for (const name of readdirSync(tempDirectory))
-        if (!isLockName(name)) rmSync(join(tempDirectory, name), { recursive: true });
-    }
-    for (const each of [join(this.directory, "member"), this.walDirectory]) makeDurably(each, this.#platform);
-  }
-
-  #rename({ from, to }: Move): void {
-    renameSync(from, to);
-    this.#placed.push(to);
-    this.#options.disk.syncDirectory(dirname(to));
-  }
-
-  /**
-   * Removes the temporary directories that this process has locked. The locks are released last, to exclude other
-   * processes until then.
-   */
-  #removeTempDirectories(): void {
-    for (const tempDirectory of this.#tempDirectories.slice(0, this.#locks.length)) {
-      try {
-        rmSync(tempDirectory, { recursive: true, force: true });
-      } catch {
-        // Ignore the error: leftover temporary directories do not affect the member, and the next import, export or
-        // restore removes them.
-      }
-    }
-    for (const lock of this.#locks) lock.release();
-    this.#locks = [];
+    removed.splice(0, removed.length - temporaries.length);
+    return result;
+  } finally {
+    // Errors are ignored: what is left does not affect a member, and the next import, export or restore removes it.
+    for (const directory of removed) await rm(directory, { recursive: true, force: true }).catch(() => {});
+    // A directory that could not be locked is empty, unless another process is using it.
+    for (const directory of temporaries.slice(removed.length, removed.length + 1))
+      await rmdir(directory).catch(() => {});
+    for (const lock of locks) lock.release();
   }
 }
 
@@ -229,28 +131,15 @@ function isInside(path: string, directory: string): boolean {
   return way !== ".." && !way.startsWith(`..${sep}`) && !isAbsolute(way);
 }
 
-/** True if the directory is missing, or contains only files for which `isOurs` returns true. */
-function isFree(directory: string, isOurs: (path: string) => boolean): boolean {
+/** True if the directory is missing, or has only entries that are or contain one of `ours`. */
+function isFree(directory: string, ours: readonly string[]): boolean {
   if (!existsSync(directory)) return true;
   try {
-    return readdirSync(directory).every((name) => isOurs(join(directory, name)));
+    return readdirSync(directory).every((name) => ours.some((each) => isInside(each, join(directory, name))));
   } catch {
     // The path is not a directory, or is not readable.
     return false;
   }
-}
-
-function removeIfEmpty(directory: string): void {
-  try {
-    rmdirSync(directory);
-  } catch {
-    // The directory cannot be removed because another process is using it, so leave it in place.
-  }
-}
-
-/** Returns the contents of the marker file. It includes the inode number, which survives a rename of the directory. */
-function walMarkerText(directory: string, to: string): string {
-  return `${statSync(directory).ino} ${to}\n`;
 }
 
 /**
@@ -266,9 +155,8 @@ export function machinePlatform(log: Log): Platform {
     timers: new MachineTimers(),
     random: new MachineRandom(),
     log: {
+      ...silentLog,
       isEnabled: (level) => (level === "warn" || level === "error") && log.isEnabled(level),
-      debug: () => {},
-      info: () => {},
       warn: (message, fields) => log.warn(message, fields),
       error: (message, fields) => log.error(message, fields),
     },
@@ -281,18 +169,4 @@ export function configOfDirectory(dataDirectory: string, walDirectory?: string):
   const settings = new Map([["data-dir", dataDirectory]]);
   if (walDirectory !== undefined) settings.set("wal-dir", walDirectory);
   return configOf(settings, true);
-}
-
-/**
- * Prepares the staging directories for an import or export. Rejects with RefusedError if a directory is not empty, or
- * with an error of {@link StagingDirectory.prepare}.
- */
-export function stagingDirectory(target: string, walTarget: string | undefined, disk: Disk): Promise<StagingDirectory> {
-  return StagingDirectory.prepare({
-    target,
-    walTarget: walTarget ?? null,
-    allowsEmptyWal: true,
-    disk,
-    refuse: (paths, path) => new RefusedError(`${paths} ${JSON.stringify(path)} not empty or could not be read`),
-  });
 }

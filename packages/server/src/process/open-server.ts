@@ -10,7 +10,7 @@
 
 import { existsSync } from "node:fs";
 import type { RequestListener } from "node:http";
-import { DivergedPeers, type Interruption } from "@quorate/lifecycle";
+import { DivergedPeers, type Interruption, removeMarker } from "@quorate/lifecycle";
 import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { positionText, rescuePointOf } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
@@ -50,7 +50,6 @@ import {
   rejectMissingVolume,
   snapshotDirectoryOf,
 } from "../data-directory/open-data-directory.ts";
-import { removeMarker } from "../data-directory/staging-and-quarantine.ts";
 import { processReportOf } from "../diagnosis/process-report.ts";
 import { securityReportOf } from "../diagnosis/security-report.ts";
 import { text } from "../http/responses.ts";
@@ -72,6 +71,7 @@ import { recordCorruption, restoreCorruptionState } from "../recovery/corruption
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
 import { UnmergedWritesFile } from "../recovery/unmerged-writes-file.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
+import { NodeDisk } from "../system/disk.ts";
 import { logTls, type PortCredentials } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import { WitnessLoader } from "../witness/witness-loader.ts";
@@ -257,16 +257,15 @@ function openDirectory(host: Host, config: Config, mustExist: boolean): ReturnTy
     const deps = { probes: peerProbesOf(client, timers), timers, ownUrls: config.advertisePeerUrls, callers };
     return findSurvivors(others, membership.clusterId, deps);
   };
-  const fenceWitness = async (forcing: ForceNewClusterPlan): Promise<void> => {
-    if (forcing.witness === null) return;
-    const { fenceWitnessOfForcedStart } = await import("../recovery/old-witness.ts");
-    await fenceWitnessOfForcedStart(forcing.witness, forcing, config, { ...platform, log: log.for("recovery") });
+  const onForcing = async (forcing: ForceNewClusterPlan): Promise<void> => {
+    const { beginForcedHistory } = await import("../recovery/forced-start.ts");
+    await beginForcedHistory(forcing, config, { ...platform, log: log.for("recovery") });
   };
   const converting = (text: string): void => {
     listeners.openToEarlyProbes();
     hooks.converting?.(text);
   };
-  return openDataDirectory(config, { ...platform, held }, discoverOthers, askSurvivors, converting, fenceWitness);
+  return openDataDirectory(config, { ...platform, held }, discoverOthers, askSurvivors, converting, onForcing);
 }
 
 /**
@@ -434,7 +433,8 @@ function coreOf(
         if (isObserver) listener.corrupted(corruptionMessage(error));
         else recordCorruption(corruptionMessage(error), config, log.for("recovery"));
       },
-      corruptionCleared: () => removeMarker(config.dataDirectory, "corrupt", log.for("recovery")),
+      corruptionCleared: () =>
+        removeMarker(config.dataDirectory, "corrupt", { disk: new NodeDisk(), log: log.for("recovery") }),
       removed: () => listener.removed(),
       flush,
       idle: hooks.resting ?? (() => {}),

@@ -4,12 +4,20 @@
  */
 
 import { rmSync } from "node:fs";
-import { type Action, type Admission, type Exit, type Host, type Outcome, Supervisor } from "@quorate/lifecycle";
+import {
+  type Action,
+  type Admission,
+  type Exit,
+  type Host,
+  type Outcome,
+  Supervisor,
+  writeMarker,
+} from "@quorate/lifecycle";
 import { MemberHalted, type Platform } from "@quorate/member";
 import { assert, type Disk } from "@quorate/platform";
 import type { AuditLog } from "../audit/audit-log.ts";
 import type { Config } from "../config/config.ts";
-import { adoptStaged, buildFollower, stage, writeMarker } from "../data-directory/staging-and-quarantine.ts";
+import { adoptStaged, stageFollower } from "../data-directory/staging-and-quarantine.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { NodeDisk } from "../system/disk.ts";
@@ -177,10 +185,10 @@ export class SupervisedServer implements Host {
         await (await import("../recovery/database-repair.ts")).finishRepair(config, platform);
         break;
       case "follow":
-        stage(buildFollower(config.dataDirectory, action, platform), config.dataDirectory, "following", platform);
+        stageFollower(config.dataDirectory, action, platform);
         break;
       case "mark":
-        writeMarker(config.dataDirectory, action.marker, action.text, platform.log);
+        writeMarker(config.dataDirectory, action.marker, action.text, platform);
         break;
       case "discard":
         rmSync(config.dataDirectory, { recursive: true, force: true });

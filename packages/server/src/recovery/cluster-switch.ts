@@ -14,7 +14,7 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { shellQuote } from "@quorate/health";
-import { markerPath } from "@quorate/lifecycle";
+import { layoutProblem, markerPath } from "@quorate/lifecycle";
 import { askForJoinToken } from "@quorate/lifecycle/bootstrap/secret-discovery";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import {
@@ -34,15 +34,14 @@ import { type Config, electionMsOf } from "../config/config.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import {
   adoptStaged,
-  buildFollower,
-  layoutProblem,
+  filesOf,
   quarantine,
   quarantineDirectoryOf,
-  stage,
+  stageFollower,
 } from "../data-directory/staging-and-quarantine.ts";
 import { JoiningMember } from "../join/joining-member.ts";
 import { isRunningIn } from "../offline-tools/defrag-and-migrate.ts";
-import { type Copy, readCopy } from "../offline-tools/recovery-source.ts";
+import { type Copy, readDirectory } from "../offline-tools/recovery-source.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { isRoot, ownerFor } from "./file-ownership.ts";
@@ -146,7 +145,8 @@ async function admission(
   const cached = readCachedMemberList(config.dataDirectory);
   const secret = config.builtInCa?.autoBootstrap?.secret;
   const problem =
-    switchProblem(cached, request, config.builtInCa !== null, secret !== undefined) ?? layoutProblem(config, platform);
+    switchProblem(cached, request, config.builtInCa !== null, secret !== undefined) ??
+    layoutProblem(config, filesOf(platform));
   if (problem !== null) throw new BootstrapError(problem);
   if (await isRunningIn(config.dataDirectory)) {
     throw new BootstrapError('it runs in another process: "quorate cluster rejoin TOKEN" moves a running member');
@@ -210,7 +210,7 @@ async function admissionByFlags(
     // This member's flags describe its old cluster, so with an empty directory it would bootstrap an empty cluster
     // again. To prevent that, prepare a WAL that already holds its cluster ID and member ID in the other cluster. IDs
     // stored in the WAL override the flags.
-    stage(buildFollower(config.dataDirectory, identity, platform), config.dataDirectory, "following", platform);
+    stageFollower(config.dataDirectory, identity, platform);
     await adoptStaged(config, platform);
     return config;
   };
@@ -254,7 +254,7 @@ async function contentsOf({ dataDirectory, walDirectory }: Config, platform: Pla
   rmSync(scratch, { recursive: true, force: true });
   try {
     const silent = { ...platform, log: silentLog, raftLog: silentLog };
-    return await readCopy({ path: dataDirectory, walDirectory, scratch }, silent);
+    return await readDirectory({ dataDirectory, walDirectory }, scratch, silent);
   } catch (error) {
     throwIfBroken(error);
     platform.log.warn("cannot count the changes of this member's cluster", { error });

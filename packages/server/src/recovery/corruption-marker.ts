@@ -1,16 +1,15 @@
 /**
  * Persists across restarts that a member's database is corrupt, in a marker file (lifecycle/src/directory/markers.ts).
  */
-import { recallCorruption } from "@quorate/lifecycle";
+import { recallCorruption, writeMarker } from "@quorate/lifecycle";
 import type { Member } from "@quorate/member";
 import type { Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { rescueCommandFor } from "../data-directory/salvage-advice.ts";
-import { writeMarker } from "../data-directory/staging-and-quarantine.ts";
 import { NodeDisk } from "../system/disk.ts";
 
 export function recordCorruption(text: string, config: Config, log: Log): void {
-  writeMarker(config.dataDirectory, "corrupt", text, log);
+  writeMarker(config.dataDirectory, "corrupt", text, { disk: new NodeDisk(), log });
   advise(config, log);
 }
 

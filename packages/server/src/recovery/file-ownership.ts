@@ -50,13 +50,10 @@ export function chownedTo({ uid, gid }: Owner, directory: string): string {
   return directory;
 }
 
-/** Removes the empty parent directories of `dataDirectory` that were created after the call of {@link ownerFor}. */
-export function removeEmptyParents({ directory: highest }: Owner, dataDirectory: string): void {
-  for (let each = resolve(dataDirectory); each !== highest; ) {
-    each = dirname(each);
-    if (!existsSync(each) || readdirSync(each).length > 0) return;
-    rmdirSync(each);
-  }
+/** Removes `dataDirectory`, and its parents that were created after the call of {@link ownerFor}, if they are empty. */
+export function removeEmptyDirectories({ directory: highest }: Owner, dataDirectory: string): void {
+  for (let each = resolve(dataDirectory); each !== dirname(highest); each = dirname(each))
+    if (existsSync(each) && readdirSync(each).length === 0) rmdirSync(each);
 }
 
 export function isRoot(): boolean {

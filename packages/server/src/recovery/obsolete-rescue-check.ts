@@ -3,13 +3,14 @@
  * By the time the member is about to switch to it, the old cluster may have regained its quorum. This file probes the
  * old cluster's members first, and cancels the rescue in that case (lifecycle/src/disaster-recovery/staged-rescue.ts).
  */
+import { withdraw } from "@quorate/lifecycle";
 import { isRescueObsolete } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import { probeAll } from "@quorate/lifecycle/disaster-recovery/surviving-members";
 import type { Platform } from "@quorate/member";
 import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import type { Config } from "../config/config.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
-import { withdraw } from "../data-directory/staging-and-quarantine.ts";
+import { filesOf } from "../data-directory/staging-and-quarantine.ts";
 import { clientOf } from "./member-rejoin.ts";
 
 /**
@@ -21,11 +22,7 @@ export async function cancelRescueIfObsolete(config: Config, platform: Platform)
   if (cached === null) return;
   const deps = { probes: peerProbesOf(clientOf(config, platform), platform.timers), ownUrls: config.advertisePeerUrls };
   const found = await probeAll(cached.members, cached.clusterId, deps);
-  const members = cached.members.map(({ id, isLearner }) => {
-    const sighting = found.find(({ member }) => member.id === id);
-    return { isLearner, isReachable: sighting !== undefined, hasLeader: typeof sighting?.report?.leader === "string" };
-  });
-  if (isRescueObsolete(members) && withdraw(config.dataDirectory, "rescued")) {
+  if (isRescueObsolete(cached.members, found) && withdraw(config.dataDirectory, "rescued", filesOf(platform))) {
     platform.log.warn("the rescue that was prepared here is called off, because most members run again");
   }
 }

@@ -7,13 +7,11 @@ import {
   type OldWitness,
   readOldWitness,
   type WitnessReading,
-  witnessLossOf,
 } from "@quorate/lifecycle/disaster-recovery/witness-loss";
 import type { WitnessStore } from "@quorate/lifecycle/witness/store";
-import type { ForceNewClusterPlan, Platform } from "@quorate/member";
-import { idText, parseUrl, type Witness } from "@quorate/membership";
+import type { Platform } from "@quorate/member";
+import { parseUrl } from "@quorate/membership";
 import { savedSettings } from "../backups/settings-file.ts";
-import type { Config } from "../config/config.ts";
 import { fingerprintOf } from "../data-directory/directory-location.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { leadsToThisMachine } from "../system/wait-notice.ts";
@@ -47,13 +45,9 @@ export class OldWitnessAccess {
   /** See {@link drillSignOf}. `peerUrls` are the URLs of the old member list that the recovered member keeps. */
   async drillSign(peerUrls: readonly string[]): Promise<string | null> {
     const cached = readCachedMemberList(this.#dataDirectory)?.witness;
-    return drillSignOf(this.witness.witnessId, {
-      cached,
-      fingerprint: cached === undefined ? "" : fingerprintOf(this.#dataDirectory),
-      hasListedAddress: (await Promise.all(peerUrls.map((url) => leadsToThisMachine(parseUrl(url).host)))).includes(
-        true,
-      ),
-    });
+    const fingerprint = cached === undefined ? "" : fingerprintOf(this.#dataDirectory);
+    const areHere = await Promise.all(peerUrls.map((url) => leadsToThisMachine(parseUrl(url).host)));
+    return drillSignOf(this.witness.witnessId, { cached, fingerprint, hasListedAddress: areHere.includes(true) });
   }
 
   /** See {@link deleteOldWitness}. */
@@ -66,38 +60,4 @@ export class OldWitnessAccess {
     const stores = new WitnessStores({ log, timers, backups: savedSettings(this.#dataDirectory) });
     return use(stores.at(this.witness.location)).finally(() => stores.close());
   }
-}
-
-/** Logs what --force-new-cluster may lose, and deletes the witness's record, or logs why it remains. */
-export async function fenceWitnessOfForcedStart(
-  { id: witnessId, location, sequence }: Witness,
-  { clusterId, memberId, own, others, lastEntry, state }: ForceNewClusterPlan,
-  { dataDirectory, advertisePeerUrls }: Pick<Config, "advertisePeerUrls" | "dataDirectory">,
-  deps: Deps,
-): Promise<void> {
-  const { log } = deps;
-  const access = new OldWitnessAccess({ clusterId, witnessId, location, sequence }, dataDirectory, deps);
-  const members = own === undefined ? others : [own, ...others];
-  const removedIds = state.membership.removedIds();
-  const loss = witnessLossOf(await access.read(), { members, removedIds, seenIds: [memberId], lastEntry });
-  if (loss !== null) {
-    log.warn("--force-new-cluster loses any writes that other members acknowledged with the witness", {
-      ...(loss.kind === "behind" ? { "remote-peer-id": idText(loss.leaderId) } : { problem: loss.problem }),
-      advice: 'keep their data directories for "quorate cluster merge"',
-    });
-  }
-  const keptUrls = own?.peerUrls.filter((url) => advertisePeerUrls.includes(url)) ?? [];
-  const reason = (await access.drillSign(keptUrls)) ?? (await access.delete());
-  const record = access.recordPath;
-  if (reason === null) log.info("deleted the record of the old cluster's witness", { record });
-  else {
-    log.warn("the witness's record was not deleted, so a removed member could use it to run a second cluster", {
-      record,
-      reason,
-      advice: "delete the record, unless this is a drill or a clone and the old cluster stays in use",
-    });
-  }
-  log.warn("the forced cluster has no witness", {
-    advice: 'when it has two voting members again, add one with "quorate cluster witness LOCATION"',
-  });
 }

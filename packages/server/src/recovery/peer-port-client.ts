@@ -18,14 +18,13 @@ export type PeerTlsFiles = Readonly<Record<"caFile" | "certFile" | "keyFile", st
 
 /** Returns a client that presents these files at https peer URLs. Throws if they are unusable. */
 export function commandClientOf(files: PeerTlsFiles | null, platform: Platform): PeerClient {
-  const peerTls = {
-    "peer-trusted-ca-file": files?.caFile,
-    "peer-cert-file": files?.certFile,
-    "peer-key-file": files?.keyFile,
+  const settings = files && {
+    "peer-trusted-ca-file": files.caFile,
+    "peer-cert-file": files.certFile,
+    "peer-key-file": files.keyFile,
+    "listen-peer-urls": "https://localhost:2380",
   };
-  const shown = Object.entries(peerTls).filter((each): each is [string, string] => each[1] !== undefined);
-  const listening: [string, string][] = files === null ? [] : [["listen-peer-urls", "https://localhost:2380"]];
-  return clientOf(configOf(new Map([...shown, ...listening]), true), platform);
+  return clientOf(configOf(new Map(Object.entries(settings ?? {})), true), platform);
 }
 
 /** Fetches each member's health report. `tls` is for https peer URLs. Rejects only if those files are unusable. */

@@ -5,8 +5,7 @@
  * - if the database is corrupt, it asks the peers whether one can supply an intact database (database-repair.ts).
  */
 
-import { existsSync } from "node:fs";
-import { type Interruption, markerPath, RepairMonitor } from "@quorate/lifecycle";
+import { type Interruption, markerPath, RepairMonitor, stagedIn, withdraw } from "@quorate/lifecycle";
 import { cachedMemberListOf, encodeCachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import type { Member } from "@quorate/member";
@@ -14,8 +13,9 @@ import { VERSIONS } from "@quorate/membership";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/platform";
 import { fingerprintOf } from "../data-directory/directory-location.ts";
 import { writeCachedMemberList } from "../data-directory/member-list-cache.ts";
-import { stagedIn, withdraw } from "../data-directory/staging-and-quarantine.ts";
+import { filesOf } from "../data-directory/staging-and-quarantine.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
+import { NodeDisk } from "../system/disk.ts";
 
 const POLL_INTERVAL_MS = 500;
 
@@ -74,12 +74,14 @@ export class RecoveryMonitor {
    */
   checkForStagedDirectory(): void {
     const { member, dataDirectory, log, replaced } = this.#options;
-    if (existsSync(markerPath(dataDirectory, "switchRequested"))) return replaced({ kind: "staged" });
-    const kind = stagedIn(dataDirectory);
+    const disk = new NodeDisk();
+    if (disk.exists(markerPath(dataDirectory, "switchRequested"))) return replaced({ kind: "staged" });
+    const kind = stagedIn(dataDirectory, disk);
     if (kind === null) return;
     if (kind !== "rescued" || !hasLiveLeader(member)) return replaced({ kind: "staged" });
     // `cluster rescue` prepared its data while the cluster had no quorum, but the cluster has a leader again. It may
     // since have acknowledged writes that the prepared data lacks, so cancel the rescue.
-    if (withdraw(dataDirectory, kind)) log.warn("the rescue is called off, because the cluster has a leader again");
+    if (withdraw(dataDirectory, kind, filesOf({ clock: member.options.clock, disk, log })))
+      log.warn("the rescue is called off, because the cluster has a leader again");
   }
 }

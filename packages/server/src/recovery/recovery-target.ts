@@ -6,7 +6,7 @@
  * 1. Read the available copies of the data (snapshots and data directories).
  * 2. Probe which members of the old cluster are running.
  * 3. Build a replacement for the local member's files in a scratch directory. Up to here, nothing has changed.
- * 4. Stage the replacement: move it to the path that the local member checks (staging-and-quarantine.ts). The local
+ * 4. Stage the replacement: move it to the path that the local member checks (staging.ts). The local
  *    member then restarts from it.
  * 5. Wait until the new cluster serves.
  *
@@ -16,10 +16,22 @@
  */
 
 import { randomUUID } from "node:crypto";
-import { closeSync, existsSync, readdirSync, rmdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { BackupSettings } from "@quorate/health";
-import { type MemberPaths, markerPath, takeRecoveryLocks } from "@quorate/lifecycle";
+import {
+  buildFollower,
+  discardFollower,
+  type Files,
+  layoutProblem,
+  type Marker,
+  type MemberPaths,
+  markerPath,
+  stage,
+  stagedIn,
+  takeRecoveryLocks,
+  withdraw,
+} from "@quorate/lifecycle";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import { goesOnWithout, type RecoveryPlan } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
@@ -29,7 +41,7 @@ import { probeAll, type RunningPeer } from "@quorate/lifecycle/disaster-recovery
 import { readIdentity, storedFork } from "@quorate/lifecycle/identity/member-identity";
 import { applyCa, type CaPlan } from "@quorate/lifecycle/pki/recovered-ca";
 import { type Bootstrap, fanOut, type Platform } from "@quorate/member";
-import type { MemberFiles } from "@quorate/member/salvage";
+import type { Loss, MemberFiles } from "@quorate/member/salvage";
 import { type Member, parseUrl } from "@quorate/membership";
 import { silentLog, sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
@@ -42,21 +54,12 @@ import { hasDatabase } from "../data-directory/database-directories.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { makeDurably, rejectEtcdData } from "../data-directory/open-data-directory.ts";
-import {
-  buildFollower,
-  discardFollower,
-  layoutProblem,
-  quarantineDirectoryOf,
-  requireSpaceToAdopt,
-  stage,
-  stagedIn,
-  withdraw,
-} from "../data-directory/staging-and-quarantine.ts";
+import { filesOf, quarantineDirectoryOf, requireSpaceToAdopt } from "../data-directory/staging-and-quarantine.ts";
 import { readIdentities } from "../offline-tools/age-identities.ts";
 import { isRunningIn } from "../offline-tools/defrag-and-migrate.ts";
-import { decryptToUnlinked, isEncrypted } from "../offline-tools/encrypted-snapshot.ts";
-import { type Copy, readCopy, readSnapshot, readSnapshotWithCa } from "../offline-tools/recovery-source.ts";
-import type { Loss, SalvagedCopy, SalvageSources } from "../offline-tools/salvage-directory.ts";
+import { type Copy, readDirectory, readSnapshot, readSnapshotWithCa } from "../offline-tools/recovery-source.ts";
+import type { SalvagedCopy, SalvageSources } from "../offline-tools/salvage-directory.ts";
+import { SnapshotFile } from "../offline-tools/snapshot-file.ts";
 import { machinePlatform } from "../offline-tools/staging-directory.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { BuiltInCa, randomId } from "../pki/built-in-ca.ts";
@@ -66,10 +69,9 @@ import { removeAtExit } from "../system/cleanup-process.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { writePrivateFile } from "../system/private-file.ts";
-import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { type CaRecovery, planCaRecovery } from "./ca-recovery.ts";
 import { type Callers, callersAt } from "./calling-observers.ts";
-import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./file-ownership.ts";
+import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyDirectories } from "./file-ownership.ts";
 import { OldWitnessAccess } from "./old-witness.ts";
 import { commandClientOf, type PeerTlsFiles } from "./peer-port-client.ts";
 
@@ -114,15 +116,15 @@ const POLL_INTERVAL_MS = 100;
 
 export class RecoveryTarget {
   readonly config: Config;
-  readonly #platform: Platform = machinePlatform(silentLog);
+  readonly #platform: Platform & Files = filesOf(machinePlatform(silentLog));
   readonly #tls: PeerTlsFiles | null;
   readonly #client: PeerClient;
   readonly #scratch: string;
   /** The part of the scratch directory that holds data. Its name is unique, because it may be removed after exit. */
   readonly #work: string;
   readonly #identities: readonly string[];
-  /** The descriptors of the unlinked files that hold decrypted backups. */
-  readonly #decrypted: number[] = [];
+  /** The snapshots that were read. One that was unpacked or decrypted exists only while it is open. */
+  readonly #snapshots: SnapshotFile[] = [];
   readonly #owner: Owner;
   /** True if the data directory did not exist when this object was created. */
   readonly #isNew: boolean;
@@ -207,9 +209,7 @@ export class RecoveryTarget {
    */
   backupSettingsOf(copies: readonly Copy[]): BackupSettings | undefined {
     const directories = [this.config.dataDirectory, ...copies.map(({ path }) => path)];
-    return [...directories.map(savedSettings), ...copies.map(({ backups }) => backups)].find(
-      (each) => each !== undefined,
-    );
+    return [...directories.map(savedSettings), ...copies.map(({ backups }) => backups)].find(Boolean);
   }
 
   /** Returns an unused path on the data's own volume. Anything created there is removed by {@link close}. */
@@ -224,24 +224,22 @@ export class RecoveryTarget {
    * member/wal below `path`. Rejects with an Error that describes the problem with the files.
    */
   async read(path?: string, walOfPath?: string): Promise<Copy> {
-    const { dataDirectory, walDirectory } = this.config;
-    const scratch = this.freePath();
-    if (path !== undefined && isEncrypted(path)) {
-      const descriptor = await decryptToUnlinked(path, this.#identities, this.#scratch);
-      this.#decrypted.push(descriptor);
-      return readSnapshotWithCa(path, pathOfDescriptor(descriptor), this.#identities, this.#platform);
-    }
-    return readCopy(
-      path === undefined
-        ? { path: dataDirectory, walDirectory, scratch }
-        : { path, walDirectory: walOfPath, scratch, identities: this.#identities },
-      this.#platform,
-    );
+    const paths = this.#pathsOf(path, walOfPath);
+    if (!existsSync(paths.dataDirectory)) throw new RefusedError("there is no such file or directory");
+    if (statSync(paths.dataDirectory).isDirectory()) return readDirectory(paths, this.freePath(), this.#platform);
+    const source = await SnapshotFile.open(paths.dataDirectory, this.#identities, this.#scratch);
+    this.#snapshots.push(source);
+    return readSnapshotWithCa(source, this.#identities, this.#platform);
+  }
+
+  #pathsOf(dataDirectory?: string, walDirectory = `${dataDirectory}/member/wal`): MemberPaths {
+    return dataDirectory === undefined ? this.config : { dataDirectory, walDirectory };
   }
 
   /** Reads the snapshot that the observer `owner` has sent from `endpoint`. Throws like {@link read}. */
   readObserver(endpoint: string, path: string, owner: Pick<CachedMemberList, "clusterId" | "memberId">): Copy {
-    return { ...readSnapshot(path, path, this.#platform, owner), path: endpoint, isObservers: true };
+    const copy = new SnapshotFile(path).use((source) => readSnapshot(source, this.#platform, owner));
+    return { ...copy, path: endpoint, isObservers: true };
   }
 
   /** Returns the ID of the history that a copy belongs to, or else the local member; undefined if neither records it. */
@@ -254,31 +252,31 @@ export class RecoveryTarget {
 
   /**
    * Verifies the data directory of a stopped member, by default the local one. Resolves with null if it is not a
-   * Quorate data directory, or none of its data is corrupt. Throws like `filesOf`.
+   * Quorate data directory, or none of its data is corrupt. Throws like `readFiles`.
    */
   async findCorruption(path?: string): Promise<CorruptDirectory | null> {
-    const paths = path === undefined ? this.config : { dataDirectory: path, walDirectory: `${path}/member/wal` };
+    const paths = this.#pathsOf(path);
     if (!existsSync(paths.walDirectory) || !hasMemberData(paths)) return null;
-    const { filesOf, salvageCopy } = await import("../offline-tools/salvage-directory.ts");
-    const files = filesOf(paths);
+    const { readFiles, salvageCopy } = await import("../offline-tools/salvage-directory.ts");
+    const files = readFiles(paths);
     if (files.corruptions.every(({ severity }) => severity === "harmless")) return null;
     const salvage: CorruptDirectory["salvage"] = (sources) =>
-      salvageCopy(paths, { ...sources, scratch: this.freePath(), files }, this.#platform);
+      salvageCopy(paths, { ...sources, scratch: this.freePath(), files });
     return { path: paths.dataDirectory, files, salvage };
   }
 
   /**
    * Reads a data directory that has a database but no WAL, for example because its member ran with --wal-dir. Such a
    * directory is not enough to create a cluster from, but it can supply records that are unreadable in another, corrupt
-   * directory. Resolves with null if `path` is anything else. Throws like `filesOf`.
+   * directory. Resolves with null if `path` is anything else. Throws like `readFiles`.
    */
   async filesWithoutWal(path: string): Promise<MemberFiles | null> {
     if (!statSync(path).isDirectory() || existsSync(`${path}/member/wal`) || !hasDatabase(`${path}/member`))
       return null;
-    const { filesOf } = await import("../offline-tools/salvage-directory.ts");
+    const { readFiles } = await import("../offline-tools/salvage-directory.ts");
     const walDirectory = this.freePath();
     makeDurably(walDirectory, this.#platform);
-    return filesOf({ dataDirectory: path, walDirectory });
+    return readFiles({ dataDirectory: path, walDirectory });
   }
 
   /**
@@ -344,22 +342,9 @@ export class RecoveryTarget {
     return new BuiltInCa(`${this.config.dataDirectory}/authority`);
   }
 
-  /**
-   * True if the local member has detected that its Raft log was rolled back: it lacks entries that it had acknowledged,
-   * and refuses to start.
-   */
-  get isRolledBack(): boolean {
-    return existsSync(markerPath(this.config.dataDirectory, "rolledBack"));
-  }
-
-  /** True if the local member holds committed entries that its cluster has lost, and refuses to start. */
-  get isDiverged(): boolean {
-    return existsSync(markerPath(this.config.dataDirectory, "diverged"));
-  }
-
-  /** True if the local member has learned that a disaster recovery has replaced its cluster with a new one. */
-  get isSuperseded(): boolean {
-    return existsSync(markerPath(this.config.dataDirectory, "superseded"));
+  /** True if the local member has written this marker (lifecycle/src/directory/markers.ts). */
+  hasMarker(marker: Marker): boolean {
+    return existsSync(markerPath(this.config.dataDirectory, marker));
   }
 
   /** Listens on `peerUrl`, the URL of the stopped local member, for the members and observers that still dial it. */
@@ -405,7 +390,8 @@ export class RecoveryTarget {
         // full, the recovery then fails without having changed anything.
         for (const { member, there } of stopped) {
           makeDurably(there, platform);
-          followers.set(there, buildFollower(there, { clusterId, memberId: successors.get(member)! }, platform));
+          const ids = { clusterId, memberId: successors.get(member)! };
+          followers.set(there, buildFollower(there, ids, platform, platform));
         }
         requireSpaceToAdopt(this.config, directory);
         makeDurably(dataDirectory, platform);
@@ -417,7 +403,7 @@ export class RecoveryTarget {
         for (const [there, follower] of followers)
           stage(chownedTo(ownerFor(there), follower), there, "following", platform);
       } finally {
-        for (const { there } of stopped) discardFollower(there);
+        for (const { there } of stopped) discardFollower(there, platform);
       }
       return bootstrap;
     };
@@ -426,8 +412,8 @@ export class RecoveryTarget {
   async #untilAdopted(kind: "rescued" | "restored", old: CachedMemberList | null): Promise<void> {
     const { dataDirectory } = this.config;
     this.#offered = kind;
-    for (let waitedMs = 0; stagedIn(dataDirectory) !== null; waitedMs += POLL_INTERVAL_MS) {
-      if (waitedMs >= ADOPTION_TIMEOUT_MS && withdraw(dataDirectory, kind)) {
+    for (let waitedMs = 0; stagedIn(dataDirectory, this.#platform.disk) !== null; waitedMs += POLL_INTERVAL_MS) {
+      if (waitedMs >= ADOPTION_TIMEOUT_MS && withdraw(dataDirectory, kind, this.#platform)) {
         throw new RefusedError(
           "the member here has not adopted the new data, and keeps running unchanged: stop it, and try again",
         );
@@ -455,12 +441,10 @@ export class RecoveryTarget {
    */
   close(): void {
     if (this.#lock === null) return;
-    if (this.#offered !== null) withdraw(this.config.dataDirectory, this.#offered);
+    if (this.#offered !== null) withdraw(this.config.dataDirectory, this.#offered, this.#platform);
     rmSync(this.#scratch, { recursive: true, force: true });
-    for (const descriptor of this.#decrypted.splice(0)) closeSync(descriptor);
-    const { dataDirectory } = this.config;
-    if (this.#isNew && existsSync(dataDirectory) && readdirSync(dataDirectory).length === 0) rmdirSync(dataDirectory);
-    if (this.#isNew) removeEmptyParents(this.#owner, dataDirectory);
+    for (const snapshot of this.#snapshots) snapshot.close();
+    if (this.#isNew) removeEmptyDirectories(this.#owner, this.config.dataDirectory);
     this.#lock.release();
     this.#lock = null;
   }

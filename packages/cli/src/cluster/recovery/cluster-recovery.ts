@@ -25,10 +25,9 @@ import type { CachedMemberList, Copy, RecoveryTarget, RunningPeer } from "@quora
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { ownCommand } from "../suggested-commands.ts";
 import { recreateCluster } from "./cluster-recreation.ts";
-import type { RecoveryContext } from "./recovery-context.ts";
+import { printable, type RecoveryContext } from "./recovery-context.ts";
 import { newerBackupText, readBackup, readCopies, readObserver } from "./recovery-sources.ts";
 import { hasLeaderStill, rejectIfElectable, rejectIfStartable, voterStatesOf } from "./rescue-preconditions.ts";
-import { printable } from "./witness-recovery.ts";
 
 /**
  * `names` are the backup of a restore, or the further copies of a rescue. Rejects with {@link CommandFailure} or
@@ -52,10 +51,10 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
   const canStart = (running: readonly RunningPeer[]): boolean =>
     ownCopy !== null &&
     local === null &&
-    !target.isRolledBack &&
-    !target.isDiverged &&
+    !target.hasMarker("rolledBack") &&
+    !target.hasMarker("diverged") &&
     (ownCopy.loss === undefined || (ownCopy.isLogIntact === true && running.some(hasIntactDatabase)));
-  if (isRescue && target.isSuperseded) {
+  if (isRescue && target.hasMarker("superseded")) {
     throw new CommandFailure(
       `the cluster was already recovered without ${resolve(target.config.dataDirectory)}; if the recovered cluster is lost as well, "cluster restore" takes this data`,
     );

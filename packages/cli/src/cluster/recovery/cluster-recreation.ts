@@ -2,7 +2,7 @@
 import { backupFlags, placeOf, quorumText } from "@quorate/health";
 import { isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import { memberName } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
-import type { Member } from "@quorate/membership";
+import { idText, type Member } from "@quorate/membership";
 import { askOwnMember, ROUTES } from "@quorate/server/own-key-requests";
 import type { NewClusterPlan, OldWitnessAccess } from "@quorate/server/recovery";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText } from "../confirmation-prompt.ts";
@@ -10,12 +10,12 @@ import { givenDirectory } from "../connection/connection-options.ts";
 import type { ControlClient } from "../local/control-api.ts";
 import { textOf } from "../option-parser.ts";
 import { directoryFlag, ownCommand, shellQuote } from "../suggested-commands.ts";
-import type { RecoveryContext } from "./recovery-context.ts";
-import { planWitness } from "./witness-recovery.ts";
+import { printable, type RecoveryContext, untilServing } from "./recovery-context.ts";
 
 const SERVING_WITHIN_MS = 10 * 60_000;
 const ROTATABLE_WITHIN_MS = 30_000;
 const POLL_INTERVAL_MS = 200;
+const SPLIT_BRAIN = "An old member that returns could use it to run a second cluster (split brain).";
 
 /**
  * Prints the plan, asks for confirmation, and creates the new cluster. `finalCheck` runs after the new cluster's data
@@ -33,9 +33,12 @@ export async function recreateCluster(
   const taken = [own, ...along];
   const names = (members: readonly Pick<Member, "id" | "name">[]): string => members.map(memberName).join(", ");
   const voters = taken.map(() => ({ isLearner: false, isReachable: true }));
-  const witnessPlan = await planWitness(witness, recreation);
+  const keptWarning = await keptWitnessWarning(witness, recreation);
+  const fenced = keptWarning === null ? witness : null;
   const steps = [
-    ...(witnessPlan.step === null ? [] : [witnessPlan.step]),
+    ...(fenced
+      ? [printable(`delete the witness's record ${fenced.recordPath}, so that no old member can lead with it`)]
+      : []),
     `begin a new cluster of ${names(taken)} with ${copy.path}: after this step ${quorumText(voters)}`,
     `raise the revision to ${revision} and compact what is before, so that old watches resync`,
     ...(recoveryTarget.hasMember || along.length > 0
@@ -56,7 +59,7 @@ export async function recreateCluster(
       'create a new CA: programs need new files from "cluster client", and this member is started without --join',
     );
   printLine(stepsText(steps));
-  if (witnessPlan.warning !== null) printLine(witnessPlan.warning);
+  if (keptWarning !== null) printLine(printable(keptWarning));
   if (ca?.missesRotation) {
     printLine(
       "Warning: a machine that calls this one has a newer CA, so this member has missed a rotation. All existing client files will be rejected, " +
@@ -89,7 +92,19 @@ export async function recreateCluster(
     throw new CommandFailure(`${obstacle}. Nothing was changed here; see "${ownCommand()} cluster status"`);
   await finalCheck();
   const lostVoters = keepsCa ? left.filter(({ isLearner }) => !isLearner) : [];
-  const created = await witnessPlan.fenceAndInstall(() => install(isRunning));
+  if (fenced !== null) {
+    const problem = await fenced.delete();
+    const warning = `Warning: the witness's record may still exist: ${problem}. ${SPLIT_BRAIN} Before one starts, delete ${fenced.recordPath}`;
+    printLine(problem === null ? "The witness's record is deleted." : printable(warning));
+  }
+  const location = fenced === null ? "LOCATION" : printable(shellQuote(fenced.witness.location));
+  const addWitness = `${ownCommand()} cluster witness ${location}`;
+  const created = await install(isRunning).catch((error: Error) => {
+    if (fenced) printLine(`If you keep the old cluster, start all its members, and replace the record:  ${addWitness}`);
+    throw error;
+  });
+  if (fenced !== null || keptWarning !== null)
+    printLine(`The new cluster has no witness. To add one when it has two or four voters:  ${addWitness}`);
   if (lostVoters.length > 0) {
     printLine(
       `The CA key stays on the disk of ${names(lostVoters)}. Unless that rejoins or is destroyed, rotate the CA when the cluster runs:  ` +
@@ -113,6 +128,7 @@ export async function recreateCluster(
     const members = await recoveryTarget.membersOf(created);
     const late = members?.filter(({ clientUrls }) => clientUrls.length === 0) ?? taken;
     if (late.length === 0) {
+      await untilServing(recoveryTarget.config.dataDirectory);
       if (lostVoters.length > 0) await untilCaCanRotate(recoveryTarget.config.dataDirectory);
       printLine(
         `Done: ${quorumText(voters)}.\nClients find the cluster at ${members!.flatMap(({ clientUrls }) => clientUrls).join()}`,
@@ -129,6 +145,20 @@ export async function recreateCluster(
   const all = [...taken, ...left].map(({ peerUrls }) => shellQuote(placeOf(peerUrls[0]!))).join(" ");
   const which = by === "rescue" ? "with the addresses of the new machines" : "when their machines are back";
   printLine(`To have ${taken.length + left.length} members again, ${which}:  ${ownCommand()} cluster resize ${all}`);
+}
+
+/** Resolves with a warning if the old cluster has a witness whose record is not to be deleted, and otherwise with null. */
+async function keptWitnessWarning(access: OldWitnessAccess | null, plan: NewClusterPlan): Promise<string | null> {
+  const warning = (drillSign: string | null, record: string): string | null =>
+    drillSign &&
+    `Warning: the witness's record is kept, because this may be a drill: ${drillSign}. ${SPLIT_BRAIN} ` +
+      `If the old cluster stays in use, leave it. Otherwise delete ${record}`;
+  if (access !== null) return warning(await access.drillSign(plan.own.peerUrls), access.recordPath);
+  const { witness } = plan.copy;
+  if (plan.old !== null || witness === undefined) return null;
+  // A snapshot lacks the cluster ID, which is the other part of the record's name.
+  const record = `the record in ${witness.location} whose name contains ${idText(witness.id)}`;
+  return warning("this machine has no member of the old cluster", record);
 }
 
 /**

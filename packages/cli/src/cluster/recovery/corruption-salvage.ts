@@ -14,7 +14,7 @@ import {
 } from "@quorate/server/recovery";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { findBackup } from "./backup-lookup.ts";
-import { backupSearch, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
+import { backupSearch, orSkip, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
 import { salvageLines } from "./salvage-report.ts";
 
 /**
@@ -73,8 +73,14 @@ export async function salvageAndReport(
   intact: readonly Copy[],
   unreadPaths: readonly string[],
 ): Promise<SalvagedCopy[]> {
+  const target = context.recoveryTarget;
   const names = new Map(intact.map((copy) => [copy.snapshotPath, copy.path]));
-  const allDonors = await donorsAmong(context, corrupt, unreadPaths);
+  // The files of other members, by data directory, can supply the records that are unreadable in a corrupt one.
+  const allDonors = new Map(corrupt.map(({ path, files }) => [path, files]));
+  for (const path of corrupt.length === 0 ? [] : unreadPaths) {
+    const files = await orSkip(`The database in ${path} cannot be read either`, () => target.filesWithoutWal(path));
+    if (files !== null) allDonors.set(path, files);
+  }
   const results = new Map<CorruptDirectory, SalvagedCopy>();
   /**
    * For each corrupt directory, how many snapshots were available as sources of missing data at the last attempt to
@@ -90,10 +96,12 @@ export async function salvageAndReport(
   for (let directory = corrupt.find(isDue); directory !== undefined; directory = corrupt.find(isDue)) {
     const donors = new Map(allDonors);
     donors.delete(directory.path);
-    const { salvage } = directory;
-    const attempt: Attempt = { path: directory.path, salvage: (backupPaths) => salvage({ backupPaths, donors }) };
-    let copy = salvageOrWarn(attempt, names, intact);
-    if (copy?.loss && !sourceCounts.has(directory)) copy = (await salvageWithBackup(context, attempt, names)) ?? copy;
+    const { path, salvage } = directory;
+    const attempt = (...more: string[]): SalvagedCopy => salvage({ backupPaths: [...names.keys(), ...more], donors });
+    let copy = await orSkip(`${path} is corrupt, and its salvage has failed`, async () => attempt());
+    const unrelated = intact.find((each) => each.roster === null && copy?.rejectedBackups.includes(each.snapshotPath));
+    if (unrelated !== undefined) throw foreignCopyError(unrelated.path, path);
+    if (copy?.loss && !sourceCounts.has(directory)) copy = (await withBackup(context, path, attempt, names)) ?? copy;
     if (copy !== null) results.set(directory, copy);
     if (copy?.loss === null) names.set(copy.snapshotPath, `the salvage of ${copy.path}`);
     sourceCounts.set(directory, names.size);
@@ -106,81 +114,26 @@ export async function salvageAndReport(
 }
 
 /**
- * Returns the files of other members, keyed by data directory. These "donors" can supply the records that are
- * unreadable in a corrupt directory.
- */
-async function donorsAmong(
-  { recoveryTarget }: RecoveryContext,
-  corrupt: readonly CorruptDirectory[],
-  unreadPaths: readonly string[],
-): Promise<Map<string, CorruptDirectory["files"]>> {
-  const donors = new Map(corrupt.map(({ path, files }) => [path, files]));
-  for (const path of corrupt.length === 0 ? [] : unreadPaths) {
-    const files = await recoveryTarget.filesWithoutWal(path).catch((error: Error) => {
-      throwUnlessAboutCopy(error);
-      printLine(`The database in ${path} cannot be read either: ${error.message}`);
-      return null;
-    });
-    if (files !== null) donors.set(path, files);
-  }
-  return donors;
-}
-
-/**
- * An attempt to recover the readable data of one corrupt data directory. Missing records may be copied from the other
- * directories (the donors).
- */
-interface Attempt {
-  readonly path: string;
-  readonly salvage: (backupPaths: readonly string[]) => SalvagedCopy;
-}
-
-/**
- * Recovers the readable data of a corrupt directory. If that fails, prints the reason and returns null. The keys of
- * `names` are the paths of the snapshots that may supply missing records.
- */
-function salvageOrWarn(
-  { path, salvage }: Attempt,
-  names: ReadonlyMap<string, string>,
-  intact: readonly Copy[],
-): SalvagedCopy | null {
-  let copy: SalvagedCopy;
-  try {
-    copy = salvage([...names.keys()]);
-  } catch (error) {
-    throwUnlessAboutCopy(error);
-    printLine(`${path} is corrupt, and its salvage has failed: ${(error as Error).message}`);
-    return null;
-  }
-  const { rejectedBackups } = copy;
-  const unrelated = intact.find(
-    ({ roster: cachedMembers, snapshotPath }) => cachedMembers === null && rejectedBackups.includes(snapshotPath),
-  );
-  if (unrelated === undefined) return copy;
-  throw foreignCopyError(unrelated.path, path);
-}
-
-/**
  * Tries again to recover a corrupt directory, this time taking missing records from the newest usable backup in the
  * member's backup destination. Adds that backup to `names`. Resolves with null if there is no such backup.
  */
-async function salvageWithBackup(
+async function withBackup(
   context: RecoveryContext,
-  { path: directory, salvage }: Attempt,
+  directory: string,
+  salvage: (backupPath: string) => SalvagedCopy,
   names: Map<string, string>,
 ): Promise<SalvagedCopy | null> {
   const backups = await backupsOf(directory, readCachedMemberList(directory)?.clusterId);
   for (const { name, from } of backups.slice(0, BACKUPS_TRIED_MAX)) {
-    try {
+    const copy = await orSkip(`A backup in ${from} cannot be used`, async () => {
       const found = await findBackup(name, { ...backupSearch(context), from });
       const { snapshotPath } = await context.recoveryTarget.read(found.path);
-      const salvaged = salvage([...names.keys(), snapshotPath]);
+      const salvaged = salvage(snapshotPath);
       if (salvaged.rejectedBackups.includes(snapshotPath)) throw new Error(`${name} is of another history`);
       names.set(snapshotPath, found.origin);
       return salvaged;
-    } catch (error) {
-      warnOfBackup(from, error);
-    }
+    });
+    if (copy !== null) return copy;
   }
   return null;
 }
@@ -192,14 +145,8 @@ async function salvageWithBackup(
 export async function backupsOf(directory: string, clusterId?: bigint): Promise<(Backup & { from: string })[]> {
   const from = savedDestination(directory) ?? (process.env.ETCD_BACKUP_TO || null);
   if (from === null) return [];
-  const all = await openDestination(from, process.env)
-    .then((destination) => destination.list())
-    .catch((error) => warnOfBackup(from, error));
+  const list = async (): Promise<Backup[]> => (await openDestination(from, process.env)).list();
+  const all = await orSkip(`A backup in ${from} cannot be used`, list);
   const own = (all ?? []).filter((each) => clusterId === undefined || each.clusterId === clusterId.toString(16));
   return own.map((each) => ({ ...each, from })).sort((a, b) => byTime(b, a));
-}
-
-function warnOfBackup(from: string, error: unknown): void {
-  throwUnlessAboutCopy(error);
-  printLine(`A backup in ${from} cannot be used: ${(error as Error).message}`);
 }

@@ -33,12 +33,7 @@ import { type Address, addressText, adviceFor, Endpoint, parseAddress } from "..
 import { type OptionTable, type OptionValues, type Subcommand, textOf, UsageError } from "../option-parser.ts";
 import { collectStatus } from "../status/status-collector.ts";
 import type { MemberStatus, StatusReport } from "../status/status-report.ts";
-import {
-  IDENTITY_OPTIONS,
-  openRecoveryContext,
-  type RecoveryContext,
-  throwUnlessAboutCopy,
-} from "./recovery-context.ts";
+import { IDENTITY_OPTIONS, openRecoveryContext, orSkip, type RecoveryContext } from "./recovery-context.ts";
 
 const MERGE_OPTIONS: OptionTable = {
   overwrite: { type: "boolean", help: "Use the copy's value in conflicts, and also put keys that have a lease." },
@@ -168,17 +163,13 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
       // An observer has moved the old cluster's files aside by itself.
       for (const each of target.records.length === 0 ? [] : recoveryTarget.quarantines) {
         if (!each.includes("-observer-superseded")) continue;
-        const copy = await recoveryTarget.read(each).catch((error: Error) => {
-          throwUnlessAboutCopy(error);
-          printLine(`${each} is left out, because it cannot be read: ${error.message}`);
-          return undefined;
-        });
-        if (copy !== undefined && target.records.some(({ clusterId }) => clusterId === idText(copy.roster!.clusterId)))
+        const copy = await orSkip(`${each} is left out, because it cannot be read`, () => recoveryTarget.read(each));
+        if (copy !== null && target.records.some(({ clusterId }) => clusterId === idText(copy.roster!.clusterId)))
           return await mergeFrom(copy, context, target, values);
       }
       if (!existsSync(`${source}/member`)) return finishWithoutWork(target, "no member's data directory is here");
       const isOwn = cachedMembers !== null && idText(cachedMembers.clusterId) === target.report.clusterId;
-      if (isOwn && isRunning && !recoveryTarget.isDiverged && !recoveryTarget.isSuperseded)
+      if (isOwn && isRunning && !recoveryTarget.hasMarker("diverged") && !recoveryTarget.hasMarker("superseded"))
         return finishWithoutWork(target, `the member in ${source} takes part in the cluster`);
     }
     const copy = await recoveryTarget.read(path, textOf(values, "wal-dir")).catch((error: Error) => {

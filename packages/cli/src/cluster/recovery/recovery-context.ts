@@ -9,13 +9,15 @@ import { directoryWithData } from "@quorate/server/local-ca";
 import type { CachedMemberList, RecoveryTarget } from "@quorate/server/recovery";
 import { waitNoticeAt } from "@quorate/server/wait-notice";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
-import { CommandFailure } from "../confirmation-prompt.ts";
+import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import { peerUrl as peerUrlOf, readClusterConfig } from "../local/cluster-config.ts";
 import { type ControlClient, connectToSupervisor } from "../local/control-api.ts";
 import { type OptionTable, type OptionValues, textOf, UsageError } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
 import type { BackupSearch } from "./backup-lookup.ts";
+
+const SERVING_WITHIN_MS = 30_000;
 
 export const IDENTITY_OPTIONS: OptionTable = {
   identity: {
@@ -41,15 +43,10 @@ export interface RecoveryContext {
    */
   readonly local: {
     readonly directory: string;
-    readonly members: ReadonlyMap<string, LocalMember>;
+    readonly members: ReadonlyMap<string, { readonly name: string; readonly dataDirectory: string }>;
     /** The client for the supervisor of `cluster up`; null if `cluster up` is not running. */
     readonly control: ControlClient | null;
   } | null;
-}
-
-interface LocalMember {
-  readonly name: string;
-  readonly dataDirectory: string;
 }
 
 /**
@@ -100,11 +97,27 @@ export async function openRecoveryContext(values: OptionValues, allowsObserver =
   const recoveryTarget = await RecoveryTarget.open({ settings: new Map(defined), tls, identityFiles, allowsObserver });
   const isRunning = await isRunningIn(recoveryTarget.config.dataDirectory);
   const cachedMembers = readCachedMemberList(recoveryTarget.config.dataDirectory);
-  const clientUrl = cachedMembers?.members.find(({ id }) => id === cachedMembers.memberId)?.clientUrls[0] ?? "";
-  const port = Number(/\d+$/.exec(clientUrl) ?? 0);
-  const notice = isRunning ? await waitNoticeAt({ host: "127.0.0.1", port }) : null;
-  const waitNotice = notice && escapeForTerminal(Buffer.from(notice));
+  const notice = isRunning ? await waitNoticeAt(clientAddressOf(cachedMembers)) : null;
+  const waitNotice = notice && printable(notice);
   return { recoveryTarget, values, isRunning, waitNotice, cachedMembers, local };
+}
+
+/**
+ * Waits until the member of `dataDirectory` serves clients in its new cluster, which the commands that are advised next
+ * need. It has published its client URLs a moment before that. Gives up silently, because it may have much to catch up on.
+ */
+export async function untilServing(dataDirectory: string): Promise<void> {
+  const { readCachedMemberList } = await import("@quorate/server/recovery");
+  for (const deadlineMs = performance.now() + SERVING_WITHIN_MS; performance.now() < deadlineMs; await sleep(100)) {
+    const address = clientAddressOf(readCachedMemberList(dataDirectory));
+    if (address.port !== 0 && (await waitNoticeAt(address)) === null) return;
+  }
+}
+
+/** Returns where a member tells why it does not serve. The port is 0 if it has not published a client URL. */
+function clientAddressOf(list: CachedMemberList | null): { host: string; port: number } {
+  const url = list?.members.find(({ id }) => id === list.memberId)?.clientUrls[0] ?? "";
+  return { host: "127.0.0.1", port: Number(/\d+$/.exec(url) ?? 0) };
 }
 
 /** Returns the local cluster in the directory `given`, or null if there is none. Throws CommandFailure. */
@@ -136,4 +149,18 @@ export function backupSearch({ recoveryTarget, values, local }: RecoveryContext)
 export function throwUnlessAboutCopy(error: unknown): void {
   throwIfBroken(error);
   if (error instanceof TypeError || lacksSpace(error)) throw error;
+}
+
+/** Escapes text that has untrusted names in it. */
+export function printable(text: string): string {
+  return escapeForTerminal(Buffer.from(text));
+}
+
+/** Runs `read`. If a copy of the data is at fault for its failure, prints `text` and the reason, and resolves with null. */
+export function orSkip<Result>(text: string, read: () => Promise<Result>): Promise<Result | null> {
+  return read().catch((error: Error) => {
+    throwUnlessAboutCopy(error);
+    printLine(`${text}: ${error.message}`);
+    return null;
+  });
 }

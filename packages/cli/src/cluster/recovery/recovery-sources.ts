@@ -14,8 +14,7 @@ import { shellQuote } from "../suggested-commands.ts";
 import { findBackup, provenanceWarnings } from "./backup-lookup.ts";
 import { backupsOf, corruptDirectoryAt, salvageAndReport } from "./corruption-salvage.ts";
 import { clientAt } from "./merge-lost-writes.ts";
-import { backupSearch, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
-import { printable } from "./witness-recovery.ts";
+import { backupSearch, printable, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
 
 /** The number of observers that are tried, most advanced first. Each may cost a timeout. */
 const OBSERVERS_TRIED_MAX = 3;

@@ -2,6 +2,7 @@
  * `quorate cluster rejoin`: resolves a split brain, on the machine that has formed a separate one-member cluster. The
  * command only writes a request; the member's process performs the switch.
  */
+
 import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
 import { idText } from "@quorate/membership";
 import { directoryWithCa, directoryWithData } from "@quorate/server/local-ca";
@@ -22,6 +23,7 @@ import { replaceChange } from "../membership/member-arguments.ts";
 import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../option-parser.ts";
 import type { StatusReport } from "../status/status-report.ts";
 import { ownCommand } from "../suggested-commands.ts";
+import { untilServing } from "./recovery-context.ts";
 
 const REJOIN_OPTIONS: OptionTable = {
   ...CONFIRMATION_OPTIONS,
@@ -155,6 +157,8 @@ async function switchMember(directory: string, text: string): Promise<void> {
     const outcome = switchOutcomeIn(directory);
     if (outcome?.isDone === false) throw new CommandFailure(`nothing was changed here: ${outcome.text}`);
     if (outcome !== null) {
+      // The advised merge asks this member.
+      await untilServing(directory);
       printLine(outcome.text.replace(": quorate cluster ", `: ${ownCommand()} cluster `));
       return printLine("Done: the split has ended, and this member catches up with the other cluster.");
     }

@@ -6,7 +6,6 @@
  * keys, not with the size of the databases.
  */
 import { createHash } from "node:crypto";
-import type { KeyValue } from "@quorate/api/messages";
 import {
   commonRevision,
   emptyHistory,
@@ -54,7 +53,7 @@ export async function findCommonRevision({ copy, cluster }: Sides<Snapshot>): Pr
   const compactRevision = Math.max(1, copy.compactRevision, cluster.compactRevision, oldest);
   const digestsOf = async (snapshot: Snapshot): Promise<Map<number, number>> => {
     const digests = new Map<number, number>();
-    await visit(snapshot, ({ key, value, version, lease, modRevision }) => {
+    await visitSnapshotRecords(snapshot.path, ({ key, value, version, lease, modRevision }) => {
       if (modRevision <= compactRevision || modRevision > lastRevision) return;
       const hash = createHash("sha256").update(`${digests.get(modRevision)} ${version} ${lease} ${key.length} `);
       digests.set(modRevision, hash.update(key).update(value).digest().readUIntBE(0, DIGEST_BYTES));
@@ -91,7 +90,7 @@ export class Changes implements Iterable<Change> {
       if (step.change === "delete") this.#rows.add({ key, value: NO_BYTES, modRevision, createRevision: 0, lease }, "");
     });
     let position = 0;
-    await visit(snapshots.copy, (record) => {
+    await visitSnapshotRecords(snapshots.copy.path, (record) => {
       const planned = this.#planned.get(nameOf(record.key));
       if (planned?.change === "put" && planned.position === position) this.#rows.add(record, "");
       position++;
@@ -134,7 +133,7 @@ async function visitHistories(
     for (const side of ["copy", "cluster"] as const) {
       const prefix = Buffer.alloc(POSITION_BYTES);
       let position = 0;
-      await visit(snapshots[side], (record) => {
+      await visitSnapshotRecords(snapshots[side].path, (record) => {
         prefix.writeUIntBE(position++, 0, POSITION_BYTES);
         const value = Buffer.concat([prefix, createHash("sha256").update(record.value).digest()]);
         rows.add({ ...record, value }, side);
@@ -152,10 +151,6 @@ async function visitHistories(
   } finally {
     rows.close();
   }
-}
-
-async function visit({ path }: Snapshot, visitRecord: (record: KeyValue) => void): Promise<void> {
-  await visitSnapshotRecords(path, visitRecord, () => {});
 }
 
 /** Converts a key to a string with one character per byte, for use in a Map. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/membership";
-import { warnOfMissedRevocations } from "./missed-revocations.ts";
+import { warnOfMissedRevocations } from "./forced-start.ts";
 
 function warns(...removed: ("voter" | "learner")[]): boolean {
   const lines: string[] = [];

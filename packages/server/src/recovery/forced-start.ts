@@ -1,0 +1,59 @@
+/**
+ * The steps of a recovery (decision 0011) for --force-new-cluster, before member/src/startup/force-new-cluster.ts changes
+ * the WAL: say what would be lost, begin a new history, and fence the witness. There is no copy to choose and no ID or
+ * revision to plan, because the flag keeps etcd's meaning.
+ */
+import { unseenQuorum, witnessLossOf } from "@quorate/lifecycle/disaster-recovery/witness-loss";
+import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
+import { knowsAllRevocations, type PullState } from "@quorate/lifecycle/pki/registry-quorum";
+import type { ForceNewClusterPlan, Platform } from "@quorate/member";
+import { idText } from "@quorate/membership";
+import type { Log } from "@quorate/platform";
+import type { Config } from "../config/config.ts";
+import { OldWitnessAccess } from "./old-witness.ts";
+
+const KEEP_ADVICE = 'keep their data directories for "quorate cluster merge"';
+
+export async function beginForcedHistory(plan: ForceNewClusterPlan, config: Config, platform: Platform): Promise<void> {
+  const { clusterId, memberId, own, others, witness, lastEntry, state } = plan;
+  const { dataDirectory, advertisePeerUrls } = config;
+  const { log } = platform;
+  recordForcedStart(plan, advertisePeerUrls, dataDirectory, platform);
+  const members = own === undefined ? others : [own, ...others];
+  const data = { members, removedIds: state.membership.removedIds(), seenIds: [memberId], lastEntry };
+  if (unseenQuorum(data).length > 0)
+    log.warn("--force-new-cluster loses any writes that only the removed voters had stored", { advice: KEEP_ADVICE });
+  if (config.builtInCa !== null) warnOfMissedRevocations(plan, log);
+  if (witness === null) return;
+  const access = new OldWitnessAccess({ ...witness, clusterId, witnessId: witness.id }, dataDirectory, platform);
+  const loss = witnessLossOf(await access.read(), data);
+  if (loss !== null) {
+    log.warn("--force-new-cluster loses any writes that other members acknowledged with the witness", {
+      ...(loss.kind === "behind" ? { "remote-peer-id": idText(loss.leaderId) } : { problem: loss.problem }),
+      advice: KEEP_ADVICE,
+    });
+  }
+  const keptUrls = own?.peerUrls.filter((url) => advertisePeerUrls.includes(url)) ?? [];
+  const reason = (await access.drillSign(keptUrls)) ?? (await access.delete());
+  const record = access.recordPath;
+  if (reason === null) log.info("deleted the record of the old cluster's witness", { record });
+  else {
+    log.warn("the witness's record was not deleted, so a removed member could use it to run a second cluster", {
+      record,
+      reason,
+      advice: "delete the record, unless this is a drill or a clone and the old cluster stays in use",
+    });
+  }
+  log.warn("the forced cluster has no witness", {
+    advice: 'when it has two voting members again, add one with "quorate cluster witness LOCATION"',
+  });
+}
+
+/** Logs a warning if the voters that the flag removes could have acknowledged a revocation without this member. */
+export function warnOfMissedRevocations({ others }: Pick<ForceNewClusterPlan, "others">, log: Pick<Log, "warn">): void {
+  const removed = others.filter(({ isLearner }) => !isLearner).map((): PullState => "unreachable");
+  if (knowsAllRevocations(["intact", ...removed])) return;
+  log.warn("--force-new-cluster loses any revocation that only the removed voters had stored", {
+    advice: 'check the list of "quorate cluster certificates", and revoke again what it lacks',
+  });
+}
