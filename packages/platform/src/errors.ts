@@ -19,6 +19,16 @@ export function throwIfBroken(error: unknown): void {
   if (error instanceof BrokenInvariant) throw error;
 }
 
+/** Returns the result of `work`, or null if it throws anything but a failed assertion. */
+export function nullOnError<T>(work: () => T): T | null {
+  try {
+    return work();
+  } catch (error) {
+    throwIfBroken(error);
+    return null;
+  }
+}
+
 /** Thrown by {@link assert}. Only the handler that exits the process may catch it. */
 export class BrokenInvariant extends Error {
   readonly kind = "BrokenInvariant";

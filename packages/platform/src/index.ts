@@ -16,7 +16,7 @@ export {
   readOrZeroes,
 } from "./corruption.ts";
 export { formatDuration, MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs, SPAN_UNIT_MS } from "./duration.ts";
-export { assert, BrokenInvariant, isNoSpace, lacksSpace, Rejection, throwIfBroken } from "./errors.ts";
+export { assert, BrokenInvariant, isNoSpace, lacksSpace, nullOnError, Rejection, throwIfBroken } from "./errors.ts";
 export { type HolderOf, itemsOfHeaviestHolder, UsageTally } from "./fair-share.ts";
 export { escaped, losslessText, quoted } from "./go-quoting.ts";
 export { Intervals } from "./intervals.ts";
@@ -39,4 +39,5 @@ export { ShardedMap } from "./sharded-map.ts";
 export { readSmallFile, writeFileDurably } from "./small-files.ts";
 export { type Ascending, SortedStringSet } from "./sorted-string-set.ts";
 export { NOT_ON_WINDOWS } from "./supported-platforms.ts";
+export { type Warning, warningOnce } from "./warning-once.ts";
 export { runToCompletion, SlicedTask, type SlicedWork, unlimitedBudget, WorkBudget } from "./work-budget.ts";

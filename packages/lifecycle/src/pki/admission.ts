@@ -3,7 +3,9 @@
  * It runs the machine's registry service (registry-service.ts). The server and the simulator extend it with their
  * connections; they have verified each certificate's chain before they ask.
  */
-import { type Clock, Intervals, type Log, type Timers, throwIfBroken } from "@quorate/platform";
+import type { Member } from "@quorate/member";
+import { idText } from "@quorate/membership";
+import { Intervals, throwIfBroken } from "@quorate/platform";
 import type { CaFiles } from "./ca-files.ts";
 import { type HolderFacts, makeRoom, recordFor, recordIdOf } from "./issuance-records.ts";
 import { Registry } from "./registry.ts";
@@ -29,11 +31,7 @@ export interface GateRejection {
   readonly isTransient?: boolean;
 }
 
-export interface AdmissionDeps {
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly log: Log;
-}
+export type AdmissionDeps = Pick<RegistryDeps, "clock" | "timers" | "log">;
 
 export const ADMISSION_TICK_MS = 500;
 /** The maximum number of certificates that are recorded in one tick. The others are recorded when they are seen again. */
@@ -70,6 +68,8 @@ export abstract class Admission<Files extends CaFiles = CaFiles> implements Regi
   /** The CA that issued here when the process started, by which this cluster's rotations are found. */
   protected readonly ownCa: string;
   protected readonly intervals: Intervals;
+  /** Null until the member has started. On an observer it has an upstream. */
+  protected running: Member | null = null;
   /** The certificates to record in the next tick, by the ID of their record. */
   readonly #seen = new Map<string, { readonly presented: Presented; readonly facts: HolderFacts }>();
   /** The serial number and name that were last recorded for each dialed member, by ID. */
@@ -78,7 +78,7 @@ export abstract class Admission<Files extends CaFiles = CaFiles> implements Regi
   #newerChain: readonly string[] | null = null;
   #isAskingVoters = false;
 
-  /** Loads the registry, and writes nothing before {@link start}. */
+  /** Loads the registry, and writes nothing before {@link startRegistry}. */
   constructor(files: Files, deps: AdmissionDeps) {
     this.files = files;
     this.deps = deps;
@@ -98,15 +98,34 @@ export abstract class Admission<Files extends CaFiles = CaFiles> implements Regi
     });
   }
 
-  abstract selfId(): string;
-  abstract members(): readonly RegistryMember[];
-  abstract hasWitness(): boolean;
   abstract observers(): readonly RegistryObserver[];
-  /** True on a member that has started, and false on an observer. */
-  protected abstract isMember(): boolean;
   /** See {@link RegistryDeps}. It calls {@link dialed} when the member responds. */
   protected abstract fetch(...request: Parameters<RegistryDeps["fetch"]>): ReturnType<RegistryDeps["fetch"]>;
   protected abstract enforce(): void;
+
+  selfId(): string {
+    return idText(this.running?.id ?? 0n);
+  }
+
+  members(): RegistryMember[] {
+    return (this.running?.state.membership.members() ?? []).map(({ id, name, peerUrls, isLearner }) => {
+      const activeSinceMs = id === this.running!.id ? 0 : this.activeSinceMs(id);
+      return { id: idText(id), name, peerUrls, isVoter: !isLearner, activeSinceMs };
+    });
+  }
+
+  hasWitness(): boolean {
+    return (this.running?.state.membership.witness ?? null) !== null;
+  }
+
+  /** See {@link RegistryMember.activeSinceMs}. */
+  protected activeSinceMs(id: bigint): number | null {
+    return this.running!.network.activeSinceMs(id);
+  }
+
+  #isMember(): boolean {
+    return this.running?.upstream === null;
+  }
 
   cas(): readonly string[] {
     return this.files.trustedFingerprints;
@@ -143,7 +162,7 @@ export abstract class Admission<Files extends CaFiles = CaFiles> implements Regi
     const { isSynced, loss } = this.service;
     if (isSynced) return null;
     if (loss === null) return { why: "it has not heard from most voters since it started", isLasting: false };
-    const isAlone = this.members().length === 1 && this.isMember();
+    const isAlone = this.members().length === 1 && this.#isMember();
     return { why: "it has lost its certificate registry, and its log output says what to do", isLasting: isAlone };
   }
 
@@ -178,7 +197,7 @@ export abstract class Admission<Files extends CaFiles = CaFiles> implements Regi
 
   /** Call with each verified chain that has a cross-certificate; see {@link missedRotationOf}. */
   crossSigned(chain: readonly string[]): void {
-    if (!this.isMember() || missedRotationOf(this.service.current.rotation, this.ownCa, chain) === null) return;
+    if (!this.#isMember() || missedRotationOf(this.service.current.rotation, this.ownCa, chain) === null) return;
     this.#newerChain = chain;
     void this.#recordMissedRotation();
   }
@@ -209,7 +228,7 @@ export abstract class Admission<Files extends CaFiles = CaFiles> implements Regi
     const id = recordIdOf(presented);
     const isKnown = this.service.current.find(presented.kind, id)?.serial === presented.serial;
     // No member merges an observer's registry, so an observer's records would serve nobody.
-    if (!this.isMember() || (isKnown && facts.name === undefined)) return true;
+    if (!this.#isMember() || (isKnown && facts.name === undefined)) return true;
     if (this.#seen.size >= SEEN_MAX && !this.#seen.has(id)) return false;
     this.#seen.set(id, { presented, facts: { ...this.#seen.get(id)?.facts, ...facts, isDiscovered: true } });
     return true;

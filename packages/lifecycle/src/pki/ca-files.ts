@@ -17,7 +17,7 @@
  * After a crash at any write, the key that {@link CaFiles.keyPem} returns belongs to the first certificate in
  * authority.pem.
  */
-import { type Clock, type Log, throwIfBroken, writeFileDurably } from "@quorate/platform";
+import { type Clock, type Log, nullOnError, throwIfBroken, writeFileDurably } from "@quorate/platform";
 import type { CaStore } from "./ca-installer.ts";
 import type { CaTrust } from "./ca-trust.ts";
 import type { KeysFile } from "./member-keys.ts";
@@ -244,13 +244,13 @@ export class CaFiles implements CaStore {
   /** Returns the stored registry and CAs, and why the registry is lost, if it is. */
   lineage(): CaLineage & { readonly loss: string | null } {
     const { registry, spooled, loss } = this.registry.load();
-    const cas = unlessMalformed(() => this.cas) ?? [];
+    const cas = nullOnError(() => this.cas) ?? [];
     return { cas: cas.map(({ fingerprint }) => fingerprint), registry: registry.merge(spooled), loss };
   }
 
   /** Like {@link lineage}, with the files that can be read. */
   state(): CaState & { readonly loss: string | null } {
-    const readable = CA_FILES.filter((name) => unlessMalformed(() => this.read(name)) !== null);
+    const readable = CA_FILES.filter((name) => nullOnError(() => this.read(name)) !== null);
     const files = new Map(readable.map((name) => [name, this.read(name)]));
     const keys = [KEY, NEXT_KEY].flatMap((name) => this.#caOfKey(files.get(name) ?? null) ?? []);
     return { ...this.lineage(), files, keys };
@@ -274,7 +274,7 @@ export class CaFiles implements CaStore {
     this.#leaveUnless(state);
     // The registry comes first, so that a crash cannot leave a CA without its revocations.
     this.registry.spool(state.registry);
-    if (unlessMalformed(() => this.issuer()) !== state.cas[0])
+    if (nullOnError(() => this.issuer()) !== state.cas[0])
       for (const name of [NEXT_KEY, CHAIN, FORMER, KEY, "invitation", "member.pem"]) this.remove(name);
     for (const name of CA_FILES) if (state.files.has(name)) this.write(name, state.files.get(name)!);
   }
@@ -293,12 +293,12 @@ export class CaFiles implements CaStore {
   /** Throws if authority.pem is missing or corrupt. The other files are derived, so a corrupt one counts as empty. */
   #casIn(name: string): Ca[] {
     const parse = (): Ca[] => this.crypto.casIn(this.read(name));
-    return name === TRUSTED ? parse() : ((this.has(name) ? unlessMalformed(parse) : null) ?? []);
+    return name === TRUSTED ? parse() : ((this.has(name) ? nullOnError(parse) : null) ?? []);
   }
 
   /** Returns null for a missing or corrupt key. */
   #caOfKey(key: string | null): string | null {
-    return key === null ? null : unlessMalformed(() => this.crypto.fingerprintOfKey(key));
+    return key === null ? null : nullOnError(() => this.crypto.fingerprintOfKey(key));
   }
 
   #readIfPresent(name: string): string | null {
@@ -365,16 +365,6 @@ export function isSameLineage(a: CaLineage, b: CaLineage): boolean {
   const knows = ({ cas, registry }: CaLineage, ca: string): boolean =>
     cas.includes(ca) || rotationsOf(registry.rotation, ca).length > 0;
   return a.cas.some((ca) => knows(b, ca)) || b.cas.some((ca) => knows(a, ca));
-}
-
-/** Returns the result of `parse`, or null if it throws. */
-export function unlessMalformed<T>(parse: () => T): T | null {
-  try {
-    return parse();
-  } catch (error) {
-    throwIfBroken(error);
-    return null;
-  }
 }
 
 function textOf(cas: readonly Ca[]): string {

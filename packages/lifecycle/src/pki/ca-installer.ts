@@ -3,10 +3,10 @@
  * needs no other machine; rotation-controller.ts does the rest.
  */
 
-import { type Log, throwIfBroken } from "@quorate/platform";
+import { type Log, type Warning, warningOnce } from "@quorate/platform";
 import { type CaTrust, trustOf } from "./ca-trust.ts";
 import { canonicalJson } from "./canonical-json.ts";
-import { type Ca, type CaSuccession, latestCaOf, type Rotation, successionOf } from "./rotation.ts";
+import { type Ca, type Rotation, successionOf } from "./rotation.ts";
 
 /** A machine's CA files. Each write is atomic and durable. Any member may throw a system error. */
 export interface CaStore {
@@ -27,12 +27,11 @@ export interface CaStore {
 export class CaInstaller {
   readonly #store: CaStore;
   readonly #onInstalled: () => void;
-  readonly #log: Log;
+  readonly #warn: Warning;
   /** The CA that issued here when the process started, by which this cluster's rotations are found. */
-  readonly #ownCa: string;
+  readonly ownCa: string;
   /** The JSON of the trust that the files are known to match. */
   #installed = "";
-  #problem = "";
 
   /**
    * `installed` is called after the files were written, to reissue or request this machine's certificate if an earlier
@@ -41,18 +40,8 @@ export class CaInstaller {
   constructor(store: CaStore, installed: () => void, log: Log) {
     this.#onInstalled = installed;
     this.#store = store;
-    this.#log = log;
-    this.#ownCa = store.issuer();
-  }
-
-  /** Returns the succession of this machine's CAs; null if no rotation has begun. */
-  successionIn(state: Rotation | null): CaSuccession | null {
-    return successionOf(state, this.#ownCa);
-  }
-
-  /** Returns the fingerprint of the newest CA. */
-  latestCaIn(state: Rotation | null): string {
-    return latestCaOf(state, this.#ownCa);
+    this.#warn = warningOnce(log, "cannot update the CA files for a rotation; retrying");
+    this.ownCa = store.issuer();
   }
 
   /**
@@ -60,12 +49,12 @@ export class CaInstaller {
    * failed, which is logged once.
    */
   install(state: Rotation | null, isForced = false): boolean {
-    const succession = this.successionIn(state);
+    const succession = successionOf(state, this.ownCa);
     if (succession === null) return true;
     // The files may be ahead of the state after a crash, or while a lost registry is fetched again. Going back would
     // delete the new key.
     const { latest } = succession;
-    const trust = trustOf(state, latest.fingerprint === this.#ownCa ? { ...succession, issuer: latest } : succession);
+    const trust = trustOf(state, latest.fingerprint === this.ownCa ? { ...succession, issuer: latest } : succession);
     const { issuer, trusted, former, chain } = trust;
     const json = canonicalJson([chain, [[issuer], trusted, former].map((cas) => cas.map((ca) => ca.fingerprint))]);
     if (json === this.#installed && !isForced) return true;
@@ -74,13 +63,10 @@ export class CaInstaller {
       this.#store.install(trust);
       this.#onInstalled();
       this.#installed = json;
-      this.#problem = "";
+      this.#warn(null);
       return true;
     } catch (error) {
-      throwIfBroken(error);
-      const { message } = error as Error;
-      if (message !== this.#problem) this.#log.warn("cannot update the CA files for a rotation; retrying", { error });
-      this.#problem = message;
+      this.#warn(error);
       return false;
     }
   }

@@ -4,16 +4,8 @@
  */
 import { type CertificateListRequest, type CertificateRevokeRequest, Credential } from "@quorate/api/messages";
 import type { CertificateListing, CertificateOperations, RevocationOutcome } from "@quorate/member";
-import { idText } from "@quorate/membership";
 import { NO_BYTES } from "@quorate/platform";
-import {
-  BadJoinToken,
-  decodeJoinToken,
-  FOR_OBSERVERS,
-  isJoinTokenText,
-  joinTokenIn,
-  tokenIdOf,
-} from "../join/join-token.ts";
+import { BadJoinToken, isJoinTokenText, joinTokenIn, tokenIdOf } from "../join/join-token.ts";
 import {
   addressOf,
   credentialOf,
@@ -22,6 +14,7 @@ import {
   type RegistryView,
   sortedRecords,
 } from "./credential-listing.ts";
+import { issuedTokenOf } from "./issuance-records.ts";
 import { type Issued, Registry, type Revocation } from "./registry.ts";
 import type { RegistryService } from "./registry-service.ts";
 import { RegistryRefusal } from "./revocation.ts";
@@ -114,13 +107,11 @@ export class CertificateAdmin implements CertificateOperations {
     const known = registry.find("joinToken", id) ?? registry.find("observerToken", id);
     if (known !== undefined) return known;
     try {
-      const { memberId, untilMs, authority } = decodeJoinToken(joinTokenIn(text));
+      const record = issuedTokenOf(joinTokenIn(text), nowMs);
       // A mistyped token has another ID. Revoking that ID would report success, and leave the real token valid.
       if (!this.#deps.isGenuineToken(joinTokenIn(text)))
         throw new RegistryRefusal("the join token is not valid in this cluster: is it complete, and of this cluster?");
-      const record = { id, name: "", ca: authority.toString("hex"), expiresAtMs: untilMs, recordedAtMs: nowMs };
-      const kind = memberId === FOR_OBSERVERS ? "observerToken" : "joinToken";
-      return { ...record, kind, memberId: idText(memberId), isDiscovered: true };
+      return { ...record, isDiscovered: true };
     } catch (error) {
       throw error instanceof BadJoinToken ? new RegistryRefusal(error.message, { cause: error }) : error;
     }

@@ -1,4 +1,6 @@
 /** Decides what the certificate registry records about a certificate that a member issues or sees, and if it has room. */
+import { idText } from "@quorate/membership";
+import { decodeJoinToken, FOR_OBSERVERS, presentedToken } from "../join/join-token.ts";
 import { type CredentialKind, ISSUED_MAX, type Issued, type Registry, type Revocation } from "./registry.ts";
 import { RegistryRefusal } from "./revocation.ts";
 import { type Presented, presentedOf, verdictOf } from "./verdict.ts";
@@ -108,6 +110,14 @@ export function recordFor(registry: Registry, presented: Presented, facts: Holde
     ...(issuedAfter.length === 0 ? {} : { issuedAfter }),
     ...(facts.isDiscovered === true ? { isDiscovered: true } : {}),
   };
+}
+
+/** Returns the record of a join token that was issued at `nowMs`. */
+export function issuedTokenOf(token: string, nowMs: number): Issued {
+  const { kind, serial: id, ca, expiresAtMs } = presentedToken(token);
+  const { memberId } = decodeJoinToken(token);
+  const holder = memberId === FOR_OBSERVERS ? {} : { memberId: idText(memberId) };
+  return { kind, id, name: "", ca, expiresAtMs, recordedAtMs: nowMs, ...holder };
 }
 
 function hasRoom(registry: Registry, { kind }: Presented, nowMs: number): boolean {

@@ -59,7 +59,7 @@ export class MemberCa {
     };
   }
 
-  report(): CaReport {
+  protected caReport(): CaReport {
     const status = this.admin.status();
     return {
       rotationCount: this.controller.succession?.latest.plan.generation ?? 0,

@@ -1,4 +1,5 @@
 /** Finds the clients that still use an old CA after a rotation: from the registry, and from who actually connects. */
+import { plainAddress } from "@quorate/platform";
 import type { Registry } from "./registry.ts";
 import { rotationsOf, successionOf } from "./rotation.ts";
 import { type Presented, presentedOf, verdictOf } from "./verdict.ts";
@@ -19,16 +20,22 @@ const SIGHTINGS_MAX = 1000;
 export class Sightings {
   readonly #byClient = new Map<string, OldClient & { readonly presented: Presented }>();
 
-  record(registry: Registry, presented: Presented, address: string, nowMs: number): void {
+  record(registry: Registry, presented: Presented, remoteAddress: string, nowMs: number): void {
     if (!isOldClient(registry, presented)) return;
+    const address = plainAddress(remoteAddress);
     const id = `${address} ${nameOf(presented)}`;
     this.#byClient.delete(id);
     this.#byClient.set(id, { name: nameOf(presented), address, seenAtMs: nowMs, presented });
     if (this.#byClient.size > SIGHTINGS_MAX) this.#byClient.delete(this.#byClient.keys().next().value!);
   }
 
-  /** Leaves out the clients that have been revoked or dropped since. */
-  list(registry: Registry): OldClient[] {
+  /** Records the `open` connections first. Leaves out the clients that have been revoked or dropped since. */
+  list(
+    registry: Registry,
+    open: ReadonlyMap<{ remoteAddress?: string | undefined }, Presented>,
+    nowMs: number,
+  ): OldClient[] {
+    for (const [{ remoteAddress = "" }, presented] of open) this.record(registry, presented, remoteAddress, nowMs);
     return [...this.#byClient.values()]
       .filter(({ presented }) => isOldClient(registry, presented))
       .map(({ name, seenAtMs, address }) => ({ name, seenAtMs, address }));

@@ -10,9 +10,9 @@
  * A recovery cannot take a rotation that only unreachable voters have stored. It leaves a mark instead, by which the
  * client certificates from before it are rejected as soon as any machine shows a newer CA (rotation.ts).
  */
-import type { Clock } from "@quorate/platform";
+import { type Clock, nullOnError } from "@quorate/platform";
 import type { CachedMemberList } from "../directory/member-list-cache.ts";
-import { type CaFiles, type CaState, isSameLineage, unlessMalformed } from "./ca-files.ts";
+import { type CaFiles, type CaState, isSameLineage } from "./ca-files.ts";
 import type { Registry } from "./registry.ts";
 import { decodeRegistry } from "./registry-codec.ts";
 import type { FetchOutcome } from "./registry-deps.ts";
@@ -76,7 +76,7 @@ export function planCa({ own, copies, backups, old, fetched, chains, isVoterAlon
   for (const [id, outcome] of fetched) {
     if (outcome.kind === "unsupported" && !states.has(id)) hear(id, "unsupported");
     if (outcome.kind !== "registry") continue;
-    const other = unlessMalformed(() => decodeRegistry(outcome.encoded ?? ""));
+    const other = nullOnError(() => decodeRegistry(outcome.encoded ?? ""));
     if (other === null) continue;
     registry = merged(other);
     hear(id, outcome.isLost ? "lost" : "intact");

@@ -10,7 +10,7 @@
 import { createHash } from "node:crypto";
 import { canonicalJson } from "./canonical-json.ts";
 import { type Issued, Registry, type Revocation } from "./registry.ts";
-import { parseRotation } from "./rotation.ts";
+import { isText, parseRotation } from "./rotation.ts";
 
 /** The text is not an intact registry. */
 export class CorruptRegistry extends Error {
@@ -80,7 +80,8 @@ export function decodeRegistry(text: string): Registry {
   if (
     !isListOf(issued, isIssued) ||
     !isListOf(revocations, isRevocation) ||
-    !isTime(shedUntilMs) ||
+    typeof shedUntilMs !== "number" ||
+    !Number.isFinite(shedUntilMs) ||
     (stored !== null && rotation === null)
   ) {
     throw new CorruptRegistry("it has a malformed record");
@@ -105,41 +106,21 @@ function isIssued(value: unknown): value is Issued {
   const record: Record<string, unknown> = { ...(value as object) };
   return (
     [record.kind, record.id, record.name, record.ca].every(isText) &&
-    [record.expiresAtMs, record.recordedAtMs].every(isTime) &&
+    [record.expiresAtMs, record.recordedAtMs].every(Number.isFinite) &&
     [record.serial, record.key, record.token, record.memberId].every((each) => each === undefined || isText(each)) &&
     [record.hosts, record.formerAddresses, record.issuedAfter].every((each = []) => isListOf(each, isText))
   );
 }
 
 function isRevocation(value: unknown): value is Revocation {
-  const {
-    id,
-    kind,
-    value: target,
-    by,
-    label = "",
-    cas,
-    supersedes = [],
-    revokedAtMs,
-    expiresAtMs = 0,
-  } = {
-    ...(value as Record<string, unknown>),
-  };
+  const record: Record<string, unknown> = { label: "", supersedes: [], expiresAtMs: 0, ...(value as object) };
   return (
-    [id, kind, target, by, label].every(isText) &&
-    [revokedAtMs, expiresAtMs].every(isTime) &&
-    [cas, supersedes].every((each) => isListOf(each, isText))
+    [record.id, record.kind, record.value, record.by, record.label].every(isText) &&
+    [record.revokedAtMs, record.expiresAtMs].every(Number.isFinite) &&
+    [record.cas, record.supersedes].every((each) => isListOf(each, isText))
   );
 }
 
 function isListOf<T>(value: unknown, isItem: (item: unknown) => item is T): value is T[] {
   return Array.isArray(value) && value.every(isItem);
-}
-
-function isText(value: unknown): value is string {
-  return typeof value === "string";
-}
-
-function isTime(value: unknown): value is number {
-  return Number.isFinite(value);
 }

@@ -38,29 +38,22 @@ export class RegistryFeed {
   /** Calls `respond` at most once, possibly before it returns. Call the result if the caller goes away. */
   answer(caller: RegistryCaller, request: RegistryRequest, respond: HeldRequest["respond"]): () => void {
     const { digest, waits } = request;
-    const isCurrent = digest === this.#replica.digest(caller.isObserver);
+    const isCurrent = digest === this.#replica.served(caller.isObserver).digest;
     if (caller.isObserver && isCurrent) this.#recordConfirmation(caller.id);
     if (!waits || !isCurrent) {
       respond(this.#responseTo(caller, request));
       return () => {};
     }
-    const held: HeldRequest = {
-      caller,
-      request,
-      respond,
-      timer: this.#timers.after(HOLD_MS, () => this.#release(held)),
-    };
+    const timer = this.#timers.after(HOLD_MS, () => this.#release(held));
+    const held: HeldRequest = { caller, request, respond, timer };
     this.#held.add(held);
-    return () => {
-      held.timer.cancel();
-      this.#held.delete(held);
-    };
+    return () => this.#forget(held);
   }
 
   /** Responds to the held requests whose callers lack something that is stored. */
   publish(): void {
     for (const held of this.#held) {
-      if (held.request.digest !== this.#replica.digest(held.caller.isObserver)) this.#release(held);
+      if (held.request.digest !== this.#replica.served(held.caller.isObserver).digest) this.#release(held);
     }
   }
 
@@ -71,8 +64,7 @@ export class RegistryFeed {
 
   /** Forgets the held requests, whose connections the caller closes. */
   stop(): void {
-    for (const { timer } of this.#held) timer.cancel();
-    this.#held.clear();
+    for (const held of this.#held) this.#forget(held);
   }
 
   #recordConfirmation(id: string): void {
@@ -81,21 +73,22 @@ export class RegistryFeed {
     if (this.#confirmed.size > OBSERVERS_MAX) this.#confirmed.delete(this.#confirmed.keys().next().value!);
   }
 
-  #release(held: HeldRequest): void {
+  #forget(held: HeldRequest): void {
     held.timer.cancel();
     this.#held.delete(held);
+  }
+
+  #release(held: HeldRequest): void {
+    this.#forget(held);
     held.respond(this.#responseTo(held.caller, held.request));
   }
 
   #responseTo({ isObserver }: RegistryCaller, { digest, acceptsDelta }: RegistryRequest): RegistryResponse {
     const replica = this.#replica;
     const response = { kind: "registry", isLost: replica.isStoredLost } as const;
-    const wholeDigest = replica.digest(isObserver);
+    const { digest: wholeDigest, encoded } = replica.served(isObserver);
     if (digest === wholeDigest) return { ...response, encoded: null };
     const delta = acceptsDelta === true ? replica.encodedSince(digest, isObserver) : null;
-    return {
-      ...response,
-      ...(delta === null ? { encoded: replica.encoded(isObserver) } : { encoded: delta, wholeDigest }),
-    };
+    return delta === null ? { ...response, encoded } : { ...response, encoded: delta, wholeDigest };
   }
 }

@@ -5,7 +5,7 @@
  *                        has-registry      marks that `registry` has existed, so that its absence is a loss
  *                        registry-ID.spool a part of a registry that a command has left for the member to merge
  */
-import { type Disk, type Log, silentLog, throwIfBroken, writeFileDurably } from "@quorate/platform";
+import { type Disk, type Log, nullOnError, silentLog, throwIfBroken, writeFileDurably } from "@quorate/platform";
 import { Registry } from "./registry.ts";
 import { decodeRegistry, encodeRegistry } from "./registry-codec.ts";
 import type { RegistryStorage, StoredRegistry } from "./registry-deps.ts";
@@ -130,14 +130,9 @@ export class RegistryFile implements RegistryStorage {
   }
 
   #spoolPaths(): string[] {
-    try {
-      const names = this.#io.disk.readDirectory(this.#directory);
-      return names.filter((name) => SPOOL_FILE.test(name)).map((name) => `${this.#directory}/${name}`);
-    } catch (error) {
-      throwIfBroken(error);
-      // Reading the registry in the same directory fails too, and reports the cause.
-      return [];
-    }
+    // If the directory cannot be listed, reading the registry fails too, and reports the cause.
+    const names = nullOnError(() => this.#io.disk.readDirectory(this.#directory)) ?? [];
+    return names.filter((name) => SPOOL_FILE.test(name)).map((name) => `${this.#directory}/${name}`);
   }
 
   #decode(path: string): Registry {

@@ -2,6 +2,24 @@
 
 export type CredentialKind = "client" | "observer" | "member" | "joinToken" | "observerToken";
 
+/** What a certificate or join token says about itself. Fields that do not apply to its kind are empty. */
+export interface Presented {
+  readonly kind: CredentialKind;
+  /** The certificate's serial number, or the join token's ID. */
+  readonly serial: string;
+  /** The fingerprint of the certificate's public key. */
+  readonly key: string;
+  /** A client's common name. */
+  readonly name: string;
+  /** The IP addresses and DNS names of a member or observer. The first is the machine's address. */
+  readonly hosts: readonly string[];
+  /** The fingerprint of the CA's public key: the trust anchor of the verified chain, or the CA in the join token. */
+  readonly ca: string;
+  readonly expiresAtMs: number;
+  /** The IDs of the recoveries, and of the revocations of its name or address, that its issuer knew, or that a renewal has kept. */
+  readonly issuedAfter: readonly string[];
+}
+
 /** The record of an issued certificate or join token. It holds no secret. */
 export interface Issued {
   readonly kind: CredentialKind;

@@ -13,7 +13,7 @@ import { digestIn, encodeRegistry } from "./registry-codec.ts";
 import type { RegistryStorage } from "./registry-deps.ts";
 
 /** A stored registry as it is served to members or to observers. */
-interface Version {
+export interface Version {
   readonly registry: Registry;
   readonly encoded: string;
   readonly digest: string;
@@ -107,18 +107,9 @@ export class RegistryReplica {
     return saved;
   }
 
-  /** Returns the stored registry as it is sent to a member or an observer. */
-  encoded(isForObserver: boolean): string {
-    return this.#served(isForObserver).encoded;
-  }
-
-  digest(isForObserver: boolean): string {
-    return this.#served(isForObserver).digest;
-  }
-
-  /** Like {@link encoded}, but leaves out what the version with this digest had. Null if that version is unknown. */
+  /** Like {@link served}, but leaves out what the version with this digest had. Null if that version is unknown. */
   encodedSince(digest: string, isForObserver: boolean): string | null {
-    const { registry, deltas } = this.#served(isForObserver);
+    const { registry, deltas } = this.served(isForObserver);
     const earlier = this.#history.get(digest);
     if (earlier === undefined) return null;
     if (!deltas.has(digest)) deltas.set(digest, encodeRegistry(registry.since(earlier), this.#texts));
@@ -132,7 +123,8 @@ export class RegistryReplica {
     await this.#writes;
   }
 
-  #served(isForObserver: boolean): Version {
+  /** Returns the stored registry as it is sent to a member or an observer. */
+  served(isForObserver: boolean): Version {
     const audience = isForObserver ? "forObservers" : "forMembers";
     this.#versions[audience] ??= this.#versionOf(isForObserver ? this.#stored.withoutIssued() : this.#stored);
     return this.#versions[audience];

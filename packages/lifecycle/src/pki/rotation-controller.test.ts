@@ -278,7 +278,7 @@ test("old clients are those that were not renewed, and those that still connect 
   const registry = a.registry.with({ issued: [...old, ...renewed] });
   const sightings = new Sightings();
   for (const each of [old[2]!, ...renewed]) sightings.record(registry, presentedOf(each), "10.0.0.7", 5);
-  assert.deepEqual(oldClientsOf(registry, sightings.list(registry), 6), [
+  assert.deepEqual(oldClientsOf(registry, sightings.list(registry, new Map(), 6), 6), [
     { name: "copied", seenAtMs: 5, address: "10.0.0.7" },
     { name: "idle", seenAtMs: null, address: "" },
   ]);

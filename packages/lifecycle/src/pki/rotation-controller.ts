@@ -16,7 +16,7 @@
  * - No voter deletes the old key before a majority of voters have the new one.
  * - A CA's key goes only to a voter with a certificate of that CA, or with a pinned key.
  */
-import { assert, type Clock, type Log, throwIfBroken } from "@quorate/platform";
+import { assert, type Clock, type Log, type Warning, warningOnce } from "@quorate/platform";
 import { CaInstaller, type CaStore } from "./ca-installer.ts";
 import { hasLeft, type KeyedMember, removedHolders, withDeletion, withHolders } from "./key-holders.ts";
 import type { MemberKeys } from "./member-keys.ts";
@@ -25,6 +25,7 @@ import {
   type Ca,
   type CaRotation,
   type CaSuccession,
+  latestCaOf,
   mergeRotations,
   type NewCa,
   NO_ROTATION,
@@ -32,6 +33,7 @@ import {
   Progress,
   pinsOf,
   type Rotation,
+  successionOf,
 } from "./rotation.ts";
 
 /** How often {@link RotationController.tick} should be called. */
@@ -86,14 +88,13 @@ export interface RotationDeps {
 }
 
 export class RotationController {
-  readonly installer: CaInstaller;
+  readonly #installer: CaInstaller;
   readonly #deps: RotationDeps;
   #isRunning = false;
   #isDue = false;
   #isStopped = false;
-  #problem = "";
-  /** Why the CA key was last unreadable, so that it is logged once. */
-  #keyProblem = "";
+  readonly #warn: Warning;
+  readonly #warnOfKey: Warning;
   /** The CA of the last rotation in which this member has taken all its steps. */
   #doneWith = "";
   /** The last failed attempt to fetch a new CA's key, and the IDs of the asked voters that had reported having it. */
@@ -105,11 +106,17 @@ export class RotationController {
 
   constructor(deps: RotationDeps) {
     this.#deps = deps;
-    this.installer = new CaInstaller(deps.store, deps.installed, deps.log);
+    this.#warn = warningOnce(deps.log, "cannot take the next step of the CA rotation; retrying");
+    this.#warnOfKey = warningOnce(deps.log, "cannot read the CA key; this member's user must own its file");
+    this.#installer = new CaInstaller(deps.store, deps.installed, deps.log);
   }
 
   get succession(): CaSuccession | null {
-    return this.installer.successionIn(this.#state);
+    return successionOf(this.#state, this.#installer.ownCa);
+  }
+
+  get #latestCa(): string {
+    return latestCaOf(this.#state, this.#installer.ownCa);
   }
 
   get #state(): Rotation | null {
@@ -122,9 +129,12 @@ export class RotationController {
    */
   tick(): void {
     if (this.#isStopped) return;
-    const crossCertificates = this.#logged(() => this.#missingCrossCertificate());
-    // Installing deletes the key that must sign the missing cross-certificate, so it waits until that is recorded.
-    if (crossCertificates === null) this.#install(false);
+    try {
+      // Installing deletes the key that must sign a missing cross-certificate, so it waits until that is recorded.
+      if (this.#missingCrossCertificate() === null) this.#install(false);
+    } catch (error) {
+      this.#warn(error);
+    }
     this.#isDue = true;
     if (!this.#isRunning) void this.#run();
   }
@@ -148,7 +158,7 @@ export class RotationController {
     const { registry, store } = this.#deps;
     // A lost registry that is only partly fetched may lack the latest rotation, whose key installing would delete.
     if (registry.loss !== null && this.succession?.latest.fingerprint === store.issuer()) return false;
-    return this.installer.install(this.#state, isForced);
+    return this.#installer.install(this.#state, isForced);
   }
 
   async #run(): Promise<void> {
@@ -160,7 +170,7 @@ export class RotationController {
         await this.#takeOwnSteps();
         await this.#advance();
       }
-      this.#problem = "";
+      this.#warn(null);
     } catch (error) {
       this.#warn(error);
     } finally {
@@ -245,7 +255,7 @@ export class RotationController {
       if (nowMs - atMs > DELETION_WINDOW_MS) this.#connectedAtMs.delete(key);
     // A voter that has been down since the rotation began never had the new key.
     const holders = latest === undefined ? voters : connected;
-    if (voters.length > 1) await this.record(withHolders(this.#state, this.installer.latestCaIn(this.#state), holders));
+    if (voters.length > 1) await this.record(withHolders(this.#state, this.#latestCa, holders));
     if (latest === undefined) return;
     if (latest.plan.clusterId !== host.clusterId) {
       // A disaster recovery removes all IDs, so no pin is voided. Only a rotation shuts out a machine that does not return.
@@ -270,7 +280,7 @@ export class RotationController {
     const pins = latest?.fingerprint === ca ? pinsOf(latest, caller.key).filter(isVoter) : [];
     const key = caller.signer === ca || pins.length > 0 ? this.#readableKey(ca) : null;
     // An attacker with the disk of a stopped voter can fetch the key without ever being connected.
-    if (key !== null) this.record(withHolders(this.#state, ca, pins)).catch((error: unknown) => this.#warn(error));
+    if (key !== null) this.record(withHolders(this.#state, ca, pins)).catch(this.#warn);
     return key;
   }
 
@@ -291,29 +301,24 @@ export class RotationController {
   /** Records that the removed voter with the public key `key` has deleted the CA key. Resolves when that is durable. */
   async confirmDeletion(key: string): Promise<void> {
     if (!this.#wasJustConnected(key)) return;
-    await this.record(withDeletion(this.#state, this.installer.latestCaIn(this.#state), key));
+    await this.record(withDeletion(this.#state, this.#latestCa, key));
   }
 
   /** Returns whether this member holds the issuing CA's key and the newest CA's, by fingerprint. An unreadable key is not held. */
   heldKeys(): Record<string, boolean> {
-    const latest = this.installer.latestCaIn(this.#state);
+    const latest = this.#latestCa;
     const cas = new Set([this.succession?.issuer.fingerprint ?? latest, latest]);
     return Object.fromEntries([...cas].map((ca) => [ca, this.#readableKey(ca) !== null]));
   }
 
   /** Returns the key of the CA `ca`; null if this member lacks it, or cannot read it, which is logged. */
   #readableKey(ca: string): string | null {
-    const { store, log } = this.#deps;
     try {
-      const key = store.keyOf(ca);
-      if (key !== null) this.#keyProblem = "";
+      const key = this.#deps.store.keyOf(ca);
+      if (key !== null) this.#warnOfKey(null);
       return key;
     } catch (error) {
-      throwIfBroken(error);
-      const { message } = error as Error;
-      if (message !== this.#keyProblem)
-        log.warn("cannot read the CA key; this member's user must own its file", { error });
-      this.#keyProblem = message;
+      this.#warnOfKey(error);
       return null;
     }
   }
@@ -322,7 +327,7 @@ export class RotationController {
   removedHolders(): KeyedMember[] {
     const { host } = this.#deps;
     const members = this.#keyedMembers();
-    return removedHolders(this.#state, this.installer.latestCaIn(this.#state), members, (id) => host.isRemoved(id));
+    return removedHolders(this.#state, this.#latestCa, members, (id) => host.isRemoved(id));
   }
 
   /** Merges `change` into the rotation to the CA `ca`. Resolves when it is durable on this member. */
@@ -354,22 +359,5 @@ export class RotationController {
   #keyed({ id, name }: ListedMember): KeyedMember {
     const { host, keys } = this.#deps;
     return { id, name, key: id === host.id ? host.key : keys.keyOf(id) };
-  }
-
-  #logged<T>(read: () => T): T | undefined {
-    try {
-      return read();
-    } catch (error) {
-      this.#warn(error);
-      return undefined;
-    }
-  }
-
-  #warn(error: unknown): void {
-    throwIfBroken(error);
-    const { message } = error as Error;
-    if (message !== this.#problem)
-      this.#deps.log.warn("cannot take the next step of the CA rotation; retrying", { error });
-    this.#problem = message;
   }
 }

@@ -9,15 +9,7 @@
  * Invariant: every field only grows in a merge, so no phase moves backwards and no removed member's pin comes back.
  */
 import { canonicalJson } from "./canonical-json.ts";
-
-/** The fields of a credential that matter to a rotation; verdict.ts describes them. */
-interface Presented {
-  readonly kind: string;
-  readonly ca: string;
-  readonly key: string;
-  readonly name: string;
-  readonly issuedAfter?: readonly string[];
-}
+import type { Presented } from "./registry-records.ts";
 
 export const Phase = {
   /** The new CA is trusted, and voters fetch its key. The old CA still issues client certificates. */
@@ -292,7 +284,7 @@ function replacedCasOf(state: Rotation | null): string[] {
  * True for a client certificate that a missed rotation may have dropped. A chain does not show whether it has, so all
  * count that were issued before the recovery. Without a recovery none does: the newer CA is then that of a rival cluster.
  */
-function mayBeDropped(state: Rotation, { ca, issuedAfter = [] }: Presented): boolean {
+function mayBeDropped(state: Rotation, { ca, issuedAfter }: Presented): boolean {
   return replacedCasOf(state).some((replaced) => {
     const isCovered = replaced === ca || laterRotations(state, ca).some(({ fingerprint }) => fingerprint === replaced);
     return isCovered && recoveryIdsOf(state, replaced).some((id) => !issuedAfter.includes(id));
@@ -326,6 +318,6 @@ function isMapOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
   return isObject(value) && Object.values(value).every(isItem);
 }
 
-function isText(value: unknown): value is string {
+export function isText(value: unknown): value is string {
   return typeof value === "string";
 }

@@ -2,7 +2,7 @@
  * Decides whether the certificate registry admits a credential. Every port, both directions of a connection, the join
  * service and the commands ask this one function. The caller has verified the credential's signature.
  */
-import type { CredentialKind, Issued, Revocation } from "./registry-records.ts";
+import type { Issued, Presented, Revocation } from "./registry-records.ts";
 import { type Rotation, recoveryIdsOf, rotationVerdict } from "./rotation.ts";
 
 /** The part of a registry (registry.ts) that decides. A merge asks for verdicts too, so this file cannot import it. */
@@ -13,23 +13,7 @@ interface Rules {
   liveRevocationIds(kind: Revocation["kind"], value: string): string[];
 }
 
-/** What a certificate or join token says about itself. Fields that do not apply to its kind are empty. */
-export interface Presented {
-  readonly kind: CredentialKind;
-  /** The certificate's serial number, or the join token's ID. */
-  readonly serial: string;
-  /** The fingerprint of the certificate's public key. */
-  readonly key: string;
-  /** A client's common name. */
-  readonly name: string;
-  /** The IP addresses and DNS names of a member or observer. The first is the machine's address. */
-  readonly hosts: readonly string[];
-  /** The fingerprint of the CA's public key: the trust anchor of the verified chain, or the CA in the join token. */
-  readonly ca: string;
-  readonly expiresAtMs: number;
-  /** The IDs of the recoveries, and of the revocations of its name or address, that its issuer knew, or that a renewal has kept. */
-  readonly issuedAfter: readonly string[];
-}
+export type { Presented };
 
 /** Returns one sentence that says why the credential is rejected, or null if it is admitted. */
 export function verdictOf(registry: Rules, presented: Presented): string | null {

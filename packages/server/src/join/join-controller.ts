@@ -28,7 +28,7 @@ import { peerRoleOf } from "@quorate/lifecycle/pki/peer-role";
 import type { ScaleDown } from "@quorate/lifecycle/stateful-set/scale-down";
 import { type Bootstrap, BootstrapError, type Member, type WalIdentity } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { type Disk, type Intervals, sleep, throwIfBroken } from "@quorate/platform";
+import { type Disk, type Intervals, sleep, throwIfBroken, warningOnce } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import type { Handshakes } from "../bootstrap/discovery-handshake.ts";
 import { callerAt } from "../bootstrap/lost-disk-detection.ts";
@@ -380,11 +380,7 @@ export class JoinController {
     this.#isFetchingKey = true;
     const { timers, log } = this.#deps;
     const ca = this.#ca;
-    let problem = "";
-    const warn = (error: Error): void => {
-      if (error.message !== problem) log.warn("this voter cannot get the CA key; retrying", { error });
-      problem = error.message;
-    };
+    const warn = warningOnce(log, "this voter cannot get the CA key; retrying");
     let failureCount = 0;
     const fetcher = new KeyFetcher({
       host: {
@@ -410,8 +406,7 @@ export class JoinController {
         log.info("this member votes now, and can invite others");
         break;
       } catch (error) {
-        throwIfBroken(error);
-        warn(error as Error);
+        warn(error);
       }
     }
     this.#isFetchingKey = false;

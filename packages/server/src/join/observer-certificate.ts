@@ -7,7 +7,7 @@
 import { createPublicKey, X509Certificate } from "node:crypto";
 import type { JoinClientDeps } from "@quorate/lifecycle/join/join-client";
 import { codeIn, decodeJoinToken, fingerprintOf, peerOf } from "@quorate/lifecycle/join/join-token";
-import { Backoff, throwIfBroken } from "@quorate/platform";
+import { Backoff, throwIfBroken, type Warning, warningOnce } from "@quorate/platform";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import { BuiltInCa, isObserverCertificate } from "../pki/built-in-ca.ts";
 import { joinClientOf } from "./join-http-client.ts";
@@ -27,12 +27,13 @@ export class ObserverCertificate {
   #isRenewing = false;
   #backoffUntilMs = 0;
   #failureCount = 0;
-  #problem = "";
+  readonly #warn: Warning;
 
   constructor({ directory, host, givenNames }: BuiltInCaConfig, deps: JoinClientDeps) {
     this.#files = new BuiltInCa(directory);
     this.#hosts = [host, ...givenNames];
     this.#deps = deps;
+    this.#warn = warningOnce(deps.log, "cannot renew this observer's certificate; retrying");
   }
 
   /**
@@ -89,12 +90,9 @@ export class ObserverCertificate {
       await this.#renew(peerUrls);
       log.info("a voter has renewed this observer's certificate", { directory: this.#files.directory, reason });
       this.#backoffUntilMs = clock.monotonicMs() + BACKOFF.delayMs(++this.#failureCount);
-      this.#problem = "";
+      this.#warn(null);
     } catch (error) {
-      throwIfBroken(error);
-      const { message } = error as Error;
-      if (message !== this.#problem) log.warn("cannot renew this observer's certificate; retrying", { error });
-      this.#problem = message;
+      this.#warn(error);
     } finally {
       this.#isRenewing = false;
     }

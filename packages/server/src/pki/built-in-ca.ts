@@ -25,7 +25,7 @@ import { lchownSync, statSync } from "node:fs";
 import { isIP } from "node:net";
 import { dirname } from "node:path";
 import { encodeJoinToken, FOR_OBSERVERS, peerOf } from "@quorate/lifecycle/join/join-token";
-import { CaFiles, unlessMalformed } from "@quorate/lifecycle/pki/ca-files";
+import { CaFiles } from "@quorate/lifecycle/pki/ca-files";
 import type { AuthorityDisk } from "@quorate/lifecycle/pki/registry-file";
 import {
   isOfEarlierRelease,
@@ -37,7 +37,7 @@ import {
   type Validity,
 } from "@quorate/lifecycle/pki/renewal";
 import { clientIssuedAfter } from "@quorate/lifecycle/pki/verdict";
-import type { Clock, Log } from "@quorate/platform";
+import { type Clock, type Log, nullOnError } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { writePrivateFileInBackground } from "../system/private-file.ts";
@@ -177,13 +177,7 @@ export class BuiltInCa extends CaFiles {
    * certificate.
    */
   certify(publicKey: KeyObject, host: string, clock: Clock, names: readonly string[] = []): string {
-    return this.#sign(
-      publicKey,
-      MEMBER_NAME,
-      withLocalHosts([host, ...names]),
-      nextExpiryMs(null, clock.wallMs()),
-      clock,
-    );
+    return this.#sign(publicKey, MEMBER_NAME, [host, ...names], nextExpiryMs(null, clock.wallMs()), clock);
   }
 
   /**
@@ -198,7 +192,7 @@ export class BuiltInCa extends CaFiles {
     issuedAfter: readonly string[] = [],
   ): string {
     const notAfterMs = nextExpiryMs(previous, clock.wallMs());
-    return this.#sign(publicKey, OBSERVER_NAME, withLocalHosts(hosts), notAfterMs, clock, issuedAfter);
+    return this.#sign(publicKey, OBSERVER_NAME, hosts, notAfterMs, clock, issuedAfter);
   }
 
   /**
@@ -218,7 +212,7 @@ export class BuiltInCa extends CaFiles {
     return pemOf(privateKey) + pem;
   }
 
-  /** Signs a certificate. With empty `hosts`, it is valid for client authentication only. */
+  /** Signs a certificate. A member's or observer's is also valid for the local host, and a client's for no host. */
   #sign(
     publicKey: KeyObject,
     commonName: string,
@@ -227,6 +221,7 @@ export class BuiltInCa extends CaFiles {
     clock: Clock,
     issuedAfter: readonly string[] = [],
   ): string {
+    const isClient = commonName !== MEMBER_NAME && commonName !== OBSERVER_NAME;
     const contents = {
       subject: { organization: ORGANIZATION, commonName },
       publicKey,
@@ -234,14 +229,13 @@ export class BuiltInCa extends CaFiles {
       notAfterMs,
       isCa: false,
       keyUsage: KeyUsage.DigitalSignature,
-      purposes: hosts.length === 0 ? [Purpose.Client] : [Purpose.Server, Purpose.Client],
-      hosts,
+      purposes: isClient ? [Purpose.Client] : [Purpose.Server, Purpose.Client],
+      hosts: isClient ? [] : [...new Set([...hosts, "127.0.0.1", "::1", "localhost"])],
       issuedAfter,
     };
-    const issuer = this.signer();
     // A client gets no cross-certificate, so that it trusts no earlier CA.
-    const chain = (hosts.length === 0 ? null : this.crossChainPem) ?? this.#currentCertificatePem(clock);
-    const issued = issue(contents, issuer);
+    const chain = (isClient ? null : this.crossChainPem) ?? this.#currentCertificatePem(clock);
+    const issued = issue(contents, this.signer());
     if (!new X509Certificate(issued).verify(new X509Certificate(chain).publicKey))
       throw new Error(`${this.path("authority.key")} is not the key of the CA; if the CA is being rotated, try again`);
     return issued + chain;
@@ -271,7 +265,7 @@ export class BuiltInCa extends CaFiles {
     if (plan === "caAndLeaf") this.setIssuer(this.#currentCertificatePem(clock));
     const notAfterMs = nextExpiryMs(this.#ownValidity(), clock.wallMs());
     const publicKey = createPublicKey(this.memberKey());
-    this.write("member.pem", this.#sign(publicKey, MEMBER_NAME, withLocalHosts(hosts), notAfterMs, clock));
+    this.write("member.pem", this.#sign(publicKey, MEMBER_NAME, hosts, notAfterMs, clock));
     return "renewed";
   }
 
@@ -280,7 +274,7 @@ export class BuiltInCa extends CaFiles {
    * requested renewal replaces a corrupt certificate.
    */
   #ownValidity(): Validity | null {
-    return unlessMalformed(() => validityOf(new X509Certificate(this.read("member.pem"))));
+    return nullOnError(() => validityOf(new X509Certificate(this.read("member.pem"))));
   }
 
   /** Returns why this machine needs a new certificate for `hosts`, or null if it does not. */
@@ -307,9 +301,9 @@ export class BuiltInCa extends CaFiles {
   }
 }
 
-/** True if `pem` begins with the certificate of a built-in CA. */
-export function isBuiltInCa(pem: string): boolean {
-  return OWN_CA_NAME.test(new X509Certificate(pem).subject);
+/** True for the certificate or a cross-certificate of a built-in CA. */
+export function isBuiltInCa({ subject }: X509Certificate): boolean {
+  return OWN_CA_NAME.test(subject);
 }
 
 /** True if the certificate names a built-in CA as its issuer. The signature is not verified. */
@@ -329,10 +323,6 @@ export function isObserverCertificate(certificate: X509Certificate): boolean {
 
 export function validityOf({ validFrom, validTo }: X509Certificate): Validity {
   return { notBeforeMs: Date.parse(validFrom), notAfterMs: Date.parse(validTo) };
-}
-
-function withLocalHosts(hosts: readonly string[]): string[] {
-  return [...new Set([...hosts, "127.0.0.1", "::1", "localhost"])];
 }
 
 /** Returns a random, nonzero member or cluster ID. */

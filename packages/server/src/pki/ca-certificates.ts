@@ -10,10 +10,10 @@ import {
 } from "node:crypto";
 import { certificatesIn, pemText } from "@quorate/certificates";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
-import { type CaCrypto, unlessMalformed } from "@quorate/lifecycle/pki/ca-files";
+import type { CaCrypto } from "@quorate/lifecycle/pki/ca-files";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import type { Ca } from "@quorate/lifecycle/pki/rotation";
-import type { Clock } from "@quorate/platform";
+import { type Clock, nullOnError } from "@quorate/platform";
 import { type Issuer, issue, KeyUsage, type Name } from "../tls/certificate-issuer.ts";
 
 export const ORGANIZATION = "quorate";
@@ -67,29 +67,23 @@ export const CA_CRYPTO: CaCrypto = {
   },
   fingerprintOfKey: (key) => fingerprintOf(createPublicKey(createPrivateKey(key))).toString("hex"),
   hasIssued: (ca, text) => new X509Certificate(text).verify(keyOf(ca)),
-  isCa: ({ fingerprint, certificate }) =>
-    holds(() => {
-      const parsed = onlyCertificateIn(certificate);
-      return parsed.ca && keyFingerprintOf(parsed) === fingerprint && parsed.verify(parsed.publicKey);
-    }),
+  isCa: (ca) =>
+    holds(() => isSignedBy(ca, ca, ca.certificate) && fingerprintOf(keyOf(ca)).toString("hex") === ca.fingerprint),
   hasSigned: (ca, text, signature) =>
     holds(() => verify("sha256", Buffer.from(text), keyOf(ca), Buffer.from(signature, "base64"))),
-  hasCrossSigned: (signer, ca, crossCertificate) =>
-    holds(() => {
-      const parsed = onlyCertificateIn(crossCertificate);
-      return parsed.ca && parsed.publicKey.equals(keyOf(ca)) && parsed.verify(keyOf(signer));
-    }),
+  hasCrossSigned: (signer, ca, crossCertificate) => holds(() => isSignedBy(signer, ca, crossCertificate)),
 };
 
-/** Throws if `pem` has any further text, which would otherwise be copied into the trusted CAs without a check. */
-function onlyCertificateIn(pem: string): X509Certificate {
+/** True if `pem` is a CA certificate for the key of `ca`, and `signer` has signed it. Throws if anything is malformed. */
+function isSignedBy(signer: Ca, ca: Ca, pem: string): boolean {
   const parsed = new X509Certificate(pem);
-  if (parsed.toString().trim() !== pem.trim()) throw new Error("not exactly one certificate");
-  return parsed;
+  // Any further text would be copied into the trusted CAs without a check.
+  const isSingle = parsed.toString().trim() === pem.trim();
+  return isSingle && parsed.ca && parsed.publicKey.equals(keyOf(ca)) && parsed.verify(keyOf(signer));
 }
 
 function holds(claim: () => boolean): boolean {
-  return unlessMalformed(claim) === true;
+  return nullOnError(claim) === true;
 }
 
 function keyOf({ certificate }: Ca): KeyObject {

@@ -1,14 +1,13 @@
 /**
- * Extracts the fields of certificates and join tokens that the certificate registry checks
+ * Extracts the fields of certificates that the certificate registry checks
  * (lifecycle/src/pki/verdict.ts).
  */
+
 import type { X509Certificate } from "node:crypto";
-import { decodeJoinToken, FOR_OBSERVERS, presentedToken } from "@quorate/lifecycle/join/join-token";
 import type { CaFiles } from "@quorate/lifecycle/pki/ca-files";
 import { makeRoom, recordFor } from "@quorate/lifecycle/pki/issuance-records";
 import { type Issued, Registry } from "@quorate/lifecycle/pki/registry";
 import type { Presented } from "@quorate/lifecycle/pki/verdict";
-import { idText } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
 import { hostsOf, issuedAfterOf } from "../tls/certificate-extensions.ts";
@@ -35,14 +34,6 @@ export function presentedOf(certificate: X509Certificate, ca: string): Presented
 /** Returns the record of a certificate that was issued at `nowMs`. */
 export function issuedOf(certificate: X509Certificate, ca: string, nowMs: number): Issued {
   return recordFor(Registry.EMPTY, presentedOf(certificate, ca), {}, nowMs)!;
-}
-
-/** Returns the record of a join token that was issued at `nowMs`. */
-export function issuedTokenOf(token: string, nowMs: number): Issued {
-  const { kind, serial: id, ca, expiresAtMs } = presentedToken(token);
-  const { memberId } = decodeJoinToken(token);
-  const holder = memberId === FOR_OBSERVERS ? {} : { memberId: idText(memberId) };
-  return { kind, id, name: "", ca, expiresAtMs, recordedAtMs: nowMs, ...holder };
 }
 
 /**

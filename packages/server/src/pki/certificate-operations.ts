@@ -4,20 +4,16 @@
  * first call.
  */
 import { isGenuine } from "@quorate/lifecycle/join/join-token";
-import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
+import type { Admission } from "@quorate/lifecycle/pki/admission";
 import { type CertificateOperations, type Member, revocationText } from "@quorate/member";
-import type { Clock } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
 import type { RouteHandlers } from "../peers/router.ts";
 import type { BuiltInCa } from "./built-in-ca.ts";
 import { jsonRoute } from "./own-key-routes.ts";
 
-export function certificateOperationsOf(
-  member: Member,
-  service: RegistryService,
-  ca: BuiltInCa,
-  clock: Clock,
-): CertificateOperations {
+export function certificateOperationsOf(member: Member, admission: Admission<BuiltInCa>): CertificateOperations {
+  const { service, files: ca } = admission;
+  const { clock } = admission.deps;
   const load = async (): Promise<CertificateOperations> => {
     const { CertificateAdmin } = await import("@quorate/lifecycle/pki/certificate-admin");
     const { inspectCertificate, listedMembers } = await import("./registry-view.ts");

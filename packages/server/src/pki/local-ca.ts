@@ -2,18 +2,21 @@
  * CLI access to the built-in CA in a local data directory: creates join tokens and client certificates, even while the
  * member is not running.
  */
+
 import { X509Certificate } from "node:crypto";
 import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { markerPath } from "@quorate/lifecycle/directory/markers";
+import { issuedTokenOf } from "@quorate/lifecycle/pki/issuance-records";
 import { latestCaOf } from "@quorate/lifecycle/pki/rotation";
+import { nullOnError } from "@quorate/platform";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { MachineClock } from "../system/clock.ts";
 import { lockPathsIn } from "../system/directory-lock.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { BuiltInCa, isBuiltInCa, isIssuedByBuiltInCa } from "./built-in-ca.ts";
-import { issuedTokenOf, spoolIssued } from "./certificate-facts.ts";
+import { spoolIssued } from "./certificate-facts.ts";
 
 export { isOfEarlierRelease } from "@quorate/lifecycle/pki/renewal";
 export { issuedAtMsOf } from "../tls/certificate-issuer.ts";
@@ -70,12 +73,8 @@ export function directoryWithData(workingDirectory: string, allowsObserver = fal
  * otherwise null. The directory is `given`, or found as by {@link directoryWithData}. Does not throw.
  */
 export function divergedDirectory(given: string | undefined, workingDirectory: string): string | null {
-  try {
-    const directory = given ?? directoryWithData(workingDirectory);
-    return directory !== undefined && existsSync(markerPath(directory, "diverged")) ? directory : null;
-  } catch {
-    return null;
-  }
+  const directory = given ?? nullOnError(() => directoryWithData(workingDirectory)) ?? null;
+  return directory !== null && existsSync(markerPath(directory, "diverged")) ? directory : null;
 }
 
 /**
@@ -83,11 +82,8 @@ export function divergedDirectory(given: string | undefined, workingDirectory: s
  * `caFile` is a path or the PEM text itself.
  */
 export function isBuiltInCaFile(caFile: string): boolean {
-  try {
-    return isBuiltInCa(caFile.includes("-----BEGIN") ? caFile : readFileSync(caFile, "latin1"));
-  } catch {
-    return false;
-  }
+  const read = (): string => (caFile.includes("-----BEGIN") ? caFile : readFileSync(caFile, "latin1"));
+  return nullOnError(() => isBuiltInCa(new X509Certificate(read()))) ?? false;
 }
 
 /**
@@ -122,17 +118,13 @@ function namesIn(workingDirectory: string): string[] {
 }
 
 function isOfThisMachine(directory: string): boolean {
-  try {
-    const certificate = new X509Certificate(readFileSync(`${directory}/authority/member.pem`));
-    // A member with a DNS name listens on all addresses, so it is assumed to be local.
-    if (/^DNS:(?!localhost,)/.test(certificate.subjectAltName ?? "")) return true;
-    const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
-    return addresses.some(({ internal, address }) => !internal && certificate.checkIP(address) !== undefined);
-  } catch {
-    // The certificate is unreadable, probably because the directory belongs to another user. That user can name the
-    // directory explicitly.
-    return false;
-  }
+  // The certificate is unreadable if the directory belongs to another user, who can name the directory explicitly.
+  const certificate = nullOnError(() => caIn(directory).ownCertificate);
+  if (certificate === null) return false;
+  // A member with a DNS name listens on all addresses, so it is assumed to be local.
+  if (/^DNS:(?!localhost,)/.test(certificate.subjectAltName ?? "")) return true;
+  const addresses = Object.values(nullOnError(networkInterfaces) ?? {}).flatMap((each) => each ?? []);
+  return addresses.some(({ internal, address }) => !internal && certificate.checkIP(address) !== undefined);
 }
 
 /** True if a member or observer has run on this directory. */
@@ -142,15 +134,15 @@ export function hasMember(directory: string): boolean {
 
 /** True if the member in this directory has deleted its keys on its removal. False if the files cannot be read. */
 export function hasDeletedKeys(dataDirectory: string): boolean {
-  try {
-    return new BuiltInCa(`${dataDirectory}/authority`).hasDeletedKeys;
-  } catch {
-    return false;
-  }
+  return nullOnError(() => caIn(dataDirectory).hasDeletedKeys) ?? false;
+}
+
+function caIn(dataDirectory: string): BuiltInCa {
+  return new BuiltInCa(`${dataDirectory}/authority`);
 }
 
 function hasCa(directory: string): boolean {
-  return existsSync(`${directory}/authority/authority.pem`);
+  return caIn(directory).exists;
 }
 
 /**
@@ -158,15 +150,13 @@ function hasCa(directory: string): boolean {
  * the current user cannot read the key, or the member has deleted it on its removal.
  */
 export function ownCertificates(dataDirectory: string): { caFile: string; certFile: string; keyFile: string } | null {
-  const [caFile, certFile, keyFile] = ["authority.pem", "member.pem", "member.key"].map(
-    (name) => `${dataDirectory}/authority/${name}`,
-  ) as [string, string, string];
-  try {
-    accessSync(keyFile, constants.R_OK);
-    return hasDeletedKeys(dataDirectory) ? null : { caFile, certFile, keyFile };
-  } catch {
-    return null;
-  }
+  const path = (name: string): string => `${dataDirectory}/authority/${name}`;
+  if (!isReadable(path("member.key")) || hasDeletedKeys(dataDirectory)) return null;
+  return { caFile: path("authority.pem"), certFile: path("member.pem"), keyFile: path("member.key") };
+}
+
+function isReadable(path: string): boolean {
+  return nullOnError(() => accessSync(path, constants.R_OK)) !== null;
 }
 
 /**
@@ -174,11 +164,7 @@ export function ownCertificates(dataDirectory: string): { caFile: string; certFi
  * issues. Returns none if the files are corrupt, or the current user cannot read the member's key.
  */
 export function caCertificates(dataDirectory: string): X509Certificate[] {
-  try {
-    return ownCertificates(dataDirectory) === null ? [] : new BuiltInCa(`${dataDirectory}/authority`).certificates;
-  } catch {
-    return [];
-  }
+  return (ownCertificates(dataDirectory) && nullOnError(() => caIn(dataDirectory).certificates)) ?? [];
 }
 
 /**
@@ -186,7 +172,7 @@ export function caCertificates(dataDirectory: string): X509Certificate[] {
  * it.
  */
 function signingCa(dataDirectory: string): BuiltInCa {
-  const ca = new BuiltInCa(`${dataDirectory}/authority`);
+  const ca = caIn(dataDirectory);
   if (hasObserverState(dataDirectory))
     throw new Error("this is an observer, and only voters can do that: run it on the machine of one");
   if (!ca.hasKey) {
@@ -194,14 +180,8 @@ function signingCa(dataDirectory: string): BuiltInCa {
       "this member has no vote yet or has not fetched the CA key: try again soon, or see `quorate cluster status`",
     );
   }
-  try {
-    accessSync(`${ca.directory}/authority.key`, constants.R_OK);
-    return ca;
-  } catch (error) {
-    throw new Error("only the member's own user can do that, because only that user may read the CA key", {
-      cause: error,
-    });
-  }
+  if (isReadable(`${ca.directory}/authority.key`)) return ca;
+  throw new Error("only the member's own user can do that, because only that user may read the CA key");
 }
 
 /** Returns the CA certificate. Throws a user-facing Error if this machine or user cannot sign certificates. */
@@ -214,25 +194,25 @@ export function signingCertificate(dataDirectory: string): X509Certificate {
  * or user cannot sign certificates.
  */
 export function invite(dataDirectory: string, peerUrls: readonly string[], untilMs: number, replaces = 0n): string {
-  return recorded(dataDirectory, invitingCa(dataDirectory).invite(peerUrls, untilMs, replaces));
+  return recordedToken(dataDirectory, (ca) => ca.invite(peerUrls, untilMs, replaces));
 }
 
 /** Like {@link invite}, for `quorate serve --join TOKEN --observer` on any number of machines. */
 export function inviteObservers(dataDirectory: string, peerUrls: readonly string[], untilMs: number): string {
-  return recorded(dataDirectory, invitingCa(dataDirectory).inviteObservers(peerUrls, untilMs));
+  return recordedToken(dataDirectory, (ca) => ca.inviteObservers(peerUrls, untilMs));
 }
 
-/** Like {@link signingCa}, but also throws while a rotation has revoked the old CA's join tokens and the new CA issues none. */
-function invitingCa(dataDirectory: string): BuiltInCa {
+/**
+ * Creates a join token, and records it in the certificate registry. Throws a user-facing Error if that is full, or while
+ * a rotation has revoked the old CA's join tokens and the new CA issues none.
+ */
+function recordedToken(dataDirectory: string, create: (ca: BuiltInCa) => string): string {
   const ca = signingCa(dataDirectory);
-  if (latestCaOf(ca.lineage().registry.rotation, ca.issuer()) === ca.issuer()) return ca;
-  throw new Error('the CA is being rotated: try again when "quorate cluster certificates --rotate-ca" has completed');
-}
-
-/** Records a join token in the certificate registry, and returns it. Throws a user-facing Error if that is full. */
-function recorded(dataDirectory: string, token: string): string {
-  const ca = new BuiltInCa(`${dataDirectory}/authority`);
-  spoolIssued(ca, ca.lineage().registry, issuedTokenOf(token, new MachineClock().wallMs()));
+  const { registry } = ca.lineage();
+  if (latestCaOf(registry.rotation, ca.issuer()) !== ca.issuer())
+    throw new Error('the CA is being rotated: try again when "quorate cluster certificates --rotate-ca" has completed');
+  const token = create(ca);
+  spoolIssued(ca, registry, issuedTokenOf(token, Date.now()));
   return token;
 }
 

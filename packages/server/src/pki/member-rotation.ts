@@ -10,11 +10,11 @@ import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
 import { handoverOf } from "@quorate/lifecycle/pki/key-handover";
 import { MemberCa } from "@quorate/lifecycle/pki/member-ca";
-import { type OldClient, oldClientsOf, Sightings } from "@quorate/lifecycle/pki/old-clients";
+import { type OldClient, oldClientsOf } from "@quorate/lifecycle/pki/old-clients";
 import type { Pins } from "@quorate/lifecycle/pki/rotation-admin";
 import { presentedOf } from "@quorate/lifecycle/pki/verdict";
 import type { Member } from "@quorate/member";
-import { type Clock, type Intervals, type Log, plainAddress, throwIfBroken } from "@quorate/platform";
+import { type Clock, type Log, throwIfBroken } from "@quorate/platform";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import { json, text } from "../http/responses.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
@@ -42,19 +42,15 @@ const CONFIRM_TIMEOUT_MS = 5000;
 /** How long a voter that is down delays a removed member's exit. `cluster remove` waits 10 s for the key's deletion. */
 const REPORT_TIMEOUT_MS = 3000;
 
-/** ProcessRotation (process-rotation.ts) documents the public methods. */
-export class MemberRotation {
+export class MemberRotation extends MemberCa {
   readonly #deps: MemberRotationDeps;
-  readonly #ca: MemberCa;
-  readonly #sightings = new Sightings();
   #isLeaving = false;
 
   /** Writes nothing before {@link start}. */
   constructor(deps: MemberRotationDeps) {
     const { config, member, client, registry, tls, clock, log } = deps;
     const { files } = registry;
-    this.#deps = deps;
-    this.#ca = new MemberCa(member, registry, fingerprintOf(createPublicKey(files.memberKey())).toString("hex"), {
+    super(member, registry, fingerprintOf(createPublicKey(files.memberKey())).toString("hex"), {
       installed: () => {
         const outcome = files.renew(config.host, clock, false, config.names);
         if (outcome === "renewed") log.info("issued this member's certificate");
@@ -65,20 +61,18 @@ export class MemberRotation {
         return answer.kind === "answered" ? answer.keyPem : null;
       },
     });
+    this.#deps = deps;
   }
 
-  start(intervals: Intervals): void {
-    const { registry, clock } = this.#deps;
-    this.#ca.start(intervals);
-    registry.onSeen = (presented, address) =>
-      this.#sightings.record(registry.service.current, presented, plainAddress(address), clock.wallMs());
-  }
-
+  /**
+   * Call when this member has been removed. Resolves with true if it should delete its keys: it has applied its removal
+   * or a voter says that it was removed a moment ago, and a remaining voter holds the CA key. Never rejects.
+   */
   async mayDeleteKeys(hasAppliedRemoval: boolean): Promise<boolean> {
     const { config, log } = this.#deps;
     // This is set before the others are asked, so that two removed voters cannot each rely on the other's key.
     this.#isLeaving = true;
-    const own = this.#ca.report();
+    const own = this.caReport();
     // During a rotation, a new voter may hold only the next CA's key.
     if (!this.#deps.registry.files.hasKey && !Object.values(own.heldKeys ?? {}).includes(true))
       return hasAppliedRemoval;
@@ -107,8 +101,12 @@ export class MemberRotation {
     return outcomes.flatMap((each) => (each.kind === "reported" ? (each.report.ca ?? []) : []));
   }
 
+  /**
+   * Call when this member has been removed, and has deleted its keys. Resolves when a voter has recorded that, or when
+   * none has responded in time. Never rejects.
+   */
   async confirmDeletion(): Promise<void> {
-    this.#ca.controller.stop();
+    this.controller.stop();
     for (const each of [this.#deps.tls.client, this.#deps.tls.peer]) each.stopWatching();
     if (!(await this.#askVoters("POST")))
       this.#deps.log.warn("no voter has recorded that this member has deleted the CA key");
@@ -116,10 +114,10 @@ export class MemberRotation {
 
   /** Calls the route `keyDeleted` of all other voters. Resolves with true as soon as one agrees. */
   #askVoters(method: "GET" | "POST"): Promise<boolean> {
-    const { id, clusterId } = this.#ca.host;
+    const { id, clusterId } = this.host;
     const headers = { "X-Server-From": id, "X-Etcd-Cluster-ID": clusterId };
     const request = { method, path: ROUTES.keyDeleted.path, headers, timeoutMs: CONFIRM_TIMEOUT_MS };
-    const others = this.#ca.host.members().filter((each) => each.id !== id && !each.isLearner);
+    const others = this.host.members().filter((each) => each.id !== id && !each.isLearner);
     const answers = others.map(async ({ peerUrls }) => {
       const answer = await this.#deps.client.http.request(peerUrls, request, ({ status }) =>
         status === 200 ? ({ kind: "answered" } as const) : null,
@@ -132,27 +130,29 @@ export class MemberRotation {
     );
   }
 
+  /** Returns its part of the health report. */
   report(): { readonly ca: CaReport } {
-    const ca = this.#ca.report();
+    const ca = this.caReport();
     if (!this.#isLeaving) return { ca };
     return { ca: { ...ca, heldKeys: Object.fromEntries(Object.keys(ca.heldKeys ?? {}).map((key) => [key, false])) } };
   }
 
+  /** Returns the handlers of its routes on the peer port. */
   handlers(): RouteHandlers {
     return {
       caKey: (call) => this.#sendKey(call),
       keyDeleted: ({ request, respond }) => {
         const { key } = this.#callerOf(request);
         if (request.method === "GET") {
-          const isAwaited = this.#ca.controller.awaitsDeletion(headerOf(request.headers, "x-server-from"), key);
+          const isAwaited = this.controller.awaitsDeletion(headerOf(request.headers, "x-server-from"), key);
           return respond(text(isAwaited ? 200 : 409, ""));
         }
-        this.#ca.controller.confirmDeletion(key).then(
+        this.controller.confirmDeletion(key).then(
           () => respond(text(200, "")),
           () => respond(text(503, "")),
         );
       },
-      oldClients: ({ respond }) => respond(json(200, JSON.stringify(this.#ownSightings()))),
+      oldClients: ({ respond }) => respond(json(200, JSON.stringify(this.#deps.registry.oldClients()))),
       rotateCa: jsonRoute((request, { audit }) => {
         const [action, ca, user] = [request.action, request.ca, request.user].map((value) =>
           typeof value === "string" ? value : undefined,
@@ -166,7 +166,7 @@ export class MemberRotation {
   /** A caller of an earlier release does not name the CA, and means the issuing one. */
   #sendKey({ request, respond }: PeerCall): void {
     const ca = /[?&]ca=([0-9a-f]+)/.exec(request.url ?? "")?.[1] ?? this.#deps.registry.files.issuer();
-    const keyPem = this.#ca.controller.keyFor(ca, this.#callerOf(request));
+    const keyPem = this.controller.keyFor(ca, this.#callerOf(request));
     respond(keyPem === null ? text(404, "") : text(200, keyPem));
   }
 
@@ -177,7 +177,7 @@ export class MemberRotation {
   }
 
   async #answer({ action, pins, ca }: Readonly<Record<string, unknown>>): Promise<object> {
-    const admin = this.#ca.admin;
+    const { admin } = this;
     if (action === "plan") return { pins: await admin.plan() };
     if (action === "status") return { status: admin.status() };
     if (action === "oldClients") return this.#oldClients();
@@ -190,10 +190,10 @@ export class MemberRotation {
 
   async #oldClients(): Promise<OldClientList> {
     const { client, registry, clock } = this.#deps;
-    const others = this.#ca.host.members().filter(({ id }) => id !== this.#ca.host.id);
+    const others = this.host.members().filter(({ id }) => id !== this.host.id);
     const request = { method: "GET", path: ROUTES.oldClients.path, timeoutMs: PEER_TIMEOUT_MS } as const;
     const ask = async ({ id, peerUrls }: (typeof others)[number]): Promise<OldClient[] | null> => {
-      if (!this.#ca.host.isConnected(id)) return null;
+      if (!this.host.isConnected(id)) return null;
       const answer = await client.http.request(peerUrls, request, ({ status, body }) =>
         status === 200 ? ({ kind: "answered", seen: JSON.parse(body.toString()) as OldClient[] } as const) : null,
       );
@@ -204,7 +204,7 @@ export class MemberRotation {
       Promise.all(others.map(ask)),
       registry.service.refresh().catch(throwIfBroken),
     ]);
-    const sightings = [...this.#ownSightings(), ...answers.flatMap((each) => each ?? [])];
+    const sightings = [...registry.oldClients(), ...answers.flatMap((each) => each ?? [])];
     const { current } = registry.service;
     return {
       clients: oldClientsOf(current, sightings, clock.wallMs()),
@@ -213,13 +213,5 @@ export class MemberRotation {
         (each) => each.kind === "observer" && registry.verdict(presentedOf(each)) === null,
       ),
     };
-  }
-
-  #ownSightings(): OldClient[] {
-    const { registry, clock } = this.#deps;
-    const { current } = registry.service;
-    for (const [{ remoteAddress = "" }, presented] of registry.gate.connections)
-      this.#sightings.record(current, presented, plainAddress(remoteAddress), clock.wallMs());
-    return this.#sightings.list(current);
   }
 }

@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Sightings } from "@quorate/lifecycle/pki/old-clients";
 import { Registry } from "@quorate/lifecycle/pki/registry";
 import { NO_ROTATION, Phase } from "@quorate/lifecycle/pki/rotation";
 import { type Presented, presentedOf } from "@quorate/lifecycle/pki/verdict";
 import { Intervals, silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { logOldClients } from "./observer-rotation.ts";
-import type { RegistryController } from "./registry-controller.ts";
+import { RegistryController } from "./registry-controller.ts";
 
 const origin = { fingerprint: "old", certificate: "" };
 const plan = { generation: 1, certificate: "", origin, clusterId: "c", members: [], observers: [], startedAtMs: 0 };
@@ -26,11 +27,14 @@ test("an observer logs the old clients of each minute, also those whose connecti
   const registry = {
     service: { current: ROTATED },
     gate: { connections },
+    deps: { clock: platform },
+    sightings: new Sightings(),
+    oldClients: RegistryController.prototype.oldClients,
   } as unknown as RegistryController;
   const logged: unknown[] = [];
   const log = { ...silentLog, warn: (_message: string, fields?: object) => void logged.push(fields) };
-  logOldClients({ registry, clock: platform, log }, new Intervals(platform));
-  registry.onSeen(clientOf("brief", "old"), "::ffff:10.0.0.3");
+  logOldClients({ registry, log }, new Intervals(platform));
+  registry.sightings.record(ROTATED, clientOf("brief", "old"), "::ffff:10.0.0.3", 0);
   platform.pass(120_000);
   connections.clear();
   platform.pass(60_000);

@@ -1,19 +1,12 @@
 /** An observer's part in a CA rotation: it trusts the CAs that the registry names, renews its certificate, and logs its old clients. */
 import { CaInstaller } from "@quorate/lifecycle/pki/ca-installer";
-import { Sightings } from "@quorate/lifecycle/pki/old-clients";
 import { ROTATION_TICK_MS } from "@quorate/lifecycle/pki/rotation-controller";
-import type { Presented } from "@quorate/lifecycle/pki/verdict";
-import { type Clock, type Intervals, type Log, plainAddress } from "@quorate/platform";
-import type { PortCredentials } from "../tls/credentials.ts";
-import type { RegistryController } from "./registry-controller.ts";
+import type { Intervals } from "@quorate/platform";
+import type { MemberRotationDeps } from "./member-rotation.ts";
 
-interface ObserverRotationDeps {
-  readonly registry: RegistryController;
-  readonly tls: PortCredentials;
+interface ObserverRotationDeps extends Pick<MemberRotationDeps, "registry" | "tls" | "log"> {
   /** Makes one attempt to renew the certificate if that is due. Never rejects. */
   readonly renew: () => Promise<void>;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** The number of ticks after a change of CA in which renewal is attempted, before the slower periodic renewal takes over. */
@@ -49,17 +42,12 @@ export function startObserverRotation(deps: ObserverRotationDeps, intervals: Int
  * cannot list them, because they never dial an observer.
  */
 export function logOldClients(
-  { registry, clock, log }: Pick<ObserverRotationDeps, "registry" | "clock" | "log">,
+  { registry, log }: Pick<ObserverRotationDeps, "registry" | "log">,
   intervals: Intervals,
 ): void {
-  const sightings = new Sightings();
-  const record = (presented: Presented, address: string): void =>
-    sightings.record(registry.service.current, presented, plainAddress(address), clock.wallMs());
-  registry.onSeen = record;
   intervals.every(OLD_CLIENTS_EVERY_MS, () => {
-    for (const [{ remoteAddress = "" }, presented] of registry.gate.connections) record(presented, remoteAddress);
-    const clients = sightings.list(registry.service.current).map(({ name, address }) => `${name} from ${address}`);
-    sightings.clear();
+    const clients = registry.oldClients().map(({ name, address }) => `${name} from ${address}`);
+    registry.sightings.clear();
     if (clients.length === 0) return;
     log.warn("clients still use the old CA", {
       count: clients.length,

@@ -25,20 +25,10 @@ export { ROUTES } from "../peers/routes.ts";
 const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** A request to this machine's member has failed. The message is one sentence for the user. */
-export class OwnMemberError extends Error {
-  /**
-   * - unusable: the data directory has no member whose key this user can read
-   * - unreachable: the member did not respond, so a write may or may not have happened
-   * - unsupported: the member runs a release without the route
-   * - refused: the member responded with the reason in `message`
-   */
-  readonly kind: "unusable" | "unreachable" | "unsupported" | "refused";
+export class OwnMemberError extends Error {}
 
-  constructor(kind: OwnMemberError["kind"], message: string, options?: ErrorOptions) {
-    super(message, options);
-    this.kind = kind;
-  }
-}
+/** The member did not respond, so a write may or may not have happened. */
+export class OwnMemberUnreachable extends OwnMemberError {}
 
 /**
  * Posts `request` as JSON to a route of the member that runs on `dataDirectory`, and resolves with the parsed response.
@@ -63,14 +53,12 @@ export async function askOwnMember<Response>(
     throwIfBroken(cause);
     const { message, code } = cause as NodeJS.ErrnoException;
     const why = code === "ECONNREFUSED" ? "is not running" : `does not respond (${message || code})`;
-    throw new OwnMemberError("unreachable", `${member} ${why} at ${url.text}`, { cause });
+    throw new OwnMemberUnreachable(`${member} ${why} at ${url.text}`, { cause });
   }
   if (response.status === 200) return JSON.parse(textOf(response.body)) as Response;
-  if (response.status === 404)
-    throw new OwnMemberError("unsupported", `${member} runs an earlier release: restart it with this one`);
-  if (response.status === 403)
-    throw new OwnMemberError("unreachable", `another member than ${member} is at ${url.text}`);
-  throw new OwnMemberError("refused", textOf(response.body));
+  if (response.status === 404) throw new OwnMemberError(`${member} runs an earlier release: restart it with this one`);
+  if (response.status === 403) throw new OwnMemberUnreachable(`another member than ${member} is at ${url.text}`);
+  throw new OwnMemberError(textOf(response.body));
 }
 
 /**
@@ -83,7 +71,7 @@ export function peerClientOf(dataDirectory: string, timeoutMs: number): PeerClie
     const why = hasDeletedKeys(dataDirectory)
       ? `the member in ${dataDirectory} was removed from its cluster`
       : `only the member's own user can do that, and you have no permission to read its key in ${dataDirectory}`;
-    throw new OwnMemberError("unusable", why);
+    throw new OwnMemberError(why);
   }
   const { caFile, certFile, keyFile } = files;
   const flags = { "peer-trusted-ca-file": caFile, "peer-cert-file": certFile, "peer-key-file": keyFile };
@@ -116,13 +104,10 @@ async function viaLoopback(
 
 function ownPeerUrl(dataDirectory: string): ServiceUrl {
   if (hasObserverState(dataDirectory))
-    throw new OwnMemberError(
-      "unusable",
-      "this is an observer, and only voters can do that: run it on the machine of one",
-    );
+    throw new OwnMemberError("this is an observer, and only voters can do that: run it on the machine of one");
   const cached = readCachedMemberList(dataDirectory);
   const [url] = cached?.members.find(({ id }) => id === cached.memberId)?.peerUrls ?? [];
   if (url !== undefined) return parseUrl(url);
   const why = cached === null ? "has not run yet, or its files cannot be read" : "was removed from its cluster";
-  throw new OwnMemberError("unusable", `the member in ${dataDirectory} ${why}`);
+  throw new OwnMemberError(`the member in ${dataDirectory} ${why}`);
 }

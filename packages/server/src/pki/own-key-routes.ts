@@ -1,7 +1,7 @@
 /** The member's side of the peer port routes with the credential "own key"; own-key-requests.ts is the other side. */
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
-import { throwIfBroken } from "@quorate/platform";
+import { nullOnError, throwIfBroken } from "@quorate/platform";
 import { json, text } from "../http/responses.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 import type { PeerCall } from "../peers/router.ts";
@@ -40,10 +40,6 @@ export function jsonRoute(
 }
 
 function objectIn(body: Buffer): Record<string, unknown> | null {
-  try {
-    const parsed: unknown = JSON.parse(body.toString("utf8"));
-    return typeof parsed === "object" && !Array.isArray(parsed) ? (parsed as Record<string, unknown> | null) : null;
-  } catch {
-    return null;
-  }
+  const parsed: unknown = nullOnError(() => JSON.parse(body.toString("utf8")));
+  return typeof parsed === "object" && !Array.isArray(parsed) ? (parsed as Record<string, unknown> | null) : null;
 }

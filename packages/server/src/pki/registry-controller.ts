@@ -2,6 +2,7 @@
  * Connects the admission of a member or observer with the built-in CA (lifecycle/src/pki/admission.ts) to its process: the
  * peer port and the TLS connections.
  */
+
 import type { RequestListener } from "node:http";
 import { dirname } from "node:path";
 import type { SelfReport } from "@quorate/health";
@@ -9,6 +10,7 @@ import { headerOf, type ReceivedHeaders } from "@quorate/lifecycle/identity/comp
 import { callingObserverIn } from "@quorate/lifecycle/observer/resync";
 import { ADMISSION_TICK_MS, Admission, type AdmissionDeps } from "@quorate/lifecycle/pki/admission";
 import { formerCasOf } from "@quorate/lifecycle/pki/ca-trust";
+import { type OldClient, Sightings } from "@quorate/lifecycle/pki/old-clients";
 import type {
   FetchOutcome,
   RegistryMember,
@@ -42,9 +44,8 @@ const WAITING_REPORTED_MAX = 8;
 
 export class RegistryController extends Admission<BuiltInCa> {
   readonly gate: RegistryGate;
-  /** Called for each incoming connection that is admitted with a certificate of the built-in CA. */
-  onSeen: (presented: Presented, remoteAddress: string) => void = () => {};
-  #running: { readonly member: Member; readonly client: PeerClient } | null = null;
+  readonly sightings: Sightings = new Sightings();
+  #client: PeerClient | null = null;
   /** By observer ID, with the most recent one last. */
   readonly #observers = new Map<string, ObserverStream>();
   #hasUnnamedObservers = false;
@@ -61,14 +62,19 @@ export class RegistryController extends Admission<BuiltInCa> {
       crossSigned: (chain) => this.crossSigned(chain),
       admitted: (presented, remoteAddress) => {
         this.see(presented, {});
-        this.onSeen(presented, remoteAddress);
+        this.sightings.record(this.service.current, presented, remoteAddress, deps.clock.wallMs());
       },
     });
   }
 
+  /** Returns the clients of an old CA that have connected, or are connected. */
+  oldClients(): OldClient[] {
+    return this.sightings.list(this.service.current, this.gate.connections, this.deps.clock.wallMs());
+  }
+
   /** Returns the operations with which operators list and revoke credentials. */
   operationsOn(member: Member): CertificateOperations {
-    return certificateOperationsOf(member, this.service, this.files, this.deps.clock);
+    return certificateOperationsOf(member, this);
   }
 
   /**
@@ -76,7 +82,8 @@ export class RegistryController extends Admission<BuiltInCa> {
    * voters reject its certificate.
    */
   start(member: Member, client: PeerClient, rejected: (error: Error) => void): void {
-    this.#running = { member, client };
+    this.running = member;
+    this.#client = client;
     this.#startedMs = this.deps.clock.monotonicMs();
     this.startRegistry();
     this.intervals.every(ADMISSION_TICK_MS, () => {
@@ -97,11 +104,11 @@ export class RegistryController extends Admission<BuiltInCa> {
     return {
       ...certificateRoutes(this.operationsOn(member), member),
       registry: (call) => {
-        const isMember = this.gate.presentedOn(call.request.socket)?.kind === "member";
+        const isMember = this.gate.connections.get(call.request.socket)?.kind === "member";
         serveRegistry(this.service, idText(member.id), !isMember, call);
       },
       observe: (call) => {
-        const presented = this.gate.presentedOn(call.request.socket);
+        const presented = this.gate.connections.get(call.request.socket);
         if (presented?.kind === "observer") this.#observes(call.request.headers, presented);
         observe!(call);
       },
@@ -118,52 +125,25 @@ export class RegistryController extends Admission<BuiltInCa> {
     const { isSynced, loss } = this.service;
     if (loss !== null) return { registryProblem: { state: "lost", path: this.files.registry.path } };
     const isOverdue = !isSynced && this.deps.clock.monotonicMs() - this.#startedMs > WAIT_MS;
-    const clusterId = this.#running?.member.state.membership.clusterId;
+    const clusterId = this.running?.state.membership.clusterId;
     const waiting = [...this.gate.waitingHeads]
       .flatMap(
         ([{ remoteAddress = "" }, head]) => callingObserverIn(head, plainAddress(remoteAddress), clusterId) ?? [],
       )
       .sort((a, b) => b.appliedIndex - a.appliedIndex);
-    const waitingObservers = [...new Map(waiting.map((each) => [each.id, each])).values()].slice(
-      0,
-      WAITING_REPORTED_MAX,
-    );
+    const distinct = [...new Map(waiting.map((each) => [each.id, each])).values()];
     return {
       ...(isOverdue && { registryProblem: { state: "unsynced" } }),
-      ...(waiting.length > 0 && { waitingObservers }),
+      ...(waiting.length > 0 && { waitingObservers: distinct.slice(0, WAITING_REPORTED_MAX) }),
     };
-  }
-
-  selfId(): string {
-    return idText(this.#running?.member.id ?? 0n);
-  }
-
-  hasWitness(): boolean {
-    return this.#running !== null && this.#running.member.state.membership.witness !== null;
-  }
-
-  protected isMember(): boolean {
-    return this.#running?.member.upstream === null;
   }
 
   protected enforce(): void {
     this.gate.recheck();
   }
 
-  members(): RegistryMember[] {
-    if (this.#running === null) return [];
-    const { member } = this.#running;
-    return member.state.membership.members().map(({ id, name, peerUrls, isLearner }) => ({
-      id: idText(id),
-      name,
-      peerUrls,
-      isVoter: !isLearner,
-      activeSinceMs: id === member.id ? 0 : member.network.activeSinceMs(id),
-    }));
-  }
-
   observers(): RegistryObserver[] {
-    const sender = this.#running?.member.replicationSender;
+    const sender = this.running?.replicationSender;
     if (sender === undefined) return [];
     const all = [
       ...sender.observers.map(({ id, name }) => ({ id: idText(id), name, isConnected: true })),
@@ -179,15 +159,15 @@ export class RegistryController extends Admission<BuiltInCa> {
   }
 
   protected fetch(source: RegistryMember, request: RegistryRequest, signal?: AbortSignal): Promise<FetchOutcome> {
-    const { member, client } = this.#running!;
-    return fetchRegistry(client.http, source, {
+    const member = this.running!;
+    return fetchRegistry(this.#client!.http, source, {
       ...request,
       clusterId: idText(member.state.membership.clusterId),
       selfId: idText(member.id),
       timeoutMs: member.requestTimeoutMs,
       signal,
       responded: (socket) => {
-        const presented = this.gate.presentedOn(socket);
+        const presented = this.gate.connections.get(socket);
         if (presented !== undefined) this.dialed(source, presented);
       },
     });

@@ -100,11 +100,6 @@ export class RegistryGate implements CertificateGate {
     secure.once("close", forget);
   }
 
-  /** Returns the certificate of an open connection, or undefined if it has none of the built-in CA. */
-  presentedOn(socket: Socket): Presented | undefined {
-    return this.#open.get(socket);
-  }
-
   /** The certificates of all open connections. */
   get connections(): ReadonlyMap<Socket, Presented> {
     return this.#open;

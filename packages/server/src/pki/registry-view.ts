@@ -6,7 +6,7 @@ import { isUnrecordedOldClient } from "@quorate/lifecycle/pki/old-clients";
 import type { Issued, Registry } from "@quorate/lifecycle/pki/registry";
 import type { CertificateListing } from "@quorate/member";
 import { idText, type Member, parseUrl } from "@quorate/membership";
-import { throwIfBroken } from "@quorate/platform";
+import { nullOnError } from "@quorate/platform";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
 import { keyFingerprintOf } from "./ca-certificates.ts";
@@ -32,14 +32,11 @@ export function listedMembers(
 
 /** Returns the record of a PEM certificate. Null if it is malformed, is a CA's, or `ca` has not signed it. */
 export function inspectCertificate(pem: string, ca: BuiltInCa, nowMs: number): Issued | null {
-  try {
+  return nullOnError(() => {
     const certificate = new X509Certificate(pem);
     const signer = certificate.ca ? null : ca.signerOf(pem);
     return signer === null ? null : { ...issuedOf(certificate, signer, nowMs), isDiscovered: true };
-  } catch (error) {
-    throwIfBroken(error);
-    return null;
-  }
+  });
 }
 
 /**

@@ -457,7 +457,7 @@ function reportOf(components: Components): ProcessReport {
     security: securityReportOf(config, member),
     ...(audit && { audit: audit.report() }),
     ...registry?.report(),
-    ...(!member.isStopping && rotation?.report()),
+    ...(!member.isStopping && rotation?.report?.()),
     rescuedFrom: member.isStopping ? undefined : rescuePointOf(lineageOf(member.state)),
     ...(backups === null
       ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }
@@ -477,7 +477,7 @@ function peerListenerOf(components: Components, ofProcess: () => ProcessReport):
     handlers: {
       ...port.handlers,
       ...joinController?.handlers(),
-      ...rotation?.handlers(),
+      ...rotation?.handlers?.(),
       ...registry?.handlers(member, port.handlers),
       ...(guard && {
         stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),

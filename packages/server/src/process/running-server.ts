@@ -419,9 +419,9 @@ export class RunningServer {
 
   async #deleteKeysIfSafe(isRemovalCertain: boolean): Promise<void> {
     const { joinController, rotation } = this.#opened;
-    if ((await rotation?.mayDeleteKeys(isRemovalCertain)) !== true || this.#isStopping) return;
+    if ((await rotation?.mayDeleteKeys?.(isRemovalCertain)) !== true || this.#isStopping) return;
     joinController?.removed();
-    await rotation?.confirmDeletion();
+    await rotation?.confirmDeletion?.();
   }
 
   #interrupt(interruption: Interruption): void {

@@ -21,7 +21,6 @@ import { ROTATION_TICK_MS } from "@quorate/lifecycle/pki/rotation-controller";
 import { observerIssuedAfter } from "@quorate/lifecycle/pki/verdict";
 import { fakeCa } from "@quorate/lifecycle/testing/fake-ca";
 import type { Member } from "@quorate/member/testing";
-import { idText } from "@quorate/membership";
 import { silentLog, type Timers } from "@quorate/platform";
 import type { NodeId } from "@quorate/raft";
 import type { SimProcess } from "../cluster/process.ts";
@@ -146,9 +145,8 @@ export abstract class PkiProcess extends Admission {
     if (!this.process.isEnded) this.cluster.onChanged(this);
   }
 
-  /** Returns since when a stream to the member with this ID is open; null if none is. */
-  protected linkedSinceMs(id: string): number | null {
-    for (const [other, sinceMs] of this.links) if (other.selfId() === id && !other.process.isEnded) return sinceMs;
+  protected override activeSinceMs(id: bigint): number | null {
+    for (const [other, sinceMs] of this.links) if (other.running?.id === id && !other.process.isEnded) return sinceMs;
     return null;
   }
 
@@ -187,7 +185,7 @@ export class MemberPki extends PkiProcess {
 
   constructor(cluster: PeerNetwork, host: Host, { member, process, clusterId }: MemberServer) {
     super(cluster, host, process);
-    this.member = member;
+    this.member = this.running = member;
     this.clusterId = clusterId;
     const fetchKey = async (urls: readonly string[], ca: string): Promise<string | null> => {
       for (const url of urls) {
@@ -227,25 +225,6 @@ export class MemberPki extends PkiProcess {
   get canSign(): boolean {
     const { keys, trust } = this.host.files.view;
     return keys.includes(trust.issuer) && (this.isLastRelease || this.service.isSynced);
-  }
-
-  protected isMember(): boolean {
-    return true;
-  }
-
-  hasWitness(): boolean {
-    return this.member.state.membership.witness !== null;
-  }
-
-  selfId(): string {
-    return idText(this.member.id);
-  }
-
-  members(): RegistryMember[] {
-    return this.member.state.membership.members().map(({ id, name, peerUrls, isLearner }) => {
-      const activeSinceMs = id === this.member.id ? 0 : this.linkedSinceMs(idText(id));
-      return { id: idText(id), name, peerUrls, isVoter: !isLearner, activeSinceMs };
-    });
   }
 
   observers(): RegistryObserver[] {
@@ -355,20 +334,16 @@ export class ObserverPki extends PkiProcess {
     this.store(renewed);
   }
 
-  protected isMember(): boolean {
-    return false;
-  }
-
-  hasWitness(): boolean {
+  override hasWitness(): boolean {
     return this.#hasWitness;
   }
 
-  selfId(): string {
+  override selfId(): string {
     return this.host.id.toString(16);
   }
 
-  members(): RegistryMember[] {
-    return this.#members.map((each) => ({ ...each, activeSinceMs: this.linkedSinceMs(each.id) }));
+  override members(): RegistryMember[] {
+    return this.#members.map((each) => ({ ...each, activeSinceMs: this.activeSinceMs(BigInt(`0x${each.id}`)) }));
   }
 
   observers(): [] {

@@ -3,7 +3,7 @@
  * carry out a rotation themselves (lifecycle/src/pki/rotation-controller.ts). This command only begins one and follows
  * it, so it can be interrupted and run again at any point.
  */
-import { askOwnMember, OwnMemberError, ROUTES } from "@quorate/server/own-key-requests";
+import { askOwnMember, OwnMemberError, OwnMemberUnreachable, ROUTES } from "@quorate/server/own-key-requests";
 import {
   type DropOutcome,
   type OldClientList,
@@ -80,24 +80,22 @@ async function rotate(ask: Ask, values: OptionValues, drops: boolean): Promise<b
   return true;
 }
 
+async function statusBy(ask: Ask): Promise<RotationStatus | null> {
+  return (await ask<{ status: RotationStatus | null }>({ action: "status" })).status;
+}
+
 async function untilRetired(ask: Ask): Promise<RotationStatus> {
-  let seen: { readonly status: RotationStatus | null; readonly sinceMs: number } = {
-    status: null,
-    sinceMs: performance.now(),
-  };
+  let seen = { phase: 0, sinceMs: performance.now() };
   for (let phase: number = Phase.Trust, problem = ""; ; await sleep(POLL_INTERVAL_MS)) {
-    const status = await ask<{ status: RotationStatus | null }>({ action: "status" }).then(
-      (response) => response.status,
-      (error: Error) => {
-        // The member may be restarting.
-        if (!(error instanceof OwnMemberError && error.kind === "unreachable")) throw error;
-        problem = error.message;
-        return null;
-      },
-    );
+    const status = await statusBy(ask).catch((error: Error) => {
+      // The member may be restarting.
+      if (!(error instanceof OwnMemberUnreachable)) throw error;
+      problem = error.message;
+      return null;
+    });
     if (status !== null) {
       problem = `it waits for ${status.waitingMembers.join(", ") || "most voters"}`;
-      if (status.phase !== seen.status?.phase) seen = { status, sinceMs: performance.now() };
+      if (status.phase !== seen.phase) seen = { phase: status.phase, sinceMs: performance.now() };
       if (phase === Phase.Trust && status.phase > Phase.Trust)
         printLine("... the new CA is trusted, and most voters have its key");
       if (phase < Phase.Retired && status.phase >= Phase.Retired)
@@ -126,7 +124,7 @@ async function printOldClients(ask: Ask): Promise<void> {
 }
 
 async function dropOldClients(ask: Ask, values: OptionValues): Promise<number> {
-  const { status } = await ask<{ status: RotationStatus | null }>({ action: "status" });
+  const status = await statusBy(ask);
   if (status === null)
     throw new CommandFailure("the CA has never been rotated, so there are no old clients: --rotate-ca does that");
   if (status.phase < Phase.Retired)
@@ -162,7 +160,7 @@ async function dropOldClients(ask: Ask, values: OptionValues): Promise<number> {
 export async function printOpenRotation(directory: string): Promise<void> {
   const ask: Ask = (request) => askOwnMember(directory, ROUTES.rotateCa.path, request, REPORT_TIMEOUT_MS);
   try {
-    const { status } = await ask<{ status: RotationStatus | null }>({ action: "status" });
+    const status = await statusBy(ask);
     if (status === null || status.phase >= Phase.Dropped) return;
     printLine("");
     if (status.phase === Phase.Retired) return await printOldClients(ask);

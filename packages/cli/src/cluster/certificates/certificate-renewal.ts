@@ -3,8 +3,8 @@
  * built-in CA. Each member issues its own new certificate, without closing connections. The command itself signs the
  * renewed client files (kubeconfig-like credentials files). Both operations are safe to repeat.
  */
-import type { X509Certificate } from "node:crypto";
-import type { ClientFileSource } from "@quorate/client/client-file";
+
+import { ClientFileSource } from "@quorate/client/client-file";
 import { expiresSoon } from "@quorate/health";
 import { requestRenewal } from "@quorate/server/certificate-inspection";
 import { caCertificates, signingCertificate } from "@quorate/server/local-ca";
@@ -19,13 +19,13 @@ import { clientFileRequestOf, newClientFile, replaceFile } from "./client-creden
 import {
   adviceFor,
   fromMsOf,
-  isSignedBy,
   type PresentedCertificates,
   renewerOf,
   UPGRADE_ADVICE,
   untilMsOf,
 } from "./expiry-report.ts";
 import { revokedFileText } from "./issuance-report.ts";
+import { isOfLocalCluster, type LocalCa } from "./trust-check.ts";
 
 /**
  * The timeout for a member's certificate renewal. It allows for a member whose certificate has already expired. Such a
@@ -60,8 +60,9 @@ export async function renewMembers(
       `no member presents a certificate (${silent.url}: ${silent.problem}); one that starts renews its own if that is due`,
     );
   }
-  const { directory, isOurs } = localSigner(values);
-  const foreign = ours.find(({ chain }) => !isOurs(chain[0]!));
+  const local = localSigner(values);
+  const { directory } = local;
+  const foreign = ours.find(({ chain }) => !isOfLocalCluster(chain[0]!, local));
   if (foreign !== undefined)
     throw new CommandFailure(`${foreign.url} is of another cluster than the member in ${directory}`);
   const early = ours.filter(({ chain }) => chain.slice(1).some((ca) => fromMsOf(ca) > Date.now()));
@@ -81,17 +82,12 @@ export async function renewMembers(
   if (left.length > 0) printLine(`Left out, because only voters that answer can renew: ${left.join(", ")}`);
   for (const advice of instead) printLine(`Not renewed here: ${advice}`);
   if (!(await confirmPlan(values))) return false;
-  const problems = await Promise.all(
-    names.map((name) =>
-      renew(
-        ours.filter(({ member }) => member === name),
-        directory,
-      ),
-    ),
-  );
-  const failures = names.flatMap((name, i) =>
-    problems[i] === null ? [] : [`${name} has not renewed its certificate: ${problems[i]}`],
-  );
+  const outcomes = names.map(async (name) => {
+    const before = ours.filter(({ member }) => member === name);
+    const problem = await renew(before, directory);
+    return problem === null ? [] : [`${name} has not renewed its certificate: ${problem}`];
+  });
+  const failures = (await Promise.all(outcomes)).flat();
   if (failures.length > 0) throw new CommandFailure(failures.join("\n"));
   return true;
 }
@@ -128,14 +124,16 @@ async function renew(before: readonly PresentedCertificates[], directory: string
  * period. Resolves with false for --dry-run. Rejects with {@link CommandFailure} or UsageError.
  */
 export async function renewFiles(
-  sources: readonly ClientFileSource[],
+  paths: readonly string[],
   days: number | undefined,
   values: OptionValues,
 ): Promise<boolean> {
-  const { directory, isOurs } = localSigner(values);
+  const sources = paths.map((path) => new ClientFileSource(path));
+  const local = localSigner(values);
+  const { directory } = local;
   // Check that the cluster's CA has signed each file's certificate. Renewal copies the user name from the file, so a
   // forged file could otherwise obtain a certificate for any user.
-  const foreign = sources.find(({ file }) => !isOurs(file.certificate));
+  const foreign = sources.find(({ file }) => !isOfLocalCluster(file.certificate, local));
   if (foreign !== undefined) {
     const instead = `"${ownCommand()} cluster client NAME" writes a file for this one`;
     throw new CommandFailure(`${foreign.path} is of another cluster than the member in ${directory}: ${instead}`);
@@ -175,36 +173,26 @@ export async function renewFiles(
 /** Throws {@link CommandFailure} if a file is revoked or dropped, because renewing it would let its holder back in. */
 function refuseRevoked(sources: readonly ClientFileSource[], directory: string): void {
   try {
-    const { lookedUp } = storedListing(
-      directory,
-      sources.map(({ file }) => file.certificate.toString()),
-    );
-    const dropped = sources.find((_, i) => lookedUp[i]?.state === "retired");
-    if (dropped !== undefined) {
-      const instead = `"${ownCommand()} cluster client NAME" writes a new file`;
-      throw new CommandFailure(
-        `nothing is renewed: ${dropped.path} is of an old CA, whose clients are dropped; ${instead}`,
-      );
-    }
-    const at = lookedUp.findIndex(({ state }) => state === "revoked");
-    if (at >= 0)
-      throw new CommandFailure(
-        `nothing is renewed: ${revokedFileText(sources[at]!.path!, lookedUp[at]!, ownCommand())}`,
-      );
+    const certificates = sources.map(({ file }) => file.certificate.toString());
+    const { lookedUp } = storedListing(directory, certificates);
+    const [dropped, revoked] = ["retired", "revoked"].map((state) =>
+      lookedUp.findIndex((each) => each.state === state),
+    ) as [number, number];
+    if (dropped < 0 && revoked < 0) return;
+    const why =
+      dropped >= 0
+        ? `${sources[dropped]!.path} is of an old CA, whose clients are dropped; "${ownCommand()} cluster client NAME" writes a new file`
+        : revokedFileText(sources[revoked]!.path!, lookedUp[revoked]!, ownCommand());
+    throw new CommandFailure(`nothing is renewed: ${why}`);
   } catch (error) {
     throwAsFailure(error as Error);
   }
 }
 
-/** `isOurs` returns true if a current or earlier CA of the local cluster has signed a certificate. */
-function localSigner(values: OptionValues): {
-  readonly directory: string;
-  isOurs(certificate: X509Certificate): boolean;
-} {
+function localSigner(values: OptionValues): LocalCa {
   try {
     const directory = signingDirectory(values);
-    const cas = [signingCertificate(directory), ...caCertificates(directory)];
-    return { directory, isOurs: (certificate) => cas.some((ca) => isSignedBy(certificate, ca)) };
+    return { directory, certificates: [signingCertificate(directory), ...caCertificates(directory)] };
   } catch (error) {
     throw new CommandFailure(`certificates are renewed on the machine of a voter: ${(error as Error).message}`, {
       cause: error,

@@ -9,9 +9,10 @@
  *
  * If no source has the list, only the given endpoints are scanned.
  */
-import type { X509Certificate } from "node:crypto";
+
 import { methods } from "@quorate/client/cluster";
-import { parseUrl } from "@quorate/membership";
+import { type Member, parseUrl } from "@quorate/membership";
+import { nullOnError } from "@quorate/platform";
 import { certificatesAt, readCachedMemberList } from "@quorate/server/certificate-inspection";
 import { directoryWithData } from "@quorate/server/local-ca";
 import {
@@ -20,17 +21,13 @@ import {
   givenDirectory,
   STATUS_TIMEOUTS,
 } from "../connection/connection-options.ts";
-import { type Address, addressText, type Credentials, Endpoint } from "../connection/endpoint-client.ts";
+import { type Address, addressText, type Credentials, type Endpoint } from "../connection/endpoint-client.ts";
 import type { OptionValues } from "../option-parser.ts";
 import { type CertificateScan, fromMsOf, type PresentedCertificates, untilMsOf } from "./expiry-report.ts";
+import { firstResponse } from "./registry-client.ts";
 
-interface Listed {
-  /** The member's name; empty if the member has never started. */
-  readonly name: string;
-  readonly isLearner: boolean;
-  readonly clientUrls: readonly string[];
-  readonly peerUrls: readonly string[];
-}
+/** The name is empty if the member has never started. */
+type Listed = Omit<Member, "id">;
 
 export async function scanCertificates(connection: ConnectionOptions, values: OptionValues): Promise<CertificateScan> {
   const asked = await membersAt(connection.addresses, connection.credentials);
@@ -52,22 +49,12 @@ export async function scanCertificates(connection: ConnectionOptions, values: Op
 }
 
 /** Resolves with the member list from the first endpoint that responds, or with an error message if none does. */
-async function membersAt(addresses: readonly Address[], credentials: Credentials): Promise<readonly Listed[] | string> {
-  const endpoints = addresses.map((address) => new Endpoint(address, credentials, STATUS_TIMEOUTS.timeoutMs));
-  try {
-    const lists = endpoints.map((each) => each.call(methods.memberList, { linearizable: false }));
-    const { members } = await Promise.any(lists);
-    return members.map(({ name, isLearner, clientURLs, peerURLs }) => ({
-      name,
-      isLearner,
-      clientUrls: clientURLs,
-      peerUrls: peerURLs,
-    }));
-  } catch (error) {
-    return (error as AggregateError).errors[0].message;
-  } finally {
-    for (const endpoint of endpoints) endpoint.close();
-  }
+function membersAt(addresses: readonly Address[], credentials: Credentials): Promise<readonly Listed[] | string> {
+  const list = (at: Endpoint) => at.call(methods.memberList, { linearizable: false });
+  return firstResponse(addresses, credentials, STATUS_TIMEOUTS.timeoutMs, list).then(
+    ({ members }) => members.map((each) => ({ ...each, clientUrls: each.clientURLs, peerUrls: each.peerURLs })),
+    ({ message }: Error) => message,
+  );
 }
 
 /**
@@ -75,16 +62,9 @@ async function membersAt(addresses: readonly Address[], credentials: Credentials
  * the given endpoints might belong to another cluster.
  */
 function cachedMembersFor({ addresses, areGiven }: ConnectionOptions, values: OptionValues): readonly Listed[] | null {
-  const named = givenDirectory(values);
-  let directory: string | undefined;
-  try {
-    directory = named ?? directoryWithData(process.cwd());
-  } catch {
-    // The local member cannot be determined: there are several data directories, or the directory belongs to another
-    // user.
-    return null;
-  }
-  const members = directory === undefined ? undefined : readCachedMemberList(directory)?.members;
+  // The local member cannot be determined if there are several data directories, or that one belongs to another user.
+  const directory = givenDirectory(values) ?? nullOnError(() => directoryWithData(process.cwd()));
+  const members = directory ? readCachedMemberList(directory)?.members : undefined;
   if (members === undefined) return null;
   const advertised = members
     .flatMap(({ clientUrls }) => clientUrls)
@@ -112,19 +92,12 @@ function scanMembers(members: readonly Listed[]): Promise<PresentedCertificates[
 export async function fetchCertificates(
   target: Omit<PresentedCertificates, "chain" | "problem">,
 ): Promise<PresentedCertificates> {
-  const seen = (chain: readonly X509Certificate[], problem: string | null): PresentedCertificates => ({
-    ...target,
-    chain,
-    problem,
-  });
   try {
     const { scheme, host, port, path } = parseUrl(target.url);
-    if (scheme === "http" || scheme === "unix") return seen([], null);
-    return seen(
-      await certificatesAt(scheme === "unixs" ? { path: path! } : { host, port }, STATUS_TIMEOUTS.timeoutMs),
-      null,
-    );
+    const to = scheme === "unixs" ? { path: path! } : { host, port };
+    const chain = scheme === "http" || scheme === "unix" ? [] : await certificatesAt(to, STATUS_TIMEOUTS.timeoutMs);
+    return { ...target, chain, problem: null };
   } catch (error) {
-    return seen([], (error as Error).message);
+    return { ...target, chain: [], problem: (error as Error).message };
   }
 }

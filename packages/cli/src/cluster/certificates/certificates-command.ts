@@ -2,9 +2,11 @@
  * `quorate cluster certificates`: parses the flags, reads the named files, renews certificates with --renew, and prints
  * the expiry report.
  */
+
 import type { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { ClientFileSource, hasEndpoints } from "@quorate/client/client-file";
+import { nullOnError } from "@quorate/platform";
 import { caCertificates, directoryWithCa } from "@quorate/server/local-ca";
 import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
 import {
@@ -103,11 +105,7 @@ async function run(flags: OptionValues, names: readonly string[]): Promise<numbe
         `${other.name} is no client file: have its CA sign a new certificate with the same common name`,
       );
     }
-    await renewFiles(
-      names.map((path) => new ClientFileSource(path)),
-      days,
-      flags,
-    );
+    await renewFiles(names, days, flags);
     return 0;
   }
 
@@ -130,7 +128,9 @@ async function run(flags: OptionValues, names: readonly string[]): Promise<numbe
     ...(source === null ? [] : [certificateFileOf(source)]),
     ...(own === undefined ? [] : [readCertificateFile(own, certificatesInFile)]),
   ];
-  const trusted = trustedCa === null ? [] : trustedIn(trustedCa, certificatesInFile);
+  // Clients do not fail on corrupt certificates among the trusted ones either.
+  const readTrusted = (ca: string) => certificatesInFile(ca.includes("-----BEGIN") ? ca : readFileSync(ca));
+  const trusted = trustedCa === null ? [] : (nullOnError(() => readTrusted(trustedCa)) ?? []);
   const seen = { ...presentations, files: allFiles, trusted };
   const issuance = await issuanceReportOf(seen, local, connection, ownCommand());
   const checked = { ...seen, revokedFiles: issuance.revokedFiles };
@@ -142,12 +142,10 @@ async function run(flags: OptionValues, names: readonly string[]): Promise<numbe
   printLine(
     format === "json" ? JSON.stringify({ ...json, ...issuanceJson(issuance) }, null, 2) : issuanceText(issuance) + text,
   );
-  if (format === "table" && local !== null && local.otherCertificates!.length > 0)
+  if (format === "table" && local !== null && local.certificates.length > 1)
     await (await import("./ca-rotation.ts")).printOpenRotation(local.directory);
   return isHealthy ? 0 : 1;
 }
-
-type Read = (contents: Uint8Array | string) => X509Certificate[];
 
 /**
  * Returns the built-in CA of the member on this machine. Returns null if there is none, or if this user cannot read its
@@ -157,8 +155,8 @@ function localCaOf(flags: OptionValues): LocalCa | null {
   const isNamed = flags.endpoints !== undefined || flags["client-file"] !== undefined;
   if (isNamed && flags["data-dir"] === undefined) return null;
   const directory = directoryWithCa(givenDirectory(flags), process.cwd());
-  const [certificate, ...otherCertificates] = directory === null ? [] : caCertificates(directory);
-  return certificate === undefined ? null : { directory: directory!, certificate, otherCertificates };
+  const certificates = directory === null ? [] : caCertificates(directory);
+  return certificates.length === 0 ? null : { directory: directory!, certificates };
 }
 
 /** Reads a client file or a certificate file. Throws {@link UsageError}. */
@@ -176,16 +174,4 @@ function readCertificateFile(path: string, read: (contents: Uint8Array) => X509C
 
 function certificateFileOf({ path, file }: ClientFileSource): CertificateFile {
   return { name: path ?? "FILE", isClientFile: true, chain: [file.certificate, ...file.authorities] };
-}
-
-/**
- * Returns the CA certificates in `given`, which is a path or PEM text. If `given` cannot be read or parsed, returns an
- * empty list instead of failing, because clients do not fail on corrupt certificates in such a file either.
- */
-function trustedIn(given: string, read: Read): X509Certificate[] {
-  try {
-    return read(given.includes("-----BEGIN") ? given : readFileSync(given));
-  } catch {
-    return [];
-  }
 }

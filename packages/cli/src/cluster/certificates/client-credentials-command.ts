@@ -5,6 +5,7 @@
 
 import { closeSync, existsSync, fchmodSync, fstatSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, pemsOf } from "@quorate/client/client-file";
+import { nullOnError } from "@quorate/platform";
 import { utcTimeText } from "@quorate/platform/formats";
 import { signingCertificate } from "@quorate/server/local-ca";
 import { printLine } from "../confirmation-prompt.ts";
@@ -157,10 +158,7 @@ export ETCDCTL_CACERT=${caFile} ETCDCTL_CERT=${own} ETCDCTL_KEY=${own}`);
  */
 function isSameCa(one: string, other: string): boolean {
   const { X509Certificate } = process.getBuiltinModule("node:crypto");
-  try {
-    const areSingle = [one, other].every((text) => text.split("-----BEGIN").length === 2);
-    return areSingle && new X509Certificate(one).publicKey.equals(new X509Certificate(other).publicKey);
-  } catch {
-    return false;
-  }
+  const areSingle = [one, other].every((text) => text.split("-----BEGIN").length === 2);
+  const keyOf = (text: string) => new X509Certificate(text).publicKey;
+  return areSingle && nullOnError(() => keyOf(one).equals(keyOf(other))) === true;
 }

@@ -152,7 +152,7 @@ function cluster(t: TestContext, wallMs = NOW_MS) {
 test("a client file is valid only if the cluster's CA has signed it, and its CA certificate verifies the members", (t) => {
   const [ours, theirs] = [cluster(t), cluster(t)];
   const { presentations } = ours;
-  const local = { directory: "a.etcd", certificate: ours.ca };
+  const local = { directory: "a.etcd", certificates: [ours.ca] };
   for (const file of [ours.file, ours.earlier.file])
     assert.equal(report({ presentations, files: [file] }, local).isHealthy, true);
   const withShown = (...chain: X509Certificate[]): CertificateFile[] => [{ ...ours.file, chain }];

@@ -67,14 +67,31 @@ export interface Trust {
 /** Who is responsible for renewing a certificate. */
 export type Renewer = "member" | "auto-tls" | "operator" | "client-file" | "holder" | "authority" | "nobody";
 
-const RENEWERS: Readonly<Record<Renewer, string>> = {
-  member: "the member itself",
-  "auto-tls": "you; it signs itself",
-  operator: "you",
-  "client-file": "you, with --renew",
-  holder: "you",
-  authority: "you",
-  nobody: "",
+/** For each renewer, its cell in the table, and the advice that follows the names of its rows. */
+const RENEWERS: Readonly<Record<Renewer, readonly [cell: string, advice: string]>> = {
+  member: [
+    "the member itself",
+    "a voter renews its own within seconds, unless its clock is wrong or its log says why it cannot.",
+  ],
+  "auto-tls": [
+    "you; it signs itself",
+    "with --auto-tls or --peer-auto-tls, delete fixtures/ in the data directory and restart, one member after the other. " +
+      "Otherwise put new files in place of --cert-file and --peer-cert-file. Every client or peer that trusts the old certificate needs the new one.",
+  ],
+  operator: [
+    "you",
+    "have your CA sign new certificates for the same names and addresses. On each machine, put them in place of " +
+      "the files that --cert-file (shown to clients) and --peer-cert-file (shown to members) name, and new keys in place of " +
+      "--key-file and --peer-key-file. Quorate and etcd read them without a restart.",
+  ],
+  "client-file": ["you, with --renew", ""],
+  holder: ["you", "have its CA sign a new certificate with the same common name, and give that to the client."],
+  authority: [
+    "you",
+    "make a new certificate with the same name and key, and put it in place of the old one wherever that is trusted " +
+      "(--trusted-ca-file, --peer-trusted-ca-file, clients' --cacert) or sent along. etcd needs a restart to trust it.",
+  ],
+  nobody: ["", ""],
 };
 
 interface Row {
@@ -103,7 +120,7 @@ export function isSignedBy(certificate: X509Certificate, ca: X509Certificate): b
 export function renewerOf({ chain }: Pick<PresentedCertificates, "chain">): Renewer {
   const [own] = chain;
   if (own === undefined) return "nobody";
-  if (chain.some((each) => isBuiltInCa(each.toString()))) return "member";
+  if (chain.some(isBuiltInCa)) return "member";
   return isSignedBy(own, own) ? "auto-tls" : "operator";
 }
 
@@ -129,10 +146,7 @@ export function reportOn(
     ...aboutNotYetValid(rows, nowMs, program),
     ...counted(expiredCount, "has expired", "have expired"),
     ...counted(expiring.length - expiredCount, "expires soon", "expire soon"),
-    ...[...new Set(expiring.map(({ renewer }) => renewer))].map((renewer) => {
-      const names = expiring.filter((row) => row.renewer === renewer).map(({ name }) => name);
-      return adviceFor(renewer, [...new Set(names)], program);
-    }),
+    ...namesByRenewer(expiring).map(([renewer, names]) => adviceFor(renewer, names, program)),
     ...seen.presentations
       .filter(({ problem }) => problem !== null)
       .map(({ url, problem }) => `No certificate was received from ${url}: ${problem}.`),
@@ -149,6 +163,11 @@ export function reportOn(
   return { text, isHealthy, json: { isHealthy, problems, notes: seen.trust.notes, certificates: rows.map(jsonOf) } };
 }
 
+function namesByRenewer(rows: readonly Row[]): [Renewer, string[]][] {
+  const namesOf = (renewer: Renewer) => new Set(rows.flatMap((row) => (row.renewer === renewer ? row.name : [])));
+  return [...new Set(rows.map(({ renewer }) => renewer))].map((renewer) => [renewer, [...namesOf(renewer)]]);
+}
+
 function jsonOf({ name, presentedTo, untilMs, remark = "" }: Row): object {
   return { name, shownTo: presentedTo, expiresAt: untilMs === null ? null : new Date(untilMs).toISOString(), remark };
 }
@@ -158,8 +177,7 @@ function aboutNotYetValid(rows: readonly Row[], nowMs: number, program: string):
   if (early.length === 0) return [];
   const count = early.length === 1 ? "1 certificate is" : `${early.length} certificates are`;
   const until = utcTimeText(Math.max(...early.map(({ fromMs }) => fromMs!)));
-  const advice = [...new Set(early.map(({ renewer }) => renewer))].map((renewer) => {
-    const names = [...new Set(early.filter((row) => row.renewer === renewer).map(({ name }) => name))];
+  const advice = namesByRenewer(early).map(([renewer, names]) => {
     if (renewer === "member") return `${names.join(", ")}: ${UPGRADE_ADVICE}`;
     if (renewer !== "nobody") return adviceFor(renewer, names, program);
     const files = `"${program} cluster certificates --renew FILE" puts it into a client file`;
@@ -178,33 +196,9 @@ const UNLISTED_ADVICE = "Give all with --endpoints, or --cacert, --cert and --ke
 
 /** Returns the renewal instructions for certificates with this `renewer`. `names` are the names of their table rows. */
 export function adviceFor(renewer: Renewer, names: readonly string[], program: string): string {
-  const all = names.join(", ");
-  switch (renewer) {
-    case "member":
-      return `${all}: a voter renews its own within seconds, unless its clock is wrong or its log says why it cannot.`;
-    case "client-file":
-      return `On the machine of a voter:  ${program} cluster certificates --renew ${names.map(shellQuote).join(" ")}`;
-    case "operator":
-      return (
-        `${all}: have your CA sign new certificates for the same names and addresses. On each machine, put them in place of ` +
-        "the files that --cert-file (shown to clients) and --peer-cert-file (shown to members) name, and new keys in place of " +
-        "--key-file and --peer-key-file. Quorate and etcd read them without a restart."
-      );
-    case "auto-tls":
-      return (
-        `${all}: with --auto-tls or --peer-auto-tls, delete fixtures/ in the data directory and restart, one member after the other. ` +
-        "Otherwise put new files in place of --cert-file and --peer-cert-file. Every client or peer that trusts the old certificate needs the new one."
-      );
-    case "holder":
-      return `${all}: have its CA sign a new certificate with the same common name, and give that to the client.`;
-    case "authority":
-      return (
-        `${all}: make a new certificate with the same name and key, and put it in place of the old one wherever that is trusted ` +
-        "(--trusted-ca-file, --peer-trusted-ca-file, clients' --cacert) or sent along. etcd needs a restart to trust it."
-      );
-    case "nobody":
-      return "";
-  }
+  if (renewer === "client-file")
+    return `On the machine of a voter:  ${program} cluster certificates --renew ${names.map(shellQuote).join(" ")}`;
+  return renewer === "nobody" ? "" : `${names.join(", ")}: ${RENEWERS[renewer][1]}`;
 }
 
 function rowsOf({ presentations, files, trusted, trust, revokedFiles }: CertificateInventory, nowMs: number): Row[] {
@@ -216,7 +210,7 @@ function rowsOf({ presentations, files, trusted, trust, revokedFiles }: Certific
   // as not yet valid until the CA's certificate in the chain is valid too, because the two certificates are renewed
   // together.
   const withBuiltInCa = ([own, ...others]: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> =>
-    datesOf(own!, ...others.filter((each) => isBuiltInCa(each.toString()) && isSignedBy(own!, each)));
+    datesOf(own!, ...others.filter((each) => isBuiltInCa(each) && isSignedBy(own!, each)));
   const ofMembers = presentations.map(({ member, presentedTo, chain, problem }): Row => {
     const [own] = chain;
     const row = { name: member, presentedTo, renewer: renewerOf({ chain }) };
@@ -228,7 +222,7 @@ function rowsOf({ presentations, files, trusted, trust, revokedFiles }: Certific
     if (trust.foreign.includes(name))
       return { name, presentedTo: "", untilMs: null, renewer: "nobody", remark: "another cluster's" };
     if (revokedFiles?.has(name)) return { name, presentedTo: "", untilMs: null, renewer: "nobody", remark: "revoked" };
-    if (isBuiltInCa(chain[0]!.toString())) return { name, presentedTo: "", renewer: "nobody", ...datesOf(chain[0]!) };
+    if (isBuiltInCa(chain[0]!)) return { name, presentedTo: "", renewer: "nobody", ...datesOf(chain[0]!) };
     const renewer = chain[0]!.ca
       ? "authority"
       : isClientFile && renewerOf({ chain }) === "member"
@@ -240,16 +234,11 @@ function rowsOf({ presentations, files, trusted, trust, revokedFiles }: Certific
   const issuingCas = issuingCasOf([...presentations, ...ours], trusted, nowMs);
   // The user's copy of the built-in CA's certificate may be older than the copy that the members present.
   const copies = trusted.filter(
-    (each) => isBuiltInCa(each.toString()) && issuingCas.some(({ publicKey }) => publicKey.equals(each.publicKey)),
+    (each) => isBuiltInCa(each) && issuingCas.some(({ publicKey }) => publicKey.equals(each.publicKey)),
   );
   const caRows = [...issuingCas, ...copies].map((each): Row => {
     const name = `CA ${JSON.stringify(/^CN=(.*)$/m.exec(each.subject)?.[1] ?? each.subject ?? "")}`;
-    return {
-      name,
-      presentedTo: "",
-      ...datesOf(each),
-      renewer: isBuiltInCa(each.toString()) ? "nobody" : "authority",
-    };
+    return { name, presentedTo: "", ...datesOf(each), renewer: isBuiltInCa(each) ? "nobody" : "authority" };
   });
   // Removes duplicate rows: a member with several URLs usually presents the same certificate at all of them.
   return [...new Map([...ofMembers, ...ofFiles, ...caRows].map((row) => [JSON.stringify(row), row])).values()];
@@ -288,22 +277,11 @@ function tableOf(rows: readonly Row[], nowMs: number): string {
   const cells = rows.map(({ name, presentedTo, fromMs, untilMs, renewer, remark = "" }) => {
     if (untilMs === null) return [name, presentedTo, remark, "", ""];
     const until = utcTimeText(untilMs);
-    if (fromMs !== undefined)
-      return [
-        name,
-        presentedTo,
-        until.startsWith(NO_EXPIRY_YEAR) ? "no expiry" : until,
-        "not yet valid",
-        RENEWERS[renewer],
-      ];
-    if (until.startsWith(NO_EXPIRY_YEAR)) return [name, presentedTo, "no expiry", "", ""];
-    return [
-      name,
-      presentedTo,
-      until,
-      untilMs <= nowMs ? "expired" : String(Math.floor((untilMs - nowMs) / DAY_MS)),
-      RENEWERS[renewer],
-    ];
+    const isEndless = until.startsWith(NO_EXPIRY_YEAR);
+    const shown = isEndless ? "no expiry" : until;
+    if (fromMs !== undefined) return [name, presentedTo, shown, "not yet valid", RENEWERS[renewer][0]];
+    const daysLeft = untilMs <= nowMs ? "expired" : String(Math.floor((untilMs - nowMs) / DAY_MS));
+    return [name, presentedTo, shown, ...(isEndless ? ["", ""] : [daysLeft, RENEWERS[renewer][0]])];
   });
   return alignedText([["CERTIFICATE OF", "SHOWN TO", "UNTIL", "DAYS LEFT", "RENEWED BY"], ...cells]);
 }

@@ -3,7 +3,7 @@
  * what is revoked, and whether the user's files are.
  */
 import type { Credential } from "@quorate/api/messages";
-import { throwIfBroken } from "@quorate/platform";
+import { nullOnError } from "@quorate/platform";
 import { isBuiltInCa, isIssuedByBuiltInCa } from "@quorate/server/local-ca";
 import { storedListing } from "@quorate/server/registry-view";
 import { CommandFailure } from "../confirmation-prompt.ts";
@@ -44,8 +44,7 @@ export async function issuanceReportOf(
   const chains = presentations.map(({ chain }) => chain).filter((chain) => chain.length > 0);
   const isSilent = presentations.every(({ problem }) => problem !== null);
   const isLocal = local !== null && (isSilent || chains.some(([own]) => isOfLocalCluster(own!, local)));
-  if (!isLocal && !chains.flat().some((each) => isBuiltInCa(each.toString())))
-    return { listing: null, caveat: null, revokedFiles: new Map() };
+  if (!isLocal && !chains.flat().some(isBuiltInCa)) return { listing: null, caveat: null, revokedFiles: new Map() };
   const files = allFiles.filter(({ chain: [own] }) => isIssuedByBuiltInCa(own!) && !own!.ca);
   const request = { certificates: files.map(({ chain: [own] }) => own!.toString()) };
   const revokedIn = ({ lookedUp }: Listing): Map<string, string> =>
@@ -60,7 +59,8 @@ export async function issuanceReportOf(
     return { listing, caveat, revokedFiles: revokedIn(listing) };
   } catch (error) {
     if (!(error instanceof CommandFailure)) throw error;
-    const stored = isLocal && error instanceof NoResponse ? readStored(local.directory, request.certificates) : null;
+    const isStopped = isLocal && error instanceof NoResponse;
+    const stored = isStopped ? nullOnError(() => storedListing(local.directory, request.certificates)) : null;
     if (stored !== null) {
       const caveat = `The list may lack recent changes: ${error.message}.`;
       return { listing: stored, caveat, revokedFiles: revokedIn(stored) };
@@ -74,16 +74,6 @@ export async function issuanceReportOf(
       caveat: `What was issued and revoked is not listed: ${error.message}.${more}`,
       revokedFiles: new Map(revoked.map(({ name }) => [name, `${name} is revoked: the members reject it.`])),
     };
-  }
-}
-
-/** Returns null if the registry cannot be read. */
-function readStored(directory: string, certificates: readonly string[]): Listing | null {
-  try {
-    return storedListing(directory, certificates);
-  } catch (error) {
-    throwIfBroken(error);
-    return null;
   }
 }
 

@@ -2,6 +2,7 @@
  * Calls a voter to list or revoke credentials. A command on the voter's machine uses the peer port with the member's own
  * key, which needs no login. Any other command uses quorate.Certificates on the client port, as root.
  */
+
 import { userInfo } from "node:os";
 import { StatusCode } from "@quorate/api";
 import {
@@ -10,15 +11,15 @@ import {
   CertificateRevokeRequest,
   CertificateRevokeResponse,
   type Init,
-  type MessageType,
 } from "@quorate/api/messages";
-import { methods } from "@quorate/client/cluster";
+import { type Method, methods } from "@quorate/client/cluster";
+import { nullOnError } from "@quorate/platform";
 import { RpcError } from "@quorate/rpc";
-import { askOwnMember, OwnMemberError, ROUTES } from "@quorate/server/own-key-requests";
+import { askOwnMember, OwnMemberUnreachable, ROUTES } from "@quorate/server/own-key-requests";
 import { ownMethod } from "../../own-methods.ts";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { type ConnectionOptions, STATUS_TIMEOUTS } from "../connection/connection-options.ts";
-import { type Address, adviceFor, Endpoint } from "../connection/endpoint-client.ts";
+import { type Address, addressText, adviceFor, type Credentials, Endpoint } from "../connection/endpoint-client.ts";
 
 export type Listing = Omit<CertificateListResponse, "header">;
 export type RevocationOutcome = Omit<CertificateRevokeResponse, "header">;
@@ -36,6 +37,9 @@ export class NoResponse extends CommandFailure {}
 const LIST_TIMEOUT_MS = 10_000;
 /** The timeout of a revocation, for which the voter also waits for everyone's confirmation. */
 const REVOKE_TIMEOUT_MS = 30_000;
+export const PROBE_TIMEOUT_MS: number = 2 * STATUS_TIMEOUTS.timeoutMs;
+const LIST = ownMethod("Certificates/CertificateList", CertificateListRequest, CertificateListResponse);
+const REVOKE = ownMethod("Certificates/CertificateRevoke", CertificateRevokeRequest, CertificateRevokeResponse);
 const ROOT_ONLY =
   "only the role root may do that: give --user or root's --client-file, or --data-dir on the machine of a voter";
 const UNSUPPORTED =
@@ -45,8 +49,7 @@ const UNSUPPORTED =
 export function ownMemberClient(directory: string): RegistryClient {
   const ask = <Response>(path: string, request: object, timeoutMs: number): Promise<Response> =>
     askOwnMember<Response>(directory, path, request, timeoutMs).catch((cause: Error) => {
-      const isSilent = cause instanceof OwnMemberError && cause.kind === "unreachable";
-      throw new (isSilent ? NoResponse : CommandFailure)(cause.message, { cause });
+      throw new (cause instanceof OwnMemberUnreachable ? NoResponse : CommandFailure)(cause.message, { cause });
     });
   return {
     list: (request) => ask(ROUTES.certificates.path, request, LIST_TIMEOUT_MS),
@@ -56,46 +59,35 @@ export function ownMemberClient(directory: string): RegistryClient {
 
 /** Returns the login name of the user who runs this command, also under sudo. */
 export function operatorName(): string {
-  try {
-    return process.env.SUDO_USER || userInfo().username;
-  } catch {
-    // In a container, the user ID often has no entry in the password file.
-    return `user ${process.getuid?.()}`;
-  }
+  // In a container, the user ID often has no entry in the password file.
+  return process.env.SUDO_USER || (nullOnError(() => userInfo())?.username ?? `user ${process.getuid?.()}`);
 }
 
 /** Returns a client of the given endpoints. Its first successful call selects the voter for all later calls. */
 export function endpointsClient({ addresses, credentials }: ConnectionOptions): RegistryClient {
   let selected: Address | null = null;
   const call = async <Request extends object, Response extends object>(
-    method: string,
-    requestType: MessageType<Request>,
-    responseType: MessageType<Response>,
+    method: Method<Request, Response>,
     request: Init<Request>,
     timeoutMs: number,
   ): Promise<Response> => {
     const failures: CommandFailure[] = [];
     for (const address of selected === null ? await respondingFirst({ addresses, credentials }) : [selected]) {
-      const endpoint = new Endpoint(address, credentials, timeoutMs);
       try {
-        const response = await endpoint.call(ownMethod(`Certificates/${method}`, requestType, responseType), request);
+        const response = await firstResponse([address], credentials, timeoutMs, (at) => at.call(method, request));
         selected = address;
         return response;
       } catch (error) {
-        const { failure, isFinal } = failureOf(endpoint.text, error as Error);
+        const { failure, isFinal } = failureOf(addressText(address), error as Error);
         if (isFinal) throw failure;
         failures.push(failure);
-      } finally {
-        endpoint.close();
       }
     }
     throw failures.find((each) => !(each instanceof NoResponse)) ?? failures[0]!;
   };
   return {
-    list: (request) =>
-      call("CertificateList", CertificateListRequest, CertificateListResponse, request, LIST_TIMEOUT_MS),
-    revoke: (request) =>
-      call("CertificateRevoke", CertificateRevokeRequest, CertificateRevokeResponse, request, REVOKE_TIMEOUT_MS),
+    list: (request) => call(LIST, request, LIST_TIMEOUT_MS),
+    revoke: (request) => call(REVOKE, request, REVOKE_TIMEOUT_MS),
   };
 }
 
@@ -115,15 +107,24 @@ export async function probe(
   address: Address,
   { credentials }: Pick<ConnectionOptions, "credentials">,
 ): Promise<CommandFailure | null> {
-  const endpoint = new Endpoint(address, { ...credentials, user: undefined }, 2 * STATUS_TIMEOUTS.timeoutMs);
-  try {
-    await endpoint.call(methods.status, {});
-    return null;
-  } catch (error) {
-    return failureOf(endpoint.text, error as Error).failure;
-  } finally {
-    endpoint.close();
-  }
+  const anonymous = { ...credentials, user: undefined };
+  return firstResponse([address], anonymous, PROBE_TIMEOUT_MS, (at) => at.call(methods.status, {})).then(
+    () => null,
+    (error: Error) => failureOf(addressText(address), error).failure,
+  );
+}
+
+/** Makes a call at all addresses, and resolves with the first response. Rejects with the first address's error. */
+export async function firstResponse<Response>(
+  addresses: readonly Address[],
+  credentials: Credentials,
+  timeoutMs: number,
+  call: (endpoint: Endpoint) => Promise<Response>,
+): Promise<Response> {
+  const endpoints = addresses.map((address) => new Endpoint(address, credentials, timeoutMs));
+  return Promise.any(endpoints.map(call))
+    .catch(({ errors }: AggregateError) => Promise.reject(errors[0]))
+    .finally(() => endpoints.forEach((each) => void each.close()));
 }
 
 /** True if a member has rejected this command's own certificate as revoked. */

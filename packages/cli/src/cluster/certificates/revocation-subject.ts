@@ -4,7 +4,7 @@ import { homedir } from "node:os";
 import { basename } from "node:path";
 import type { CertificateRevokeRequest } from "@quorate/api/messages";
 import { isJoinTokenText, joinTokenIn } from "@quorate/lifecycle/join/join-token";
-import { quoted } from "@quorate/platform";
+import { nullOnError, quoted } from "@quorate/platform";
 import { certificatesInFile, pemText } from "@quorate/server/certificate-inspection";
 import { isIssuedByBuiltInCa } from "@quorate/server/local-ca";
 import { CommandFailure } from "../confirmation-prompt.ts";
@@ -30,12 +30,8 @@ export function subjectOf(argument: string, kind: string): Subject {
     return subjectIn(name);
   }
   if (kind !== "") return byName;
-  try {
-    return statSync(name).isFile() ? subjectIn(name) : byName;
-  } catch {
-    // An unrelated file, such as a program, may have the same name as a client.
-    return byName;
-  }
+  // An unrelated file, such as a program, may have the same name as a client.
+  return nullOnError(() => (statSync(name).isFile() ? subjectIn(name) : null)) ?? byName;
 }
 
 function subjectIn(path: string): Subject {
@@ -74,11 +70,10 @@ function read(path: string, shown: string): Buffer {
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     const byName = `to revoke all certificates of a client, give its name, such as ${quoted(basename(path).replace(/\.\w+$/, ""))}`;
-    if (code === "ENOENT") throw new UsageError(`${shown} does not exist; ${byName}`, { cause });
-    if (code === "EISDIR")
-      throw new UsageError(`${shown} is a directory; the certificate in a data directory is authority/member.pem`, {
-        cause,
-      });
-    throw new UsageError(`${shown} cannot be used: ${message}`, { cause });
+    const problems: Readonly<Record<string, string>> = {
+      ENOENT: `does not exist; ${byName}`,
+      EISDIR: "is a directory; the certificate in a data directory is authority/member.pem",
+    };
+    throw new UsageError(`${shown} ${problems[code ?? ""] ?? `cannot be used: ${message}`}`, { cause });
   }
 }

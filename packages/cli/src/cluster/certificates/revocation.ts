@@ -18,17 +18,18 @@ import {
   clientFileOf,
   givenDirectory,
   resolveConnection,
-  STATUS_TIMEOUTS,
   setting,
 } from "../connection/connection-options.ts";
-import { type Address, Endpoint, parseAddress } from "../connection/endpoint-client.ts";
+import { type Address, type Endpoint, parseAddress } from "../connection/endpoint-client.ts";
 import { type OptionValues, textOf, UsageError } from "../option-parser.ts";
 import { connectionFlags, ownCommand, shellQuote } from "../suggested-commands.ts";
 import {
   endpointsClient,
+  firstResponse,
   isRejectedAsRevoked,
   NoResponse,
   ownMemberClient,
+  PROBE_TIMEOUT_MS,
   probe,
   type RegistryClient,
   type RevocationOutcome,
@@ -134,20 +135,32 @@ async function revokeOwn(
   client: RegistryClient,
   connection: ConnectionOptions,
 ): Promise<RevocationOutcome> {
-  const members = await membersOf(connection);
-  const hasWitness = await reportsWitness(connection);
+  const ask = <Response>(call: (at: Endpoint) => Promise<Response>, what: (why: string) => string): Promise<Response> =>
+    firstResponse(connection.addresses, connection.credentials, PROBE_TIMEOUT_MS, call).catch((cause: Error) => {
+      throw new CommandFailure(`no endpoint returned ${what(cause.message)}, and nothing was changed`, { cause });
+    });
+  const { members } = await ask(
+    (at) => at.call(methods.memberList, {}),
+    (why) => `the member list (${why})`,
+  );
+  const { json } = await ask(
+    (at) => at.call(REPORT, {}),
+    () => "its status",
+  );
   try {
     return await client.revoke({ ...subject, dryRun: false });
   } catch (error) {
     if (!(error instanceof NoResponse)) throw error;
     const deadline = { atMs: performance.now() + FIRST_REJECTION_TIMEOUT_MS };
     const confirmations = await Promise.all(
-      members.map(async ({ address, ...member }): Promise<Confirmation> => {
-        return { ...member, state: address === null ? "unreachable" : await stateAt(address, connection, deadline) };
+      members.map(async ({ ID, name, isLearner, clientURLs }): Promise<Confirmation> => {
+        const url = clientURLs.find((each) => each.startsWith("https://"));
+        const state = url === undefined ? "unreachable" : await stateAt(parseAddress(url, true), connection, deadline);
+        return { role: isLearner ? "learner" : "voter", id: ID.toString(16), name, state };
       }),
     );
     if (!confirmations.some(({ state }) => state === "confirmed")) throwAsUnknownOutcome(error);
-    const hasQuorum = isAcknowledged(confirmations, hasWitness);
+    const hasQuorum = isAcknowledged(confirmations, (JSON.parse(json) as SelfReport).witness !== undefined);
     printLine("The voter has closed this command's connection, so only the members were asked for confirmation.");
     return { ...plan, confirmations, hasQuorum };
   }
@@ -163,37 +176,5 @@ async function stateAt(address: Address, connection: ConnectionOptions, deadline
     }
     if (performance.now() >= deadline.atMs) return failure instanceof NoResponse ? "unreachable" : "unsupported";
     await sleep(POLL_INTERVAL_MS);
-  }
-}
-
-async function reportsWitness({ addresses, credentials }: ConnectionOptions): Promise<boolean> {
-  const endpoints = addresses.map((each) => new Endpoint(each, credentials, 2 * STATUS_TIMEOUTS.timeoutMs));
-  try {
-    const reports = endpoints.map((each) => each.call(REPORT, {}));
-    return (JSON.parse((await Promise.any(reports)).json) as SelfReport).witness !== undefined;
-  } catch (cause) {
-    throw new CommandFailure("no endpoint returned its status, and nothing was changed", { cause });
-  } finally {
-    for (const endpoint of endpoints) endpoint.close();
-  }
-}
-
-async function membersOf({
-  addresses,
-  credentials,
-}: ConnectionOptions): Promise<(Omit<Confirmation, "state"> & { readonly address: Address | null })[]> {
-  const endpoints = addresses.map((each) => new Endpoint(each, credentials, 2 * STATUS_TIMEOUTS.timeoutMs));
-  try {
-    const lists = endpoints.map((each) => each.call(methods.memberList, {}));
-    return (await Promise.any(lists)).members.map(({ ID, name, isLearner, clientURLs }) => {
-      const url = clientURLs.find((each) => each.startsWith("https://"));
-      const address = url === undefined ? null : parseAddress(url, true);
-      return { role: isLearner ? "learner" : "voter", id: ID.toString(16), name, address };
-    });
-  } catch (cause) {
-    const { message } = (cause as AggregateError).errors[0] as Error;
-    throw new CommandFailure(`no endpoint returned the member list (${message}), and nothing was changed`, { cause });
-  } finally {
-    for (const endpoint of endpoints) endpoint.close();
   }
 }

@@ -22,14 +22,13 @@ import {
 /** The built-in CA of the member on this machine. */
 export interface LocalCa {
   readonly directory: string;
-  readonly certificate: X509Certificate;
-  /** The CAs that a rotation has replaced or is introducing. Default: none. */
-  readonly otherCertificates?: readonly X509Certificate[];
+  /** The issuing CA, and then those that a rotation has replaced or is introducing. */
+  readonly certificates: readonly X509Certificate[];
 }
 
 /** True if a current or earlier CA of this machine's cluster has signed the certificate. */
-export function isOfLocalCluster(own: X509Certificate, { certificate, otherCertificates = [] }: LocalCa): boolean {
-  return [certificate, ...otherCertificates].some((ca) => isSignedBy(own, ca));
+export function isOfLocalCluster(own: X509Certificate, { certificates }: LocalCa): boolean {
+  return certificates.some((ca) => isSignedBy(own, ca));
 }
 
 /**
@@ -48,7 +47,7 @@ export function isOfAnotherCluster({ chain: [own] }: CertificateFile, local: Loc
 export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalCa | null, program: string): Trust {
   // After a rotation, a member's chain also has the earlier CAs, which have cross-signed the issuing one.
   const chains = seen.presentations.flatMap(({ chain }) => (builtInCaOf(chain) === undefined ? [] : [chain.slice(1)]));
-  const cas = chains.flat().filter((each) => isBuiltInCa(each.toString()));
+  const cas = chains.flat().filter(isBuiltInCa);
   const [problems, notes, foreign] = [new Set<string>(), new Set<string>(), new Set<string>()];
   const isInFirstChain = ({ publicKey }: X509Certificate): boolean =>
     chains[0]!.some((ca) => ca.publicKey.equals(publicKey));
@@ -123,7 +122,7 @@ function clientFileProblem(
 }
 
 function builtInCaOf(chain: readonly X509Certificate[]): X509Certificate | undefined {
-  return chain.find((each) => isBuiltInCa(each.toString()) && isSignedBy(chain[0]!, each));
+  return chain.find((each) => isBuiltInCa(each) && isSignedBy(chain[0]!, each));
 }
 
 function showsBuiltInCaToClients({ presentations }: Pick<CertificateInventory, "presentations">): boolean {
