@@ -91,20 +91,16 @@ describe("members that serve no client", { skip: withoutNamespaces(), timeout: 2
     });
   }
 
-  scene(
-    "one of two with a witness moves once the other has taken over, and loses no write",
-    true,
-    async (machines, a, b) => {
-      // The follower is the one that moves, because a leader may have engaged the witness.
-      const [leader, follower] = (await untilHealthy(a)).leader === a.address ? [a, b] : [b, a];
-      await follower.kill();
-      const moved = await machines.add();
-      renameSync(follower.dataDirectory, join(moved.directory, basename(follower.dataDirectory)));
-      await moved.serve(["--address", moved.address]).untilLogged(READY);
-      assert.match(leader.member.log, /engaged the witness[\s\S]*updated member/);
-      assert.match(await moved.run("get greeting"), /hello/);
-    },
-  );
+  scene("one of two with a witness moves once the other has taken over", true, async (machines, a, b) => {
+    // The follower is the one that moves, because a leader may have engaged the witness.
+    const [leader, follower] = (await untilHealthy(a)).leader === a.address ? [a, b] : [b, a];
+    await follower.kill();
+    const moved = await machines.add();
+    renameSync(follower.dataDirectory, join(moved.directory, basename(follower.dataDirectory)));
+    await moved.serve(["--address", moved.address]).untilLogged(READY);
+    assert.match(leader.member.log, /engaged the witness[\s\S]*updated member/);
+    assert.match(await moved.run("get greeting"), /hello/);
+  });
 
   scene(
     "a leader that reaches only the witness is named on both machines, and its data is rescued",

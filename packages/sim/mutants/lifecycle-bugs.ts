@@ -1,5 +1,5 @@
 /** Mutants that inject bugs into fencing, the reporting of unmerged writes, and the replacement of a member's files. */
-import type { KnownBug, Mutant } from "./mutant.ts";
+import { HARD_SECONDS, type KnownBug, type Mutant } from "./mutant.ts";
 
 const MONITOR = "lifecycle/src/identity/identity-monitor.ts";
 const UNMERGED = "lifecycle/src/disaster-recovery/unmerged-writes.ts";
@@ -57,6 +57,7 @@ const MUTANTS: readonly Mutant[] = [
   },
   {
     id: "moved-original-elected",
+    allowedSeconds: HARD_SECONDS,
     fault:
       "The running original of a member that has moved gets the witness's vote, as the leader that the record names.",
     losesData: true,

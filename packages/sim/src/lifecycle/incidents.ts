@@ -267,7 +267,7 @@ async function movedMember(context: IncidentContext): Promise<void> {
   if (rng.oneIn(3)) for (const machine of others) restart(context, machine);
   heal();
   if (isOff) original.powerOn();
-  await untilCopyEnds(context, hasMoved ? original : moved);
+  await untilCopyEnds(context, ...(hasMoved ? [original] : [original, moved]));
 }
 
 /** Moves all machines to new addresses, and starts them with --new-addresses. */
@@ -282,18 +282,18 @@ async function movedCluster({ deployment, rng, machines }: IncidentContext): Pro
 }
 
 /**
- * Waits until a cloned machine has either joined as a new member or been rejected. A rejected clone is decommissioned.
+ * Waits until one of these machines, which have the same member, has either joined as a new member or been rejected. A
+ * rejected one is decommissioned.
  */
-async function untilCopyEnds({ deployment }: IncidentContext, copy: Machine): Promise<void> {
-  const { memberId } = copy.directory.memberCache!;
-  copy.isCopy = true;
-  const isNewMember = (): boolean => copy.serving !== null && copy.serving.memberId !== memberId;
-  await deployment.until(
-    "a copy of a member is rejected, or joins as a new member",
-    () => copy.wasRejectedAsCopy || isNewMember(),
-  );
+async function untilCopyEnds({ deployment }: IncidentContext, ...copies: Machine[]): Promise<void> {
+  const { memberId } = copies[0]!.directory.memberCache!;
+  for (const each of copies) each.isCopy = true;
+  const hasEnded = ({ serving, wasRejectedAsCopy }: Machine): boolean =>
+    wasRejectedAsCopy || (serving !== null && serving.memberId !== memberId);
+  await deployment.until("a copy of a member is rejected, or joins as a new member", () => copies.some(hasEnded));
+  const copy = copies.find(hasEnded)!;
   deployment.sim.count(copy.wasRejectedAsCopy ? "copiesRejected" : "copiesJoined");
-  copy.isCopy = false;
+  for (const each of copies) each.isCopy = false;
   if (copy.wasRejectedAsCopy) deployment.scrap(copy);
 }
 
