@@ -196,7 +196,8 @@ export class Operator {
       unmergedCopies.find(({ machine }) => finding.advice?.includes(machine.url))?.machine ??
       unmergedCopies[0]!.machine;
     const records = survivors.flatMap(({ directory }) => directory.unmerged);
-    const currentIds = survivors.map(({ server }) => idText(server!.memberId));
+    const members = survivors.flatMap(({ running }) => running?.member.state.membership.members() ?? []);
+    const currentIds = members.map(({ id }) => idText(id));
     const recordsOf = ({ roster }: UnmergedCopy) => recordsOfCopy(records, roster!, currentIds);
     const isDiverged = finding.memberId !== undefined;
     const isMeant = (each: UnmergedCopy): boolean =>
