@@ -56,7 +56,7 @@ export function recoverCa(cluster: PkiCluster, oracle: CredentialOracle, host: M
     if (!plan.isIncomplete) sim.verdict.violate("ca-rotation", "a recovery warns before it forgets", host.name);
   }
   if (!hasDiverged) return;
-  oracle.divergedIds.add(last.clusterId);
+  cluster.divergedIds.add(last.clusterId);
   // An observer may know a CA that the cluster lacks, and then needs a new join token.
   for (const each of observers.splice(0)) each.end("kill", 0);
 }

@@ -46,8 +46,6 @@ export class CredentialOracle {
   readonly credentials: Credential[] = [];
   /** Each attempt to revoke a client name or an observer address. */
   readonly nameRevocations: { readonly value: string; readonly confirmedBy: Set<Host> }[] = [];
-  /** The replaced clusters whose CA state may be ahead of their successor's. Their hosts are not checked. */
-  readonly divergedIds: Set<string> = new Set();
   /** When a process was first shown the certificate of a lost CA, and which of its own CAs has signed that. */
   readonly #shownTo = new WeakMap<PkiProcess, { sinceMs: number; readonly ca: string }>();
   readonly #cluster: PkiCluster;
@@ -119,7 +117,7 @@ export class CredentialOracle {
 
   #check(at: PkiProcess): void {
     const { sim, rotations } = this.#cluster;
-    if (at.isLastRelease || at.process.isEnded || this.divergedIds.has(at.clusterId)) return;
+    if (at.isLastRelease || at.process.isEnded || this.#cluster.divergedIds.has(at.clusterId)) return;
     const { time, verdict } = sim;
     // A member that the recovery has kept may have heard of a rotation at the last moment.
     for (const ca of rotations.cas.values()) ca.isLost &&= !at.service.current.rotation?.rotations[ca.fingerprint];

@@ -51,6 +51,8 @@ export class PkiCluster implements PeerNetwork, Actor {
   readonly rotations: RotationOracle;
   /** For each cluster that a recovery has replaced, when its successor first opened. */
   readonly replacedMs: Map<string, number> = new Map();
+  /** Those whose CA state may be ahead of their successor's. Their members are not checked, and feed no observer. */
+  readonly divergedIds: Set<string> = new Set();
   /** Whether the operator may run a command of the CA on this machine now. */
   takesCommands: (host: MemberHost, isRotation: boolean) => boolean = () => true;
   /** The number of such commands in progress. */
@@ -225,6 +227,7 @@ export class PkiCluster implements PeerNetwork, Actor {
   }
 
   #feeds(member: MemberPki, observer: ObserverPki): boolean {
+    if (this.divergedIds.has(member.clusterId)) return false;
     const isServing = (member.isLastRelease || member.service.isSynced) && member.member.consensus.leader !== 0n;
     return isServing && member.isVoter && this.#canTalk(member, observer) && admitEachOther(member, observer);
   }
