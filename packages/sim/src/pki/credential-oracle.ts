@@ -104,7 +104,7 @@ export class CredentialOracle {
 
   /** Takes what the disks that a recovery has reached have stored. Returns true if that lacks an acknowledged revocation. */
   forget(known: Registry, isIncomplete: boolean): boolean {
-    const all = [...this.credentials, ...this.#ofHosts.values()];
+    const all = [...this.credentials, ...this.#cluster.certified.map((host) => this.of(host))];
     const lost = all.filter((each) => each.revokedMs !== null && !verdictOf(known, presentedAs(each.certificate)));
     for (const each of lost) each.revokedMs = null;
     for (const each of lost.length > 0 ? [...lost, ...this.nameRevocations] : []) each.confirmedBy.clear();
@@ -112,6 +112,9 @@ export class CredentialOracle {
       each.precedesRecovery ||= isIncomplete && each.certificate.kind === "client";
       each.mayBeRevoked ||= this.#cluster.rotations.cas.get(each.certificate.signer)?.issuesSinceMs === null;
     }
+    // A certificate lists only the last revocation of its name. If that is forgotten, an earlier one covers it.
+    const ids = [...known.revocations.map(({ id }) => id), ...Object.keys(known.rotation?.recoveries ?? {})];
+    for (const each of all) each.mayBeRevoked ||= !each.certificate.issuedAfter.every((id) => ids.includes(id));
     return lost.length > 0;
   }
 
