@@ -110,6 +110,38 @@ const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: "rescue-forgets-observers",
+    fault:
+      "A rescue does not take a running observer's data, and the new cluster does not report the writes that only it holds.",
+    losesData: true,
+    edits: [
+      {
+        file: "lifecycle/src/disaster-recovery/recovery-plan.ts",
+        find: "const { backup, copies, own,",
+        put: "gathered = { ...gathered, copies: gathered.copies.filter((each) => !each.isObservers) }; const { backup, copies, own,",
+      },
+      {
+        file: MONITOR,
+        find: 'if (position === null || sender.peerUrl === "")',
+        put: 'if (position === null || !this.#member.state.membership.isRemoved(BigInt("0x" + sender.memberId)))',
+      },
+    ],
+  },
+  {
+    id: "rivals-observers-stranded",
+    fault: "The observers of a restored cluster that has yielded to a second restore wait for it forever.",
+    losesData: false,
+    edits: [{ file: "lifecycle/src/observer/resync.ts", find: "lineage?.replaces[0]", put: "undefined" }],
+  },
+  {
+    id: "rescue-never-advised",
+    fault: "Status does not advise a rescue although most voters are known to be down.",
+    losesData: false,
+    edits: [
+      { file: "health/src/findings/quorum.ts", find: "isLost ? { clusterCommand", put: "false ? { clusterCommand" },
+    ],
+  },
+  {
     id: "recovery-lock-open",
     fault: "Two concurrent restores both acquire the recovery locks.",
     losesData: false,

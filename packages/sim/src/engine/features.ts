@@ -16,7 +16,7 @@ const ONE_IN = {
   changes: 2,
   observers: 2,
   workloads: 2,
-  rotationAfterRecovery: 1,
+  backups: 2,
   caChangesBeforeRecovery: 2,
 };
 
@@ -32,7 +32,7 @@ export function drawFeatures(prngs: PrngRegistry): ReadonlySet<Feature> {
 
 /** The event counters that show that a feature has occurred in a run. */
 const COUNTERS =
-  `ca secret witnessesAdded observersAdmitted priorities unequalTimeouts incidentsOnSlowLinks faultsInjected
+  `ca secret witnessesAdded observersAdded backupsSaved priorities unequalTimeouts workloads faultsInjected
   membersAdded rescuesOnMachines restoresOnMachines forcedStart revocations rotationsBegun`.split(/\s+/);
 
 /** Returns a table of how many of these life-cycle runs had each pair of features. */

@@ -52,14 +52,17 @@ export class Joiner {
   /** Determines the IDs and the initial peers of a member whose WAL has no entries. */
   async identify(stored: WalIdentity | null): Promise<Bootstrap> {
     const { directory, admission, url, name, sim } = this.#machine;
+    // The oracles of the workloads must know the first members' IDs beforehand, so those members never use the secret.
+    const isListed =
+      this.#machine.node.requests === null && (admission === "token" || sim.config.features.has("workloads"));
     if (admission === "secret" && directory.joinToken === null)
-      directory.joinToken = (await this.#discover(false)) ?? "";
+      directory.joinToken = isListed ? "" : ((await this.#discover(false)) ?? "");
     const token = directory.joinToken || null;
     const memberId = token === null ? null : decodeJoinToken(token).memberId;
     const entry = planEntry(stored, token);
     if (entry === "awaitLeader") return { ...stored!, members: [], token: "" };
     if (entry === "bootstrap") {
-      if (admission === "token" && this.#machine.node.requests === null) return this.#initialMember;
+      if (isListed) return this.#initialMember;
       const rng = sim.prngs.get("ids");
       const { memberId, clusterId } = stored ?? { memberId: randomId(rng), clusterId: randomId(rng) };
       const own = { id: memberId, name, peerUrls: [url], clientUrls: [], isLearner: false };

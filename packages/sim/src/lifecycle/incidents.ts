@@ -122,10 +122,11 @@ async function rescueOfMinority(context: IncidentContext): Promise<void> {
 /** Destroys some machines, one after another, while others are partitioned or off. The advice of status must do the rest. */
 async function lostMachines(context: IncidentContext): Promise<void> {
   const { deployment, rng, machines, pause } = context;
-  const away = machines.filter(() => rng.oneIn(2));
+  const lost = machines.slice(1 + rng.below(machines.length - 1));
+  const away = machines.filter(rng.oneIn(2) ? (each) => !lost.includes(each) : () => rng.oneIn(2));
   const heal = rng.oneIn(2) ? deployment.partition(away) : null;
   if (heal === null) for (const machine of away) machine.powerOff();
-  for (const machine of machines.slice(1 + rng.below(machines.length - 1))) {
+  for (const machine of lost) {
     await pause(6);
     deployment.scrap(machine);
   }

@@ -1,12 +1,15 @@
 /**
  * Creates the clients, operators, faults and oracles of a life-cycle run, from the features that its seed has drawn
- * (engine/features.ts). Random faults, changes of the cluster and the commands of the built-in CA overlap with each
+ * (engine/features.ts). With the feature "workloads", a first stage gives the machines the clients, faults and oracles of
+ * cluster-actors.ts, which need a cluster whose members keep their IDs.
+ *
+ * In the second stage, machines may become any member of any cluster. Random faults, changes of the cluster and the commands of the built-in CA overlap with each
  * other. Incidents happen one after another, and the operator resolves each before the next begins:
  *
  *   1. The random faults and changes pause, and the cluster settles.
- *   2. An incident happens. Once only one cluster remains, its data is checked.
- *   3. The operator copies missing writes into that cluster (`cluster merge`), and all machines rejoin it.
- *   4. The data is checked again, and the random faults and changes resume.
+ *   2. An incident happens.
+ *   3. The operator follows the advice of `cluster status`, and the data is checked. All machines rejoin the cluster.
+ *   4. The random faults and changes resume.
  *
  * The first incident always runs to completion, so a simulation may last longer than requested.
  */
@@ -53,8 +56,7 @@ export function stagesOf(deployment: Deployment, workloads: () => Actor[]): (() 
     sim.beginStage();
     return createLifecycleActors(cluster);
   };
-  // Machines with a shared secret draw their member IDs, which the first stage must know beforehand.
-  return features.has("workloads") && !features.has("secret") ? [first, second] : [second];
+  return features.has("workloads") ? [first, second] : [second];
 }
 
 function createLifecycleActors(cluster: PkiCluster): Actor[] {
@@ -63,6 +65,12 @@ function createLifecycleActors(cluster: PkiCluster): Actor[] {
   const { features } = sim.config;
   const raft = new RaftOracles(deployment);
   if (sim.hasObservers) new ObserverProvisioning(deployment);
+  deployment.every("observerCrashes", sim.hasObservers ? [0, 4000] : [0], (rng) => {
+    const machine = rng.pickIfAny(deployment.observing);
+    if (machine === null) return;
+    machine.crashesLeft = rng.below(2);
+    deployment.serviceManager.end(machine.node, "crash", rng.between(0, sim.config.electionMs));
+  });
   const faults = new RandomFaults(cluster);
   const ca = features.has("ca") ? new BuiltInCa(cluster, faults) : null;
   const writers = new Writers(deployment);
@@ -112,9 +120,9 @@ function createLifecycleActors(cluster: PkiCluster): Actor[] {
       deployment.sleep(rng.between(0, timeouts * sim.config.electionMs));
     for (const machine of all) machine.crashesLeft = rng.pick([0, 0, 1, 3]);
     const oldId = all[0]!.server?.clusterId ?? "";
-    cluster.takesCommands = ({ machine: { serving } }, isRotation) => {
+    cluster.takesCommands = ({ machine: { serving } }) => {
       if (commands !== "afterRecovery") return commands === "always";
-      if (serving?.replaces.includes(oldId)) return !isRotation || features.has("rotationAfterRecovery");
+      if (serving?.replaces.includes(oldId)) return true;
       return features.has("caChangesBeforeRecovery") && !cluster.replacedMs.has(oldId);
     };
     await run({ deployment, operator, writers, rng, machines, pause });
@@ -127,7 +135,7 @@ function createLifecycleActors(cluster: PkiCluster): Actor[] {
   const runIncidents = async (): Promise<void> => {
     await undisturbed(async () => {
       await deployment.sleep(0);
-      const bootstrap = features.has("secret") ? sim.step("bootstrap") : null;
+      const bootstrap = features.has("secret") && !features.has("workloads") ? sim.step("bootstrap") : null;
       await (bootstrap === null ? settle() : runIncident({ run: faultyBootstrap }, bootstrap));
       await completeQuorum(true, sim.prngs.get("quorums"));
     });

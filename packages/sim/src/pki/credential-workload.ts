@@ -47,7 +47,7 @@ export class CredentialWorkload {
     const address = rng.pickIfAny(ADDRESSES.filter((each) => !taken.includes(each)));
     const certificate = address === null ? null : at.certifyObserver(token, randomHex(rng, 32), address);
     if (certificate === null) return;
-    const host = new ObserverHost(this.#cluster, `o${++this.#observerCount}`);
+    const host = new ObserverHost(this.#cluster, `r${++this.#observerCount}`);
     host.files.certify(certificate);
     this.#relate(this.#oracle.of(host), address!, at.host);
     sim.trace.line(at.host.name, () => `admits ${host.name}: ${describeCertificate(certificate)}`);
@@ -86,7 +86,7 @@ export class CredentialWorkload {
   #issue(rng: Prng, kind: "client" | "observerToken", name: string): Certificate | null {
     const { sim, members } = this.#cluster;
     const host = rng.pick(members);
-    if (!this.#cluster.takesCommands(host, false)) return null;
+    if (!this.#cluster.takesCommands(host)) return null;
     const { files, isLastRelease } = host;
     const { registry, spooled, loss } = files.load();
     const { issuer } = files.trust;

@@ -54,7 +54,7 @@ export class PkiCluster implements PeerNetwork, Actor {
   /** Those whose CA state may be ahead of their successor's. Their members are not checked, and feed no observer. */
   readonly divergedIds: Set<string> = new Set();
   /** Whether the operator may run a command of the CA on this machine now. */
-  takesCommands: (host: MemberHost, isRotation: boolean) => boolean = () => true;
+  takesCommands: (host: MemberHost) => boolean = () => true;
   /** The number of such commands in progress. */
   commandCount = 0;
   readonly #openedIds = new Set<string>();
@@ -106,8 +106,8 @@ export class PkiCluster implements PeerNetwork, Actor {
   }
 
   /** Returns the voters on which the operator may run a command now. */
-  commandable(isRotation = false): MemberPki[] {
-    return this.voters.filter(({ host }) => this.takesCommands(host as MemberHost, isRotation));
+  commandable(): MemberPki[] {
+    return this.voters.filter(({ host }) => this.takesCommands(host as MemberHost));
   }
 
   hostOf(machine: Addressed): MemberHost {

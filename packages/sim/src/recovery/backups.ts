@@ -35,7 +35,7 @@ export class Backups {
     const { profile, electionMs } = sim.config;
     this.#cluster = cluster;
     this.#equalState = equalState;
-    const isOften = profile === "recovery" || profile === "everything";
+    const isOften = profile === "recovery" || profile === "everything" || sim.config.features.has("backups");
     const timeouts = sim.prngs.parameter("backups every", isOften ? [1, 3] : [0, 0, 0, 0, 0, 8]);
     if (timeouts > 0) sim.every("backups", timeouts * electionMs, (rng) => this.#step(rng));
   }
