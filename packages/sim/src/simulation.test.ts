@@ -79,7 +79,7 @@ test("no guarantee is violated in a life-cycle run of each incident, with the bu
   }
   const wanted = `bootstrapsBySecret dialsRejectedWithNews incidentsOnSlowLinks joinedByToken mergesAfterRescue mergesOfDiverged
     copiesRejected recoveriesOnMounts restoresRejected splitsEnded stepsCut writesHeldElsewhere witnessesAdded faultsInjected membersAdded
-    revocations rotationsBegun observersAdmitted observersAdded backupsSaved readsAnswered watchResponses witnessEngagements`;
+    revocations rotationsBegun observersAdmitted observersAdded backupsSaved readsAnswered watchResponses replaceAdvised`;
   assert.deepEqual(
     [...INCIDENTS.map(({ name }) => name), ...wanted.split(/\s+/)].filter((name) => !happened.has(name)),
     [],

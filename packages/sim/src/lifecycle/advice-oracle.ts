@@ -57,7 +57,7 @@ export class AdviceOracle {
       if (names.push(command.name) > COMMANDS_MAX)
         throw sim.verdict.violate("advice", "three advised commands lead to a healthy cluster", names.join(", "));
       sim.trace.line("op", () => `RUNS THE ADVISED ${command.name}`);
-      sim.count(`advised ${command.name}`);
+      sim.count(`${command.name}Advised`);
       await command.run();
     }
   }
@@ -135,6 +135,7 @@ export class AdviceOracle {
     writeMarker(DATA, "switchRequested", token, machine.directory.files);
     await deployment.until("a member leaves its cluster when asked to", () => machine.server!.clusterId !== clusterId);
     machine.isForeign = false;
+    deployment.sim.count("splitsEnded");
   }
 
   /** True if every observer serves this member's cluster. One that knows no current member gets new flags. */
