@@ -114,7 +114,7 @@ const MUTANTS: readonly Mutant[] = [
     fault:
       "A rescue does not take a running observer's data, and the new cluster does not report the writes that only it holds.",
     losesData: true,
-    seconds: HARD_SECONDS,
+    allowedSeconds: HARD_SECONDS,
     edits: [
       {
         file: "lifecycle/src/disaster-recovery/recovery-plan.ts",
