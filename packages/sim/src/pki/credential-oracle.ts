@@ -115,6 +115,14 @@ export class CredentialOracle {
     // A certificate lists only the last revocation of its name. If that is forgotten, an earlier one covers it.
     const ids = [...known.revocations.map(({ id }) => id), ...Object.keys(known.rotation?.recoveries ?? {})];
     for (const each of all) each.mayBeRevoked ||= !each.certificate.issuedAfter.every((id) => ids.includes(id));
+    for (const each of isIncomplete ? all : []) {
+      // Such an earlier revocation ends with the CAs that it names, so it does not stand in for a forgotten one.
+      const { signer, kind } = each.certificate;
+      if (kind !== "client" || revocationOf(known, presentedAs(each.certificate))?.cas.includes(signer) !== false)
+        continue;
+      each.revokedMs = null;
+      each.confirmedBy.clear();
+    }
     return lost.length > 0;
   }
 
