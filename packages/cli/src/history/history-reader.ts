@@ -1,3 +1,11 @@
+/**
+ * Reads the MVCC history of a key range: which revisions are readable, the keys at past revisions, and each revision's
+ * metadata (time, user and address; called a "stamp").
+ *
+ * Three features need Quorate's own gRPC service quorate.History: revision metadata, finding the revision at a given
+ * time, and listing a key's versions. etcd and earlier Quorate releases lack that service, but support everything else
+ * here.
+ */
 import {
   type KeyValue,
   MomentRequest,

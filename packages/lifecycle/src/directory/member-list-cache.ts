@@ -1,3 +1,7 @@
+/**
+ * The cached member list in `member/roster.json`: a member's IDs and its cluster's members, for when the WAL or the
+ * database is unreadable.
+ */
 import { decodeMember, encodeMember, idText, type Member, type Witness } from "@quorate/membership";
 import { lineageOf } from "../disaster-recovery/lineage.ts";
 

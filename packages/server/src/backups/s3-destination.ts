@@ -1,3 +1,10 @@
+/**
+ * A backup destination under a prefix in an S3 or S3-compatible bucket. Objects appear atomically, even after a
+ * multipart upload, so a backup is uploaded directly under its final name. The object is then read back. It is deleted
+ * if the bytes are wrong, but not if the read fails, because an unreadable object may still be intact.
+ *
+ * This file, its imports and the AWS SDK form a separate bundle (build/build.js), which is loaded only when S3 is used.
+ */
 import { createReadStream } from "node:fs";
 import { open, rm, stat } from "node:fs/promises";
 import type { Readable } from "node:stream";

@@ -1,3 +1,23 @@
+/**
+ * `quorate utl snapshot restore`: creates the data directory for a member of a new cluster from an etcd or Quorate
+ * snapshot file. The keys are kept and the membership is replaced. Every member of the new cluster is restored from the
+ * same file, so all start with the same state and the same Raft log.
+ *
+ *     snapshot ─▶ member/db    the file's contents, with new members, indexes and configuration
+ *                 member/wal   a snapshot marker instead of the entries that add the members
+ *
+ * Invariants:
+ * - the data directory appears atomically and durably, or not at all; the snapshot is never modified;
+ * - the Raft log starts after the restored state, which no entry contains. So a member that joins later receives a
+ *   snapshot, and a member that has lost its database refuses to start instead of starting empty;
+ * - no member of the old cluster remains, because it would count toward the new quorum. Leases, users and alarms are
+ *   kept;
+ * - clients may have seen newer revisions than the snapshot has. With --bump-revision the new cluster continues above
+ *   those and compacts everything earlier, so that no client sees a known revision with different contents.
+ *
+ * restored-member.ts builds the files. staging-directory.ts describes the atomic rename, and the cleanup after a killed
+ * restore.
+ */
 import { join } from "node:path";
 import { configuredMember } from "@quorate/lifecycle/bootstrap/discover-cluster";
 import { parseClusterMap } from "@quorate/lifecycle/bootstrap/initial-cluster";

@@ -1,3 +1,7 @@
+/**
+ * Random numbers from the operating system's cryptographic generator. The process creates one instance.
+ * The simulator's seeded generator has a different name, so that the two are never confused.
+ */
 import { randomInt } from "node:crypto";
 import type { Random } from "@quorate/platform";
 

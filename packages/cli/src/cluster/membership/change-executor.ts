@@ -1,3 +1,14 @@
+/**
+ * Executes a membership change through etcd's API, for `cluster replace`, `resize`, `add` and `remove`.
+ * health/src/membership-plan.ts chooses each step. The executor keeps no state between runs, so an interrupted command
+ * can simply be run again.
+ *
+ *   plan, confirm ─▶ ┌ fetch the status ─▶ next safe step ─▶ run it, or wait ┐ ─▶ print the client URLs
+ *                    └───────────────────────────────────────────────────────┘
+ *
+ * If a step times out, the learners that this change has added are removed again. Changes of voters are not rolled
+ * back.
+ */
 import { methods } from "@quorate/client/cluster";
 import {
   type Change,

@@ -1,3 +1,11 @@
+/**
+ * Determines whether a member runs etcd or Quorate, and which release, for the VERSION column of `quorate cluster
+ * status`.
+ *
+ * The Status RPC does not reveal this, because Quorate's response has the etcd version whose API it implements. From
+ * 1.0.0 on, Quorate returns its release in its own Report RPC. A member without that RPC runs etcd or Quorate 0.1.
+ * These two cannot be told apart over gRPC if their API version is the same.
+ */
 import { methods } from "@quorate/client/cluster";
 import type { ReportedMember } from "@quorate/health";
 import type { Endpoint } from "../connection/endpoint-client.ts";

@@ -1,3 +1,8 @@
+/**
+ * Fetches the status of unreachable members through an observer (read replica), for status-collector.ts. An observer's
+ * clients often cannot reach the members' client ports. But the observer can reach the members' peer ports, which serve
+ * the same status reports.
+ */
 import {
   type ClusterReport,
   type Finding,

@@ -1,3 +1,7 @@
+/**
+ * The load generator of `quorate ctl check`: clients that each write one key at a time on their own connection,
+ * limiters that decide when a request may be sent, and latency statistics.
+ */
 import { type Cluster, methods } from "@quorate/client/cluster";
 import type { Clock, Timers } from "@quorate/platform";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
