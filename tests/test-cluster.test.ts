@@ -23,6 +23,7 @@ test("a test cluster's observer serves, can be partitioned, and does not count t
   await using cluster = await TestCluster.start({ members: 1, observers: 1 });
   const [member, observer] = [cluster.members[0]!, cluster.observers[0]!];
   assert.deepEqual(cluster.endpoints, [member.clientUrl]);
+  assert.deepEqual(structuredClone(member), { name: "m1", clientUrl: member.clientUrl }, "a worker can be given it");
   await put(observer, "k", "before");
   await cluster.partition([observer]);
   await put(member, "k", "after");

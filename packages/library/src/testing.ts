@@ -183,9 +183,7 @@ export interface TestMember {
 }
 
 function remoteMember(supervisor: SupervisorClient, { name, clientUrl }: MemberAddress): TestMember {
-  return {
-    name,
-    clientUrl,
+  const methods: Omit<TestMember, keyof MemberAddress> = {
     pause: () => supervisor.request("pause", name),
     resume: () => supervisor.request("resume", name),
     kill: () => supervisor.request("kill", name),
@@ -193,4 +191,6 @@ function remoteMember(supervisor: SupervisorClient, { name, clientUrl }: MemberA
     restart: () => supervisor.request("restart", name),
     log: () => supervisor.request("log", name),
   };
+  // The methods are inherited, because an object with functions of its own cannot be passed to a worker thread.
+  return Object.assign(Object.create(methods), { name, clientUrl });
 }
