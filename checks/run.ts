@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { constants } from "./constants.ts";
 import { dependencies } from "./dependencies.ts";
 import { references } from "./failure-catalog-ids.ts";
+import { invariants } from "./invariants.ts";
 import { layers } from "./layers.ts";
 import { oldestNode } from "./oldest-node.ts";
 import { packageImports } from "./package-imports.ts";
@@ -23,6 +24,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   layers,
   oldestNode,
   dependencies,
+  invariants,
 };
 
 const wanted = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(RULES);

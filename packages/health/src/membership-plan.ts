@@ -20,6 +20,7 @@
  * - A reachable voter is removed only after its replacement is a voter, unless the replacement needs its address.
  * - A reachable voter is not removed while it holds a CA key that all reachable remaining voters report lacking.
  */
+import { assert } from "@quorate/platform/assert";
 import { caReportOf } from "./findings/ca-rotation.ts";
 import { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
 import { type ClusterReport, entriesBehind, isObserverMember, leaderOf, nameOf } from "./report.ts";
@@ -117,8 +118,17 @@ export function nextStep(members: readonly MemberState[], change: Change): NextS
   }
   if (!hasMajority(members)) return { kind: "refused", why: `now ${quorumText(members)}: nothing can be changed` };
   const after = membersAfter(members, step);
-  if (hasMajority(after)) return step;
-  return { kind: "refused", why: `${stepText(step)}: after this step ${quorumText(after)}: refused` };
+  if (!hasMajority(after))
+    return { kind: "refused", why: `${stepText(step)}: after this step ${quorumText(after)}: refused` };
+  assert(step.kind !== "promote" || step.member.isObserver !== true, "an observer is never promoted");
+  if (step.kind === "remove" && step.member.isReachable && !step.member.isLearner) {
+    const isAdded = ({ peerUrls }: MemberState): boolean => change.toAdd.some((url) => peerUrls.includes(url));
+    assert(!after.some((each) => each.isLearner && isAdded(each)), "a voter stays while its replacement is a learner");
+    const voters = after.filter(({ isLearner, isReachable }) => !isLearner && isReachable);
+    const isLost = (key: string): boolean => voters.every(({ caKeys }) => caKeys?.includes(key) === false);
+    assert(voters.length === 0 || step.member.caKeys?.some(isLost) !== true, "a removal loses no CA key");
+  }
+  return step;
 }
 
 /** Returns all steps of the change, assuming that each succeeds and no member fails meanwhile. */

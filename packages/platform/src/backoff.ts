@@ -2,7 +2,7 @@
  * Exponential backoff. The object is stateless, because the caller counts the failures. One policy can therefore be
  * shared, and a pure state machine can use it. A caller that measures time in ticks may treat all durations as ticks.
  */
-import { assert } from "./errors.ts";
+import { assert } from "./assert.ts";
 
 export interface BackoffOptions {
   /** The delay after the first failure. */

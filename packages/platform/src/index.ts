@@ -5,6 +5,7 @@
  * other.
  */
 
+export { assert, BrokenInvariant, nullOnError, throwIfBroken } from "./assert.ts";
 export { Backoff } from "./backoff.ts";
 export { compareBytes, copyBytes, NO_BYTES } from "./bytes.ts";
 export {
@@ -16,7 +17,7 @@ export {
   readOrZeroes,
 } from "./corruption.ts";
 export { formatDuration, MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs, SPAN_UNIT_MS } from "./duration.ts";
-export { assert, BrokenInvariant, isNoSpace, lacksSpace, nullOnError, Rejection, throwIfBroken } from "./errors.ts";
+export { isNoSpace, lacksSpace, Rejection } from "./errors.ts";
 export { type HolderOf, itemsOfHeaviestHolder, UsageTally } from "./fair-share.ts";
 export { escaped, losslessText, quoted } from "./go-quoting.ts";
 export { Intervals } from "./intervals.ts";

@@ -1,5 +1,5 @@
 /** Keeps an operation that is retried from logging the same error at every attempt. */
-import { throwIfBroken } from "./errors.ts";
+import { throwIfBroken } from "./assert.ts";
 import type { Log } from "./io-interfaces.ts";
 
 /** Takes the error of a failed attempt, or null after a success. */

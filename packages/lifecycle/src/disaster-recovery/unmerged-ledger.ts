@@ -10,6 +10,7 @@
  * of the record's writes.
  */
 import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
+import { assert } from "@quorate/platform";
 import { UNMERGED_MAX, withoutMerged, withRecord } from "./unmerged-writes.ts";
 
 export interface Ledger {
@@ -43,7 +44,10 @@ export function withDismissal(
   leftAtMs = 0,
 ): Ledger {
   const kept = withoutMerged(ledger.open, clusterId, revision, peerUrl, leftAtMs);
-  return ledger.open.filter((each) => !kept.includes(each)).reduce(withDismissed, ledger);
+  const result = ledger.open.filter((each) => !kept.includes(each)).reduce(withDismissed, ledger);
+  const areOthersOpen = kept.every((each) => result.open.includes(each));
+  assert(areOthersOpen, "a dismissal closes only the records that it selects");
+  return result;
 }
 
 /**

@@ -2,7 +2,7 @@
  * Fences the witness of a cluster that a recovery replaces. An old member and the witness are a quorum, so they would be
  * a second cluster until that member reaches the new one. Members never create a record, so deleting it prevents that.
  *
- * Invariants:
+ * Guarantees, which cluster-recreation.test.ts, force-new-cluster.test.ts and tests/witness-recovery.test.ts check:
  * - the record is deleted before the recovery takes effect. A crash in between leaves the old cluster with all its data,
  *   and the recovery can be repeated;
  * - a recovery from a copy deletes nothing, because it may be a drill beside the running cluster;

@@ -3,7 +3,7 @@
  * a voter without data, so half of the voting members can acknowledge writes that the other half never sees. Only the
  * witness's record can rule that out.
  *
- * Invariant: a record that members would reject proves nothing.
+ * Guarantees, which witness-loss.test.ts checks: a record that members would reject proves nothing.
  */
 import { hasMajority, type LogEnd, PRESUMED_WITNESS } from "@quorate/health";
 import type { Member, Witness } from "@quorate/membership";

@@ -5,6 +5,7 @@
  * Invariant: the first key seen for a member ID is never replaced. An attacker with the old CA key who takes over the address
  * of a stopped member can present a valid certificate there, but not with that member's key.
  */
+import { assert } from "@quorate/platform";
 
 /** A small file that is replaced atomically. Both methods may throw system errors. */
 export interface KeysFile {
@@ -46,6 +47,8 @@ export class MemberKeys {
     const hasChanged = key !== presented;
     if (known?.hasChanged === hasChanged) return;
     const keys = new Map([...this.#keys].filter(([each]) => !isRemoved(each))).set(id, { key, hasChanged });
+    for (const [each, seen] of keys)
+      assert((this.keyOf(each) || seen.key) === seen.key, "a member keeps its first key");
     this.#file.write(
       [...keys].map(([each, seen]) => `${each} ${seen.key}${seen.hasChanged ? " changed" : ""}\n`).join(""),
     );

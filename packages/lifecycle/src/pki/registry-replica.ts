@@ -1,13 +1,14 @@
 /**
  * One machine's copy of the certificate registry, in memory and on disk.
  *
- * Invariants:
- * - `current` includes `stored`, and both only grow. A merge takes effect in `current` at once, so a full disk does not
- *   delay a revocation.
+ * Invariant: `current` includes `stored`, and both only grow.
+ *
+ * Guarantees, which registry-service.test.ts checks:
+ * - A merge takes effect in `current` at once, so a full disk does not delay a revocation.
  * - A replica whose file was lost writes nothing until {@link RegistryReplica.recovered} is called. Otherwise a restart
  *   would take a partial registry for the whole.
  */
-import { type Log, throwIfBroken } from "@quorate/platform";
+import { assert, type Log, throwIfBroken } from "@quorate/platform";
 import { Registry, type RegistryParts } from "./registry.ts";
 import { digestIn, encodeRegistry } from "./registry-codec.ts";
 import type { RegistryStorage } from "./registry-deps.ts";
@@ -143,6 +144,8 @@ export class RegistryReplica {
     if (this.#loss !== null || this.#isClosed) return false;
     if (!this.isDirty) return true;
     const registry = this.#current;
+    assert(registry.shedUntilMs >= this.#stored.shedUntilMs, "a write brings back no credential that was shed");
+    assert(registry.rotation !== null || this.#stored.rotation === null, "a write keeps the stored rotations");
     const version = this.#versionOf(registry);
     try {
       await this.#storage.save(version.encoded);

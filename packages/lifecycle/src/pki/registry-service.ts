@@ -11,7 +11,7 @@
  *   before the member caught up with its cluster (registry-quorum.ts), or on an observer that reaches only
  *   voters of an earlier release.
  */
-import { Intervals } from "@quorate/platform";
+import { assert, Intervals } from "@quorate/platform";
 import type { Registry, Revocation, RevocationTarget } from "./registry.ts";
 import type { RegistryDeps, RegistryMember, RegistryRequest, RegistryResponse } from "./registry-deps.ts";
 import { type RegistryCaller, RegistryFeed } from "./registry-feed.ts";
@@ -255,6 +255,9 @@ export class RegistryService {
         };
         if (this.#phase !== "stopped" && all.some(isAwaited)) return;
         this.#waiters.delete(check);
+        const voters = all.filter(({ role }) => role === "voter");
+        const storedCount = voters.filter(({ state }) => state === "confirmed").length;
+        assert(!hasQuorum || 2 * storedCount > voters.length, "a majority of the voters store what a quorum holds");
         resolve({ hasQuorum, holders: all.map(({ role, id, name, state }) => ({ role, id, name, state })) });
       };
       this.#waiters.add(check);
@@ -348,6 +351,7 @@ export class RegistryService {
     const isEnough = hasMajority || (this.#phase === "syncing" && (await this.#pullThroughVoter()));
     this.#isAttemptingSync = false;
     if (!isEnough || this.#phase !== "syncing") return;
+    assert(this.#hasCaughtUp, "the registry is synced only after the member has caught up");
     if (this.loss !== null) {
       this.#replica.recovered();
       this.#deps.log.info("fetched the lost certificate registry from the voters");

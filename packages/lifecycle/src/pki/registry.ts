@@ -15,6 +15,7 @@
  *
  * All IDs and fingerprints are lower-case hexadecimal. All times are in milliseconds since 1970.
  */
+import { assert } from "@quorate/platform";
 import { canonicalJson } from "./canonical-json.ts";
 import type { CredentialKind, Issued, Revocation, RevocationTarget } from "./registry-records.ts";
 import { isCaDropped, mergeRotations, type Rotation } from "./rotation.ts";
@@ -86,6 +87,9 @@ export class Registry implements RegistryParts {
     const revocations = union(kept, added.revocations.filter(isNeeded), orderOfRevocations, compareJson);
     const issued = union(this.issued, added.issued, orderOfIssued, compareVersions);
     const unknown = mergeUnknown(this.unknown, other.unknown);
+    assert(!hasSameRules || revocations.length >= this.revocations.length, "only a new rule sheds a revocation");
+    for (const name in other.unknown)
+      assert(Object.hasOwn(unknown, name), "a merge keeps the fields of later releases");
     const isRestSame = hasSameRules && revocations === this.revocations && isSameJson(unknown, this.unknown);
     if (isRestSame && issued === this.issued) return this;
     const merged = new Registry({ issued, revocations, shedUntilMs, rotation, unknown });

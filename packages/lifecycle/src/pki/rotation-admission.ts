@@ -4,10 +4,12 @@
  * A member that was down during a rotation still trusts the old CA, and may still list a removed voter. So an attacker with
  * that voter's disk can hand it a forged rotation, and the other members then fetch the forgery from it.
  *
- * Invariants:
- * - A rotation's plan, with its pins, is accepted only if the new CA's key has signed it.
- * - Once a rotation is known to have reached {@link Phase.Retired}, no older key can introduce a CA that replaces it.
+ * Invariant: a rotation's plan, with its pins, is accepted only if the new CA's key has signed it, and is never replaced.
+ *
+ * Guarantees, which rotation.test.ts checks: once a rotation is known to have reached {@link Phase.Retired}, no older
+ * key can introduce a CA that replaces it.
  */
+import { assert } from "@quorate/platform";
 import { canonicalJson } from "./canonical-json.ts";
 import {
   type Ca,
@@ -71,6 +73,8 @@ export function admitRotations(
     if (before !== undefined || Object.keys(crossCertificates).length > 0)
       admitted.set(fingerprint, { ...rotation, plan, signature, crossCertificates });
   }
+  for (const [ca, { plan }] of Object.entries(known))
+    assert(admitted.get(ca)?.plan === plan, "a fetched rotation replaces no signed plan");
   const settled = successionOf(own, ownCa)?.settled.fingerprint;
   const descendsFrom = (ca: string, ancestor: string): boolean => {
     const ancestors = new Set([ca]);

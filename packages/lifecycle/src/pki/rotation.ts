@@ -8,6 +8,7 @@
  *
  * Invariant: every field only grows in a merge, so no phase moves backwards and no removed member's pin comes back.
  */
+import { assert } from "@quorate/platform";
 import { canonicalJson } from "./canonical-json.ts";
 import type { Presented } from "./registry-records.ts";
 
@@ -116,7 +117,14 @@ export interface CaSuccession {
 
 /** Merges two states. The merge is commutative, associative and idempotent. Null is the empty state. */
 export function mergeRotations(a: Rotation | null, b: Rotation | null): Rotation | null {
-  return a === null || b === null ? (a ?? b) : (join(a, b) as Rotation);
+  if (a === null || b === null) return a ?? b;
+  const merged = join(a, b) as Rotation;
+  for (const [ca, { phase, progress }] of [a, b].flatMap(({ rotations }) => Object.entries(rotations))) {
+    const result = merged.rotations[ca]!;
+    assert(result.phase >= phase, "no phase of a rotation moves backwards");
+    for (const id in progress) assert(result.progress[id]! >= progress[id]!, "no member's progress moves backwards");
+  }
+  return merged;
 }
 
 /**

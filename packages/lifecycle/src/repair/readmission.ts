@@ -10,8 +10,8 @@
  *   that the operator has passed to --join.
  * - With --join-secret, whatever the cause, it waits until a voter issues it a join token.
  *
- * Invariant: the member's files are not moved until the member is admitted. readmission.test.ts checks that for every
- * combination of responses.
+ * Guarantees, which readmission.test.ts checks for every combination of responses: the member's files are not moved
+ * until the member is admitted.
  */
 import type { Member } from "@quorate/membership";
 import type { RejoinCause } from "../supervisor/actions.ts";

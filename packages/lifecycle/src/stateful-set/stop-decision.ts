@@ -2,8 +2,8 @@
  * Decides whether a pod of a StatefulSet can stop without costing its cluster the quorum. quorum-guard.ts collects the
  * inputs.
  *
- * Invariant: a voter that its cluster needs for a quorum stops only if waiting cannot help, because the StatefulSet is
- * too small to tolerate a restart or is being shut down. quorum-guard.test.ts checks that with whole clusters.
+ * Guarantees, which quorum-guard.test.ts checks with whole clusters: a voter that its cluster needs for a quorum stops
+ * only if waiting cannot help, because the StatefulSet is too small to tolerate a restart or is being shut down.
  */
 
 /**

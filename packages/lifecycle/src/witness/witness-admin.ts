@@ -4,7 +4,7 @@
  *   check the members ─▶ test the storage ─▶ create the record ─▶ remove the old witness ─▶ add the new one
  *                                        ─▶ wait until every voter uses it ─▶ delete the records of removed witnesses
  *
- * Invariants:
+ * Guarantees, which witness-admin.test.ts checks:
  * - a record is created once, under a new random ID, and before that ID is proposed. So an interruption at any step
  *   leaves at worst an unused record, or a cluster without a witness, and the operation can be repeated;
  * - a witness is removed only while the responding voters are a quorum without it;

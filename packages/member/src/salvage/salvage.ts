@@ -15,7 +15,7 @@
  *
  * As always with `cluster rescue`, entries that the member did not know to be committed are applied too.
  *
- * Invariants:
+ * Guarantees, which salvage.property.test.ts and salvage.test.ts check:
  * - the {@link Loss} covers every key that differs from what intact files would have produced;
  * - no user has access to the result that they did not have on the member (lost-auth-and-leases.ts);
  * - a backup or a donor is used only if nothing in the member's files contradicts it.

@@ -11,7 +11,7 @@
  *     mended/    the same database, complete and durable. Once this directory exists, every start performs the remaining steps:
  *                  adjust the WAL to the new database ─▶ move the corrupt one into mended/ ─▶ move the new one out ─▶ remove mended/
  *
- * Invariants:
+ * Guarantees, which tests/faults/bit-rot.test.ts checks:
  * - the corrupt database is untouched until an intact database is durable next to it, and the WAL can continue from
  *   that database;
  * - a corrupt database is never passed on. A member that knows of its corruption declines to be a donor, and any other

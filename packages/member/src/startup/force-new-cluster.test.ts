@@ -27,9 +27,13 @@ function force(machine: SimulatedMachine, forceNewCluster = true): void {
 }
 
 /** Restarts one machine of a cluster on its own platform, where no peer responds. */
-async function startAlone(machine: SimulatedMachine, survivors: readonly Survivor[] = []): Promise<() => void> {
+async function startAlone(
+  machine: SimulatedMachine,
+  survivors: readonly Survivor[] = [],
+  hooks: { onForcing?: () => void } = {},
+): Promise<() => void> {
   const platform = new ManualPlatform();
-  const opening = machine.openOver({ clock: platform, timers: platform, survivors });
+  const opening = machine.openOver({ clock: platform, timers: platform, survivors, ...hooks });
   opening.catch(() => {});
   for (let i = 0; i < 100; i++) {
     machine.disk.runPending();
@@ -211,6 +215,20 @@ test("a forced member continues without the witness of its cluster", async () =>
   await startAlone(machine);
   const { state, consensus } = machine.member;
   assert.deepEqual([state.membership.witness, state.confState.voters, consensus.isLeader], [null, [machine.id], true]);
+});
+
+test("a crash while the old witness is being fenced leaves the old cluster as it was", async () => {
+  const cluster = await SimulatedCluster.serving(2);
+  cluster.addWitness();
+  const [machine] = cluster.followers as [ClusterMachine];
+  machine.crash();
+  force(machine);
+  const crash = (): never => assert.fail("crashed");
+  await assert.rejects(startAlone(machine, [], { onForcing: crash }), /crashed/);
+  force(machine, false);
+  await startAlone(machine);
+  assert.equal(memberCount(machine), 2);
+  assert.notEqual(machine.member.state.membership.witness, null);
 });
 
 test("a witness counts from the entry that adds it until its removal is known to be committed", async () => {

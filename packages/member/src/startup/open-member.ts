@@ -6,8 +6,9 @@
  *   createWal ──▶ an empty WAL with the identity ── a crash may happen here ──▶ openMember writes a new cluster's initial
  *                                                        entries; a joining member waits for the leader's entries
  *
- * Invariants:
- * - the database is never ahead of the WAL: a WAL that ends before the database's applied index is rejected;
+ * Invariant: the database is never ahead of the WAL. A WAL that ends before the database's applied index is rejected.
+ *
+ * Guarantees, which snapshot-installation.test.ts, open-data-directory.test.ts and member.test.ts check, in this order:
  * - a crash during a snapshot installation leaves several databases. The oldest one that has reached the WAL's newest
  *   snapshot marker is used, because a marker is written only after its database is durable;
  * - a WAL that belongs to a different member than the database is rejected, and nothing on disk is changed;
@@ -17,7 +18,7 @@
 import { type Member as ClusterMember, idText, tooOldMessage, VERSIONS, type Witness } from "@quorate/membership";
 import { Backend, type Storage } from "@quorate/mvcc";
 import type { Clock, Disk, Log, Random, Timers } from "@quorate/platform";
-import { settled } from "@quorate/platform";
+import { assert, settled } from "@quorate/platform";
 import { index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
 import { type Replay, Wal, WalSnapshotMissingError } from "@quorate/wal";
 import { entriesOf, RaftLogStorage } from "../consensus/raft-log-storage.ts";
@@ -223,6 +224,7 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     // the WAL. The only other database is from a received snapshot that was never installed.
     throw new WalSnapshotMissingError(settings.walDirectory, least.flushedIndex, replay.snapshotMark!.index);
   }
+  assert(used.flushedIndex <= replay.lastIndex, "the database is never ahead of the WAL");
   for (const { storage } of candidates) if (storage !== used.storage) databases.discard(storage);
   resources.storages = [used.storage];
 

@@ -9,10 +9,12 @@
  * list, and only a limited number are failed per event-loop turn, because a client can give any number of calls the
  * same deadline.
  *
- * Invariants: a call is in at most one list; a call never expires before its deadline, and at most a slot plus the
+ * Invariant: a call is in at most one list.
+ *
+ * Guarantees, which deadlines.test.ts checks: a call never expires before its deadline, and at most a slot plus the
  * timer's delay after it.
  */
-import type { Clock, Timer, Timers } from "@quorate/platform";
+import { assert, type Clock, type Timer, type Timers } from "@quorate/platform";
 
 /** The fields of a call that the timer wheel uses. `deadlineSlot` is -1 while the call is in no list. */
 export interface Timed {
@@ -63,6 +65,7 @@ export class Deadlines {
   }
 
   #put(call: Timed, slot: number): void {
+    assert(call.deadlineSlot === -1, "a call is in at most one list of the timer wheel");
     const first = this.#slots[slot] ?? null;
     call.deadlineSlot = slot;
     call.deadlineBefore = null;

@@ -12,6 +12,7 @@
  * side announced. After an HpackError the table is out of sync with the peer's, so the connection must close with
  * COMPRESSION_ERROR.
  */
+import { assert } from "@quorate/platform";
 import { FieldKind, HeaderField, STATIC_FIELDS, STATIC_TABLE_SIZE } from "./header-field.ts";
 import { huffmanDecode } from "./huffman.ts";
 
@@ -210,6 +211,7 @@ export class HpackDecoder {
     this.#ring[this.#newest] = field;
     this.#count++;
     this.#sizeBytes += field.sizeBytes;
+    assert(this.#sizeBytes <= this.#limitBytes, "the HPACK table stays within the size that the peer has set");
   }
 
   #evict(downToBytes: number): void {

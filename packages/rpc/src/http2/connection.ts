@@ -6,6 +6,7 @@
  * Invariants: every stream leaves the table exactly once, with `isGone` set; windows never exceed 2^31-1.
  */
 import type { Duplex } from "node:stream";
+import { assert } from "@quorate/platform";
 import { type FieldSink, HpackDecoder, HpackError } from "../hpack/decoder.ts";
 import { type RpcLimits, WINDOW_BYTES_MAX } from "../limits.ts";
 import {
@@ -109,6 +110,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
   protected abstract peerSettings(id: number, value: number): void;
 
   protected addStream(stream: Stream): void {
+    assert(!stream.isGone, "a stream that is gone never enters the table");
     this.streams.add(stream);
     this.#latest = stream;
     this.#streamsOpened++;

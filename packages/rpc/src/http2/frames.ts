@@ -7,7 +7,7 @@
  *   │ payload length (24)   │ type  │ flags │ R │ stream identifier (31)     │ payload ...
  *   └───────────────────────┴───────┴───────┴───────────────────────────────┘
  */
-import { NO_BYTES } from "@quorate/platform";
+import { assert, NO_BYTES } from "@quorate/platform";
 import type { Output } from "./output-buffer.ts";
 
 export const FrameType = {
@@ -258,6 +258,7 @@ export class FrameReader {
   }
 
   #keep(chunk: Buffer, start: number, end: number): void {
+    assert(this.#tornBytes === 0, "a partial frame is delivered before the next is buffered");
     const held = end - start;
     let needed: number = FRAME_HEADER_BYTES;
     if (held >= FRAME_HEADER_BYTES) {

@@ -5,7 +5,8 @@
  *                                                   │ no                      │ error
  *                                                   └─▶ reopen ◀── 500 ms ── keep the lines, close
  *
- * Invariants: lines are written in order, and none twice. A line that was only partly written is written again in full.
+ * Guarantees, which audit-writer.test.ts checks: lines are written in order, and none twice. A line that was only partly
+ * written is written again in full.
  */
 import { type Batch, LineQueue } from "@quorate/member/audit";
 import { type Clock, sleep, type Timer, type Timers } from "@quorate/platform";

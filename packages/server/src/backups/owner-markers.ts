@@ -10,7 +10,7 @@
  * The marker of an encrypted backup has `.age` after the cluster ID, and the first bytes of the file's last 32 in place
  * of the digest. Earlier releases ignore such a marker, and so do not delete it as an orphan.
  *
- * Invariants:
+ * Guarantees:
  * - a marker is written before its backup and deleted after it, so a crash never leaves a backup without its marker;
  * - after writing its marker, a writer lists the markers for that name and proceeds only if there is no other, so two
  *   writers never share a name;

@@ -6,9 +6,9 @@
  *   member/ and the WAL's directory  held open, which tells a moved or unmounted directory from a deleted one
  *   identity, markers, authority/    small files that many places rewrite: their contents are kept in memory
  *
- * Invariant: the member's own changes raise no alarm. The disk reports a file before it renames or removes it, and the
- * database reports what its writer thread changes. Only {@link HeldFiles.findLoss} decides, on the event loop, where
- * those reports cannot be out of date.
+ * Guarantees, which held-files.test.ts checks: the member's own changes raise no alarm. The disk reports a file before
+ * it renames or removes it, and the database reports what its writer thread changes. Only {@link HeldFiles.findLoss}
+ * decides, on the event loop, where those reports cannot be out of date.
  */
 import { type BigIntStats, closeSync, constants, existsSync, fstatSync, readdirSync, stat } from "node:fs";
 import { readdir, readFile } from "node:fs/promises";

@@ -7,11 +7,13 @@
  *   member/wal, from etcd's last snapshot marker   ─▶ member/wal     the entries, applied or not, and the hard state
  *
  * Invariants:
- * - everything is validated before the directory gets its final name: data that startup would reject, and entries that
- *   could not be applied, are rejected here;
  * - nothing that etcd made durable is lost: the Raft log reaches at least the indexes in the database and the hard
  *   state;
- * - the imported member refuses to start if its WAL exists but its database is missing;
+ * - the imported member refuses to start if its WAL exists but its database is missing.
+ *
+ * Guarantees, which import-etcd.test.ts checks:
+ * - everything is validated before the directory gets its final name: data that startup would reject, and entries that
+ *   could not be applied, are rejected here;
  * - the members are those that etcd ran with, whatever its tables say, or the directory is rejected
  *   (import-etcd-membership.ts).
  */
@@ -31,7 +33,7 @@ import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error
 import { AppliedState, confStateIn, correctionsOf, membershipIn, type Platform } from "@quorate/member";
 import { type MemberList, rolesOf, rolesText } from "@quorate/membership";
 import { BboltStorage } from "@quorate/mvcc";
-import { type Disk, type Log, silentLog } from "@quorate/platform";
+import { assert, type Disk, type Log, silentLog } from "@quorate/platform";
 import { EMPTY_CONF_STATE, index, type Snapshot, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { storageMachine } from "../storage/storage-threads.ts";
@@ -99,10 +101,14 @@ export async function writeMember(
   walDirectory: string,
   platform: Platform,
 ): Promise<MigrationSummary> {
+  const { start, entries, hardState, appliedIndex } = source;
+  assert(start.index + entries.length >= hardState.commit, "the imported log reaches what etcd has committed");
+  assert(start.index <= appliedIndex, "the imported log continues from the database");
+  assert(start.index > 0 || appliedIndex === 0, "the imported log cannot stand in for a lost database");
   const revision = await importDatabase(source, `${memberDirectory}/db`, platform);
   const { memberId, clusterId } = source.log.identity;
   await writeWal(walDirectory, { kind: "new", memberId, clusterId, members: [], token: "" }, source, platform);
-  return { memberId, clusterId, revision, appliedIndex: source.appliedIndex, lastIndex: source.lastIndex };
+  return { memberId, clusterId, revision, appliedIndex, lastIndex: source.lastIndex };
 }
 
 /** The contents of etcd's data directory. Everything except the database rows has been validated. */

@@ -6,7 +6,7 @@
  *     snapshot ─▶ member/db    the file's contents, with new members, indexes and configuration
  *                 member/wal   a snapshot marker instead of the entries that add the members
  *
- * Invariants:
+ * Guarantees, which restore-snapshot.test.ts and tests/snapshots.test.ts check:
  * - the data directory appears atomically and durably, or not at all; the snapshot is never modified;
  * - the Raft log starts after the restored state, which no entry contains. So a member that joins later receives a
  *   snapshot, and a member that has lost its database refuses to start instead of starting empty;

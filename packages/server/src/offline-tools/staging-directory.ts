@@ -6,7 +6,7 @@
  *   <data-dir>/.unfinished/data/member ─▶ <data-dir>/member    if it exists and is empty; it may be a mount point
  *   <wal-dir>.unfinished/log           ─▶ <wal-dir>            first, if the WAL is outside of the data directory
  *
- * Invariants:
+ * Guarantees, which staging-directory.test.ts checks:
  * - each `.unfinished` is locked by the process that uses it: a second process is rejected, and removes nothing;
  * - the next attempt removes whatever a killed process has left, including a WAL that was already renamed. A marker
  *   file in the data directory's `.unfinished` identifies that WAL directory, so that no other directory is mistaken

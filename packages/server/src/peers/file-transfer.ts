@@ -3,7 +3,7 @@
  * member's database, or a saved copy of its key index. The trailer X-Quorate-Crc32 holds the CRC-32 of the entire body,
  * as eight hex digits. etcd neither sends nor reads this trailer, and a body with a Content-Length has no trailers.
  *
- * Invariants:
+ * Guarantees, which file-transfer.test.ts and peers/transport.test.ts check:
  * - each side holds two buffers: one is being written while the other fills;
  * - if the file does not have the expected size, the body gets no trailer and is not terminated, so the receiver cannot
  *   mistake it for complete;

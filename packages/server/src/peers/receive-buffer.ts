@@ -4,6 +4,7 @@
  * Invariant: memory use grows with the bytes received, not with the length that a frame declares. A large range does
  * get a full-size buffer early, but the operating system commits memory only for the part that has been written.
  */
+import { assert } from "@quorate/platform";
 
 /** A frame declares a length above the decoder's limit. The message is etcd's. */
 export class FrameTooLarge extends Error {
@@ -119,6 +120,7 @@ export class ReceiveBuffer {
       this.skip(count);
       return view;
     }
+    assert(count <= this.#length, "a range is copied only when all of it has arrived");
     // Avoid Buffer's shared pool, because a retained part of a message would keep an entire pool slab in memory.
     const whole = Buffer.allocUnsafeSlow(count);
     this.#copyTo(whole, count);

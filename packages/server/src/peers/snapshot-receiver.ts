@@ -3,9 +3,11 @@
  *
  *   message ──▶ checks ──▶ file tmpN, chunk by chunk ──▶ checksum ──▶ <index>.snap.db ──▶ member
  *
- * Invariants:
+ * Invariant: there is at most one transfer per index, and INCOMING_SNAPSHOTS in total.
+ *
+ * Guarantees, which peers/transport.test.ts checks:
  * - a file with the final name is complete; a failed transfer or a rejected snapshot leaves no file;
- * - there is at most one transfer per index, and INCOMING_SNAPSHOTS in total; a stalled transfer is aborted.
+ * - a stalled transfer is aborted.
  *
  * The file is not fsynced, and most of it never reaches the disk: the member builds a database from it, fsyncs that,
  * and removes the file (member/src/snapshots/snapshot-installation.ts). A file left by a crash is removed at the next
@@ -13,7 +15,7 @@
  */
 import type { IncomingMessage } from "node:http";
 import { idText } from "@quorate/membership";
-import { throwIfBroken } from "@quorate/platform";
+import { assert, throwIfBroken } from "@quorate/platform";
 import { MalformedMessage, type Message, MessageType, messageSizeBytes, messageTypeName, NO_NODE } from "@quorate/raft";
 import { type HttpResponse, text } from "../http/responses.ts";
 import { UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
@@ -103,6 +105,7 @@ export class SnapshotReceiver {
     };
     if (this.#indexes.has(index)) return notSaved("it is being received already");
     this.#indexes.add(index);
+    assert(this.#indexes.size <= INCOMING_SNAPSHOTS, "the number of incoming snapshots is limited");
     try {
       const fields = { "remote-snapshot-sender-id": idText(message.from), "incoming-snapshot-index": index };
       log.info("receiving database snapshot", fields);

@@ -5,7 +5,7 @@
  *   Member ── send, flush ──▶ PeerTransport ─▶ Peer ─▶ streams they dialed, single requests, snapshots ~~▶ members
  *   Member ◀── step … ─────── PeerTransport ◀─ streams we dialed, the peer port ◀~~~~~~~~~~~~~~~~~~~~~~~~ members
  *
- * Invariants:
+ * Guarantees, which transport.test.ts checks:
  * - the member's callbacks are never called reentrantly: events that occur while it calls the transport are delivered
  *   in the next event-loop turn;
  * - a message reaches Raft only if it is addressed to this member, its type is a network type, its sender was not

@@ -3,7 +3,8 @@
  * certificate of the built-in CA, on every port and in both directions. It keeps the admitted connections, and closes
  * those that a later registry rejects.
  *
- * Invariant: a connection is checked and tracked in one step, so no change of the registry can fall in between.
+ * Guarantees, which registry-gate.test.ts checks: a connection is checked and tracked in one step, so no change of the
+ * registry can fall in between.
  */
 
 import type { X509Certificate } from "node:crypto";

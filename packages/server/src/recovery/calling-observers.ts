@@ -2,7 +2,8 @@
  * Finds the observers of a cluster whose members are all stopped. No member list names them, but an observer without a
  * leader asks every member's peer URL once a second whether the cluster was replaced, and says where it serves.
  *
- * Invariant: on a TLS port, a caller counts only with a certificate that the member would have admitted.
+ * Guarantees, which calling-observers.test.ts checks: on a TLS port, a caller counts only with a certificate that the
+ * member would have admitted.
  */
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";

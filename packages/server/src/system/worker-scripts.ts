@@ -2,8 +2,8 @@
  * Locates the scripts of worker threads and child processes. A member may start them long after its own start, when an
  * upgrade may have removed or replaced its installation: `nvm uninstall` removes global packages along with Node.
  *
- * Invariant: a process runs only workers of its own build. A worker of another build might misread its messages or the
- * database.
+ * Guarantees, which tests/removed-installation.test.ts checks: a process runs only workers of its own build. A worker of
+ * another build might misread its messages or the database.
  *
  * The names of the compiled scripts, and of all files that they import, therefore contain a hash of the workers' code
  * (build/build.js). The build also packs the scripts into an archive with that hash in its name. The process keeps the

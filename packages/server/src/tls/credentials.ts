@@ -9,7 +9,7 @@
  *                        └── changed: read, check ── valid ──┘   new ticket keys
  *                                               └─── invalid ──▶ one warning; that file's previous contents stay in use
  *
- * Invariants:
+ * Guarantees, which credentials.test.ts and tests/tls.test.ts check:
  * - a certificate and its key always match, and are replaced together: while only one has changed, both old ones stay
  *   in use;
  * - every loaded certificate and the revocation list are intact;

@@ -10,7 +10,8 @@
  *     o1.observer/      the data directory of an observer (read replica); no member can have such a name
  *     aside/            the data directories of removed members (member-slots.ts)
  *
- * Invariants, once the cluster has formed (all members have been ready at the same time):
+ * Guarantees, once the cluster has formed (all members have been ready at the same time), which
+ * tests/cluster-command.test.ts and tests/local-cluster-changes.test.ts check:
  * - Ports never change, because the members identify each other by peer URL.
  * - A member that has lost its data is never restarted. It has forgotten its votes and the entries that it had
  *   acknowledged, so it could help to elect a second leader or undo acknowledged writes.
