@@ -587,20 +587,18 @@ test("a stream's idle timeout is the read timeout, and three heartbeats are sent
   a.transport.removePeer(3n);
   mute.close();
 
-  const socket = await nonReadingDialer(a, "msgapp");
-  const heardMs: number[] = [];
-  const head = once(socket, "data");
-  socket.resume();
-  await head;
-  await new Promise<void>((resolve) => {
-    socket.on("data", () => {
-      if (heardMs.push(performance.now() * speed) === 4) resolve();
-    });
-  });
-  const betweenMs = (heardMs[3]! - heardMs[0]!) / 3;
+  let heardMs: number[] = [];
+  // The sped-up clock makes a short pause of this process look like a lost connection, so the dial may be repeated.
+  while (heardMs.length < 5) {
+    const socket = await nonReadingDialer(a, "msgapp");
+    heardMs = [];
+    socket.on("data", () => heardMs.push(performance.now() * speed) === 5 && socket.destroy());
+    await new Promise((resolve) => socket.resume().on("close", resolve));
+  }
+  // The first chunk is the response's head.
+  const betweenMs = (heardMs[4]! - heardMs[1]!) / 3;
   // With the default of five seconds, a heartbeat would come every 1,667 ms. The first one may be read late.
   assert.ok(betweenMs > 2500, `a heartbeat each ${betweenMs} ms`);
-  socket.destroy();
 });
 
 test("a stalled write fails after the write timeout, regardless of the read timeout", async () => {
