@@ -131,6 +131,10 @@ test("after --force-new-cluster, a merge closes only the records of holders that
     const members = [{ id, name: "", peerUrls: [urlOf(at)], clientUrls: [], isLearner: false }];
     return recordsOfCopy(known, { clusterId: 0xc1n, memberId: id, members }, currentIds).map(({ peerUrl }) => peerUrl);
   };
+  const observer = { clusterId: 0xc1n, memberId: 9n, members: [] };
+  const observed = { ...recordOf(9, unrelated), lastEntry: { term: 7, index: 8 } };
+  assert.deepEqual(recordsOfCopy([...known, observed], observer, ["1"], observed.lastEntry), [observed]);
+  assert.deepEqual(recordsOfCopy([...known, observed], observer, ["1"], { term: 7, index: 7 }), []);
   assert.deepEqual(endedBy(1n, 1), []);
   assert.deepEqual(endedBy(2n, 2), [urlOf(2), urlOf(3)]);
   assert.deepEqual(endedBy(4n, 4), [urlOf(4)]);

@@ -21,7 +21,8 @@ import type { Lineage, LineagePoint, RescuedFork } from "./lineage.ts";
 
 /**
  * The HTTP header in which a member sends its revision and Raft log {@link Position}, as
- * "revision,term,index,appliedIndex,authVersion".
+ * "revision,term,index,appliedIndex,authVersion". An observer that asks about its cluster's predecessor appends "@" and
+ * the ID of its own cluster, to which the position belongs.
  */
 export const POSITION_HEADER = "x-quorate-position";
 
@@ -152,11 +153,7 @@ function writesBeyondFork(point: RescuePoint, fork: RescuedFork, caller: OldCall
  */
 export function unmergedOfRival(own: HistoryView, { history }: HistoryView, caller: OldCaller): UnmergedWrites | null {
   const { clusterId } = caller;
-  if (clusterId !== own.clusterId) {
-    const rescue = { shared: 0, rescued: 0, first: 1, sharedAuthVersion: caller.authVersion };
-    const record = writesBeyond({ clusterId, upTo: { term: 0, index: 0 }, rescue }, caller);
-    return record && { ...record, cause: "secondRecovery" };
-  }
+  if (clusterId !== own.clusterId) return unmergedOfSecondRecovery(caller);
   const { fork, unusedAtRevision: rescued } = own.history ?? {};
   if (fork === undefined || rescued === undefined) return null;
   // True if --force-new-cluster was run separately on two members: one became this cluster, and the other became the
@@ -176,6 +173,13 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
   const upTo = isSibling || !isRelated ? { term: 0, index: 0 } : fork.upTo;
   const record = writesBeyond({ clusterId, upTo, rescue }, caller);
   return record && { ...record, cause: "force" };
+}
+
+/** Returns a record of all that `caller` holds, whose cluster has no Raft log in common with this one; null if nothing. */
+export function unmergedOfSecondRecovery(caller: OldCaller): UnmergedWrites | null {
+  const rescue = { shared: 0, rescued: 0, first: 1, sharedAuthVersion: caller.authVersion };
+  const record = writesBeyond({ clusterId: caller.clusterId, upTo: { term: 0, index: 0 }, rescue }, caller);
+  return record && { ...record, cause: "secondRecovery" };
 }
 
 /**
@@ -241,7 +245,7 @@ export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | 
  * Selects the records that `cluster merge` may close after it has copied the writes of one old data directory into the
  * running cluster. Each record in `known` names an old member that holds writes which the running cluster lacks.
  * Returns, in order, the records whose member has the same Raft history as the merged directory. `currentIds` has the
- * hexadecimal member IDs of the running cluster.
+ * hexadecimal member IDs of the running cluster. `lastEntry` is the end of the directory's Raft log.
  *
  * Matching by cluster ID is not enough, because --force-new-cluster keeps that ID. The running cluster, and any other
  * cluster created with that flag, may have the same ID as the merged directory but different writes.
@@ -250,11 +254,15 @@ export function recordsOfCopy(
   known: readonly UnmergedWrites[],
   { clusterId, memberId, members }: Pick<CachedMemberList, "clusterId" | "memberId" | "members">,
   currentIds: readonly string[],
+  lastEntry?: LogEnd,
 ): UnmergedWrites[] {
   const records = known.filter((each) => each.clusterId === idText(clusterId));
   if (records.every(({ cause }) => cause !== "force")) return records;
-  const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls ?? [];
-  const own = records.find(({ peerUrl }) => peerUrls.includes(peerUrl));
+  const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls;
+  // No member list has an observer's URL, so only the end of its Raft log identifies its record.
+  const own = records.find((each) =>
+    peerUrls ? peerUrls.includes(each.peerUrl) : lastEntry && compareLogEnds(each.lastEntry, lastEntry) === 0,
+  );
   if (own === undefined || currentIds.includes(idText(memberId))) return [];
   // `own` is the record of the member whose data directory was merged. Index 0 means that this directory has no Raft
   // log in common with the running cluster. It is then unknown whether the directory also contains the other old

@@ -237,6 +237,18 @@ test("a caller with a revoked certificate gets no profile of its own history, an
   );
 });
 
+test("an observer of another recovery of the same cluster is recorded before it hears of this one", () => {
+  const own = memberIn(new Map(), { id: 9n, clusterId: 0xdn, memberIds: [9n], history: RESCUE, isRescued: true });
+  for (const clusterId of ["d", "no ID", "e"]) {
+    const sender = { clusterId: "c", memberId: "5", peerUrl: "https://o:2379", position: `1010,2,4,4,2@${clusterId}` };
+    assert.equal(own.monitor.noticeFor(sender, true)?.clusterId, "d");
+  }
+  assert.deepEqual(
+    own.records.map(({ clusterId, peerUrl, revision, cause }) => [clusterId, peerUrl, revision, cause]),
+    [["e", "https://o:2379", 1010, "secondRecovery"]],
+  );
+});
+
 const NEWS: Supersession = { clusterId: "d", by: "rescue", atMs: 1, memberId: "a" };
 
 /** Creates member 1 of a replaced cluster, whose requests to member 2 have this outcome. */

@@ -24,8 +24,15 @@ import { assert, Backoff } from "@quorate/platform";
 import { isoTimeText } from "@quorate/platform/formats";
 import { AddressFence } from "../address/address-fence.ts";
 import { lineageOf, type Supersession, supersessionFor } from "../disaster-recovery/lineage.ts";
-import { positionIn, positionOf, positionText, withCaller } from "../disaster-recovery/unmerged-writes.ts";
+import {
+  positionIn,
+  positionOf,
+  positionText,
+  unmergedOfSecondRecovery,
+  withCaller,
+} from "../disaster-recovery/unmerged-writes.ts";
 import type { Interruption } from "../supervisor/actions.ts";
+import { idOf } from "./compatibility.ts";
 import { areRivals, type History, originText, useAgainst } from "./history.ts";
 import { type Comparison, compareHistories, leavesOut, rivalAmong } from "./history-comparison.ts";
 import { HistoryTracker } from "./history-tracker.ts";
@@ -232,10 +239,16 @@ export class IdentityMonitor {
    */
   noticeFor(sender: Sender, isTrusted: boolean): Supersession | null {
     const news = supersessionFor(this.#member, sender.clusterId, isTrusted ? sender.memberId : "");
-    const position = news && positionIn(sender.position);
+    if (news === null) return null;
+    const [text = "", clusterId = sender.clusterId] = sender.position.split("@");
+    const position = positionIn(text);
     if (position === null || sender.peerUrl === "") return news;
+    if (idOf(clusterId) === null || clusterId === news.clusterId) return news;
     const peerUrl = isTrusted ? sender.peerUrl : (this.#knownUrlOf(sender, sender.peerUrl) ?? UNLISTED);
-    this.#record(withCaller([], lineageOf(this.#member.state)!, { ...sender, ...position, peerUrl })[0], isTrusted);
+    const caller = { ...sender, ...position, clusterId, peerUrl };
+    const lineage = lineageOf(this.#member.state)!;
+    const isOld = lineage.replaces.includes(clusterId);
+    this.#record(isOld ? withCaller([], lineage, caller)[0] : unmergedOfSecondRecovery(caller), isTrusted);
     return news;
   }
 

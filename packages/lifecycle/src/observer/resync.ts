@@ -79,7 +79,7 @@ export interface ReplacementSearch {
   /**
    * Asks the member at `peerUrl` whether it belongs to a cluster that was created from the observer's cluster by a
    * restore or a disaster recovery, and so replaces it. Resolves with null if not, or if the member does not respond.
-   * With `clusterId`, asks about that cluster instead, and sends no log position.
+   * With `clusterId`, asks about that cluster instead. Either way, the member records the writes that only the observer holds.
    */
   supersession(
     peerUrl: string,

@@ -256,8 +256,7 @@ export class ObserverController {
    */
   async #replacementOf(member: Member, client: PeerClient): Promise<Resync | null> {
     const { id, state, upstream, options } = member;
-    // With these, a rescue finds this observer, and a rescued cluster records the writes that only it holds.
-    const caller = { peerUrls: options.advertiseClientUrls, position: positionText(member) };
+    const position = positionText(member);
     const { clusterId } = state.membership;
     const connected = upstream!.connections.flatMap(({ urls, status: standing }) => (standing === null ? [] : urls));
     if (connected.length === 0) await this.#queryDns();
@@ -268,7 +267,12 @@ export class ObserverController {
       lineage: lineageOf(state),
       supersession: async (url, formerId) => {
         const about = formerId === undefined ? clusterId : BigInt(`0x${formerId}`);
-        const answer = await client.supersession([url], about, id, RESPONSE_TIMEOUT_MS, formerId ? undefined : caller);
+        // With these, a rescue finds this observer, and a recovered cluster records the writes that only it holds.
+        const caller = {
+          peerUrls: options.advertiseClientUrls,
+          position: formerId === undefined ? position : `${position}@${idText(clusterId)}`,
+        };
+        const answer = await client.supersession([url], about, id, RESPONSE_TIMEOUT_MS, caller);
         return answer.kind === "answered" ? answer.news : null;
       },
       isOtherCaFound: async () => {
