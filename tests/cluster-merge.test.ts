@@ -10,8 +10,9 @@ import { type TestContext, test } from "node:test";
 import { mergeCopy } from "../packages/cli/src/cluster/recovery/merge-lost-writes.ts";
 import { Cluster, readEndpoints } from "../packages/client/src/cluster/index.ts";
 import { nodePlatform } from "../packages/client/src/machine/node-platform.ts";
-import { RecoveryTarget } from "../packages/server/src/recovery/recovery-target.ts";
-import { freePorts, runQuorate, ServerProcess } from "./harness/processes.ts";
+import { RecoveryTarget, readCachedMemberList } from "../packages/server/src/recovery/recovery-target.ts";
+import { type ClusterMember, withCluster } from "./harness/cluster.ts";
+import { freePorts, runQuorate, ServerProcess, until } from "./harness/processes.ts";
 import { enableUsers } from "./harness/rpc.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
@@ -164,3 +165,53 @@ test("after a restore, every difference waits for the operator's choice", async 
   const last = await it.run(`cluster merge copy --overwrite --yes --user=${user}`, 1);
   assert.match(last, /1 change applied. Not merged: 1 key that only the cluster has/);
 });
+
+/** Resolves with all that `quorate` prints, whatever its exit code. */
+async function said(words: string, ...flags: string[]): Promise<string> {
+  const { stdout, stderr } = await runQuorate([...words.split(" "), ...flags]);
+  return stdout + stderr;
+}
+
+const dataOf = ({ directory }: ClusterMember): string => `--data-dir=${join(directory, "data")}`;
+const at = ({ clientUrl }: ClusterMember): string => `--endpoints=${clientUrl}`;
+
+function untilSaid(text: RegExp, words: string, ...flags: string[]): Promise<unknown> {
+  return until(`"${words}" prints ${text}`, async () => text.test(await said(words, ...flags)));
+}
+
+test("the writes that only an observer of a lost second rescue holds are named, and can be merged", () =>
+  withCluster({ size: 2 }, async (cluster) => {
+    const [a, b] = cluster.members as [ClusterMember, ClusterMember];
+    const observer = await cluster.observe();
+    await observer.untilHealthy();
+    await Promise.all([a, b].map((each) => each.end("SIGKILL")));
+    for (const each of [a, b]) assert.match(await said("cluster rescue --yes", dataOf(each)), /The data is ready/);
+    await a.start();
+    await untilSaid(/^OK/, "put only here", at(a));
+    await untilSaid(/^only\nhere/, "ctl get only", at(observer));
+    await a.end("SIGKILL");
+    await b.start();
+    await untilSaid(/made a second cluster/, "cluster status", at(b));
+    await untilSaid(/Done: 1 change applied/, "cluster merge --create-missing --yes", dataOf(observer), at(b));
+    await untilSaid(/^only\nhere/, "ctl get only", at(b));
+  }));
+
+test("a rescue says to stop a reinstalled member that leads an empty cluster under its old IDs", () =>
+  withCluster({ size: 1 }, async (cluster) => {
+    const [a, b] = [cluster.members[0]!, await cluster.add()];
+    await untilSaid(/^OK/, "put only here", at(b));
+    await until(
+      "b has cached both members",
+      () => readCachedMemberList(join(b.directory, "data"))?.members.length === 2,
+    );
+    await Promise.all([a, b].map((each) => each.end("SIGKILL")));
+    a.wipe();
+    await a.start();
+    await a.untilHealthy();
+    await b.start();
+    await untilSaid(/does not serve clients: waiting for the members to elect/, "cluster status", at(b));
+    await untilSaid(/reinstalled instead.*stop its member/, "cluster rescue --dry-run", dataOf(b));
+    await a.end("SIGKILL");
+    await untilSaid(/Done: 1 of 1 voter/, "cluster rescue --yes", dataOf(b));
+    await untilSaid(/^only\nhere/, "ctl get only", at(b));
+  }));

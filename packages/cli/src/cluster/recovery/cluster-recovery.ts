@@ -180,7 +180,7 @@ async function rejectSecondRecovery(recoveryTarget: RecoveryTarget, old: CachedM
   if (url === null) return;
   throw new CommandFailure(
     `the cluster was already recovered without this member, at ${url}: "cluster resize" there lets this machine in, and ` +
-      '"cluster restore" there takes a copy of this data',
+      '"cluster restore" there takes a copy of this data. If that machine was reinstalled instead, it lacks the data: stop its member, and run this command again',
   );
 }
 

@@ -74,6 +74,11 @@ export async function hasLeaderStill(
           `the cluster runs, but has no intact database: to salvage the one here, ${stop} and run this command again`,
         );
       }
+      // A machine that was reinstalled with etcd's flags has its old IDs, but leads a cluster without this member.
+      const isOwnLeaderless = running.some(
+        ({ member, report }) => member.id === cachedMembers.memberId && report?.leader === null,
+      );
+      if (isOwnLeaderless && (await recoveryTarget.replacementClusterOf(cachedMembers)) !== null) return false;
       const viewOf = (id: bigint) => running.find(({ member }) => member.id === id)?.report?.witness;
       const reported = memberStates.map((each) => ({ ...each, witness: viewOf(each.id) }));
       printLine(
