@@ -149,6 +149,21 @@ scenario(
   },
 );
 
+scenario(
+  "old members that have removed and revoked the rescued member are reported by it",
+  async (_, survivor, old) => {
+    await survivor.kill();
+    for (const command of [`remove ${survivor.address}`, "certificates --rotate-ca"]) {
+      const words = ["cluster", ...command.split(" "), "--yes"];
+      await until(`${command} succeeds`, async () => (await old[0].type(...words).end()).code === 0);
+    }
+    for (const each of old) await each.kill();
+    await survivor.run("cluster rescue --yes");
+    for (const each of old) each.serve();
+    await untilStatus(survivor.serve(), /split brain.*stop the old cluster's members/);
+  },
+);
+
 scenario("old members that cannot verify a restored cluster's new CA are reported by it", async (_, survivor, old) => {
   await survivor.run("snapshot save backup.db");
   for (const each of old) await each.kill();

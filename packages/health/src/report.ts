@@ -206,7 +206,7 @@ export interface ForeignCluster {
   readonly isCaller: boolean;
   /**
    * Present if `claimedUrl` is instead the address of a member that a recovery has left out, and the certificate of the
-   * server there is rejected.
+   * server there is rejected, or that server rejects this member's.
    */
   readonly isFormer?: true;
   /** The peer URL of one of the other cluster's members. */

@@ -108,8 +108,8 @@ export type InquiryOutcome =
    */
   | { readonly kind: "earlierRelease"; readonly memberId: string | null }
   /**
-   * The server's certificate is rejected. `answer` is present if that certificate is merely revoked, and the server has
-   * responded to the request.
+   * The server's certificate is rejected, or it rejects ours. `answer` is present if its certificate is merely revoked,
+   * and it has responded to the request.
    */
   | { readonly kind: "untrusted"; readonly answer?: IdentityResponse }
   /** The peer's cluster has replaced that of the request's `sender`. */

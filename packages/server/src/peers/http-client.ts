@@ -24,6 +24,8 @@ export interface RequestSpec {
    * handshake.
    */
   readonly boundHeaders?: (socket: TLSSocket) => Record<string, string>;
+  /** Called when the TLS handshake has completed. Not for frequent requests. */
+  readonly secured?: () => void;
   readonly body?: Uint8Array;
   /** The timeout for each phase: connecting, the TLS handshake and the response. */
   readonly timeoutMs: number;
@@ -109,7 +111,7 @@ export class HttpClient {
     isLong: boolean,
     read: (response: IncomingMessage) => Promise<T>,
   ): Promise<T> {
-    const { method, path, boundHeaders, body, timeoutMs, signal } = spec;
+    const { method, path, boundHeaders, secured, body, timeoutMs, signal } = spec;
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       const length = body === undefined && method === "GET" ? {} : { "Content-Length": body?.length ?? 0 };
@@ -126,6 +128,7 @@ export class HttpClient {
       // member on a slow link does not appear to be down.
       if (!spec.isFrequent)
         request.on("socket", (socket) => socket.once("connect", restartTimer).once("secureConnect", restartTimer));
+      if (secured !== undefined) request.on("socket", (socket) => socket.once("secureConnect", secured));
       // Once the response has started, leave connection errors to `read`. It detects a broken connection itself, and
       // can then close its files before the request is rejected.
       let hasResponse = false;

@@ -231,7 +231,9 @@ export class PeerClient {
       "X-PeerURLs": sender.peerUrl,
       [POSITION_HEADER]: sender.position,
     };
-    const spec = specOf("identity", timeoutMs, { body, headers: headers ?? {}, limitBytes });
+    let handshakeCount = 0;
+    const secured = (): void => void handshakeCount++;
+    const spec = specOf("identity", timeoutMs, { body, headers: headers ?? {}, limitBytes, secured });
     const send = (http: HttpClient) =>
       http.request([url], spec, ({ status, headers, body }) => {
         const news = supersessionIn(headerOf(headers, SUPERSEDED_HEADER));
@@ -240,7 +242,10 @@ export class PeerClient {
         const answer = status === 200 ? parseIdentityResponse(body.toString("utf8")) : null;
         return answer && ({ kind: "answered", answer } as const);
       });
-    const outcome = await send(this.http);
+    let outcome = await send(this.http);
+    // A member rejects a certificate by hanging up after the handshake. One that is exiting does that only once.
+    if (handshakeCount === 1 && isHangUp(outcome)) outcome = await send(this.http);
+    if (handshakeCount === 2 && isHangUp(outcome)) return { kind: "untrusted" };
     if (outcome.kind === "unreachable" && /x509: |revoked/.test(outcome.message) && question.move === undefined) {
       const again = await send(this.#untrusted);
       return { kind: "untrusted", ...(again.kind === "answered" && { answer: again.answer }) };
@@ -352,6 +357,10 @@ export class PeerClient {
       return text === "true" || text === "false" ? { kind: "answered", isEnabled: text === "true" } : null;
     });
   }
+}
+
+function isHangUp({ message = "" }: { readonly kind: string; readonly message?: string }): boolean {
+  return /socket hang up|connection closed|ECONNRESET|EPIPE/.test(message);
 }
 
 function objectIn(body: Buffer): Record<string, unknown> | null {
