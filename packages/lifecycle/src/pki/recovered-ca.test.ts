@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
+import type { CachedWitness } from "../directory/member-list-cache.ts";
 import { fakeCa, fakeCrypto, fakeSigner } from "../testing/fake-ca.ts";
 import { CaFiles } from "./ca-files.ts";
 import { trustOf } from "./ca-trust.ts";
@@ -28,15 +29,15 @@ function machine(ca: string | null, hasKey = true): CaFiles {
   return files;
 }
 
-/** Takes a voter through the rotation to `ca`, and the drop. `by` has signed the cross-certificate. */
-function rotated(files: CaFiles, ca: string, by = files.issuer()): CaFiles {
+/** Takes a voter through the rotation to `ca`, up to `phase`. `by` has signed the cross-certificate. */
+function rotated(files: CaFiles, ca: string, by = files.issuer(), phase: number = Phase.Dropped): CaFiles {
   const { key, ...next } = fakeCa(ca);
   const origin = { fingerprint: "first", certificate: fakeCa("first").certificate };
   const pins = { clusterId: "c", members: [], observers: [], startedAtMs: 0 };
   const plan = { ...pins, generation: files.cas.length, certificate: next.certificate, origin };
   const crossCertificates = { [files.issuer()]: files.crypto.crossSign(next, fakeCa(by), fakeCa(by).key, clock) };
   const signature = files.crypto.sign(signedTextOf(plan), key);
-  const rotations = { [ca]: { plan, signature, crossCertificates, phase: Phase.Dropped, progress: {} } };
+  const rotations = { [ca]: { plan, signature, crossCertificates, phase, progress: {} } };
   files.registry.spool(Registry.EMPTY.with({ rotation: { ...NO_ROTATION, rotations } }));
   const { rotation } = files.registry.read();
   files.saveKey(ca, key);
@@ -112,6 +113,29 @@ test("a newer CA that is shown during or after a recovery shuts out the clients 
     show(own, [A, "first"]);
     assert.deepEqual([before(), after()], [false, true]);
   }
+});
+
+test("a newer CA shuts out the clients from before a recovery also after the rotation that the recovery advises", () => {
+  const own = machine("first");
+  const before = client(own);
+  recover(own, []);
+  const after = client(own);
+  rotated(own, B, "first", Phase.Retired);
+  show(own, [B, "first"]);
+  assert.ok(before());
+  show(own, [A, "first"]);
+  assert.deepEqual([before(), after()], [false, true]);
+});
+
+test("one of two voters may have missed a rotation only if there is a witness", () => {
+  const admitted = [{}, { witness: {} as CachedWitness }].map((more) => {
+    const own = machine("first");
+    const before = client(own);
+    recover(own, [], { old: { memberId: 1n, members: members.slice(0, 2), ...more } });
+    show(own, [A, "first"]);
+    return before();
+  });
+  assert.deepEqual(admitted, [true, false]);
 });
 
 test("a cluster that was not recovered keeps its clients when a rival shows a newer CA", () => {

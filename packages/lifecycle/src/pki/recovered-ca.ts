@@ -16,7 +16,7 @@ import { type CaFiles, type CaState, isSameLineage } from "./ca-files.ts";
 import type { Registry } from "./registry.ts";
 import { decodeRegistry } from "./registry-codec.ts";
 import type { FetchOutcome } from "./registry-deps.ts";
-import { knowsAllRevocations, type PullState } from "./registry-quorum.ts";
+import { hasHeardMajority, knowsAllRevocations, type PullState } from "./registry-quorum.ts";
 import { missedRotationOf, missesRotation, NO_ROTATION, successionOf } from "./rotation.ts";
 import { admitRotations } from "./rotation-admission.ts";
 
@@ -28,7 +28,7 @@ export interface CaSources {
   /** The states in the encrypted backups that were read. */
   readonly backups: readonly CaState[];
   /** The old cluster; null if nothing is known of it. */
-  readonly old: Pick<CachedMemberList, "memberId" | "members"> | null;
+  readonly old: Pick<CachedMemberList, "memberId" | "members" | "witness"> | null;
   /** What its members have responded to a request for their registry, by ID. */
   readonly fetched: ReadonlyMap<bigint, FetchOutcome>;
   /** The verified chains that callers have presented; see {@link missedRotationOf}. */
@@ -97,7 +97,9 @@ export function planCa({ own, copies, backups, old, fetched, chains, isVoterAlon
   const hasKey = holder === mine || (own.hasKey && issuer === (mine.cas[0] ?? issuer));
   const source = hasKey ? "own" : (holder ?? (isVoterAlong ? "voter" : "create"));
   const voters = old?.members.filter(({ isLearner }) => !isLearner) ?? [];
-  const isComplete = knowsAllRevocations(voters.map(({ id }) => states.get(id) ?? "unreachable"));
+  const heard = voters.map(({ id }) => states.get(id) ?? "unreachable");
+  // With a witness, half of the voters can remove the others, and then revoke without them.
+  const isComplete = old?.witness === undefined ? knowsAllRevocations(heard) : hasHeardMajority(heard);
   const keepsCa = source !== "create" && baseCa !== "";
   return {
     source,

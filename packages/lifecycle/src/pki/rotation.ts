@@ -261,14 +261,17 @@ export function latestCaOf(state: Rotation | null, ca: string): string {
 /**
  * Returns what to merge into `state` if a verified chain shows a rotation that it lacks; otherwise null. `chain` has the
  * fingerprints of the chain's CAs, the leaf's issuer first. Only a CA that our newest has signed counts, so a retired
- * key cannot lock out any client.
+ * key cannot lock out any client. The exception is a CA that a recovery has kept, until it is dropped: a recovery advises
+ * a rotation at once, before any old member returns.
  */
 export function missedRotationOf(state: Rotation | null, ownCa: string, chain: readonly string[]): Rotation | null {
-  const latest = latestCaOf(state, ownCa);
-  const successor = chain[chain.indexOf(latest) - 1];
-  if (successor === undefined || successor in (state?.rotations ?? {}) || replacedCasOf(state).includes(latest))
-    return null;
-  return { ...NO_ROTATION, successors: { [successor]: latest } };
+  const kept = Object.values(state?.recoveries ?? {}).filter((ca) => !isCaDropped(state, ca));
+  for (const ca of [latestCaOf(state, ownCa), ...kept]) {
+    const successor = chain[chain.indexOf(ca) - 1];
+    if (successor === undefined || successor in (state?.rotations ?? {}) || replacedCasOf(state).includes(ca)) continue;
+    return { ...NO_ROTATION, successors: { [successor]: ca } };
+  }
+  return null;
 }
 
 /** True if the cluster trusts a CA that was replaced by a rotation which it has missed. */

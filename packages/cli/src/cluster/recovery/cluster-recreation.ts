@@ -68,7 +68,7 @@ export async function recreateCluster(
   }
   if (ca?.isIncomplete) {
     printLine(
-      "Warning: most of the old voters cannot be read, so a revocation or CA rotation that only they had stored would be lost. " +
+      "Warning: half or more of the old voters cannot be read, so a revocation or CA rotation that only they had stored would be lost. " +
         `Afterwards, check the list of "${ownCommand()} cluster certificates", and revoke again what it lacks.`,
     );
   }
