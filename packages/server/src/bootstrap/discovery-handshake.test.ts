@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:https";
-import type { AddressInfo, Server } from "node:net";
+import { type AddressInfo, createServer as createTcpServer, type Server } from "node:net";
 import { type TestContext, test } from "node:test";
 import { connect, createServer as createTlsServer } from "node:tls";
+import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import type { HostPort } from "../config/join-flags.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { Handshakes } from "./discovery-handshake.ts";
@@ -50,4 +51,19 @@ test("a proxy that terminates TLS and forwards everything gets no join token", a
 test("a response without the proof is rejected", async (t) => {
   const stranger = createServer(temporaryCertificate(), (_request, response) => response.end(JSON.stringify(STATUS)));
   await assert.rejects(handshakes.handshake(await placeOf(t, stranger)), /another --join-secret/);
+});
+
+test("an observer's first bytes tell a recovery that it is no member", async (t) => {
+  const marks: boolean[] = [];
+  const server = createTcpServer((socket) =>
+    socket.once("data", (bytes: Buffer) => {
+      marks.push(bytes.includes(OBSERVER_MARK));
+      socket.destroy();
+    }),
+  );
+  const place = await placeOf(t, server);
+  const observer = await Handshakes.of("a secret of the tests alone", new MachineTimers(), true);
+  for (const each of [observer, handshakes]) await assert.rejects(each.handshake(place));
+  assert.deepEqual(marks, [true, false]);
+  assert.deepEqual(await observer.handshake(await member(t, () => {})), STATUS);
 });

@@ -31,16 +31,19 @@ const ID_HEADER = "x-server-from";
 export class Handshakes implements DiscoveryNetwork {
   readonly #key: Buffer;
   readonly #timers: Timers;
+  readonly #isObserver: boolean;
 
-  static of(secret: string, timers: Timers): Promise<Handshakes> {
+  /** An observer says that it is one, because a recovery refuses to run on a machine that a member calls. */
+  static of(secret: string, timers: Timers, isObserver = false): Promise<Handshakes> {
     return new Promise((resolve, reject) => {
       scrypt(secret, PURPOSE, 32, (error, key) =>
-        error === null ? resolve(new Handshakes(key, timers)) : reject(error),
+        error === null ? resolve(new Handshakes(key, timers, isObserver)) : reject(error),
       );
     });
   }
 
-  private constructor(key: Buffer, timers: Timers) {
+  private constructor(key: Buffer, timers: Timers, isObserver: boolean) {
+    this.#isObserver = isObserver;
     this.#key = key;
     this.#timers = timers;
   }
@@ -64,7 +67,7 @@ export class Handshakes implements DiscoveryNetwork {
       },
       limitBytes: SMALL_BODY_BYTES,
     });
-    const answer = await exchangeAnonymously(url, spec, () => null, this.#timers);
+    const answer = await exchangeAnonymously(url, spec, () => null, this.#timers, this.#isObserver);
     if (!this.#isProven(answer, "answers", material, answer.body))
       throw new Error("it has another --join-secret, or none");
     return JSON.parse(answer.body.toString("utf8"));

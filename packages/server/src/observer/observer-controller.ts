@@ -123,7 +123,7 @@ export class ObserverController {
         import("@quorate/lifecycle/bootstrap/secret-discovery"),
         import("../bootstrap/discovery-handshake.ts"),
       ]);
-      const handshakes = await Handshakes.of(autoBootstrap.secret, this.#platform.timers);
+      const handshakes = await Handshakes.of(autoBootstrap.secret, this.#platform.timers, true);
       this.#askForJoinToken = () => askForJoinToken(autoBootstrap.seeds, handshakes);
     }
     const obtain = (token: string): Promise<() => void> => {

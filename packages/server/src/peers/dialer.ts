@@ -127,16 +127,11 @@ export class Dialer {
       return socket;
     }
     const raw = transportTo({ ...target, noDelay: true });
+    const protocols = this.#isObserver ? ["http/1.1", OBSERVER_MARK] : [];
     socket =
       typeof this.#tls === "function"
-        ? dialAnonymously(this.#tls, hostOf(url), raw)
-        : dialMember(
-            this.#tls,
-            hostOf(url),
-            raw,
-            this.#isObserver ? ["http/1.1", OBSERVER_MARK] : [],
-            this.#acceptsRevoked,
-          );
+        ? dialAnonymously(this.#tls, hostOf(url), raw, protocols)
+        : dialMember(this.#tls, hostOf(url), raw, protocols, this.#acceptsRevoked);
     keepAlive(raw instanceof Socket ? raw : socket);
     this.#limit(socket, "secureConnect", this.#dialMs + TLS_HANDSHAKE_MS);
     return socket;

@@ -179,8 +179,9 @@ export function exchangeAnonymously(
   spec: RequestSpec,
   check: ServerCheck,
   timers: Timers,
+  isObserver = false,
 ): Promise<BufferedResponse> {
-  return new HttpClient(new Dialer(check, spec.timeoutMs, timers)).exchange(url, spec);
+  return new HttpClient(new Dialer(check, spec.timeoutMs, timers, { isObserver })).exchange(url, spec);
 }
 
 /** Reads a complete response into memory. Rejects and closes the connection if the body is truncated or too large. */

@@ -34,6 +34,11 @@ export { transportTo } from "@quorate/certificates/machine";
 export type ServerCheck = Parameters<typeof connectVerified>[1];
 
 /** Like {@link dialMember}, but without a client certificate. */
-export function dialAnonymously(check: ServerCheck, host: string, raw: Transport): TLSSocket {
-  return connectVerified({ socket: raw, context: clientContext({}), host }, check);
+export function dialAnonymously(
+  check: ServerCheck,
+  host: string,
+  raw: Transport,
+  protocols: readonly string[],
+): TLSSocket {
+  return connectVerified({ socket: raw, context: clientContext({}), host, protocols }, check);
 }
