@@ -215,3 +215,19 @@ test("a rescue says to stop a reinstalled member that leads an empty cluster und
     await untilSaid(/Done: 1 of 1 voter/, "cluster rescue --yes", dataOf(b));
     await untilSaid(/^only\nhere/, "ctl get only", at(b));
   }));
+
+test("the writes that only an observer holds after --force-new-cluster are named, and can be merged", () =>
+  withCluster({ size: 3 }, async (cluster) => {
+    const [a, b, c] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+    const observer = await cluster.observe();
+    await observer.untilHealthy();
+    await c.end("SIGKILL");
+    await untilSaid(/^OK/, "put only here", at(a));
+    await untilSaid(/^only\nhere/, "ctl get only", at(observer));
+    await Promise.all([a, b].map((each) => each.end("SIGKILL")));
+    await c.start(["--force-new-cluster"]);
+    await untilSaid(new RegExp(`held\\s+by\\s+${observer.clientUrl}`), "cluster status", at(c));
+    await untilSaid(/Done: 1 change applied/, "cluster merge --yes", dataOf(observer), at(c));
+    await untilSaid(/^only\nhere/, "ctl get only", at(c));
+    assert.doesNotMatch(await said("cluster status", at(c)), /cluster merge/);
+  }));

@@ -1,5 +1,7 @@
 /** A member's options: the operator's settings, its authentication components, and the platform that it runs on. */
+
 import type { ErrorKind } from "@quorate/api";
+import type { ObserverHello } from "@quorate/api/messages";
 import type { Tokens } from "@quorate/auth";
 import type { Clock, Log, Random, Timers } from "@quorate/platform";
 import type { PasswordHasher } from "./services/auth/passwords.ts";
@@ -143,6 +145,8 @@ export interface MemberOptions extends MemberSettings {
    * default to 0, which means unknown.
    */
   readonly identity?: { readonly historyId: bigint; readonly process: bigint } | undefined;
+  /** Called before an observer hears that its log is not this cluster's, which makes it put its data aside. */
+  readonly observerDiverged?: (hello: ObserverHello) => void;
   readonly tokens: Tokens;
   /** The error for a login that cannot be issued a token. */
   readonly tokenIssueError: ErrorKind;

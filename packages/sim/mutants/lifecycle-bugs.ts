@@ -129,6 +129,13 @@ const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: "force-forgets-observers",
+    fault: "After --force-new-cluster, nobody reports the writes that only an observer holds.",
+    losesData: true,
+    allowedSeconds: HARD_SECONDS,
+    edits: [{ file: MONITOR, find: "history?.fork === undefined || history.id ===", put: "true || history.id ===" }],
+  },
+  {
     id: "rivals-observers-stranded",
     fault: "The observers of a restored cluster that has yielded to a second restore wait for it forever.",
     losesData: false,

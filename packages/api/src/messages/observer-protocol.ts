@@ -66,6 +66,8 @@ export interface ObserverHello {
   readonly process: bigint;
   /** True if the observer can apply the entries of a cluster with a witness. Earlier releases send false. */
   readonly supportsWitness: boolean;
+  /** The observer's revision. Earlier releases send 0. */
+  readonly revision: number;
 }
 export const ObserverHello: MessageType<ObserverHello> = message("quorate.ObserverHello", {
   id: uid(1),
@@ -76,6 +78,7 @@ export const ObserverHello: MessageType<ObserverHello> = message("quorate.Observ
   historyId: uid(6, "history_id"),
   process: uid(7),
   supportsWitness: bool(8, "supports_witness"),
+  revision: uint64(9),
 });
 
 /**

@@ -17,6 +17,7 @@
  * - a member queries a URL named by a sender only if the built-in CA authenticates both sides;
  * - no member yields with writes that the surviving cluster has not recorded (the simulator's check `no-silent-loss`).
  */
+import type { ObserverHello } from "@quorate/api/messages";
 import { compareLogEnds, type ForeignCluster, type UnmergedWrites } from "@quorate/health";
 import type { Member, MemberResources } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
@@ -28,6 +29,7 @@ import {
   positionIn,
   positionOf,
   positionText,
+  unmergedOfRival,
   unmergedOfSecondRecovery,
   withCaller,
 } from "../disaster-recovery/unmerged-writes.ts";
@@ -250,6 +252,26 @@ export class IdentityMonitor {
     const isOld = lineage.replaces.includes(clusterId);
     this.#record(isOld ? withCaller([], lineage, caller)[0] : unmergedOfSecondRecovery(caller), isTrusted);
     return news;
+  }
+
+  /** Records the writes that a diverged observer has from the members that --force-new-cluster removed. */
+  observerDiverged({ id, historyId, clientUrls, position, revision }: ObserverHello): void {
+    const { record } = this.#options.identity;
+    const history = record.forced === null ? record.history : this.#tracker.completed();
+    const [own, peerUrl] = [{ ...this.profile, history }, clientUrls[0]];
+    if (history?.fork === undefined || history.id === idText(historyId) || !position || !peerUrl) return;
+    const other = { ...own, history: historyId === 0n ? null : { ...history, id: idText(historyId), fork: undefined } };
+    // The observer may have entries that it has not applied, and does not say whether they change users or roles.
+    const holds = {
+      revision,
+      lastEntry: { term: position.term, index: position.index },
+      appliedIndex: 0,
+      authVersion: 0,
+    };
+    this.#record(
+      unmergedOfRival(own, other, { ...holds, clusterId: own.clusterId, memberId: idText(id), peerUrl }),
+      true,
+    );
   }
 
   /**

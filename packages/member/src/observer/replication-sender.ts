@@ -74,7 +74,9 @@ export interface ReplicationSenderDeps extends History {
  * An observer (a read replica) with a replication stream to this member. The observer itself supplies all fields except
  * `silentMs`.
  */
-export interface ConnectedObserver extends Omit<ObserverHello, "historyId" | "position" | "process">, ObserverProgress {
+export interface ConnectedObserver
+  extends Omit<ObserverHello, "historyId" | "position" | "process" | "revision">,
+    ObserverProgress {
   /** The time since the observer's last message, with the resolution of a heartbeat interval. */
   readonly silentMs: number;
 }
@@ -327,11 +329,11 @@ export class ReplicationSender {
   }
 
   #markDiverged(session: ObserverSession): void {
-    if (!session.hasDiverged)
-      this.#options.log.warn(
-        "an observer's Raft log has diverged from the cluster's history",
-        fieldsOf(session.hello!),
-      );
+    if (!session.hasDiverged) {
+      const { log, observerDiverged } = this.#options;
+      log.warn("an observer's Raft log has diverged from the cluster's history", fieldsOf(session.hello!));
+      observerDiverged?.(session.hello!);
+    }
     session.hasDiverged = true;
     session.unchecked = null;
     session.sentIndex = null;

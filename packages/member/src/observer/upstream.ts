@@ -170,6 +170,7 @@ export class Upstream implements PeerNetwork {
           historyId: options.identity?.historyId ?? 0n,
           process: options.identity?.process ?? 0n,
           supportsWitness: true,
+          revision: deps.state.store.revision,
         });
       },
       received: (connection, frame) => this.#received(connection, frame),

@@ -396,6 +396,7 @@ function coreOf(
       traffic: metrics.traffic,
       observes: observerController !== null,
       identity,
+      observerDiverged: (hello) => identityMonitor.observerDiverged(hello),
     },
     {
       openWitness: (each) => witness.open(clusterId, each),

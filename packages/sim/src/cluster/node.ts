@@ -70,8 +70,8 @@ export interface SimNodeListener {
    * starts its member in the next simulated event.
    */
   readonly startsMembers?: true;
-  /** The IDs that the open member exchanges with observers. Default: {@link SimNode.historyId}. */
-  readonly identity?: Member["options"]["identity"];
+  /** The member's options about its history. By default it has {@link SimNode.historyId}. */
+  readonly historyOptions?: Pick<Member["options"], "identity" | "observerDiverged">;
   hostOf(node: SimNode): NodeHost;
   /** Returns the links through which the node's current process reaches the other members. */
   linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "onForcing" | "peerDeps" | "survivors">;
@@ -276,7 +276,8 @@ export class SimNode {
       ...(this.discover === null ? {} : { discover: this.discover }),
       memberOptions: {
         serverVersion: this.serverVersion,
-        identity: listener.identity ?? { historyId: this.historyId, process: 0n },
+        identity: { historyId: this.historyId, process: 0n },
+        ...listener.historyOptions,
         applyBudget: listener.sim.config.applyBudget,
         snapshotHoldMs: listener.sim.config.snapshotHoldMs,
         watchLimits: listener.sim.config.watchLimits,

@@ -136,8 +136,7 @@ async function lostMachines(context: IncidentContext): Promise<void> {
 
 /**
  * Starts one member with --force-new-cluster while the other members are powered off or partitioned from it, so that it
- * forms a cluster of its own. The other members then return. In some runs clients have written to the one-member
- * cluster by then, and in some they have not.
+ * forms a cluster of its own. The other members are lost, or return before or after clients have written to it.
  */
 async function forcedStart(context: IncidentContext): Promise<void> {
   const { deployment, writers, rng, machines, pause } = context;
@@ -151,7 +150,11 @@ async function forcedStart(context: IncidentContext): Promise<void> {
   const areOff = rng.oneIn(2);
   const heal = deployment.partition([forced]);
   if (!areOff) await pause(2);
+  const areLost = areOff && rng.oneIn(2);
+  if (areLost) await pause(6);
   if (areOff) for (const machine of others) machine.powerOff();
+  if (areLost) for (const machine of others) deployment.scrap(machine);
+  if (areLost) context.operator.acceptLoss();
   writers.isBusy = !rng.oneIn(3);
   const earlier = deployment.forcedOut;
   const { memberId } = forced.server!;
@@ -170,6 +173,7 @@ async function forcedStart(context: IncidentContext): Promise<void> {
   await pause(2);
   if (rng.oneIn(3)) restart(context, forced);
   heal();
+  if (areLost) return;
   if (areOff) for (const machine of others) machine.powerOn(rng.between(0, 2 * deployment.sim.config.electionMs));
   if (!writers.isBusy) await pause(6);
   writers.isBusy = true;

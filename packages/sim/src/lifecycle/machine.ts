@@ -4,7 +4,7 @@
  * allowed: the cluster continues without this member, or this member is a clone of another.
  */
 import { type Admission, type Exit, type Files, type Inspection, inspect } from "@quorate/lifecycle";
-import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
+import { type MemberIdentity, recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
 import { ObserverDiverged } from "@quorate/member";
 import type { Bootstrap, MemberResources } from "@quorate/member/testing";
 import { roleName } from "@quorate/raft";
@@ -59,6 +59,7 @@ export class Machine implements SimNodeListener, HostEnvironment {
     this.url = peerUrlOf(name);
     this.admission = initialMember.kind === "observer" ? "flags" : fleet.admission;
     this.node = new SimNode(this, name, initialMember);
+    this.node.machine.settings = { ...this.node.machine.settings, advertiseClientUrls: [this.url] };
     this.directory = new DataDirectory(this.node, this.sim);
     this.joiner = new Joiner(fleet, this, initialMember);
     this.observer = this.node.isObserver ? new ObserverTasks(fleet, this) : null;
@@ -150,16 +151,9 @@ export class Machine implements SimNodeListener, HostEnvironment {
     return new SimHost(node, this, this.#fleet.repairs, this);
   }
 
-  get identity(): SimNodeListener["identity"] {
-    const current = () => this.server!.identity;
-    return {
-      get historyId() {
-        return current().historyId;
-      },
-      get process() {
-        return current().process;
-      },
-    };
+  get historyOptions(): NonNullable<SimNodeListener["historyOptions"]> {
+    const identity = new Proxy({} as MemberIdentity, { get: (_none, name: "process") => this.server!.identity[name] });
+    return { identity, observerDiverged: (hello) => this.server!.monitor.observerDiverged(hello) };
   }
 
   linksOf(node: SimNode): ReturnType<SimNodeListener["linksOf"]> {

@@ -94,6 +94,7 @@ export class MemberServer implements Routing, Caller {
   readonly process: SimProcess;
   readonly memberId: NodeId;
   readonly identity: MemberIdentity;
+  readonly monitor: IdentityMonitor;
   /** The cluster ID in hexadecimal. */
   readonly clusterId: string;
   /** The time at which the server opened to clients, or null before that. */
@@ -121,7 +122,6 @@ export class MemberServer implements Routing, Caller {
    * peer's server, to which this server sends its messages for that peer.
    */
   readonly #callers = new Map<NodeId, MemberServer>();
-  readonly #monitor: IdentityMonitor;
   readonly #splits: SplitDetector;
   readonly #diverged: DivergedPeers;
   readonly #listedMembers: readonly Peer[];
@@ -145,7 +145,7 @@ export class MemberServer implements Routing, Caller {
     // A crash at one of these disk calls would be an exception in a promise that nobody awaits.
     const update = this.identity.update.bind(this.identity);
     this.identity.update = (change) => !this.process.isEnded && node.diskCalls.unwatched(() => update(change));
-    this.#monitor = new IdentityMonitor({
+    this.monitor = new IdentityMonitor({
       identity: this.identity,
       member: () => this.member,
       inquire: (...request) => this.#inquire(...request),
@@ -167,7 +167,7 @@ export class MemberServer implements Routing, Caller {
       electionTimeoutMs,
       ...platform,
     });
-    this.#monitor.gate.attach({
+    this.monitor.gate.attach({
       disconnect: (id) => {
         this.#callers.delete(id);
         this.#closeStream(id);
@@ -221,7 +221,7 @@ export class MemberServer implements Routing, Caller {
       sim.trace.line(this.#machine.name, () => "opens to clients");
       if (this.#machine.observer === null) this.#fleet.watch(this.#machine.joiner.untilVoter(this));
     };
-    this.#fleet.watch(this.#monitor.ready().then(() => this.process.deliver(open)));
+    this.#fleet.watch(this.monitor.ready().then(() => this.process.deliver(open)));
   }
 
   saveMemberCache(): void {
@@ -233,7 +233,7 @@ export class MemberServer implements Routing, Caller {
   machineOf(memberId: NodeId, urls: readonly string[]): NodeId {
     const caller = this.#callers.get(memberId);
     if (caller !== undefined && !caller.process.isEnded) return caller.id;
-    return this.#fleet.machineAt(this.#monitor.gate.urlsOf(memberId, urls))?.node.id ?? NO_NODE;
+    return this.#fleet.machineAt(this.monitor.gate.urlsOf(memberId, urls))?.node.id ?? NO_NODE;
   }
 
   /**
@@ -246,11 +246,11 @@ export class MemberServer implements Routing, Caller {
     const [own, other] = [this.#machine, server.#machine];
     if (!this.hasStarted || !this.#fleet.admits(own, other) || !this.#fleet.admits(other, own)) return false;
     if (this.#streams.get(memberId) === server || this.member.state.membership.isRemoved(memberId)) return true;
-    return this.#monitor.gate.judgeRequest(memberId, server.identity.header, server.#machine.url).kind === "admitted";
+    return this.monitor.gate.judgeRequest(memberId, server.identity.header, server.#machine.url).kind === "admitted";
   }
 
   isOtherHistory(peer: Routing): boolean {
-    return this.#monitor.gate.isOtherHistory((peer as MemberServer).identity.claim);
+    return this.monitor.gate.isOtherHistory((peer as MemberServer).identity.claim);
   }
 
   hasStream(memberId: NodeId): boolean {
@@ -271,7 +271,7 @@ export class MemberServer implements Routing, Caller {
    * recovery. If so, returns the rejection that informs the sender of the replacement. Otherwise returns null.
    */
   supersessionFor(sender: Sender, isTrusted = true): Supersession | null {
-    return this.#monitor.noticeFor(sender, isTrusted);
+    return this.monitor.noticeFor(sender, isTrusted);
   }
 
   /**
@@ -301,7 +301,7 @@ export class MemberServer implements Routing, Caller {
     this.hasStarted = this.#isListed = true;
     const tick = (): void => {
       if (this.#isEnding) return;
-      this.#monitor.tick();
+      this.monitor.tick();
       this.#fleet.watch(observer.check(this).then((news) => news && this.#interrupt(news)));
       this.process.after(4 * TICK_MS, tick);
     };
@@ -314,7 +314,7 @@ export class MemberServer implements Routing, Caller {
     const move = new Move({
       member,
       identity: this.identity,
-      monitor: this.#monitor,
+      monitor: this.monitor,
       members: this.#listedMembers,
       newUrls,
       seeds: [],
@@ -335,7 +335,7 @@ export class MemberServer implements Routing, Caller {
       this.saveMemberCache();
       for (const peer of member.state.membership.members()) if (peer.id !== member.id) this.#dial(peer);
       this.#checkStaged();
-      if (!this.#isEnding) this.#monitor.tick();
+      if (!this.#isEnding) this.monitor.tick();
       process.after(TICK_MS, tick);
     };
     process.nextTurn(tick);
@@ -357,7 +357,7 @@ export class MemberServer implements Routing, Caller {
       if (openServer === null) return null;
       const isTrusted = this.#fleet.admits(to, this.#machine);
       const news = sender && openServer.supersessionFor(sender, isTrusted);
-      const [monitor, asked] = [openServer.#monitor, parseIdentityRequest(text)!];
+      const [monitor, asked] = [openServer.monitor, parseIdentityRequest(text)!];
       const response = news ? null : isTrusted ? await monitor.answer(asked) : monitor.answerUntrusted(asked);
       const answer = response && parseIdentityResponse(JSON.stringify(response))!;
       if (!this.#fleet.admits(this.#machine, to)) return { kind: "untrusted", ...(answer && { answer }) };
@@ -370,7 +370,7 @@ export class MemberServer implements Routing, Caller {
   #dial({ id, peerUrls }: Peer): void {
     if (this.#streams.get(id) === null || this.hasStream(id)) return;
     const fleet = this.#fleet;
-    const { gate } = this.#monitor;
+    const { gate } = this.monitor;
     const url = fleet.sim.prngs.get("dials").pick(gate.urlsOf(id, peerUrls));
     const [sender, header] = [this.sender(), gate.header];
     const respond = (to: ServerMachine) =>
@@ -384,14 +384,14 @@ export class MemberServer implements Routing, Caller {
       if (answer.kind === "rejected") gate.dialRejected(url, answer.header, answer.duplicateOf);
       else if (answer.kind === "superseded") {
         fleet.sim.count("dialsRejectedWithNews");
-        this.#monitor.rejectedBy(id, answer.news);
+        this.monitor.rejectedBy(id, answer.news);
       } else if (gate.acceptsStream(id, answer.header, url)) this.#streams.set(id, answer.server);
     });
     fleet.watch(dialled);
   }
 
   #respondToDial(caller: MemberServer, sender: Sender, claim: string, to: NodeId): DialResponse | null {
-    const { gate } = this.#monitor;
+    const { gate } = this.monitor;
     const isTrusted = this.#fleet.admits(this.#machine, caller.#machine);
     const news = this.supersessionFor(sender, isTrusted);
     if (news !== null) return { kind: "superseded", news };
@@ -412,7 +412,7 @@ export class MemberServer implements Routing, Caller {
   #closeStream(id: NodeId): void {
     if ((this.#streams.get(id) ?? null) === null) return;
     this.#streams.delete(id);
-    this.#monitor.gate.streamClosed(id);
+    this.monitor.gate.streamClosed(id);
   }
 
   #checkStaged(): void {

@@ -53,7 +53,10 @@ export class ObserverTasks {
       connected: upstream!.connections.flatMap(({ urls, status }) => (status === null ? [] : urls)),
       lineage: lineageOf(state),
       supersession: (url, clusterId) => {
-        const asker = clusterId === undefined ? sender : { ...sender, clusterId, position: "" };
+        const asker =
+          clusterId === undefined
+            ? sender
+            : { ...sender, clusterId, position: `${sender.position}@${sender.clusterId}` };
         return fleet.request(server, [url], 2000, ({ running }) => running?.supersessionFor(asker) ?? null);
       },
       isOtherCaFound: async () => false,

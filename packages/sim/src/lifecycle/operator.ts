@@ -84,6 +84,11 @@ export class Operator {
     this.#loss.declareRestore(idText(old.clusterId), backup.keys);
   }
 
+  /** Call before a forced start, which warns that the removed voters may have acknowledged writes alone. */
+  acceptLoss(): void {
+    this.#loss.declareRescue([]);
+  }
+
   /** Call when an incident is resolved, and all machines are voters of one cluster. */
   noteSettled(): void {
     const ids = this.#deployment.all.map(({ server }) => server!.memberId);
@@ -198,7 +203,7 @@ export class Operator {
     const records = survivors.flatMap(({ directory }) => directory.unmerged);
     const members = survivors.flatMap(({ running }) => running?.member.state.membership.members() ?? []);
     const currentIds = members.map(({ id }) => idText(id));
-    const recordsOf = ({ roster }: UnmergedCopy) => recordsOfCopy(records, roster!, currentIds);
+    const recordsOf = ({ roster, lastEntry }: UnmergedCopy) => recordsOfCopy(records, roster!, currentIds, lastEntry);
     const isDiverged = finding.memberId !== undefined;
     const isMeant = (each: UnmergedCopy): boolean =>
       isDiverged ? finding.memberId === idText(each.roster!.memberId) : recordsOf(each).length > 0;

@@ -162,9 +162,9 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
     if (path === undefined) {
       // An observer has moved the old cluster's files aside by itself.
       for (const each of target.records.length === 0 ? [] : recoveryTarget.quarantines) {
-        if (!each.includes("-observer-superseded")) continue;
+        if (!/-observer-(superseded|diverged)/.test(each)) continue;
         const copy = await orSkip(`${each} is left out, because it cannot be read`, () => recoveryTarget.read(each));
-        if (copy !== null && target.records.some(({ clusterId }) => clusterId === idText(copy.roster!.clusterId)))
+        if (copy !== null && recordsOfCopy(target.records, copy.roster!, [], copy.lastEntry).length > 0)
           return await mergeFrom(copy, context, target, values);
       }
       if (!existsSync(`${source}/member`)) return finishWithoutWork(target, "no member's data directory is here");
