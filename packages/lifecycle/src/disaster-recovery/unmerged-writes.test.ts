@@ -135,6 +135,10 @@ test("after --force-new-cluster, a merge closes only the records of holders that
   const observed = { ...recordOf(9, unrelated), lastEntry: { term: 7, index: 8 } };
   assert.deepEqual(recordsOfCopy([...known, observed], observer, ["1"], observed.lastEntry), [observed]);
   assert.deepEqual(recordsOfCopy([...known, observed], observer, ["1"], { term: 7, index: 7 }), []);
+  const later = { term: 99, index: 999 };
+  assert.deepEqual(recordsOfCopy(known, observer, ["1"], later), [], "an observer of the running cluster");
+  const named = { ...observed, observerId: "9" };
+  assert.deepEqual(recordsOfCopy([...known, named], observer, ["1"], later), [named]);
   assert.deepEqual(endedBy(1n, 1), []);
   assert.deepEqual(endedBy(2n, 2), [urlOf(2), urlOf(3)]);
   assert.deepEqual(endedBy(4n, 4), [urlOf(4)]);

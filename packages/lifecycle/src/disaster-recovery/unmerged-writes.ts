@@ -259,12 +259,11 @@ export function recordsOfCopy(
   const records = known.filter((each) => each.clusterId === idText(clusterId));
   if (records.every(({ cause }) => cause !== "force")) return records;
   const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls;
-  // No member list has an observer's URL, so only the end of its Raft log identifies its record. That log may have grown
-  // since, which can be judged only in the history that the forced start left.
-  const isObservers = ({ upTo, lastEntry: recorded }: UnmergedWrites): boolean => {
-    const order = lastEntry === undefined ? 1 : compareLogEnds(recorded, lastEntry);
-    return order === 0 || (order < 0 && upTo.index > 0);
-  };
+  // No member list has an observer's URL, so its ID or the end of its Raft log identifies its record. A longer log proves
+  // nothing, because it may be from the running cluster.
+  const isObservers = (each: UnmergedWrites): boolean =>
+    each.observerId === idText(memberId) ||
+    (lastEntry !== undefined && compareLogEnds(each.lastEntry, lastEntry) === 0);
   const own = records.find((each) => (peerUrls ? peerUrls.includes(each.peerUrl) : isObservers(each)));
   if (own === undefined || currentIds.includes(idText(memberId))) return [];
   // `own` is the record of the member whose data directory was merged. Index 0 means that this directory has no Raft

@@ -268,10 +268,8 @@ export class IdentityMonitor {
       appliedIndex: 0,
       authVersion: 0,
     };
-    this.#record(
-      unmergedOfRival(own, other, { ...holds, clusterId: own.clusterId, memberId: idText(id), peerUrl }),
-      true,
-    );
+    const unmerged = unmergedOfRival(own, other, { ...holds, clusterId: own.clusterId, peerUrl });
+    this.#record(unmerged && { ...unmerged, observerId: idText(id) }, true);
   }
 
   /**
