@@ -124,6 +124,9 @@ export class ClusterChanges {
     const host = rng.pick(members);
     const id = host.machine.server?.memberId;
     if (members.length < 3 || id === undefined || !this.#faults.mayLoseDisk()) return;
+    // Three voters and a witness lose their quorum with a voter that has engaged the witness.
+    const hasWitness = deployment.all.some(({ directory }) => directory.memberCache?.witness !== undefined);
+    if (members.length === 3 && hasWitness) return;
     // A removed member that has the join secret would join again.
     const isStolen = !rng.oneIn(3) || deployment.admission === "secret";
     const resumeLosses = this.#faults.pause("losses");
