@@ -44,7 +44,7 @@ export class DatabaseFetch {
   /** The number of databases fetched and installed. */
   count = 0;
   readonly #deps: DatabaseFetchDeps;
-  readonly #options: Pick<MemberOptions, "electionTicks" | "log">;
+  readonly #options: MemberOptions;
   readonly #listener: DatabaseFetchListener;
   /**
    * The fetch in progress, from the request until Raft has processed the snapshot. `index` is the database's applied
@@ -59,11 +59,7 @@ export class DatabaseFetch {
   #waitTicks = 0;
   #isStopped = false;
 
-  constructor(
-    deps: DatabaseFetchDeps,
-    options: Pick<MemberOptions, "electionTicks" | "log">,
-    listener: DatabaseFetchListener,
-  ) {
+  constructor(deps: DatabaseFetchDeps, options: MemberOptions, listener: DatabaseFetchListener) {
     this.#deps = deps;
     this.#options = options;
     this.#listener = listener;
@@ -83,10 +79,17 @@ export class DatabaseFetch {
    * Returns the members from which the observer (a read replica) may download a database now: those with the fewest
    * failed downloads. Past failures are the only guide, because a member's status does not show that its database is
    * corrupt or that its disk has no space for a copy.
+   *
+   * A download overwrites the observer's data, which may be the last copy of another history's writes. So a new member
+   * is no donor until it has its history ID from the leader: it has too little Raft log to notice the divergence.
    */
   donorsAmong(connections: readonly MemberConnection[]): MemberConnection[] {
     if (this.#waitTicks > 0) return [];
-    const ahead = connections.filter(({ status }) => status!.appliedIndex > this.#deps.consensus.lastEntry.index);
+    const hasHistory = (this.#options.identity?.historyId ?? 0n) !== 0n;
+    const ahead = connections.filter(({ status }) => {
+      const { appliedIndex, historyId, id, leader } = status!;
+      return appliedIndex > this.#deps.consensus.lastEntry.index && (!hasHistory || historyId !== 0n || id === leader);
+    });
     const fewest = Math.min(...ahead.map((connection) => this.#failuresOf(connection)));
     return ahead.filter((connection) => this.#failuresOf(connection) === fewest);
   }
