@@ -58,7 +58,7 @@ const ANSWER_MS = 2000;
  */
 export async function observeCluster(search: Search): Promise<Bootstrap | string> {
   const { config, client, becomeLearner } = search;
-  const list = await listOf(search);
+  const list = await listOfSeeds(search, client);
   if (typeof list === "string") return list;
   const { clusterId, members } = list;
   const own = search.mayBeLearner ? members.find((each) => isOwnLearner(config, each)) : undefined;
@@ -81,7 +81,11 @@ export async function observeCluster(search: Search): Promise<Bootstrap | string
   return { kind: "observer", memberId: search.newId(), clusterId, members, token: "" };
 }
 
-async function listOf({ seeds, clusterId, client }: Search): Promise<MemberList | string> {
+/** Resolves with the member list of the cluster that the seeds lead to, or with a human-readable reason to retry. */
+export async function listOfSeeds(
+  { seeds, clusterId }: Pick<Search, "clusterId" | "seeds">,
+  client: Pick<PeerQueries, "members">,
+): Promise<MemberList | string> {
   const { answers, problems } = await fanOut(seeds, (url) => client.members([url], ANSWER_MS));
   const lists = [...answers.values()];
   if (lists.length === 0) return ["waiting for a member to answer", ...problems].join("; ");

@@ -18,10 +18,13 @@ test("only repeated corruption makes an observer pause, for a minute at most", (
   assert.equal(resyncPauseMs("superseded", 1000), null);
 });
 
+const WITH_DATA = { clusterId: "2", hasData: true, client: { members: () => assert.fail("no member list is needed") } };
+
 test("an observer asks only members that it is not connected to, and trusts another CA only if it is connected to none", async () => {
   const search: ReplacementSearch = {
     seeds: ["old", "new"],
     connected: ["old"],
+    ...WITH_DATA,
     lineage: null,
     supersession: async (url) => (url === "new" ? { clusterId: "8", by: "rescue", atMs: 0 } : null),
     isOtherCaFound: async () => true,
@@ -40,6 +43,7 @@ test("an observer of a recovery that has yielded follows the other recovery of t
   const search = (winnerId: string, connected: string[]): ReplacementSearch => ({
     seeds: ["a", "b"],
     connected,
+    ...WITH_DATA,
     lineage: { clusterId: "2", replaces: ["1"] },
     supersession: async (_url, clusterId) =>
       clusterId === "1" ? { clusterId: winnerId, by: "restore", atMs: 0 } : null,
@@ -48,4 +52,21 @@ test("an observer of a recovery that has yielded follows the other recovery of t
   assert.equal((await findReplacement(search("3", [])))?.clusterId, "3");
   assert.equal(await findReplacement(search("3", ["a"])), null);
   assert.equal(await findReplacement(search("2", [])), null);
+});
+
+test("an observer without data follows the only cluster that its seeds lead to", async () => {
+  const search = (hasData: boolean, ...clusterIds: bigint[]): ReplacementSearch => ({
+    seeds: clusterIds.map(String),
+    connected: [],
+    clusterId: "2",
+    hasData,
+    client: { members: async ([url]) => ({ kind: "answered", clusterId: BigInt(url!), members: [] }) },
+    lineage: null,
+    supersession: async () => null,
+    isOtherCaFound: async () => false,
+  });
+  assert.equal((await findReplacement(search(false, 3n)))?.clusterId, "3");
+  assert.equal(await findReplacement(search(true, 3n)), null);
+  assert.equal(await findReplacement(search(false, 3n, 2n)), null);
+  assert.equal(await findReplacement(search(false, 3n, 4n)), null);
 });

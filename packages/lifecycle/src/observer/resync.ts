@@ -21,9 +21,11 @@ import { fanOut } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert } from "@quorate/platform";
 import { isoTimeText } from "@quorate/platform/formats";
+import type { PeerQueries } from "../bootstrap/discovery-deps.ts";
 import { POSITION_HEADER, positionIn } from "../disaster-recovery/unmerged-writes.ts";
 import { idOf } from "../identity/compatibility.ts";
 import type { ResyncCause } from "../supervisor/actions.ts";
+import { listOfSeeds } from "./discovery.ts";
 
 export interface Quarantined {
   readonly isCorrupt: boolean;
@@ -74,6 +76,11 @@ export interface ReplacementSearch {
   readonly seeds: readonly string[];
   /** The peer URLs at which the observer is connected to a member. */
   readonly connected: readonly string[];
+  /** The hexadecimal ID of the observer's cluster. */
+  readonly clusterId: string;
+  /** False until the observer has received its first entries or database. */
+  readonly hasData: boolean;
+  readonly client: Pick<PeerQueries, "members">;
   /** The recovery that created the observer's cluster; null if there was none. */
   readonly lineage: { readonly clusterId: string; readonly replaces: readonly string[] } | null;
   /**
@@ -117,7 +124,12 @@ export async function findReplacement(
     const why = `the cluster was ${news.by === "rescue" ? "rescued" : "restored"} at ${isoTimeText(news.atMs)}`;
     return { clusterId: news.clusterId, why };
   }
-  if (connected.length > 0 || !(await search.isOtherCaFound())) return null;
+  if (connected.length > 0) return null;
+  // Without data, the observer has no lineage to ask about, and nothing to lose.
+  const list = search.hasData ? "" : await listOfSeeds(search, search.client);
+  if (typeof list !== "string" && idText(list.clusterId) !== search.clusterId)
+    return { clusterId: idText(list.clusterId), why: "the cluster was replaced before this observer had its data" };
+  if (!(await search.isOtherCaFound())) return null;
   return { clusterId: null, why: "the names of --join lead to a new cluster with the same secret" };
 }
 

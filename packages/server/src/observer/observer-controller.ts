@@ -264,6 +264,9 @@ export class ObserverController {
     const found = await findReplacement({
       seeds,
       connected,
+      clusterId: idText(clusterId),
+      hasData: member.consensus.lastEntry.index > 0,
+      client,
       lineage: lineageOf(state),
       supersession: async (url, formerId) => {
         const about = formerId === undefined ? clusterId : BigInt(`0x${formerId}`);

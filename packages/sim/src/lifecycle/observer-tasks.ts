@@ -4,19 +4,20 @@
  */
 import type { Interruption } from "@quorate/lifecycle";
 import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
-import { findReplacement } from "@quorate/lifecycle/observer/resync";
+import { listOfSeeds } from "@quorate/lifecycle/observer/discovery";
+import { findReplacement, type ReplacementSearch } from "@quorate/lifecycle/observer/resync";
 import type { WalIdentity } from "@quorate/member";
 import type { Bootstrap } from "@quorate/member/testing";
 import { sleep } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
-import { type Fleet, randomId } from "./machine-fleet.ts";
+import { type Caller, type Fleet, randomId } from "./machine-fleet.ts";
 import { type MemberServer, type ServerMachine, TICK_MS } from "./member-server.ts";
 
 export class ObserverTasks {
   readonly #fleet: Fleet<ServerMachine>;
   readonly #machine: ServerMachine;
   /** The cluster that has replaced the observer's, which it must enter even if the old one still responds. */
-  #successorId: string | null = null;
+  #successorId = "";
 
   constructor(fleet: Fleet<ServerMachine>, machine: ServerMachine) {
     this.#fleet = fleet;
@@ -26,18 +27,11 @@ export class ObserverTasks {
   async identify(stored: WalIdentity | null): Promise<Bootstrap> {
     if (stored !== null) return { ...stored, members: [], token: "" };
     const { node, sim } = this.#machine;
-    const rng = sim.prngs.get("observers' discovery");
-    const listAt = ({ running, isForeign }: ServerMachine) => {
-      if (!running?.isOpenToClients || isForeign) return null;
-      const { membership } = running.member.state;
-      const isWanted =
-        this.#successorId === null || [running.clusterId, ...running.replaces].includes(this.#successorId);
-      return isWanted || rng.oneIn(20) ? { clusterId: membership.clusterId, members: membership.members() } : null;
-    };
     for (;;) {
-      const list = await this.#fleet.request(node, [rng.pick(this.#fleet.all).url], sim.config.electionMs * 2, listAt);
-      const memberId = node.requests === null ? node.id : randomId(rng);
-      if (list !== null) return { kind: "observer", memberId, ...list, token: "" };
+      const search = { seeds: this.#fleet.memberUrls(), clusterId: this.#successorId };
+      const list = await listOfSeeds(search, this.#clientOf(node));
+      const memberId = node.requests === null ? node.id : randomId(sim.prngs.get("observers' discovery"));
+      if (typeof list !== "string") return { ...list, kind: "observer", memberId, token: "" };
       await sleep(node.process, TICK_MS);
     }
   }
@@ -51,6 +45,9 @@ export class ObserverTasks {
     const found = await findReplacement({
       seeds: fleet.memberUrls(),
       connected: upstream!.connections.flatMap(({ urls, status }) => (status === null ? [] : urls)),
+      clusterId: server.clusterId,
+      hasData: consensus.lastEntry.index > 0,
+      client: this.#clientOf(server),
       lineage: lineageOf(state),
       supersession: (url, clusterId) => {
         const asker =
@@ -62,7 +59,18 @@ export class ObserverTasks {
       isOtherCaFound: async () => false,
     });
     if (found === null) return null;
-    this.#successorId = found.clusterId;
+    this.#successorId = found.clusterId ?? "";
     return { kind: "obsolete", cause: "superseded", why: found.why };
+  }
+
+  #clientOf(caller: Caller): ReplacementSearch["client"] {
+    const listAt = ({ running, isForeign }: ServerMachine) => {
+      const membership = running?.isOpenToClients && !isForeign ? running.member.state.membership : null;
+      return (
+        membership && { kind: "answered" as const, clusterId: membership.clusterId, members: membership.members() }
+      );
+    };
+    const silent = { kind: "unreachable", message: "no response" } as const;
+    return { members: async (urls, limitMs) => (await this.#fleet.request(caller, urls, limitMs, listAt)) ?? silent };
   }
 }
