@@ -24,7 +24,7 @@ const MANIFEST = /^db[^/]*\/manifest$/;
  * The file offset of the first record in the manifest (the database's journal of commits). The database cannot be
  * opened without that record (mvcc/src/storage/manifest.ts).
  */
-const FIRST_EDIT_AT = 4100;
+export const FIRST_EDIT_AT = 4100;
 const TRAILER_BYTES = 12;
 const WAL_ERRORS = ["WalCorrupt", "WalVersion"];
 
@@ -119,8 +119,7 @@ export const CORRUPTION_FAULTS: readonly Fault[] = [
 function writeOff({ cluster, victim }: FaultContext): boolean {
   const { sim, operator } = cluster;
   const { profile, electionMs } = sim.config;
-  if (victim.state !== "up" || !["storage", "everything", "lifecycle"].includes(profile) || !operator.writeOff(victim))
-    return false;
+  if (victim.state !== "up" || !["storage", "everything"].includes(profile) || !operator.writeOff(victim)) return false;
   const poll = (): void => {
     const isCorrupt = victim.disk.paths("damaged").some((path) => !path.endsWith("/index"));
     if (isCorrupt && sim.phase === "faults") sim.time.after(electionMs, poll);

@@ -53,7 +53,7 @@ const WITNESS_RUN_FAULTS: readonly Fault[] = [
 /** Returns the faults that apply to the run's features. */
 function faultsOf({ profile, hasServers, features }: RunConfig): readonly Fault[] {
   if (!hasServers) return profile === "witness" ? WITNESS_RUN_FAULTS : FAULTS;
-  // A server answers a wrong disk or a corrupt WAL by rejoining under a new ID, which the incidents cover.
+  // A server answers a wrong disk or corruption by rejoining under a new ID, which the incidents cover.
   const keepingIds = FAULTS.filter((each) => !WRONG_DATA_FAULTS.includes(each) && !/Log$/.test(each.name));
   if (!features.has("witness")) return keepingIds;
   return [...keepingIds.filter((each) => each !== MAJORITY_LIVENESS && each !== LEADER_ISOLATION), ...WITNESS_FAULTS];

@@ -81,7 +81,8 @@ export class AdviceOracle {
     // Members of a replaced cluster have stopped serving after the first wait, but their last requests may be in transit.
     for (const delayMs of [sim.config.electionMs, 0]) {
       await deployment.until("status reports a healthy cluster, or advises a command", isDecided, says);
-      if (delayMs > 0) await deployment.sleep(delayMs);
+      // Members need up to three election timeouts to notice that they have lost their quorum.
+      if (delayMs > 0) await deployment.sleep(repair === undefined ? delayMs : 3 * delayMs);
     }
     if (repair !== undefined) return repair;
     const survivors = all.filter((each) => !isFenced(each));

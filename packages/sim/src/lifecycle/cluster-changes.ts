@@ -96,7 +96,8 @@ export class ClusterChanges {
   /** Runs `cluster replace` for a member whose machine is lost. */
   async replace(id: bigint, rng: Prng): Promise<void> {
     const { deployment } = this.#cluster;
-    await this.#add(rng, id);
+    // No voter issues a join token while it starts, or early in a rotation of the CA.
+    for (let left = 20; !(await this.#add(rng, id)) && left > 0; left--) await deployment.sleep(1000);
     await deployment.until("a replaced member is removed", () =>
       deployment.all.every(({ running }) => running?.member.state.membership.isRemoved(id)),
     );

@@ -10,6 +10,7 @@ import { HistoryDiverged, LogRollbackDetected } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
 import { DATA } from "../cluster/supervisor-host.ts";
 import type { Prng } from "../engine/prng.ts";
+import { FIRST_EDIT_AT } from "../faults/disk-corruption.ts";
 import { copyDirectory, removeAll, writeFile } from "../recovery/file-operations.ts";
 import { readCopy, status } from "./cluster-status.ts";
 import type { Deployment } from "./deployment.ts";
@@ -60,7 +61,7 @@ export const INCIDENTS: readonly Incident[] = [
   { name: "revertedVm", weight: 1, run: revertedVm },
   { name: "revertedVmWithLoss", weight: 2, run: revertedVmWithLoss, needsOddCount: true },
   { name: "reinstalledMachine", weight: 1, run: reinstalledMachine },
-  { name: "corruptWal", weight: 1, run: corruptWal, commands: "always" },
+  { name: "corruptFiles", weight: 2, run: corruptFiles, commands: "always" },
   { name: "etcdDirectory", weight: 1, run: etcdDirectory, commands: "always", needsOddCount: true },
 ];
 
@@ -381,23 +382,20 @@ async function reinstalledMachine({ deployment, writers, machines, pause }: Inci
   await deployment.until("both sides name a split", () => namesSplit(victim) && namesSplit(asked));
 }
 
-/** Cuts the power of all machines. The first machine to restart has a corrupt WAL, and must wait for a leader. */
-async function corruptWal({ deployment, machines, rng, pause }: IncidentContext): Promise<void> {
+/** Cuts the power of all machines. The first machine to restart has a corrupt WAL or database, and must wait. */
+async function corruptFiles({ deployment, machines, rng, pause }: IncidentContext): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];
   const { disk } = victim.node;
-  const { walDirectory } = victim.directory.paths;
   for (const machine of machines) machine.powerOff();
-  for (const name of disk.readDirectory(walDirectory).filter((each) => each.endsWith(".wal"))) {
-    // Do not corrupt the first bytes of the WAL segment: they hold the format version, and an unknown version is not
+  const isWal = rng.oneIn(2);
+  const pattern = new RegExp(`^${MEMBER_DIRECTORY}/${isWal ? "wal/\\w+\\.wal" : "db[^/]*/manifest"}$`);
+  for (const path of disk.paths().filter((each) => pattern.test(each))) {
+    // Do not corrupt the first bytes of a WAL segment: they hold the format version, and an unknown version is not
     // treated as corruption.
-    const position = 16 + rng.below(16);
-    disk.damage(
-      `${walDirectory}/${name}`,
-      position,
-      Uint8Array.of(~disk.contents(`${walDirectory}/${name}`)[position]!),
-    );
+    const position = isWal ? 16 + rng.below(16) : FIRST_EDIT_AT;
+    disk.damage(path, position, Uint8Array.of(~disk.contents(path)[position]!));
   }
-  deployment.sim.trace.line(victim.name, () => "HAS A CORRUPT WAL");
+  deployment.sim.trace.line(victim.name, () => `HAS A CORRUPT ${isWal ? "WAL" : "DATABASE"}`);
   victim.isFailureAllowed = isCorruption;
   victim.powerOn();
   await pause(4);
@@ -427,7 +425,7 @@ async function etcdDirectory({ deployment, machines }: IncidentContext): Promise
     removeAll(etcd, `${MEMBER_DIRECTORY}/${name}`);
   for (const name of ["snap", "wal"]) etcd.makeDirectory(`${MEMBER_DIRECTORY}/${name}`);
   for (const name of ETCD_FILES) writeFile(etcd, `${MEMBER_DIRECTORY}/${name}`, Buffer.from(name));
-  for (const name of ["aside", "swap.unfinished"]) removeAll(data, `${MEMBER_DIRECTORY}/${name}`);
+  for (const name of ["aside", "swap.unfinished", "wal/lost+found"]) removeAll(data, `${MEMBER_DIRECTORY}/${name}`);
   directory.revertTo(etcd);
   sim.trace.line(victim.name, () => "HAS THE DIRECTORY OF ETCD");
   victim.buildFromEtcd = (built) => copyDirectory(data, MEMBER_DIRECTORY, disk, built);

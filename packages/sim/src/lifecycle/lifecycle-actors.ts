@@ -106,11 +106,14 @@ function createLifecycleActors(cluster: PkiCluster): Actor[] {
     resume();
   };
 
+  const says = (): string => `; ${JSON.stringify(ca?.pending())}`;
+  const caConverges = () => deployment.until("the hosts of the CA converge", () => !ca?.pending(), says);
+
   const settle = async (): Promise<void> => {
     ca?.heal();
     await deployment.until("the commands of the CA end", () => cluster.commandCount === 0);
     await advice.settle();
-    await deployment.until("the hosts of the CA converge", () => (ca?.pending() ?? null) === null);
+    await caConverges();
   };
 
   const runIncident = async ({ run, commands }: Pick<Incident, "run" | "commands">, rng: Prng): Promise<void> => {
@@ -150,7 +153,7 @@ function createLifecycleActors(cluster: PkiCluster): Actor[] {
         // The end of the faults starts all stopped machines in the next event.
         await (hasGaps ? settle() : deployment.sleep(0));
         await completeQuorum(incident.needsOddCount !== true, rng);
-        if (ca !== null) await deployment.until("the hosts of the CA converge", () => ca.pending() === null);
+        await caConverges();
         sim.trace.line("", () => `INCIDENT ${incident.name}`);
         sim.count(incident.name);
         if (incident.keepsDisks !== true) raft.endChecks();

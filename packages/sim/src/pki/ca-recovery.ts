@@ -44,7 +44,9 @@ export function recoverCa(cluster: PkiCluster, oracle: CredentialOracle, host: M
   for (const ca of rotations.after("")) {
     const phase = known.rotation?.rotations[ca.fingerprint]?.phase ?? 0;
     const isForgotten = phase < Phase.Reissue && ca.issuesSinceMs !== null;
-    hasLost ||= isForgotten || (phase < Phase.Dropped && ca.droppedMs !== null);
+    // A voter may issue before it has stored that step. If the recovery knows the rotation, it takes the step again.
+    const isResumed = phase === Phase.Trust && [...ca.issuers].every((each) => reached.includes(each as MemberHost));
+    hasLost ||= (isForgotten && !isResumed) || (phase < Phase.Dropped && ca.droppedMs !== null);
     hasDiverged ||= phase < Phase.Retired;
     if (isForgotten) ca.issuesSinceMs = null;
     if (phase < Phase.Dropped) ca.droppedMs = null;

@@ -110,6 +110,9 @@ export class RotationOracle {
     };
     const latest = successionOf(stored.rotation, FIRST_CA)?.latest;
     const ca = latest?.fingerprint ?? FIRST_CA;
+    // A voter that crashes while it begins a rotation keeps the key of a CA that no host trusts.
+    const mayStay = (kept: RotatedCa): boolean =>
+      this.after(ca).includes(kept) || (kept.isLost && kept.holders.size === 1 && kept.issuers.size === 0);
     return (
       unmet("registries converge", hosts, (host) => {
         const { loss, current, stored: own } = host.running!.service;
@@ -118,7 +121,7 @@ export class RotationOracle {
       unmet("every rotation finishes", members, () => latest === undefined || latest.phase >= Phase.Retired) ??
       unmet("every voter has the newest CA's key", members, ({ files }) => files.view.keys.includes(ca)) ??
       unmet("old CA keys are deleted", members, ({ files }) =>
-        files.view.keys.every((key) => key === ca || this.after(ca).includes(this.cas.get(key)!)),
+        files.view.keys.every((key) => key === ca || (this.cas.has(key) && mayStay(this.cas.get(key)!))),
       ) ??
       unmet("every host gets a certificate of the newest CA", hosts, ({ files }) => files.certificate.signer === ca)
     );
