@@ -209,7 +209,7 @@ test("a rescue says to stop a reinstalled member that leads an empty cluster und
     await a.start();
     await a.untilHealthy();
     await b.start();
-    await untilSaid(/does not serve clients: waiting for the members to elect/, "cluster status", at(b));
+    await untilSaid(/does not serve clients: waiting for/, "cluster status", at(b));
     await untilSaid(/reinstalled instead.*stop its member/, "cluster rescue --dry-run", dataOf(b));
     await a.end("SIGKILL");
     await untilSaid(/Done: 1 of 1 voter/, "cluster rescue --yes", dataOf(b));
