@@ -13,6 +13,7 @@ import {
   AuthStatusResponse,
   AuthUserChangePasswordRequest,
   AuthUserChangePasswordResponse,
+  type Init,
   MemberAddRequest,
   MemberAddResponse,
   MemberListRequest,
@@ -23,6 +24,7 @@ import {
   MemberRemoveResponse,
   MemberUpdateRequest,
   MemberUpdateResponse,
+  type MessageType,
   MoveLeaderRequest,
   MoveLeaderResponse,
   StatusRequest,
@@ -137,28 +139,35 @@ class Seat {
       .members;
   }
 
+  /** Repeats the call on a timeout: etcd 3.5.16 may drop a change that closely follows another, and never responds. */
+  change<Request extends object, Response extends object>(
+    method: string,
+    types: readonly [MessageType<Request>, MessageType<Response>],
+    request: Init<Request>,
+  ): Promise<Response> {
+    return throughElections(`${method} returns`, (options) =>
+      this.calls.unary(`etcdserverpb.Cluster/${method}`, ...types, request, options),
+    );
+  }
+
   async addLearner(peerUrl: string): Promise<bigint> {
     const request = { peerURLs: [peerUrl], isLearner: true };
-    return (await this.calls.unary("etcdserverpb.Cluster/MemberAdd", MemberAddRequest, MemberAddResponse, request))
-      .member!.ID;
+    return (await this.change("MemberAdd", [MemberAddRequest, MemberAddResponse], request)).member!.ID;
   }
 
   async remove(ID: bigint): Promise<void> {
-    await this.calls.unary("etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, MemberRemoveResponse, { ID });
+    await this.change("MemberRemove", [MemberRemoveRequest, MemberRemoveResponse], { ID });
   }
 
   /** Joins the cluster as kubeadm does: as a learner that is then promoted. */
   async join(others: readonly Seat[], program: Program): Promise<void> {
-    const { calls } = others[0]!;
     const ID = await others[0]!.addLearner(this.peerUrl);
     for (const other of others) await other.members();
     this.cluster = [...others, this];
     this.flags.push("--initial-cluster-state=existing");
     await this.start(program);
     await until("the learner is promoted", () =>
-      calls
-        .unary("etcdserverpb.Cluster/MemberPromote", MemberPromoteRequest, MemberPromoteResponse, { ID })
-        .catch(() => null),
+      others[0]!.change("MemberPromote", [MemberPromoteRequest, MemberPromoteResponse], { ID }).catch(() => null),
     );
     await until("it knows that it votes", async () => !(await this.status()).isLearner);
   }
@@ -253,7 +262,7 @@ describe("a migration", { concurrency: 2 }, () => {
       await assert.rejects(m1.addLearner(rejected!), /too many learner/);
       await m1.remove(learner);
       const update = { ID: m2.id, peerURLs: [m2.peerUrl, moved!].sort() };
-      await m1.calls.unary("etcdserverpb.Cluster/MemberUpdate", MemberUpdateRequest, MemberUpdateResponse, update);
+      await m1.change("MemberUpdate", [MemberUpdateRequest, MemberUpdateResponse], update);
       const members = await m1.members();
       const keys = ["before"];
       for (const [seat, other] of [
@@ -392,9 +401,9 @@ describe("a migration", { concurrency: 2 }, () => {
       m2.cluster = [m1, m2];
       await m2.start("etcd-3.5.16", { flags: ["--initial-cluster-state=existing"] });
       const update = { ID, peerURLs: [m2.peerUrl] };
-      await m1.calls.unary("etcdserverpb.Cluster/MemberUpdate", MemberUpdateRequest, MemberUpdateResponse, update);
+      await m1.change("MemberUpdate", [MemberUpdateRequest, MemberUpdateResponse], update);
       await until("the promotion is in the log, and rejected", () =>
-        m1.calls.unary("etcdserverpb.Cluster/MemberPromote", MemberPromoteRequest, MemberPromoteResponse, { ID }).then(
+        m1.change("MemberPromote", [MemberPromoteRequest, MemberPromoteResponse], { ID }).then(
           () => false,
           (error) => /can only promote a learner member$/.test(error.message),
         ),
