@@ -39,6 +39,7 @@ export interface DatabaseFetchListener {
 
 /** The maximum backoff after a failed fetch, in election timeouts. The delay grows as 1, 3, 7 … ticks. */
 const BACKOFF_ELECTIONS_MAX = 30;
+const HISTORY_WAIT_ELECTIONS = 30;
 
 export class DatabaseFetch {
   /** The number of databases fetched and installed. */
@@ -57,6 +58,9 @@ export class DatabaseFetch {
   readonly #backoff: Backoff;
   #failureCount = 0;
   #waitTicks = 0;
+  /** For how many ticks in a row the observer has found only donors without its history ID. */
+  #doubtTicks = 0;
+  #isInDoubt = false;
   #isStopped = false;
 
   constructor(deps: DatabaseFetchDeps, options: MemberOptions, listener: DatabaseFetchListener) {
@@ -80,16 +84,22 @@ export class DatabaseFetch {
    * failed downloads. Past failures are the only guide, because a member's status does not show that its database is
    * corrupt or that its disk has no space for a copy.
    *
-   * A download overwrites the observer's data, which may be the last copy of another history's writes. So a new member
-   * is no donor until it has its history ID from the leader: it has too little Raft log to notice the divergence.
+   * A download overwrites the observer's data, which may be the last copy of another history's writes, and a new member
+   * has too little Raft log to notice that. So an observer waits for a donor with its history ID. The wait is limited,
+   * because a member that etcd leads never learns that ID.
    */
   donorsAmong(connections: readonly MemberConnection[]): MemberConnection[] {
+    const { electionTicks, identity, log } = this.#options;
+    const own = identity?.historyId ?? 0n;
+    const mayBeUnknown = this.#doubtTicks >= HISTORY_WAIT_ELECTIONS * electionTicks;
+    const all = connections.filter(({ status }) => status!.appliedIndex > this.#deps.consensus.lastEntry.index);
+    const ahead = all.filter(
+      ({ status }) => own === 0n || status!.historyId === own || (mayBeUnknown && !status!.historyId),
+    );
+    if (ahead.length === 0 && all.length > 0 && !this.#isInDoubt && this.#doubtTicks === 0)
+      log.info("waiting for a member to know its cluster's history ID, before fetching its database");
+    this.#isInDoubt ||= all.length > 0 && (ahead.length === 0 || mayBeUnknown);
     if (this.#waitTicks > 0) return [];
-    const hasHistory = (this.#options.identity?.historyId ?? 0n) !== 0n;
-    const ahead = connections.filter(({ status }) => {
-      const { appliedIndex, historyId, id, leader } = status!;
-      return appliedIndex > this.#deps.consensus.lastEntry.index && (!hasHistory || historyId !== 0n || id === leader);
-    });
     const fewest = Math.min(...ahead.map((connection) => this.#failuresOf(connection)));
     return ahead.filter((connection) => this.#failuresOf(connection) === fewest);
   }
@@ -109,15 +119,18 @@ export class DatabaseFetch {
   }
 
   /**
-   * Cancels the download if the replication stream to the member that provides the database has closed. A stream that
-   * is open but silent does not cancel the download, because that member might be busy writing the file.
+   * Cancels the download if the replication stream to the member that provides the database has closed, or that
+   * member has found a divergence. A stream that is open but silent does not cancel the download, because that member
+   * might be busy writing the file.
    */
   checkDonor(): void {
-    if (this.#underWay?.donor.status === null) this.#underWay.cancel();
+    if (this.#underWay !== null && this.#underWay.donor.status?.hasDiverged !== false) this.#underWay.cancel();
   }
 
   /** Counts down the backoff. Call once per heartbeat interval. */
   tick(): void {
+    this.#doubtTicks = this.#isInDoubt ? this.#doubtTicks + 1 : 0;
+    this.#isInDoubt = false;
     if (this.#waitTicks > 0) this.#waitTicks--;
   }
 
