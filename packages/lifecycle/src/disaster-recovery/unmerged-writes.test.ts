@@ -144,6 +144,10 @@ test("after --force-new-cluster, a merge closes only the records of holders that
   assert.deepEqual(endedBy(4n, 4), [urlOf(4)]);
   // The holder's machine has rejoined as member 6, with the data of the cluster.
   assert.deepEqual(endedBy(6n, 2, ["1", "6"]), []);
+  const removed = { clusterId: 0xc1n, memberId: 6n, members: [{ id: 6n, peerUrls: [urlOf(2)] }] } as never;
+  const { upTo } = known.find(({ peerUrl }) => peerUrl === urlOf(2))!;
+  assert.deepEqual(recordsOfCopy(known, removed, ["1"], later, upTo), [], "and has been removed since");
+  assert.equal(recordsOfCopy(known, removed, ["1"], later, { term: 1, index: 1 }).length, 2, "an earlier fork");
   assert.deepEqual(withoutMerged(known, "c1", 900, urlOf(4)), known.toSpliced(2, 1));
 });
 

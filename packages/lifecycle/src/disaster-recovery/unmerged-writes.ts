@@ -245,7 +245,8 @@ export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | 
  * Selects the records that `cluster merge` may close after it has copied the writes of one old data directory into the
  * running cluster. Each record in `known` names an old member that holds writes which the running cluster lacks.
  * Returns, in order, the records whose member has the same Raft history as the merged directory. `currentIds` has the
- * hexadecimal member IDs of the running cluster. `lastEntry` is the end of the directory's Raft log.
+ * hexadecimal member IDs of the running cluster. `lastEntry` is the end of the directory's Raft log, and `forkedAt` is
+ * where --force-new-cluster began its history, if it did.
  *
  * Matching by cluster ID is not enough, because --force-new-cluster keeps that ID. The running cluster, and any other
  * cluster created with that flag, may have the same ID as the merged directory but different writes.
@@ -255,6 +256,7 @@ export function recordsOfCopy(
   { clusterId, memberId, members }: Pick<CachedMemberList, "clusterId" | "memberId" | "members">,
   currentIds: readonly string[],
   lastEntry?: LogEnd,
+  forkedAt?: LogEnd,
 ): UnmergedWrites[] {
   const records = known.filter((each) => each.clusterId === idText(clusterId));
   if (records.every(({ cause }) => cause !== "force")) return records;
@@ -266,6 +268,8 @@ export function recordsOfCopy(
     (lastEntry !== undefined && compareLogEnds(each.lastEntry, lastEntry) === 0);
   const own = records.find((each) => (peerUrls ? peerUrls.includes(each.peerUrl) : isObservers(each)));
   if (own === undefined || currentIds.includes(idText(memberId))) return [];
+  // The directory is from the forced side of the fork: its machine rejoined at its old URL, and has left again.
+  if (forkedAt !== undefined && compareLogEnds(forkedAt, own.upTo) === 0) return [];
   // `own` is the record of the member whose data directory was merged. Index 0 means that this directory has no Raft
   // log in common with the running cluster. It is then unknown whether the directory also contains the other old
   // members' writes, so return only `own`.

@@ -250,6 +250,11 @@ export class RecoveryTarget {
     return idIn(path, roster) ?? idIn(dataDirectory, readCachedMemberList(dataDirectory));
   }
 
+  /** Returns the log position at which --force-new-cluster began a copy's history; undefined if it did not. */
+  forkOf({ path, roster }: Copy): Copy["lastEntry"] | undefined {
+    return roster === null ? undefined : storedFork(path, roster, this.#platform)?.fork.upTo;
+  }
+
   /**
    * Verifies the data directory of a stopped member, by default the local one. Resolves with null if it is not a
    * Quorate data directory, or none of its data is corrupt. Throws like `readFiles`.

@@ -190,7 +190,10 @@ async function mergeFrom(
   const clusterId = copy.roster === null ? null : idText(copy.roster.clusterId);
   const currentIds = target.report.members.map(({ id }) => id);
   const candidates = target.records.filter((each) => mayBeOfCopy(each, { ...copy, path: realpathSync(copy.path) }));
-  const records = copy.roster === null ? [] : recordsOfCopy(candidates, copy.roster, currentIds, copy.lastEntry);
+  const records =
+    copy.roster === null
+      ? []
+      : recordsOfCopy(candidates, copy.roster, currentIds, copy.lastEntry, recoveryTarget.forkOf(copy));
   const [record] = records;
   const points = target.report.members.map(({ report }) => report?.rescuedFrom);
   const point: RescuePoint | undefined = record ?? points.find((each) => each?.clusterId === clusterId);
