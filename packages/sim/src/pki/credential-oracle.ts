@@ -111,6 +111,9 @@ export class CredentialOracle {
     for (const each of this.credentials) {
       each.precedesRecovery ||= isIncomplete && each.certificate.kind === "client";
       each.mayBeRevoked ||= this.#cluster.rotations.cas.get(each.certificate.signer)?.issuesSinceMs === null;
+      // A drop that the recovery has missed may have shed a revocation, which a later certificate then does not list.
+      if (each.precedesRecovery && each.supersedesMs !== null)
+        each.mayBeRevoked ||= revocationOf(known, presentedAs(each.certificate)) !== null;
     }
     // A certificate lists only the last revocation of its name. If that is forgotten, an earlier one covers it.
     const ids = [...known.revocations.map(({ id }) => id), ...Object.keys(known.rotation?.recoveries ?? {})];
