@@ -198,7 +198,7 @@ export class Operator {
     const { sim, all } = this.#deployment;
     const { finding } = unmergedCopies[0]!;
     const machine =
-      unmergedCopies.find(({ machine }) => finding.advice?.includes(machine.url))?.machine ??
+      unmergedCopies.find(({ machine }) => finding.advice?.includes(`machine of ${machine.url}`))?.machine ??
       unmergedCopies[0]!.machine;
     const records = survivors.flatMap(({ directory }) => directory.unmerged);
     const members = survivors.flatMap(({ running }) => running?.member.state.membership.members() ?? []);
