@@ -131,7 +131,6 @@ export const RAFT_LIBRARY_BUGS: readonly KnownBug[] = [
       .some(({ type, nodeId }) => type === ConfChangeType.RemoveNode && nodeId === this.id);
     if (!this.#isPromotable() || isLeaving) {`,
       },
-      { file: CORE, find: "  type ConfChangeV2,\n", put: "  ConfChangeType,\n  type ConfChangeV2,\n" },
     ],
   },
 ];
