@@ -50,6 +50,7 @@ export function stagesOf(deployment: Deployment, workloads: () => Actor[]): (() 
     return workloads();
   };
   const second = (): Actor[] => {
+    if (deployment.operator.history.latest.witness !== null) sim.count("witnessesAdded");
     for (const node of deployment.runningNodes()) node.kill();
     deployment.keepOnly(network, streams, serviceManager, calls, cluster);
     witnesses.onWrite = witnesses.onDelete = () => {};
