@@ -21,7 +21,7 @@ function run(command: string): SpawnSyncReturns<string> {
 
 test("the documented simulator commands succeed", () => {
   const commands = SHOWN.filter((command) => command.startsWith("npm run sim --"));
-  assert.equal(commands.length, 11);
+  assert.equal(commands.length, 12);
   for (const command of commands) {
     const { status, stdout, stderr } = run(command.replace(/1\.\.5000|3001\.\.3300|301\.\.380|1\.\.600/, "4..4"));
     assert.equal(status, 0, `${command}\n${stdout}${stderr}`);

@@ -2,7 +2,7 @@
  * Mutants that inject bugs into observers and into the members' side of replication streams. They need runs with
  * observers.
  */
-import type { Edit, Mutant } from "./mutant.ts";
+import { type Edit, HARD_SECONDS, type Mutant } from "./mutant.ts";
 
 const REPLICATION_SENDER = "member/src/observer/replication-sender.ts";
 const UPSTREAM = "member/src/observer/upstream.ts";
@@ -96,11 +96,19 @@ export const OBSERVERS: readonly Mutant[] = [
     find: "if (connection === this.#source && !status.isFeeding) this.#source = null;",
     put: "",
   }),
-  mutant("one-giver", "An observer keeps requesting a database from the same donor, however often that fails.", false, {
-    file: "member/src/observer/database-fetch.ts",
-    find: "this.#failures.set(donor, this.#failuresOf(donor) + 1);",
-    put: ";",
-  }),
+  {
+    ...mutant(
+      "one-giver",
+      "An observer keeps requesting a database from the same donor, however often that fails.",
+      false,
+      {
+        file: "member/src/observer/database-fetch.ts",
+        find: "this.#failures.set(donor, this.#failuresOf(donor) + 1);",
+        put: ";",
+      },
+    ),
+    allowedSeconds: HARD_SECONDS,
+  },
   mutant("silent-line-kept", "An observer keeps a replication stream that has silently failed.", false, {
     file: "member/src/observer/member-connection.ts",
     find: 'this.#end("no data received before the timeout");',
