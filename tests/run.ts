@@ -2,7 +2,8 @@
  * `npm test`: runs the test files in parallel, and reports them as one run of Node's test runner.
  *
  *   node tests/run.ts             the unit tests, and end-to-end tests of the main features (selection.ts)
- *   node tests/run.ts --all       every test
+ *   node tests/run.ts --all       every test but those of --platforms
+ *   node tests/run.ts --platforms the tests of a release's files (platforms/), one file at a time
  *   node tests/run.ts --rest      only the tests that --all adds
  *   node tests/run.ts --quick     only tests that start no other process
  *   node tests/run.ts FILE…       these files, by their paths from the repository root
@@ -28,7 +29,7 @@ import { run } from "node:test";
 import { spec, type TestEvent } from "node:test/reporters";
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
-import { MAIN_FEATURE_FILES, testFiles, UNIT_TESTS } from "./selection.ts";
+import { MAIN_FEATURE_FILES, ON_PLATFORMS, testFiles, UNIT_TESTS } from "./selection.ts";
 
 /** Matches test files that start processes or threads, or measure their own process. */
 const NEEDS_OWN_PROCESS = /"node:(child_process|worker_threads)"|\/harness\/|process\.(memoryUsage|cpuUsage)/;
@@ -42,6 +43,8 @@ const COMPUTING: readonly string[] = ["sim", "member", "mvcc", "wal", "raft"];
 const COMPUTING_APART = "packages/sim/mutants/commands.test.ts";
 /** How many times longer the time limits are in the background. */
 const BACKGROUND_SLOWDOWN = 3;
+/** The same for the platform tests, which build releases and start virtual machines. */
+const PLATFORMS_SLOWDOWN = 6;
 
 /**
  * The number of test files to run in parallel beyond one per core, since tests also wait for processes, timers and the
@@ -71,10 +74,13 @@ const SKIP_WARM_UP = `
 
 const FLAG = { type: "boolean", default: false } as const;
 const { values: flags, positionals: named } = parseArgs({
-  options: { all: FLAG, rest: FLAG, quick: FLAG, times: FLAG },
+  options: { all: FLAG, rest: FLAG, platforms: FLAG, quick: FLAG, times: FLAG },
   allowPositionals: true,
 });
-const paths = named.length > 0 ? named : testFiles(flags.rest ? "rest" : flags.all ? "all" : "main");
+const selection = (["platforms", "rest", "all"] as const).find((name) => flags[name]) ?? "main";
+const paths = named.length > 0 ? named : testFiles(selection);
+const isOnPlatforms = paths.some((path) => matchesGlob(path, ON_PLATFORMS));
+const foregroundSlowdown = isOnPlatforms ? PLATFORMS_SLOWDOWN : 1;
 
 const sharing = paths.filter(mayShare);
 const apart = flags.quick ? [] : paths.filter((path) => !mayShare(path)).sort((a, b) => lengthOf(b) - lengthOf(a));
@@ -97,7 +103,7 @@ const background = [
 subscribe("child_process", (message) => watch((message as { process: ChildProcess }).process));
 const cores = availableParallelism();
 const runs = [
-  start(foreground, cores + WAITING_FILES, TEST_MINUTES_MAX, []),
+  start(foreground, isOnPlatforms ? 1 : cores + WAITING_FILES, TEST_MINUTES_MAX * foregroundSlowdown, []),
   start(background, cores, TEST_MINUTES_MAX * BACKGROUND_SLOWDOWN, [LOWER_PRIORITY]),
 ];
 Readable.from(asOneRun(runs)).compose(spec).pipe(process.stdout);
@@ -197,7 +203,7 @@ function watch(child: ChildProcess): void {
   const check = (): void => {
     look();
     const isInBackground = background.some((path) => child.spawnargs.at(-1)!.endsWith(path));
-    const minutesMax = FILE_MINUTES_MAX * (isInBackground ? BACKGROUND_SLOWDOWN : 1);
+    const minutesMax = FILE_MINUTES_MAX * (isInBackground ? BACKGROUND_SLOWDOWN : foregroundSlowdown);
     const leftMs = sinceMs + minutesMax * 60_000 - Date.now();
     if (leftMs > 0) {
       timer = setTimeout(check, leftMs);

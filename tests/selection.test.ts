@@ -3,9 +3,9 @@ import { existsSync, globSync } from "node:fs";
 import { test } from "node:test";
 import { MAIN_FEATURES, testFiles } from "./selection.ts";
 
-test("every test file of the repository is run by `npm test` or among the rest, and none by both", () => {
+test("every test file of the repository is run by `npm test`, among the rest or on the platforms, and none twice", () => {
   const files = globSync("**/*.test.ts", { exclude: ["**/node_modules/**"] });
-  assert.deepEqual([...testFiles("main"), ...testFiles("rest")].sort(), files.sort());
+  assert.deepEqual([...testFiles("main"), ...testFiles("rest"), ...testFiles("platforms")].sort(), files.sort());
 });
 
 test("the files that stand for the main features exist", () => {

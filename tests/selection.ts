@@ -1,13 +1,15 @@
 /**
  * Selects the test files that `npm test` runs: the unit tests, and end-to-end tests of each main feature. They should
  * take five minutes on two cores. `npm run test:all` adds the rest, which includes any file in tests/ that is not
- * listed here.
+ * listed here. Those in tests/platforms/ are left to `npm run test:platforms`.
  */
 import { globSync } from "node:fs";
 
 export const UNIT_TESTS = "packages/*/src/**/*.test.ts";
 const OF_TOOLS_AND_EXAMPLES = "{bench,build,checks,docs/scripts,examples,packages/sim/mutants}/**/*.test.ts";
 const WITH_REAL_PROCESSES = "tests/**/*.test.ts";
+/** The tests that run the files of a release on their platforms. */
+export const ON_PLATFORMS = "tests/platforms/**/*.test.ts";
 /** Slow unit test files that start many processes. */
 const LONG_UNIT_TESTS = [
   "examples/load-balancer/balancer.test.ts",
@@ -38,8 +40,8 @@ export const MAIN_FEATURE_FILES: readonly string[] = Object.values(MAIN_FEATURES
   names.map((name) => `tests/${name}.test.ts`),
 );
 
-/** "main": what `npm test` runs. "rest": what it leaves out. */
-export type Selection = "main" | "rest" | "all";
+/** "main": what `npm test` runs. "rest": what `npm run test:all` adds. "all": both. */
+export type Selection = "main" | "rest" | "all" | "platforms";
 
 /** Paths from the working directory, which is the repository's root. */
 export function testFiles(selection: Selection): string[] {
@@ -47,6 +49,8 @@ export function testFiles(selection: Selection): string[] {
   const main = globSync([UNIT_TESTS, OF_TOOLS_AND_EXAMPLES, ...MAIN_FEATURE_FILES]).filter(
     (path) => !long.includes(path),
   );
-  const rest = [...globSync(WITH_REAL_PROCESSES).filter((path) => !MAIN_FEATURE_FILES.includes(path)), ...long];
-  return { main, rest, all: [...main, ...rest] }[selection];
+  const platforms = globSync(ON_PLATFORMS);
+  const elsewhere = [...MAIN_FEATURE_FILES, ...platforms];
+  const rest = [...globSync(WITH_REAL_PROCESSES).filter((path) => !elsewhere.includes(path)), ...long];
+  return { main, rest, all: [...main, ...rest], platforms }[selection];
 }

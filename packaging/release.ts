@@ -1,0 +1,96 @@
+/**
+ * `npm run release [-- PART...]` builds the files of a release into release/, replacing what is there. It publishes nothing.
+ * With `--out DIRECTORY` it writes to that directory instead, which must be empty or absent.
+ *
+ * Guarantees: two builds of one commit with the same tools give the same bytes. Every tool gets the commit's time as
+ * SOURCE_DATE_EPOCH.
+ */
+import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { type Arch, layOut, pack, standaloneName } from "./standalone.ts";
+import { firstMissing, HOW_TO_INSTALL, usePinnedTools } from "./tools.ts";
+
+const ROOT = join(import.meta.dirname, "..");
+
+interface Build {
+  /** The directory of the release's files. */
+  readonly out: string;
+  /** Returns the standalone directory of an architecture (standalone.ts). All parts share it, so none may change it. */
+  readonly laidOut: (arch: Arch) => string;
+}
+
+interface Part {
+  /** The programs that it needs on PATH. */
+  readonly tools: readonly string[];
+  write(build: Build): void | Promise<void>;
+}
+
+const PARTS: Readonly<Record<string, Part>> = {
+  "archive-x64": archive("x64"),
+
+  "archive-arm64": archive("arm64"),
+};
+
+function archive(arch: Arch): Part {
+  return {
+    tools: ["tar"],
+    write: ({ out, laidOut }) => pack(laidOut(arch), join(out, `${standaloneName(arch)}.tar.gz`)),
+  };
+}
+
+async function release(names: readonly string[], out: string): Promise<void> {
+  // The modes of the files that are packed must not depend on who builds.
+  process.umask(0o022);
+  process.env.SOURCE_DATE_EPOCH = execFileSync("git", ["log", "-1", "--format=%ct"], { cwd: ROOT }).toString().trim();
+  execFileSync(process.execPath, [join(ROOT, "build/build.js")], { stdio: "inherit" });
+  mkdirSync(out, { recursive: true });
+  const scratch = mkdtempSync(join(tmpdir(), "quorate-release-"));
+  const laidOut = (arch: Arch): string => {
+    const directory = join(scratch, standaloneName(arch));
+    if (!existsSync(directory)) layOut(arch, directory);
+    return directory;
+  };
+  try {
+    for (const name of names) {
+      process.stderr.write(`Building ${name} ...\n`);
+      await PARTS[name]!.write({ out, laidOut });
+    }
+  } finally {
+    rmSync(scratch, { recursive: true, force: true });
+  }
+  // Written last, so that a directory with this file is complete.
+  const sums = checksums(out);
+  writeFileSync(join(out, "SHA256SUMS"), sums);
+  process.stdout.write(sums);
+}
+
+/** Returns a line for each file, in the format of `sha256sum`. */
+function checksums(directory: string): string {
+  const lineOf = (name: string): string => {
+    const hash = createHash("sha256").update(readFileSync(join(directory, name)));
+    return `${hash.digest("hex")}  ${name}\n`;
+  };
+  return readdirSync(directory).sort().map(lineOf).join("");
+}
+
+function refuse(reason: string): never {
+  process.stderr.write(`${reason}\n`);
+  process.exit(2);
+}
+
+const { values, positionals } = parseArgs({ options: { out: { type: "string" } }, allowPositionals: true });
+const names = positionals.length > 0 ? [...new Set(positionals)] : Object.keys(PARTS);
+usePinnedTools();
+for (const name of names) {
+  if (!Object.hasOwn(PARTS, name)) refuse(`a release has no part "${name}"; it has ${Object.keys(PARTS).join(", ")}`);
+  const missing = firstMissing(["git", ...PARTS[name]!.tools]);
+  if (missing !== undefined) refuse(`the part "${name}" needs ${missing}, which is not installed; ${HOW_TO_INSTALL}`);
+}
+const out = resolve(values.out ?? join(ROOT, "release"));
+if (values.out === undefined) rmSync(out, { recursive: true, force: true });
+else if (existsSync(out) && readdirSync(out).length > 0) refuse(`${out} is not empty`);
+await release(names, out);

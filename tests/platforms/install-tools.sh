@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# Installs the programs that `npm run release` and `npm run test:platforms` need, on Debian. With the argument `release`, it
+# installs only those of the first. It needs Go and micromamba, and root if a Debian package is missing.
+#
+# What is not a Debian package is pinned, kept under ~/.cache/quorate-ci by version, and linked into its bin/, where the
+# release and the tests look first (packaging/tools.ts).
+set -euo pipefail
+CACHE="${XDG_CACHE_HOME:-$HOME/.cache}/quorate-ci"
+mkdir -p "$CACHE/bin"
+
+# debian PACKAGE...
+debian() {
+  local name missing=()
+  for name; do
+    [ "$(dpkg-query -W -f '${db:Status-Status}' "$name" 2>/dev/null)" = installed ] || missing+=("$name")
+  done
+  [ ${#missing[@]} != 0 ] || return 0
+  apt-get update -qq
+  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}"
+}
+
+# go_program NAME PACKAGE VERSION
+go_program() {
+  [ -x "$CACHE/$1-$3/$1" ] || GOBIN="$CACHE/$1-$3" go install "$2@$3"
+  ln -sf "$CACHE/$1-$3/$1" "$CACHE/bin/"
+}
+
+# conda_program NAME PACKAGE VERSION
+conda_program() {
+  [ -x "$CACHE/$2-$3/bin/$1" ] || micromamba create -q -y -p "$CACHE/$2-$3" -c conda-forge --override-channels "$2=$3"
+  ln -sf "$CACHE/$2-$3/bin/$1" "$CACHE/bin/"
+}
+
+# For `npm run release`.
+debian git tar
+
+if [ "${1-}" = release ]; then exit; fi
+
+# For `npm run test:platforms`.
+debian curl wget python3 iproute2
