@@ -132,21 +132,27 @@ describe("the package", { timeout: 300_000 }, () => {
 
 /** The workspace packages whose dependencies are bundled into the package, or used only to build it. */
 const COMPILED: readonly string[] = ["cli", "client", "console", "sim"];
-/** The workspace packages and the AWS SDK are bundled too. */
-const COMPILED_SCOPES = /^@(quorate|aws-sdk|smithy)\/|^age-encryption$/;
+/** The workspace packages, the AWS SDK, age and koffi's JavaScript are bundled too. */
+const COMPILED_SCOPES = /^@(quorate|aws-sdk|smithy)\/|^(age-encryption|koffi)$/;
+const LOCKED = JSON.parse(readFileSync(join(ROOT, "package-lock.json"), "utf8")).packages;
 
 it("the package depends on the same versions as its workspace packages", () => {
   const names = readdirSync(join(ROOT, "packages")).filter((name) => !COMPILED.includes(name));
-  for (const kind of ["dependencies", "optionalDependencies"]) {
-    const wanted = names.flatMap((name) =>
-      Object.entries(JSON.parse(readFileSync(join(ROOT, "packages", name, "package.json"), "utf8"))[kind] ?? {}),
-    );
-    assert.deepEqual(SETTINGS[kind], Object.fromEntries(wanted.filter(([name]) => !COMPILED_SCOPES.test(name))), kind);
-  }
+  const wanted = names.flatMap((name) => Object.entries(LOCKED[`packages/${name}`].dependencies ?? {}));
+  assert.deepEqual(SETTINGS.dependencies, Object.fromEntries(wanted.filter(([name]) => !COMPILED_SCOPES.test(name))));
 });
 
-it("the package has no install scripts for npm to warn about", () => {
+it("the package's optional dependencies are the native modules for Linux of the koffi that it bundles", () => {
+  const modules = Object.entries(LOCKED["node_modules/koffi"].optionalDependencies);
+  assert.deepEqual(SETTINGS.optionalDependencies, Object.fromEntries(modules.filter(([name]) => /-linux-/.test(name))));
+});
+
+it("neither the package nor its dependencies have install scripts, over which pnpm fails and npm warns", () => {
   for (const name of ["preinstall", "install", "postinstall", "prepare"]) assert.ok(!(name in SETTINGS.scripts), name);
+  for (const name of Object.keys({ ...SETTINGS.dependencies, ...SETTINGS.optionalDependencies })) {
+    const { hasInstallScript, dependencies } = LOCKED[`node_modules/${name}`];
+    assert.deepEqual([hasInstallScript, dependencies], [undefined, undefined], name);
+  }
 });
 
 it("every script that runs sources or a developer's tool installs them first, also on a fresh clone", () => {

@@ -87,7 +87,7 @@ describe("a service manager", { skip: process.platform !== "linux" }, () => {
   it("that is unreachable because an optional dependency is missing causes a warning with advice", async () => {
     const missing =
       'import { registerHooks } from "node:module"; registerHooks({ resolve(name, context, next) { ' +
-      'if (name === "koffi") throw new Error("Cannot find package"); return next(name, context); } });';
+      'if (name.includes("koffi")) throw new Error("Cannot find package"); return next(name, context); } });';
     const environment = {
       NOTIFY_SOCKET: join(root, "unused"),
       NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(missing)}`,

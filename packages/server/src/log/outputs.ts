@@ -96,8 +96,8 @@ export async function openJournal(socketPath: string, otherwise: (line: string) 
     throw new ConfigError(`can't find journal (dial unixgram ${socketPath}: connect: ${reason})`, { cause: error });
   }
   const { sendDatagram } = await import("../system/libc.ts").catch((cause: unknown) => {
-    const reason = "which is not installed here, or not made for this machine";
-    throw new ConfigError(`log output systemd/journal needs the package koffi, ${reason}`, { cause });
+    const advice = "install quorate with its optional dependencies";
+    throw new ConfigError(`log output systemd/journal needs koffi's native module: ${advice}`, { cause });
   });
   return (line, level, caller) => {
     try {

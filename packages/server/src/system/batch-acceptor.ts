@@ -4,7 +4,7 @@
  * 20 s, and so would a health check behind them.
  *
  * Once Node has accepted a connection in every turn for a while, each turn accepts a batch with accept4(2). That needs
- * Linux and the optional package `koffi`. Without them, only Node accepts connections.
+ * Linux and `koffi`'s optional native module. Without them, only Node accepts connections.
  */
 import { type Server, Socket } from "node:net";
 

@@ -242,8 +242,8 @@ export async function descriptionLocker(): Promise<LockFile> {
   const advice = "use Node 22.16 or newer";
   if (process.platform !== "linux") throw new Error(`${problem} on this system; ${advice}`);
   const { lockDescriptor } = await import("./libc.ts").catch((cause: unknown) => {
-    const reason = "which is not installed here, or not made for this machine";
-    throw new Error(`${problem} without the package koffi, ${reason}; install it, or ${advice}`, { cause });
+    const install = "install quorate with its optional dependencies";
+    throw new Error(`${problem} without koffi's native module; ${install}, or ${advice}`, { cause });
   });
   return (path) => {
     const descriptor = openSync(path, O_RDWR);

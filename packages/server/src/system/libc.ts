@@ -1,6 +1,9 @@
 /**
  * Calls the C library through `koffi`, for system calls that Node lacks. Import this file lazily: it costs 9 MB of
- * memory, and the package is optional.
+ * memory, and fails without koffi's native module, which is an optional dependency.
+ *
+ * The build bundles koffi's JavaScript, and the npm package depends only on the native modules for Linux. The package
+ * `koffi` itself has an install script, over which pnpm fails and other package managers warn.
  */
 
 import { closeSync } from "node:fs";
