@@ -6,7 +6,7 @@ program=${0##*/}
 # given FLAG VARIABLE
 given() {
   case $flags in *" $1 "*) return 0 ;; esac
-  [ -n "$(printenv "$2")" ]
+  eval "[ -n \"\$$2\" ]"
 }
 
 # suits FLAG VARIABLE VALUE: fails if the user has set another value.
@@ -30,7 +30,7 @@ check_bitnami_settings() {
     [ -z "$file" ] || refuse "$file would be ignored. Set ETCD_CONFIG_FILE=$file to use it. It then replaces all flags and" \
       "variables, so it must also set data-dir (Bitnami's is /bitnami/etcd/data), the URLs and any initial-cluster."
   fi
-  name=$(printenv | sed -En 's/^(ETCD_CFG_[A-Z0-9_]+|ETCD_[A-Z_]+_(URLS|TLS|AUTH|FILE)_FILE|ALLOW_NONE_AUTHENTICATION_FILE)=.+/\1/p' | head -n 1)
+  name=$(env | sed -En 's/^(ETCD_CFG_[A-Z0-9_]+|ETCD_[A-Z_]+_(URLS|TLS|AUTH|FILE)_FILE|ALLOW_NONE_AUTHENTICATION_FILE)=.+/\1/p' | head -n 1)
   if [ -n "$name" ]; then
     case $name in ETCD_CFG_*) plain=ETCD_${name#ETCD_CFG_} ;; *) plain=${name%_FILE} ;; esac
     refuse "$name would be ignored. Put its value into $plain instead."
@@ -63,7 +63,7 @@ if [ "$program" = etcd ] || [ "$1" = serve ]; then
       suits data-dir ETCD_DATA_DIR /var/lib/quorate/data
     fi
     # An endpoint in this environment variable is meant for a user's script, and members ignore it.
-    printenv ETCD_ADDRESS | grep -Eq '[/,]|^[^:]*:[0-9]+[[:space:]]*$' && unset ETCD_ADDRESS
+    printf '%s\n' "$ETCD_ADDRESS" | grep -Eq '[/,]|^[^:]*:[0-9]+[[:space:]]*$' && unset ETCD_ADDRESS
     # These two imply URLs that require a client certificate. Plaintext URLs in their place would admit any client.
     if ! given address ETCD_ADDRESS && ! given join ETCD_JOIN; then
       suits advertise-client-urls ETCD_ADVERTISE_CLIENT_URLS http://127.0.0.1:2379

@@ -11,6 +11,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { writeImage } from "./image.ts";
 import { type Arch, layOut, pack, standaloneName } from "./standalone.ts";
 import { firstMissing, HOW_TO_INSTALL, usePinnedTools } from "./tools.ts";
 
@@ -33,6 +34,8 @@ const PARTS: Readonly<Record<string, Part>> = {
   "archive-x64": archive("x64"),
 
   "archive-arm64": archive("arm64"),
+
+  image: { tools: ["tar", "go", "dpkg-deb"], write: ({ out, laidOut }) => writeImage(laidOut, out) },
 };
 
 function archive(arch: Arch): Part {
