@@ -10,3 +10,5 @@ export function archiveSbom(
     readonly node: { readonly version: string; readonly binary: Uint8Array };
   },
 ): string;
+
+export function renamedSbom(text: string, name: string): string;

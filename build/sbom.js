@@ -79,6 +79,13 @@ export function archiveSbom(packageText, { installedVersion, node }) {
   return textOf(metadata.component, [...present, runtime]);
 }
 
+/** Returns an SBOM's text with another npm name for its product: the one under which it is published. */
+export function renamedSbom(text, name) {
+  const { metadata, components } = JSON.parse(text);
+  const purl = purlOf({ name, version: metadata.component.version });
+  return textOf({ ...metadata.component, "bom-ref": purl, name, purl }, components);
+}
+
 /** Returns the lock file's entries of all direct and indirect runtime dependencies, the required ones first. */
 function installedWith(manifest, lock) {
   const found = new Map();

@@ -1,21 +1,39 @@
 /**
  * `npm run release [-- PART...]` builds the files of a release into release/, replacing what is there. It publishes nothing.
- * With `--out DIRECTORY` it writes to that directory instead, which must be empty or absent.
+ * With `--out DIRECTORY` it writes to that directory instead, which must be empty or absent. With `--tag TAG` it first checks
+ * that the checkout may be released under that git tag.
  *
- * Guarantees: two builds of one commit with the same tools give the same bytes. Every tool gets the commit's time as
- * SOURCE_DATE_EPOCH.
+ * Guarantees: two builds of one commit with the same tools give the same bytes (tests/platforms/release.test.ts). Every tool
+ * gets the commit's time as SOURCE_DATE_EPOCH.
  */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { writeImage } from "./image.ts";
+import { SBOM_FILE } from "../build/sbom.js";
+import { packChart } from "./chart.ts";
+import { IMAGE_REPOSITORY, writeImage } from "./image.ts";
+import { installScript } from "./install-script.ts";
+import { packNpmPackages } from "./npm-packages.ts";
+import { PUBLICATION, VERSION } from "./publication.ts";
+import { checkTag, releaseNotes } from "./release-notes.ts";
 import { type Arch, layOut, pack, standaloneName } from "./standalone.ts";
 import { firstMissing, HOW_TO_INSTALL, usePinnedTools } from "./tools.ts";
 
 const ROOT = join(import.meta.dirname, "..");
+const CHANGELOG = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8");
+const { repository } = PUBLICATION;
 
 interface Build {
   /** The directory of the release's files. */
@@ -31,8 +49,14 @@ interface Part {
 }
 
 const PARTS: Readonly<Record<string, Part>> = {
+  notes: text("RELEASE-NOTES.md", () => releaseNotes(CHANGELOG, VERSION, repository)),
+  "install-script": text("install.sh", () => installScript(VERSION, repository)),
+  npm: { tools: ["npm"], write: ({ out }) => packNpmPackages(out, PUBLICATION) },
+  chart: {
+    tools: ["helm"],
+    write: ({ out }) => packChart(out, `${IMAGE_REPOSITORY}:${VERSION}`, commitTimeSeconds()),
+  },
   "archive-x64": archive("x64"),
-
   "archive-arm64": archive("arm64"),
 
   image: { tools: ["tar", "go", "dpkg-deb"], write: ({ out, laidOut }) => writeImage(laidOut, out) },
@@ -40,15 +64,31 @@ const PARTS: Readonly<Record<string, Part>> = {
 
 function archive(arch: Arch): Part {
   return {
-    tools: ["tar"],
-    write: ({ out, laidOut }) => pack(laidOut(arch), join(out, `${standaloneName(arch)}.tar.gz`)),
+    tools: ["npm", "tar"],
+    write({ out, laidOut }) {
+      const stem = join(out, standaloneName(arch));
+      copyFileSync(join(laidOut(arch), SBOM_FILE), `${stem}.cdx.json`);
+      return pack(laidOut(arch), `${stem}.tar.gz`);
+    },
   };
+}
+
+function text(name: string, contents: () => string): Part {
+  return { tools: [], write: ({ out }) => writeFileSync(join(out, name), contents()) };
+}
+
+function git(...args: readonly string[]): string {
+  return execFileSync("git", args, { cwd: ROOT, encoding: "utf8" }).trim();
+}
+
+function commitTimeSeconds(): number {
+  return Number(git("log", "-1", "--no-show-signature", "--format=%ct"));
 }
 
 async function release(names: readonly string[], out: string): Promise<void> {
   // The modes of the files that are packed must not depend on who builds.
   process.umask(0o022);
-  process.env.SOURCE_DATE_EPOCH = execFileSync("git", ["log", "-1", "--format=%ct"], { cwd: ROOT }).toString().trim();
+  process.env.SOURCE_DATE_EPOCH = String(commitTimeSeconds());
   execFileSync(process.execPath, [join(ROOT, "build/build.js")], { stdio: "inherit" });
   mkdirSync(out, { recursive: true });
   const scratch = mkdtempSync(join(tmpdir(), "quorate-release-"));
@@ -69,6 +109,8 @@ async function release(names: readonly string[], out: string): Promise<void> {
   const sums = checksums(out);
   writeFileSync(join(out, "SHA256SUMS"), sums);
   process.stdout.write(sums);
+  const unset = Object.entries(PUBLICATION).flatMap(([name, value]) => (value === null ? name : []));
+  if (unset.length > 0) process.stderr.write(`Not set in packaging/publication.json: ${unset.join(", ")}\n`);
 }
 
 /** Returns a line for each file, in the format of `sha256sum`. */
@@ -85,7 +127,20 @@ function refuse(reason: string): never {
   process.exit(2);
 }
 
-const { values, positionals } = parseArgs({ options: { out: { type: "string" } }, allowPositionals: true });
+function requireReleasable(tag: string): void {
+  try {
+    checkTag(tag, CHANGELOG, VERSION);
+  } catch (error) {
+    refuse((error as Error).message);
+  }
+  const changes = git("status", "--porcelain");
+  if (changes !== "") refuse(`the checkout has changes that are not committed:\n${changes}`);
+}
+
+const { values, positionals } = parseArgs({
+  options: { out: { type: "string" }, tag: { type: "string" } },
+  allowPositionals: true,
+});
 const names = positionals.length > 0 ? [...new Set(positionals)] : Object.keys(PARTS);
 usePinnedTools();
 for (const name of names) {
@@ -93,6 +148,9 @@ for (const name of names) {
   const missing = firstMissing(["git", ...PARTS[name]!.tools]);
   if (missing !== undefined) refuse(`the part "${name}" needs ${missing}, which is not installed; ${HOW_TO_INSTALL}`);
 }
+if (!existsSync(join(ROOT, ".git")))
+  refuse("a release is built in a git checkout, because its files get the date of the commit");
+if (values.tag !== undefined) requireReleasable(values.tag);
 const out = resolve(values.out ?? join(ROOT, "release"));
 if (values.out === undefined) rmSync(out, { recursive: true, force: true });
 else if (existsSync(out) && readdirSync(out).length > 0) refuse(`${out} is not empty`);

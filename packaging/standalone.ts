@@ -32,7 +32,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
-import { archiveSbom, SBOM_FILE } from "../build/sbom.js";
+import { archiveSbom, renamedSbom, SBOM_FILE } from "../build/sbom.js";
+import { PUBLICATION } from "./publication.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
@@ -79,11 +80,14 @@ export function layOut(arch: Arch, directory: string): void {
   copyFileSync(join(ROOT, "LICENSE"), join(directory, "LICENSE"));
   copyFileSync(join(import.meta.dirname, "quorate.service"), join(directory, "quorate.service"));
   writeFileSync(join(directory, SBOM_FILE), sbomOf(library));
+  // Copies have the modes of the checkout, which depend on its umask.
+  execFileSync("chmod", ["-R", "u=rwX,go=rX", directory]);
 }
 
 /** Returns the SBOM of the archive whose lib/ is `library`. */
 function sbomOf(library: string): string {
-  return archiveSbom(readFileSync(join(ROOT, "dist", SBOM_FILE), "utf8"), {
+  const built = readFileSync(join(ROOT, "dist", SBOM_FILE), "utf8");
+  return archiveSbom(renamedSbom(built, PUBLICATION.npmName ?? SETTINGS.name), {
     installedVersion(name) {
       const manifest = join(library, "node_modules", name, "package.json");
       return existsSync(manifest) ? JSON.parse(readFileSync(manifest, "utf8")).version : null;

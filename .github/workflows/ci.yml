@@ -34,3 +34,28 @@ jobs:
       - name: Trust the checkout, which belongs to the runner's user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
+
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 24
+      - name: Start a member as the README does, and write and read a key
+        timeout-minutes: 10
+        run: |
+          npm start &
+          member=$!
+          trap 'kill "$member"; wait "$member" || true' EXIT
+          until curl -fs localhost:2379/health; do
+            kill -0 "$member"
+            sleep 1
+          done
+          curl -fsS -X PUT -d hello localhost:2379/kv/greeting
+          test "$(curl -fsS localhost:2379/kv/greeting)" = hello
+          ./dist/quorate.js ctl get greeting | grep -x hello
+      - run: npm test

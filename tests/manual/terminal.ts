@@ -112,11 +112,11 @@ export class Terminal {
   /** The latest join token for each address. The key "" holds the token for any address. */
   readonly #joinTokens: Map<string, string> = new Map();
 
-  constructor(checkout: Checkout) {
+  constructor({ directory }: Pick<Checkout, "directory">) {
     // In a terminal, curl shows no progress meter. Here the meter would be mixed into the lines of a stream.
     writeFileSync(join(this.#outputs, ".curlrc"), "no-progress-meter\n");
     this.#shell = spawn("unshare", [...OWN_MACHINE, "bash", "--norc"], {
-      cwd: checkout.directory,
+      cwd: directory,
       stdio: ["pipe", "pipe", "inherit"],
       env: { ...process.env, CURL_HOME: this.#outputs, npm_config_update_notifier: "false", npm_config_audit: "false" },
     });

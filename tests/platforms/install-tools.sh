@@ -33,8 +33,11 @@ conda_program() {
 
 # For `npm run release`.
 debian git tar
+conda_program helm kubernetes-helm 4.2.0
 
 if [ "${1-}" = release ]; then exit; fi
 
 # For `npm run test:platforms`.
 debian curl wget python3 iproute2
+conda_program actionlint actionlint 1.7.12
+conda_program shellcheck shellcheck 0.11.0

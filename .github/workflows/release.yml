@@ -1,0 +1,82 @@
+# Makes the release of a tag. It pushes nothing to npm or to an image registry: see "Make a release" in CONTRIBUTING.md.
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+
+jobs:
+  # This job runs the code of dependencies, so it can neither sign nor write.
+  build:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    container:
+      image: node:24-trixie
+      options: --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: tests/go/go.mod
+          cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          post-cleanup: none
+      - name: Trust the checkout, which belongs to the runner's user
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: tests/platforms/install-tools.sh release
+      - run: npm ci --no-audit --no-fund
+      - run: npm run release -- --tag "$GITHUB_REF_NAME"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: release/
+          if-no-files-found: error
+          compression-level: 0
+
+  publish:
+    needs: build
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      id-token: write
+      attestations: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+          path: release
+      - name: Check that the files arrived whole
+        working-directory: release
+        run: sha256sum --check --strict SHA256SUMS
+      - name: Attest the provenance of every file
+        uses: actions/attest@v4
+        with:
+          subject-path: release/*
+      - name: Upload to a draft, and publish it once it holds exactly these files
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          tag=$GITHUB_REF_NAME
+          # A rerun continues the draft of a failed run, and never changes a published release.
+          if ! is_draft=$(gh release view "$tag" --json isDraft --jq .isDraft); then
+            gh release create "$tag" --draft --verify-tag --title "Quorate ${tag#v}"
+          elif [ "$is_draft" != true ]; then
+            echo "$tag is published already" >&2
+            exit 1
+          fi
+          gh release upload "$tag" release/* --clobber
+          gh release download "$tag" --dir uploaded
+          diff --recursive --brief release uploaded
+          gh release edit "$tag" --notes-file release/RELEASE-NOTES.md --draft=false
