@@ -160,7 +160,7 @@ export function configOf(
   const values = new SettingValues(settings);
   checkCorruptionIntervals(values);
 
-  const gates = gatesOf(values.text("feature-gates"));
+  const gates = gatesOf(values);
   const name = values.text("name");
   const dataDirectory = values.textOrNull("data-dir") ?? `${name}.etcd`;
   const heartbeatMs = values.number("heartbeat-interval");
@@ -238,7 +238,7 @@ export function configOf(
     autoCompaction: autoCompactionOf(values, builtInCa !== null),
     downgradeCheckMs: values.duration("downgrade-check-time"),
     reviewsWatches: values.boolean("recheck-watch-permissions"),
-    progressNotifyMs: Math.max(100, values.positiveDuration("watch-progress-notify-interval", 600_000)),
+    progressNotifyMs: progressNotifyMsOf(values),
     isSynced: !values.boolean("unsafe-no-fsync"),
     reusePort: values.boolean("socket-reuse-port") && portProblem === null,
     peerLocalAddress: gates.SetMemberLocalAddr ? localAddressIn(addresses.advertisePeerUrls) : null,
@@ -278,7 +278,16 @@ function transportSecurityOf(values: SettingValues, fromFile: boolean, addresses
   return { tls, peerTls };
 }
 
-function gatesOf(text: string): FeatureGates {
+function progressNotifyMsOf(values: SettingValues): number {
+  const byOldName = values.positiveDuration("experimental-watch-progress-notify-interval", 600_000);
+  return Math.max(100, values.positiveDuration("watch-progress-notify-interval", byOldName));
+}
+
+function gatesOf(values: SettingValues): FeatureGates {
+  const oldName = "experimental-initial-corrupt-check";
+  const isChecked = values.boolean(oldName);
+  // The last mention of a gate wins.
+  const text = `${values.isSet(oldName) ? `InitialCorruptCheck=${isChecked},` : ""}${values.text("feature-gates")}`;
   const gates = asConfigError(() => parseFeatureGates(text));
   const problem = featureGatesProblem(gates);
   if (problem !== null) throw new ConfigError(problem);

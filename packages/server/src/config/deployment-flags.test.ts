@@ -28,6 +28,12 @@ const KUBEADM = `--name=cp1 --feature-gates=InitialCorruptCheck=true
   --listen-metrics-urls=http://127.0.0.1:2381 --watch-progress-notify-interval=5s
   --initial-cluster=cp1=https://10.0.0.1:2380`;
 
+/** What kubeadm 1.34 passes for an image whose tag is `latest`, or a version before 3.6.0. */
+const KUBEADM_BEFORE_3_6 = KUBEADM.replace(
+  "--feature-gates=InitialCorruptCheck",
+  "--experimental-initial-corrupt-check",
+).replace("--watch-progress", "--experimental-watch-progress");
+
 const LAUNCHES: Readonly<Record<string, Launch>> = {
   "the official image, which says nothing": {},
   "the official guide for containers": {
@@ -40,6 +46,7 @@ const LAUNCHES: Readonly<Record<string, Launch>> = {
   "kubeadm's static pod on a machine that joins": {
     args: `${KUBEADM},cp2=https://10.0.0.2:2380 --initial-cluster-state=existing`,
   },
+  "kubeadm's static pod for etcd 3.5": { args: KUBEADM_BEFORE_3_6 },
   "Kubernetes' integration tests": {
     args: `--data-dir /tmp/etcd --listen-client-urls http://127.0.0.1:40001 --advertise-client-urls
       http://127.0.0.1:40001 --listen-peer-urls http://127.0.0.1:0 --log-level warn --unsafe-no-fsync=false`,
@@ -238,3 +245,22 @@ for (const [who, launch] of Object.entries(LAUNCHES)) {
     assert.deepEqual((await configOfLaunch(launch)).notices, []);
   });
 }
+
+test("kubeadm's two experimental flags mean the same as their successors", async () => {
+  assert.deepEqual(await configOfLaunch({ args: KUBEADM_BEFORE_3_6 }), await configOfLaunch({ args: KUBEADM }));
+  const launches: Launch[] = [
+    { args: `${KUBEADM_BEFORE_3_6} --feature-gates=CompactHashCheck=true` },
+    { args: KUBEADM_BEFORE_3_6, environment: { ETCD_FEATURE_GATES: "AllAlpha=false" } },
+    { file: ["experimental-initial-corrupt-check: true", "experimental-watch-progress-notify-interval: 5000000000"] },
+  ];
+  for (const launch of launches) {
+    const { initialCorruptCheck, progressNotifyMs } = await configOfLaunch(launch);
+    assert.deepEqual([initialCorruptCheck, progressNotifyMs], [true, 5000]);
+  }
+});
+
+test("a user's flag wins over the experimental one that kubeadm passes beside it", async () => {
+  const args = `--feature-gates=InitialCorruptCheck=false --watch-progress-notify-interval=1s ${KUBEADM_BEFORE_3_6}`;
+  const { initialCorruptCheck, progressNotifyMs } = await configOfLaunch({ args });
+  assert.deepEqual([initialCorruptCheck, progressNotifyMs], [false, 1000]);
+});

@@ -482,6 +482,19 @@ export const FLAGS: readonly Flag[] = [
   ),
   flag("max-learners", "integer", "1", "Maximum number of learners in the cluster; must be the same on all members."),
   flag("downgrade-check-time", "duration", "5s", "Time between checks whether a downgrade is done; 0: never."),
+  // etcd 3.7 has dropped these two. kubeadm passes them for an image whose tag is not a version from 3.6.0 on.
+  flag(
+    "experimental-initial-corrupt-check",
+    "boolean",
+    "false",
+    "Old name of the gate InitialCorruptCheck, which wins if both are set.",
+  ),
+  flag(
+    "experimental-watch-progress-notify-interval",
+    "duration",
+    "0s",
+    "Old name of --watch-progress-notify-interval, which wins if both are set.",
+  ),
   // Unsafe flags.
   flag("force-new-cluster", "boolean", "false", "Keep the data, and create a new single-member cluster."),
   flag("unsafe-no-fsync", "boolean", "false", "Disable fsync: a host crash loses data."),
