@@ -29,6 +29,7 @@ import { packNpmPackages } from "./npm-packages.ts";
 import { PUBLICATION, VERSION } from "./publication.ts";
 import { checkTag, releaseNotes } from "./release-notes.ts";
 import { type Arch, layOut, pack, standaloneName } from "./standalone.ts";
+import { writeSystemPackages } from "./system-packages.ts";
 import { firstMissing, HOW_TO_INSTALL, usePinnedTools } from "./tools.ts";
 
 const ROOT = join(import.meta.dirname, "..");
@@ -60,6 +61,9 @@ const PARTS: Readonly<Record<string, Part>> = {
   "archive-arm64": archive("arm64"),
 
   image: { tools: ["tar", "go", "dpkg-deb"], write: ({ out, laidOut }) => writeImage(laidOut, out) },
+
+  "packages-x64": systemPackages("x64"),
+  "packages-arm64": systemPackages("arm64"),
 };
 
 function archive(arch: Arch): Part {
@@ -83,6 +87,10 @@ function git(...args: readonly string[]): string {
 
 function commitTimeSeconds(): number {
   return Number(git("log", "-1", "--no-show-signature", "--format=%ct"));
+}
+
+function systemPackages(arch: Arch): Part {
+  return { tools: ["tar", "nfpm"], write: ({ out, laidOut }) => writeSystemPackages(arch, laidOut(arch), out) };
 }
 
 async function release(names: readonly string[], out: string): Promise<void> {

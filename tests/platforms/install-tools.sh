@@ -34,6 +34,7 @@ conda_program() {
 # For `npm run release`.
 debian git tar
 conda_program helm kubernetes-helm 4.2.0
+go_program nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm v2.48.0
 
 if [ "${1-}" = release ]; then exit; fi
 
@@ -41,3 +42,4 @@ if [ "${1-}" = release ]; then exit; fi
 debian curl wget python3 iproute2
 conda_program actionlint actionlint 1.7.12
 conda_program shellcheck shellcheck 0.11.0
+debian debootstrap systemd-container procps lintian rpm binutils
