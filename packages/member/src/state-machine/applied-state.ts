@@ -148,14 +148,15 @@ class StorageVersion {
    * version changed and must be flushed.
    */
   follow(clusterVersion: string, log: Log): boolean {
-    const { text } = this;
-    const wanted = parseVersion(clusterVersion);
-    if (text === null || text === clusterVersion || !isBetween(wanted)) return false;
+    // The oldest version is stored too, also for a cluster of 3.4. Otherwise snapshots and exports would be marked with
+    // the newest one, and a member that took them could never be upgraded to etcd 3.6.
+    const wanted = clusterVersion === "3.4.0" ? UNSTATED : clusterVersion;
+    if (this.text === null || this.#stored === wanted || !isBetween(parseVersion(wanted))) return false;
     const backend = this.#backend;
-    this.#stored = clusterVersion;
-    backend.put("meta", STORAGE_VERSION_KEY, Buffer.from(clusterVersion));
+    this.#stored = wanted;
+    backend.put("meta", STORAGE_VERSION_KEY, Buffer.from(wanted));
     backend.applied(backend.appliedIndex, backend.appliedTerm);
-    log.info("updated storage version", { "new-storage-version": clusterVersion });
+    log.info("updated storage version", { "new-storage-version": wanted });
     return true;
   }
 }
