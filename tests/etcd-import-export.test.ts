@@ -213,7 +213,7 @@ describe("a member that migrates between etcd and Quorate", { skip: without("etc
       await place.start("etcd", "ours");
       assert.equal((await place.server.ended()).code, 1);
       assert.ok(existsSync(join(place.path("ours"), "member/snap/db")));
-      assert.match(await place.carry("export", "ours", "back"), /^exported member /);
+      assert.match(await place.carry("export", "ours", "back"), /^exported member .*\nstart etcd 3\.\d on \S+back /s);
       await place.start("etcd", "back");
       await place.server.untilReady();
       assert.deepEqual(await seen(place.calls, ID, 25), between);

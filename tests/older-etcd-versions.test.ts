@@ -101,6 +101,14 @@ class Seat {
     await this.server?.kill(signal);
   }
 
+  /** Converts the directory back, and returns the version of etcd that the command says to start. */
+  async exportInPlace(): Promise<string | undefined> {
+    await this.stop("SIGTERM");
+    const { code, stdout, stderr } = await runQuorate(["utl", "export-etcd", "--in-place", this.data]);
+    assert.equal(code, 0, stderr);
+    return /start etcd (\S+) on it/.exec(stdout)?.[1];
+  }
+
   /** Returns the log of a conversion that must be refused without changing a file. */
   async refusal(...flags: string[]): Promise<string> {
     await this.stop("SIGTERM");
@@ -316,6 +324,63 @@ describe("a migration", { concurrency: 2 }, () => {
       assert.doesNotMatch(await statusOf([m1, m2, m3]), /voters differ/);
     });
   }
+
+  for (const [version, etcd, storageVersion] of [
+    ["3.4", "etcd-3.4", ""],
+    ["3.5", "etcd-3.5.36", ""],
+    ["3.6", "etcd-3.6.17", "3.6.0"],
+  ] as const) {
+    test(`can be undone while a member of ${etcd} remains, and the export names its version`, {
+      skip: without(etcd, "etcd-3.6.17"),
+    }, async (context) => {
+      const [m1, m2] = [await Seat.make(context, "m1"), await Seat.make(context, "m2")];
+      await m1.start(etcd);
+      await m2.join([m1], etcd);
+      await m2.start("quorate");
+      await until("the cluster version is decided", async () =>
+        (await (await fetch(`http://${m2.endpoint}/version`)).text()).includes(`"etcdcluster":"${version}.0"`),
+      );
+      await m2.put("mixed");
+      assert.equal(await m2.exportInPlace(), version);
+      // etcd 3.4 and 3.5 ignore a newer storage version, but keep it, and the upgrade to 3.6 then fails.
+      const { stdout } = await runQuorate([
+        "utl",
+        "snapshot",
+        "status",
+        join(m2.data, "member/snap/db"),
+        "-w",
+        "fields",
+      ]);
+      assert.match(stdout, new RegExp(`^"Version" : ${storageVersion}$`, "m"));
+      await m2.start(etcd);
+      await m2.has("mixed");
+      if (version !== "3.5") return;
+      await m2.start("etcd-3.6.17");
+      await m2.has("mixed");
+    });
+  }
+
+  test("that is complete is undone by etcd 3.7, as the export says, or by 3.6 after a downgrade", {
+    skip: without("etcd 3.7", "etcd-3.6.17"),
+  }, async (context) => {
+    const m1 = await Seat.make(context, "m1");
+    const untilStorage = (version: string) =>
+      until(`the storage version is ${version}`, async () => (await m1.status()).storageVersion === version);
+    await m1.start("quorate");
+    await m1.put("before");
+    await untilStorage("3.7.0");
+    assert.equal(await m1.exportInPlace(), "3.7");
+    assert.equal(await m1.exportInPlace(), "3.7", "also when it is run again");
+    const refusing = await m1.launch("etcd-3.6.17");
+    await until("etcd 3.6 exits", () => refusing.hasExited);
+    await m1.start("etcd");
+    await m1.start("quorate");
+    await ctl(m1, "downgrade", "enable", "3.6");
+    await untilStorage("3.6.0");
+    assert.equal(await m1.exportInPlace(), "3.6");
+    await m1.start("etcd-3.6.17");
+    await m1.has("before");
+  });
 
   const WITH_34 = { skip: without("etcd-3.4", "etcdctl-3.4") };
   const WITH_35 = { skip: without("etcd-3.5.16", "etcdctl-3.4") };

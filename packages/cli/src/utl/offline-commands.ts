@@ -10,6 +10,7 @@ import {
   keysHashOf,
   type MigrationSummary,
   migrateDirectory,
+  oldestEtcdFor,
   parseDurationMs,
   restoreSnapshot,
   snapshotStatus as statusOf,
@@ -263,7 +264,9 @@ export const exportEtcdCommand: Command = {
         'required flag(s) "data-dir" not set; --in-place converts the directory itself',
       );
     }
-    print("exported", await exportEtcd(optionsOf(values, from!)));
+    const options = optionsOf(values, from!);
+    print("exported", await exportEtcd(options));
+    process.stdout.write(`${startAdvice(options.to, options.walDirectory, options.to)}\n`);
   },
 };
 
@@ -281,13 +284,19 @@ async function exportHere(values: FlagValues, dataDirectory: string): Promise<vo
     ...(walDirectory === undefined ? {} : { walDirectory }),
     ...accessOf(values),
   });
-  if (converted === null) process.stdout.write(`${dataDirectory} is etcd's data directory now: start etcd on it\n`);
+  const advice = startAdvice(dataDirectory, walDirectory, "it");
+  if (converted === null) process.stdout.write(`${dataDirectory} is etcd's data directory now: ${advice}\n`);
   else
     print(
       "exported",
       converted.summary,
-      `start etcd on it; Quorate's files were moved to ${converted.aside}, and can be deleted`,
+      `${advice}; Quorate's files were moved to ${converted.aside}, and can be deleted`,
     );
+}
+
+/** `called` is what the advice calls the data directory. */
+function startAdvice(dataDirectory: string, walDirectory: string | undefined, called: string): string {
+  return `start etcd ${oldestEtcdFor(dataDirectory, walDirectory)} on ${called} (older versions will not run)`;
 }
 
 function optionsOf(values: FlagValues, from: string): Parameters<typeof importEtcd>[0] {

@@ -8,6 +8,7 @@ export { parseDurationMs } from "@quorate/platform";
 export { readIdentities } from "./age-identities.ts";
 export { defragmentDirectory, migrateDirectory } from "./defrag-and-migrate.ts";
 export { consoleLog, FileError } from "./errors.ts";
+export { oldestEtcdFor } from "./etcd-version.ts";
 export { exportEtcd } from "./export-etcd.ts";
 export { importEtcd, type MigrationSummary } from "./import-etcd.ts";
 export { exportInPlace } from "./in-place-conversion.ts";
