@@ -246,3 +246,20 @@ test("a witness counts from the entry that adds it until its removal is known to
     [null, witness, witness, witness, null],
   );
 });
+
+// covers: MB-21 (etcd#22685)
+test("a member whose database is ahead of its WAL is rejected, and no file is changed", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const [machine] = cluster.followers as [ClusterMachine];
+  const { disk } = machine;
+  const files = (): [string, Uint8Array][] => disk.paths().map((path) => [path, Uint8Array.from(disk.contents(path))]);
+  const oldWal = files().filter(([path]) => path.endsWith(".wal"));
+  cluster.call(cluster.leader, PUT, PutRequest, pair("a"), PutResponse);
+  cluster.advance(2000);
+  machine.crash();
+  for (const [path, bytes] of oldWal) disk.damage(path, 0, bytes);
+  const before = files();
+  force(machine);
+  await assert.rejects(startAlone(machine), { kind: "WalCorrupt", message: /index \d+ is known/ });
+  assert.deepEqual(files(), before);
+});

@@ -232,3 +232,16 @@ for (const by of ["kill", "power"] as const) {
     }
   });
 }
+
+for (const form of ["bbolt", "files"] as const) {
+  test(`a database that was built from ${form} survives a power failure, with its directory's name`, async () => {
+    // covers: SN-01 (etcd#22378)
+    for (let seed = 0; seed < 8; seed++) {
+      const storages = new SimulatedStorages(seed);
+      const whole = await filled(storages, form);
+      await storages.readSnapshot("/snapshot", "/copy").read;
+      storages.end("power");
+      assert.deepEqual(stateOf(storages.open("/copy")), whole, `seed ${seed}`);
+    }
+  });
+}

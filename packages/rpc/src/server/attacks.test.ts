@@ -294,7 +294,7 @@ test("too frequent or too long SETTINGS close the connection", () => {
 });
 
 test("repeatedly changing the windows of very many streams closes the connection", () => {
-  // covers: H2-08
+  // covers: H2-08 (GO-2026-6611)
   const fixture = new Scene({ maxConcurrentStreams: 100_000 });
   for (let i = 0; i < 60_000; i++) fixture.peer.send(fixture.head(1 + 2 * i));
   for (let i = 0; i < 16; i++) fixture.peer.send(settings([4, i]));
@@ -1018,4 +1018,46 @@ test("timeouts and binary metadata are parsed strictly, and a huge timeout is no
     fixture.platform.pass(10_000);
     fixture.end();
   }
+});
+
+test("the data of reset streams is returned to the connection's window only once", () => {
+  // covers: H2-27
+  const fixture = new Scene();
+  const { peer } = fixture;
+  const body = message(Buffer.alloc(16_000));
+  let [sentBytes, grantedBytes] = [0, 0];
+  for (let id = 1; sentBytes < 2 * DEFAULT_LIMITS.connectionWindowBytes; id += 2) {
+    peer.send(fixture.head(id, "/t.Test/Sum"), frame(FrameType.Data, 0, id, body.subarray(0, -1)), reset(id));
+    sentBytes += body.length - 1;
+    for (const { type, streamId, payload } of peer.frames()) {
+      if (type === FrameType.WindowUpdate && streamId === 0) grantedBytes += payload.readUInt32BE(0);
+    }
+    assert.ok(grantedBytes <= sentBytes);
+  }
+  assert.ok(grantedBytes > 0);
+  fixture.end();
+});
+
+test("a message in frames of one byte takes no more memory than its size", () => {
+  // covers: H2-28
+  const fixture = new Scene();
+  const { peer } = fixture;
+  const body = message(Buffer.alloc(20_000));
+  const frames = [...body.subarray(0, -1)].map((byte) => frame(FrameType.Data, 0, 1, Buffer.of(byte)));
+  peer.send(fixture.head(1, "/t.Test/Echo"), Buffer.concat(frames));
+  assert.equal(peer.connection.torn.heldBytes, body.length);
+  peer.send(frame(FrameType.Data, EndStream, 1, body.subarray(-1)));
+  assert.equal(peer.verdict(), "status 1 0");
+  fixture.end();
+});
+
+test("a call is served without :authority, and with thousands of announced trailers", () => {
+  // covers: H2-29
+  const fixture = new Scene();
+  const { peer } = fixture;
+  const trailer = Array.from({ length: 2000 }, (_, i) => i.toString(36)).join();
+  const fields = requestFields("/t.Test/Echo", [["trailer", trailer]]).filter(([name]) => name !== ":authority");
+  peer.send(peer.headers(1, fields), frame(FrameType.Data, EndStream, 1, message("a")));
+  assert.equal(peer.verdict(), "status 1 0");
+  fixture.end();
 });

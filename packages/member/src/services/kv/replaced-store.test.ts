@@ -124,6 +124,26 @@ test("hashes fail with a retryable error, for clients and for peers", async () =
   assert.equal(tables.status!.code, 0);
 });
 
+// covers: SN-14 (etcd#22636)
+test("a hash of the tables that is in progress fails with a retryable error", async () => {
+  const { cluster, follower } = await behind();
+  const { longReads, state } = follower.member;
+  const heldBack: LongRead[] = [];
+  longReads.add = (read) => heldBack.push(read);
+  const task = state.store.startTablesHash();
+  const step = task.step.bind(task);
+  task.step = () => step(1);
+  state.store.startTablesHash = () => task;
+  const hash = follower.send("/etcdserverpb.Maintenance/Hash", HashRequest, {});
+  cluster.settle();
+  Reflect.deleteProperty(longReads, "add");
+  assert.equal(heldBack.length, 1);
+  install(cluster, follower);
+  longReads.add(heldBack[0]!);
+  cluster.advance(10);
+  assert.deepEqual(hash.status, LEADER_CHANGED);
+});
+
 test("a watch continues with the new events", async () => {
   const { cluster, follower } = await behind();
   const stream = follower.openStream("/etcdserverpb.Watch/Watch");
