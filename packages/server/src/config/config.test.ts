@@ -410,8 +410,12 @@ test("a flag that has no effect here gives one notice, with the reason", () => {
     ],
     ["--v2-deprecation=write-only,gone", "--v2-deprecation has no effect: there is no v2 store"],
     [
-      "--feature-gates=AllBeta=false",
+      "--feature-gates=AllBeta=false,NonBlockingDefrag=true",
       "feature gate TxnModeWriteWithSharedBuffer has no effect: it is a detail of etcd's storage",
+    ],
+    [
+      "--feature-gates=NonBlockingDefrag=false",
+      "feature gate NonBlockingDefrag has no effect: it is a detail of etcd's storage",
     ],
     [
       "--feature-gates=SetMemberLocalAddr=true",

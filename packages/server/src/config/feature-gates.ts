@@ -3,6 +3,8 @@ const GATES = {
   // `isFixed` marks a feature gate that has no effect in Quorate. The following gate controls a detail of etcd's
   // storage.
   TxnModeWriteWithSharedBuffer: { stage: "beta", isOnByDefault: true, isFixed: true },
+  // From etcd 3.8. Quorate always serves requests during a defragmentation.
+  NonBlockingDefrag: { stage: "beta", isOnByDefault: true, isFixed: true },
   FastLeaseKeepAlive: { stage: "beta", isOnByDefault: true, isFixed: false },
   StopGRPCServiceOnDefrag: { stage: "alpha", isOnByDefault: false, isFixed: false },
   InitialCorruptCheck: { stage: "alpha", isOnByDefault: false, isFixed: false },
