@@ -107,7 +107,8 @@ EOF
     if has curl; then
       curl -fsSL --connect-timeout 60 -o "$scratch/$1" "$from/$1"
     else
-      wget -q -T 60 -O "$scratch/$1" "$from/$1"
+      # Debian's BusyBox crashes at wget's option for a timeout.
+      wget -q -O "$scratch/$1" "$from/$1"
     fi || fail "cannot download $from/$1"
   }
 

@@ -27,7 +27,7 @@ jobs:
         with:
           go-version-file: tests/go/go.mod
           cache: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
           post-cleanup: none
@@ -36,7 +36,7 @@ jobs:
       - run: tests/platforms/install-tools.sh release
       - run: npm ci --no-audit --no-fund
       - run: npm run release -- --tag "$GITHUB_REF_NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: release/
@@ -51,8 +51,9 @@ jobs:
       contents: write
       id-token: write
       attestations: write
+      artifact-metadata: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with:
           name: release
           path: release

@@ -179,6 +179,16 @@ describe("install.sh", { skip }, () => {
     await terminal.run("rm /usr/local/bin/etcd /usr/local/bin/quorate", []);
   });
 
+  it("needs no more than BusyBox's commands", { skip: withoutTools("busybox") }, async () => {
+    serveSmall("for-busybox", "echo installed by BusyBox");
+    const user = new User({ downloader: "busybox" });
+    for (const name of [...COMMANDS, "wget"]) user.replace(name, `exec busybox ${name} "$@"`);
+    await user.run(
+      `wget -qO- $RELEASE/install.sh | sh -s -- --from ${SERVER}/for-busybox; .local/bin/quorate`,
+      "by BusyBox",
+    );
+  });
+
   it("runs twice at once, and again without a download", async () => {
     serveSmall("small", "echo small");
     const user = new User();

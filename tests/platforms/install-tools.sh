@@ -39,7 +39,7 @@ go_program nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm v2.48.0
 if [ "${1-}" = release ]; then exit; fi
 
 # For `npm run test:platforms`.
-debian curl wget python3 iproute2
+debian curl wget busybox python3 iproute2
 conda_program actionlint actionlint 1.7.12
 conda_program shellcheck shellcheck 0.11.0
 debian debootstrap systemd-container procps lintian rpm binutils
