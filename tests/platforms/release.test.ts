@@ -8,7 +8,7 @@ import { after, describe, it } from "node:test";
 import type { Publication } from "../../packaging/publication.ts";
 import { ROOT, VERSION, withoutTools } from "./harness.ts";
 
-describe("npm run release", { skip: withoutTools("git", "helm") }, () => {
+describe("npm run release", { skip: withoutTools("git", "helm", "go", "nfpm", "dpkg-deb") }, () => {
   const scratch = mkdtempSync(join(tmpdir(), "quorate-releases-"));
   after(() => rmSync(scratch, { recursive: true, force: true }));
 
