@@ -43,3 +43,23 @@ debian curl wget busybox python3 iproute2
 conda_program actionlint actionlint 1.7.12
 conda_program shellcheck shellcheck 0.11.0
 debian debootstrap systemd-container procps lintian rpm binutils
+
+# The arm64 archive, under emulation.
+debian qemu-user-static libc6-arm64-cross libstdc++6-arm64-cross
+
+# The witness on NFS. The guest's kernel is Debian's current one, which is unpacked and not installed.
+debian qemu-system-x86 nfs-kernel-server nfs-common rpcbind e2fsprogs xz-utils
+if [ ! -f "$CACHE/guest-kernel/vmlinux" ] && [ "$(dpkg --print-architecture)" = amd64 ]; then
+  rm -rf "$CACHE/guest-kernel"
+  mkdir "$CACHE/guest-kernel"
+  (
+    cd "$CACHE/guest-kernel"
+    apt-get download -qq busybox-static "$(apt-cache depends linux-image-amd64 | awk '/Depends:/ { print $2 }')"
+    for package in *.deb; do dpkg-deb --extract "$package" .; done
+    # An emulated CPU takes seconds to decompress the kernel, so qemu gets the ELF file inside it.
+    offset=$(LC_ALL=C grep -aobP -m1 '\xfd7zXZ\x00' boot/vmlinuz-* | cut -d: -f1 | sed -n 1p)
+    xz -dc --single-stream <(tail -c +$((offset + 1)) boot/vmlinuz-*) >boot/vmlinux
+    rm ./*.deb
+    mv boot/vmlinux .
+  )
+fi
