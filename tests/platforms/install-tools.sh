@@ -63,3 +63,13 @@ if [ ! -f "$CACHE/guest-kernel/vmlinux" ] && [ "$(dpkg --print-architecture)" = 
     mv boot/vmlinux .
   )
 fi
+
+# For kubeadm.test.ts, in the same places as .ci/run.
+[ -x "$CACHE/kubernetes-1.34/bin/kubeadm" ] || micromamba create -q -y -p "$CACHE/kubernetes-1.34" -c conda-forge --override-channels \
+  kubernetes-helm kubernetes-{server,client}=1.34
+if [ ! -x "$CACHE/older-etcd/etcd-3.6.17" ]; then
+  sources=$(mktemp -d)
+  (cd "$sources" && go mod init older-etcd && go get go.etcd.io/etcd/server/v3@v3.6.17 &&
+    go build -o "$CACHE/older-etcd/etcd-3.6.17" go.etcd.io/etcd/server/v3)
+  rm -rf "$sources"
+fi
