@@ -16,7 +16,7 @@ export interface Finding {
 export type Rule = (repository: Repository) => Iterable<Finding>;
 
 /** The files whose contents the rules read. Of all other files, only the paths are known. */
-const READ = /\.(tsx?|js|md|json)$/;
+const READ = /\.(tsx?|[cm]?js|md|json|sh|ya?ml|html)$|(^|\/)(Dockerfile|NOTES\.txt|\.ci\/run)$/;
 
 export class Repository {
   /** The paths of all files, relative to the root. */

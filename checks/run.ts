@@ -11,6 +11,7 @@ import { dependencies } from "./dependencies.ts";
 import { references } from "./failure-catalog-ids.ts";
 import { invariants } from "./invariants.ts";
 import { layers } from "./layers.ts";
+import { npmNames } from "./npm-names.ts";
 import { oldestNode } from "./oldest-node.ts";
 import { packageImports } from "./package-imports.ts";
 import { names } from "./path-references.ts";
@@ -25,6 +26,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   oldestNode,
   dependencies,
   invariants,
+  npmNames,
 };
 
 const wanted = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(RULES);

@@ -42,12 +42,13 @@ test("a command on PATH is suggested by name, unless it belongs to another insta
   assert.equal(withPath(`${directory}/other:${directory}/bin`), "node lib/quorate/dist/quorate.js");
 });
 
-test("a project's dependency is run with npx, also from subdirectories", (t) => {
+test("a project's dependency is run by its link, which fetches nothing, also from subdirectories", (t) => {
   const { directory, add } = place(t);
   const script = add("node_modules/quorate/dist/quorate.js");
   add("node_modules/.bin/quorate", script);
   const environment = { PATH: join(directory, "node_modules/.bin") };
-  assert.equal(ownCommand({ script, directory: join(directory, "src"), environment }), "npx quorate");
+  assert.equal(ownCommand({ script, directory, environment }), "./node_modules/.bin/quorate");
+  assert.equal(ownCommand({ script, directory: join(directory, "src"), environment }), "../node_modules/.bin/quorate");
 });
 
 test("a standalone bundle with its own Node is run through its launcher", (t) => {

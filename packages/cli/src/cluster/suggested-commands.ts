@@ -10,6 +10,9 @@ import { type OptionValues, textOf } from "./option-parser.ts";
 
 export { shellQuote };
 
+/** Where package managers link the command in a project. */
+const LINK = "node_modules/.bin/quorate";
+
 export interface Invocation {
   /** The program's main file. */
   readonly script: string;
@@ -24,9 +27,11 @@ export interface Invocation {
  * | --- | --- |
  * | the npm script `quorate` of a checkout | `npm run quorate --` |
  * | `quorate`, found on PATH | `quorate` |
- * | `npx`, or a script of a project that depends on the package | `npx quorate` |
- * | the launcher of a standalone bundle with its own Node | `./bin/quorate`, relative to the working directory |
+ * | `npx`, or a script of a project that depends on the package | `./node_modules/.bin/quorate`, relative to the working directory |
+ * | the launcher of a standalone bundle with its own Node | `./bin/quorate`, likewise |
  * | anything else | `node dist/quorate.js`, likewise |
+ *
+ * It never suggests `npx`. Pasted outside the project, that would fetch and run a stranger's package of the same name.
  */
 export function ownCommand(
   { script, directory, environment }: Invocation = {
@@ -47,7 +52,7 @@ export function ownCommand(
   const first = pathDirectories.map((entry) => join(entry, "quorate")).find((file) => existsSync(file));
   if (first !== undefined && isOwn(first)) return "quorate";
   for (let ancestor = directory; ; ancestor = dirname(ancestor)) {
-    if (isOwn(join(ancestor, "node_modules/.bin/quorate"))) return "npx quorate";
+    if (isOwn(join(ancestor, LINK))) return `${relative(directory, ancestor) || "."}/${LINK}`;
     if (ancestor === dirname(ancestor)) break;
   }
   const hasLauncher = existsSync(launcher);
