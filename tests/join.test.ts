@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { connect } from "node:net";
+import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -23,13 +23,10 @@ after(async () => {
   rmSync(directory, { recursive: true });
 });
 
-/** For the `skip` option: systems other than Linux have only 127.0.0.1. */
+/** For the `skip` option: systems other than Linux have only 127.0.0.1. On macOS, a connection to another one hangs. */
 const skip = await new Promise<string | false>((resolve) => {
-  const probe = connect({ host: `${NETWORK}.1`, port: 1 });
-  probe.on("connect", () => resolve(false));
-  probe.on("error", ({ code }: NodeJS.ErrnoException) => {
-    resolve(code === "ECONNREFUSED" ? false : "this machine has no other loopback addresses");
-  });
+  const probe = createServer().listen(0, `${NETWORK}.1`, () => probe.close(() => resolve(false)));
+  probe.on("error", () => resolve("this machine has no other loopback addresses"));
 });
 
 async function quorate(machine: number, ...args: string[]): Promise<string> {

@@ -140,7 +140,8 @@ function search(name: string, { variable, places = [name], ask = ["--version"] }
   const named = variable === undefined ? undefined : process.env[variable];
   for (const path of named === undefined ? places : [named]) {
     const { status, stdout } = spawnSync(path, ask, { encoding: "utf8", stdio: ["ignore", "pipe", "ignore"] });
-    if (status !== 0) continue;
+    // The openssl of macOS is LibreSSL, which lacks options that the tests use.
+    if (status !== 0 || stdout.startsWith("LibreSSL")) continue;
     const [, major, minor] = /(\d+)\.(\d+)/.exec(stdout) ?? [];
     return { path, version: major === undefined ? null : [Number(major), Number(minor)] };
   }

@@ -14,6 +14,8 @@ export interface CaLocations {
   readonly files: readonly string[];
   /** CA directories. All that exist are read. */
   readonly directories: readonly string[];
+  /** Whether the system's store is read too, as on macOS and Windows. Default: false. */
+  readonly hasStore?: boolean;
 }
 
 export const DEFAULT_CA_LOCATIONS: CaLocations = {
@@ -27,6 +29,7 @@ export const DEFAULT_CA_LOCATIONS: CaLocations = {
     "/etc/ssl/cert.pem",
   ],
   directories: ["/etc/ssl/certs", "/etc/pki/tls/certs"],
+  hasStore: process.platform === "darwin" || process.platform === "win32",
 };
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -37,7 +40,7 @@ export function systemCas(
   locations: CaLocations = DEFAULT_CA_LOCATIONS,
 ): ReadonlySet<string> {
   const { SSL_CERT_FILE: file, SSL_CERT_DIR: directories, NODE_EXTRA_CA_CERTS: extra } = environment;
-  const found = new Set(platformCertificates());
+  const found = new Set(locations.hasStore ? storeCertificates() : []);
   const add = (pem: string | null): void => {
     for (const block of pem === null ? [] : certificateBlocks(pem)) {
       if (!isOpensslTrustedCertificate(block)) found.add(block.slice(0, endOf(block)));
@@ -68,8 +71,7 @@ export function bundledCas(): readonly string[] {
   return process.getBuiltinModule("node:tls").rootCertificates;
 }
 
-function platformCertificates(): readonly string[] {
-  if (process.platform !== "darwin" && process.platform !== "win32") return [];
+function storeCertificates(): readonly string[] {
   const tls: { getCACertificates?: (type: "system") => string[] } = process.getBuiltinModule("node:tls");
   return tls.getCACertificates?.("system") ?? [];
 }

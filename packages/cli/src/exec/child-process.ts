@@ -98,8 +98,9 @@ export class ChildProgram {
     try {
       process.kill(this.#targetOf(child.pid), signal);
     } catch (error) {
-      // ESRCH means that the child has just exited.
-      if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
+      // The child has just exited. macOS says EPERM for a process group whose last process is not reaped yet.
+      const { code } = error as NodeJS.ErrnoException;
+      if (code !== "ESRCH" && !(code === "EPERM" && process.platform === "darwin" && this.#hasOwnGroup)) throw error;
     }
   }
 }

@@ -365,7 +365,7 @@ test("the event loop keeps running while passwords are hashed", async (t) => {
 });
 
 test("the thread has the priority of the process, so that busy programs do not starve a login", {
-  skip: platform() !== "linux",
+  skip: platform() !== "linux" && "needs /proc",
 }, async (t) => {
   const before = nicenessOfThreads();
   const passwords = new Passwords({

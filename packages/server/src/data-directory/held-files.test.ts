@@ -72,7 +72,7 @@ test("a deleted identity file is a loss, and its contents are kept", async (t) =
 });
 
 test("a durable write goes to the held segment, even if a copy has taken its name", {
-  skip: process.platform !== "linux",
+  skip: process.platform !== "linux" && "needs /proc",
 }, async (t) => {
   const { held, disk, member } = await started(t);
   const path = `${member}/wal/2.wal`;
@@ -85,7 +85,7 @@ test("a durable write goes to the held segment, even if a copy has taken its nam
 });
 
 test("a database file that is deleted before the writer has reported it is held all the same", {
-  skip: process.platform !== "linux",
+  skip: process.platform !== "linux" && "needs /proc",
 }, async (t) => {
   const { held, member } = await started(t);
   const path = `${member}/db/2.rev`;

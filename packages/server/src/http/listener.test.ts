@@ -261,6 +261,7 @@ test("a listener on all IPv4 addresses, or on any address, is reached by IPv6 as
 });
 
 test("0.0.0.0 is served where another process has the port for IPv6, and :: is not", async (context) => {
+  if (process.platform !== "linux") return context.skip("elsewhere, :: can be bound beside ::1");
   if (!hasIpv6) return context.skip("this machine has no IPv6");
   const port = await freePort();
   const other = createServer().listen({ port, host: "::1" });

@@ -128,7 +128,7 @@ test("an empty WAL directory is rejected if it must not exist", async () => {
 });
 
 test("a path where no directory can be created is rejected, and not retried forever", {
-  skip: !existsSync("/proc/self"),
+  skip: !existsSync("/proc/self") && "needs /proc",
 }, async () => {
   await assert.rejects(staging(undefined, disk, "/proc/nowhere/data"), { code: "ENOENT" });
 });

@@ -119,6 +119,10 @@ function describePortOwner(url: ServiceUrl, config: Config): string {
   const other = listenUrls(config).find(([, each]) => each !== url && isSameAddress(each, url));
   if (other !== undefined)
     return `this member itself, for --${other[0]}=${other[1].text}: choose another port for one of them`;
+  if (process.platform !== "linux") {
+    const socket = url.path === "" ? `-iTCP:${url.port} -sTCP:LISTEN` : "-U";
+    return `another process: listen elsewhere, or find it with lsof -nP ${socket}`;
+  }
   return "another process, which this user may not look at: listen elsewhere, or find it as root with ss -ltnp";
 }
 

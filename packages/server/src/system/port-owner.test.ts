@@ -8,7 +8,7 @@ import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { portOwnerOf } from "./port-owner.ts";
 
 test("the process that listens on a port or Unix socket is found until it exits", {
-  skip: process.platform !== "linux",
+  skip: process.platform !== "linux" && "needs /proc",
 }, async () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-holder-"));
   const port = await freePort();

@@ -43,7 +43,9 @@ test("a debugger opened by --inspect stays open on loopback and is closed on oth
   assert.equal(run(script, ["--inspect=0.0.0.0:0"]), "error closing Node's debugger, 0.0.0.0\ntrue\n");
 });
 
-test("core dumps and reports are left without memory and environment", { skip: process.platform !== "linux" }, () => {
+test("core dumps and reports are left without memory and environment", {
+  skip: process.platform !== "linux" && "needs /proc",
+}, () => {
   const script = `hardenProcess(log);
     const { readFileSync } = process.getBuiltinModule("node:fs");
     console.log(readFileSync("/proc/self/coredump_filter", "latin1").trim());

@@ -10,14 +10,23 @@ const OWN = "/proc/self/fd";
 
 /** Returns the limit on open files, or Infinity if there is none or it is unknown. */
 export function descriptorLimit(): number {
-  const [, limit] = /Max open files\s+(\d+)/.exec(textOrEmpty("/proc/self/limits") || reportedLimits()) ?? [];
-  return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
+  const limit = /Max open files\s+(\S+)/.exec(textOrEmpty("/proc/self/limits"))?.[1] ?? ulimit("-n");
+  return Number(limit) || Number.POSITIVE_INFINITY;
 }
 
-/** Imitates /proc/self/limits, for systems without it, from Node's diagnostic report. */
-function reportedLimits(): string {
-  const { userLimits } = process.report.getReport() as { userLimits?: { open_files?: { soft: number | string } } };
-  return `Max open files ${userLimits?.open_files?.soft}`;
+/** Caches {@link ulimit} by option. Only Linux lets others change the limits of a running process. */
+const ulimits = new Map<string, string>();
+
+/**
+ * Returns what `ulimit` prints in a child process, or "" if there is no shell. Node's diagnostic report has the limits
+ * too, but blocks on a reverse DNS lookup for every open socket.
+ */
+function ulimit(option: string): string {
+  if (!ulimits.has(option)) {
+    const { spawnSync } = process.getBuiltinModule("node:child_process");
+    ulimits.set(option, unlessFailing(() => String(spawnSync("/bin/sh", ["-c", `ulimit ${option}`]).stdout)) ?? "");
+  }
+  return ulimits.get(option)!;
 }
 
 /** Returns the number of open file descriptors, or NaN if it is unknown. */

@@ -17,7 +17,8 @@ test("a program that cannot be started is reported with etcdctl's message", asyn
     [["plain"], { PATH: directory }, 'exec: "plain": executable file not found in $PATH'],
     [[plain], { PATH }, `fork/exec ${plain}: permission denied`],
     [[`${plain}-`], { PATH }, `fork/exec ${plain}-: no such file or directory`],
-    [["sh", "-c", ":"], { PATH, VALUE: "x".repeat(200_000) }, "fork/exec sh: argument list too long"],
+    // Linux limits each variable to 128 KiB, and macOS all of them to 1 MiB.
+    [["sh", "-c", ":"], { PATH, VALUE: "x".repeat(2_000_000) }, "fork/exec sh: argument list too long"],
     [[""], { PATH }, "exec: no command"],
   ];
   for (const [command, variables, message] of failures) {
