@@ -45,7 +45,8 @@ export function install({ tools }) {
   // As a production dependency, TypeScript is not omitted with the other tools, which are ten times as large.
   if (!isForDevelopers && tools === "types") args.push("--save-prod", `typescript@${packages[TYPESCRIPT].version}`);
   const { npm_execpath: npm } = process.env;
-  const [program, first] = npm?.endsWith(".js") ? [process.execPath, [npm]] : ["npm", []];
+  // Yarn and pnpm set the variable to their own program, which takes other flags and does not read package-lock.json.
+  const [program, first] = npm?.endsWith("npm-cli.js") ? [process.execPath, [npm]] : ["npm", []];
   // Keep npm off standard output, which belongs to the calling script, such as `npm pack --json`.
   const { status, error } = spawnSync(program, [...first, ...args], {
     cwd: ROOT,

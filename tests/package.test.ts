@@ -4,12 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { pathToFileURL } from "node:url";
 import { Etcd3 } from "etcd3";
+import { copyCheckout, gitUrlOfCopy } from "./harness/checkout-copy.ts";
 import { ServerProcess } from "./harness/processes.ts";
 import { olderNodes, without, withoutOlderNodes } from "./harness/programs.ts";
 
@@ -82,7 +82,7 @@ describe("the package", { timeout: 300_000 }, () => {
   });
 
   it("is built completely from a fresh clone", () => {
-    const clone = copy("clone");
+    const clone = copyCheckout(join(scratch, "clone"));
     const [packed] = JSON.parse(run("npm", ["pack", "--json"], clone)) as [Packed];
     const paths = packed.files.map(({ path }) => path);
     // TypeScript reads the first two where it resolves modules as for CommonJS, which knows no `exports`.
@@ -101,33 +101,10 @@ describe("the package", { timeout: 300_000 }, () => {
   });
 
   it("installs from a git URL, which names a branch", { skip: without("git") }, async () => {
-    const folder = installed("from-git", `git+${pathToFileURL(repository())}#released`);
+    const folder = installed("from-git", gitUrlOfCopy(join(scratch, "repository")));
     await tryCommand(folder);
     tryModule(folder);
   });
-
-  /** Copies this checkout without installed modules, and requires only the build tools in the copy. */
-  function copy(name: string): string {
-    const folder = join(scratch, name);
-    const names = run("git", ["ls-files", "--cached", "--others", "--exclude-standard", "-z"], ROOT).split("\0");
-    const needed =
-      /^(packages\/[^/]+\/(src\/.*|[^/]+\.(js|json|md|sh))|build\/.*|[^/]+\.(json|md)|LICENSE|\.gitignore)$/;
-    for (const name of names.filter((each) => needed.test(each))) {
-      cpSync(join(ROOT, name), join(folder, name), { recursive: true, force: true });
-    }
-    dropTools(join(folder, "package.json"));
-    for (const name of readdirSync(join(folder, "packages"))) dropTools(join(folder, "packages", name, "package.json"));
-    return folder;
-  }
-
-  /** Creates a git repository that contains such a copy. */
-  function repository(): string {
-    const folder = copy("repository");
-    run("git", ["init", "--quiet", "--initial-branch=released"], folder);
-    run("git", ["add", "--all"], folder);
-    run("git", ["-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "--quiet", "-m", "all"], folder);
-    return folder;
-  }
 });
 
 /** The workspace packages whose dependencies are bundled into the package, or used only to build it. */
@@ -161,13 +138,6 @@ it("every script that runs sources or a developer's tool installs them first, al
     assert.match(SETTINGS.scripts[`pre${name}`], /^node build\/install\.js( && node build\/build\.js)?$/, name);
   }
 });
-
-function dropTools(path: string): void {
-  const settings = JSON.parse(readFileSync(path, "utf8"));
-  const { typescript } = settings.devDependencies ?? {};
-  settings.devDependencies = typescript === undefined ? {} : { typescript };
-  writeFileSync(path, JSON.stringify(settings));
-}
 
 async function tryCommand(folder: string): Promise<void> {
   const server = await ServerProcess.quorate({ main: join(folder, "node_modules/.bin/quorate") });

@@ -31,6 +31,13 @@ conda_program() {
   ln -sf "$CACHE/$2-$3/bin/$1" "$CACHE/bin/"
 }
 
+# npm_program NAME PACKAGE VERSION PATH, where PATH is the program's below node_modules
+npm_program() {
+  local directory="$CACHE/${1%-[0-9]}-$3"
+  [ -x "$directory/node_modules/$4" ] || npm install --prefix "$directory" --ignore-scripts --no-audit --no-fund "$2@$3"
+  ln -sf "$directory/node_modules/$4" "$CACHE/bin/$1"
+}
+
 # For `npm run release`.
 debian git tar
 conda_program helm kubernetes-helm 4.2.0
@@ -42,6 +49,11 @@ if [ "${1-}" = release ]; then exit; fi
 debian curl wget busybox python3 iproute2
 conda_program actionlint actionlint 1.7.12
 conda_program shellcheck shellcheck 0.11.0
+arch=$(node -p process.arch)
+npm_program pnpm pnpm 12.31.0 "@pnpm/exe.linux-$arch/pnpm"
+npm_program yarn-1 yarn 1.22.22 yarn/bin/yarn.js
+npm_program yarn-4 @yarnpkg/cli-dist 4.19.0 @yarnpkg/cli-dist/bin/yarn.js
+npm_program bun bun 1.5.0 "@oven/bun-linux-${arch/arm64/aarch64}/bin/bun"
 debian debootstrap systemd-container procps lintian rpm binutils
 
 # The arm64 archive, under emulation.
