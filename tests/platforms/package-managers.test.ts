@@ -193,7 +193,8 @@ describe("a package manager", () => {
 
       it("keeps the imports by aliases of packages that are published under other names", async () => {
         const project = new Project(manager);
-        await project.run(add.replace("FILE", /^npm install (.*@npm:.*)$/m.exec(PAGE)![1]!));
+        const aliases = /^npm install (.*@npm:.*)$/m.exec(PAGE)![1]!;
+        await project.run(add.replace("FILE", manager.name === "Yarn 1" ? aliases.replaceAll("@1", "") : aliases));
         await project.tryCommand();
         await project.tryImports("@quorate/client");
       });

@@ -68,6 +68,7 @@ export class Registry {
     const path = `/${name}/-/${name.split("/")[1]}-${version}.tgz`;
     const dist = {
       tarball: this.url + path,
+      shasum: createHash("sha1").update(body).digest("hex"),
       integrity: `sha512-${createHash("sha512").update(body).digest("base64")}`,
     };
     // pnpm and Yarn hold back versions that have just been published.

@@ -112,8 +112,10 @@ test("of several processes that start concurrently exactly one gets the lock, ev
       const answers = await Promise.all(starters.map((starter) => starter.line()));
       assert.equal(answers.filter((answer) => answer === "held").length, 1, answers.join(" | "));
       const holder = starters[answers.indexOf("held")]!;
+      // Without /proc, the holder is known only once it has written the PID file.
+      const named = fs.existsSync("/proc/locks") ? holder.child.pid : "";
       for (const answer of answers) {
-        if (answer !== "held") assert.match(answer, new RegExp(`in use by process ${holder.child.pid}`));
+        if (answer !== "held") assert.match(answer, new RegExp(`in use by process ${named}`));
       }
       await assert.rejects(DirectoryLock.acquire(directory), new RegExp(`in use by process ${holder.child.pid}`));
       // A suspended process keeps the lock.
@@ -249,7 +251,7 @@ test("a holder learns that an earlier release has taken its deleted lock file, a
 });
 
 test("a visible process keeps its directory when all its lock files are deleted", {
-  skip: !fs.existsSync("/proc/locks"),
+  skip: !fs.existsSync("/proc/locks") && "needs /proc",
 }, async () => {
   const directory = newDirectory();
   const holder = start(directory);
