@@ -1,7 +1,6 @@
-# Three members in Kubernetes: kubectl apply -f packaging/kubernetes.yaml
+# Three members in Kubernetes. Push the image to your registry, put its name into `image` below, and run `kubectl apply -f` on this file.
 #
-# Clients in the same namespace find them at http://quorate:2379. There are neither certificates nor users yet. The image is what
-# packaging/Dockerfile makes; put the name under which your registry has it.
+# Clients in the same namespace find them at http://quorate:2379. There are neither certificates nor users yet.
 apiVersion: v1
 kind: Service
 metadata:
@@ -121,7 +120,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: quorate
-          image: quorate
+          image: ""
           imagePullPolicy: IfNotPresent
           env:
             - name: ETCD_NAME

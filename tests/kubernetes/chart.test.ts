@@ -9,6 +9,7 @@ import { pathOf, without } from "../harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const CHART = join(ROOT, "packaging/helm/quorate");
+const IMAGE = "--set=image=registry.example.com/quorate:1";
 
 function helm(words: readonly string[], code = 0): string {
   const env = { ...process.env, KUBECONFIG: devNull };
@@ -18,7 +19,7 @@ function helm(words: readonly string[], code = 0): string {
 }
 
 function statefulSet(...flags: string[]): string {
-  return helm(["template", "quorate", CHART, "--show-only=templates/stateful-set.yaml", ...flags]);
+  return helm(["template", "quorate", CHART, IMAGE, "--show-only=templates/stateful-set.yaml", ...flags]);
 }
 
 test("the chart has the version of the package", () => {
@@ -29,7 +30,7 @@ test("the chart has the version of the package", () => {
 
 describe("the chart", { skip: without("helm") }, () => {
   it("passes helm lint", () => {
-    helm(["lint", "--strict", CHART]);
+    helm(["lint", "--strict", CHART, IMAGE]);
   });
 
   it("has the same pods for any number of replicas", () => {
@@ -73,18 +74,22 @@ describe("the chart", { skip: without("helm") }, () => {
   });
 
   it("omits its hook for render-only tools, which would apply the hook's Role permanently", () => {
-    assert.doesNotMatch(helm(["template", "quorate", CHART]), /helm.sh\/hook/);
+    assert.doesNotMatch(helm(["template", "quorate", CHART, IMAGE]), /helm.sh\/hook/);
+  });
+
+  it("requires an image, because a bare name would be pulled from Docker Hub", () => {
+    assert.match(helm(["template", "quorate", CHART], 1), /--set image=REGISTRY/);
   });
 
   it("creates no Secret if one is given", () => {
-    const objects = helm(["template", "quorate", CHART, "--set=existingSecret=ours"]);
+    const objects = helm(["template", "quorate", CHART, IMAGE, "--set=existingSecret=ours"]);
     assert.doesNotMatch(objects, /kind: Secret/);
     assert.match(objects, /secretKeyRef: { name: "ours"/);
   });
 
   it("rejects unknown values, too many members, and a name that is invalid for pods", () => {
-    assert.match(helm(["template", "quorate", CHART, "--set=replicaCount=5"], 1), /replicaCount/);
-    assert.match(helm(["template", "quorate", CHART, "--set=replicas=8"], 1), /replicas/);
-    assert.match(helm(["template", "my.store", CHART], 1), /my.store-quorate cannot be the name of the pods/);
+    assert.match(helm(["template", "quorate", CHART, IMAGE, "--set=replicaCount=5"], 1), /replicaCount/);
+    assert.match(helm(["template", "quorate", CHART, IMAGE, "--set=replicas=8"], 1), /replicas/);
+    assert.match(helm(["template", "my.store", CHART, IMAGE], 1), /my.store-quorate cannot be the name of the pods/);
   });
 });

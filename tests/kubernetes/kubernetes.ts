@@ -18,6 +18,10 @@ const LOG_CHARACTERS_SHOWN = 3000;
 const MANUAL = readFileSync(join(import.meta.dirname, "../../docs/guides/kubernetes.md"), "utf8");
 
 export const CHART = "packaging/helm/quorate";
+/** The chart requires an image. The kubelet runs this checkout under any name that it does not know. */
+export const IMAGE = "--set image=quorate";
+/** A command that prints packaging/kubernetes.yaml with its image filled in. */
+export const MANIFEST = `sed 's/image: ""/image: quorate/' packaging/kubernetes.yaml`;
 /** Disables fsync, which is safe because only processes are killed. */
 export const QUICK = "--set env.ETCD_UNSAFE_NO_FSYNC=true";
 

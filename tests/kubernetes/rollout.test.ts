@@ -11,7 +11,7 @@ import { without } from "../harness/programs.ts";
 import { Writer } from "../operations/simulated-machines.ts";
 import { release, withoutReleases } from "../upgrades/release-builder.ts";
 import { line } from "./container.ts";
-import { CHART, Kubernetes, QUICK, shown, withoutKubernetes } from "./kubernetes.ts";
+import { CHART, IMAGE, Kubernetes, MANIFEST, QUICK, shown, withoutKubernetes } from "./kubernetes.ts";
 
 /** The last release whose pods stop without protecting the quorum. */
 const UNGUARDED = "f942494b";
@@ -116,7 +116,7 @@ describe("a rollout", { skip: withoutKubernetes() || withoutReleases(UNGUARDED),
     const [second, third] = [pod(1), pod(2)];
     kubernetes.kubelet.broken.add("quorate-2");
     // Without --reuse-values the new chart's defaults apply, among them a larger volume.
-    await type(`helm upgrade quorate ${CHART} --set clients.tls=false ${QUICK}`);
+    await type(`helm upgrade quorate ${CHART} ${IMAGE} --set clients.tls=false ${QUICK}`);
     await until("quorate-2 is replaced", () => pod(2) !== third);
     await crash(0);
     kubernetes.kubelet.broken.delete("quorate-2");
@@ -176,7 +176,7 @@ describe("a rollout", { skip: withoutKubernetes() || withoutReleases(UNGUARDED),
     await crash(0);
     await type("helm uninstall quorate");
     await untilAllStopped();
-    await type("kubectl delete pvc --all; kubectl apply -f packaging/kubernetes.yaml");
+    await type(`kubectl delete pvc --all; ${MANIFEST} | kubectl apply -f -`);
     kubernetes.kubelet.stops.length = 0;
   });
 

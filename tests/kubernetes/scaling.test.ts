@@ -9,7 +9,7 @@ import { connect } from "@quorate/client";
 import { until } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
 import { Writer } from "../operations/simulated-machines.ts";
-import { CHART, Kubernetes, QUICK, shown, withoutKubernetes } from "./kubernetes.ts";
+import { CHART, IMAGE, Kubernetes, MANIFEST, QUICK, shown, withoutKubernetes } from "./kubernetes.ts";
 
 describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 480_000 }, () => {
   let kubernetes: Kubernetes;
@@ -94,30 +94,31 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
       "kubectl create namespace strict; kubectl label namespace strict pod-security.kubernetes.io/warn=restricted",
     );
     const apply = "kubectl apply -n strict --dry-run=server --validate=strict --warnings-as-errors -f";
-    await type(`echo '${JSON.stringify(values)}' | helm template all ${CHART} -n strict -f - | ${apply} -`);
-    await type(`helm template quorate ${CHART} -n strict | ${apply} -`);
+    await type(`echo '${JSON.stringify(values)}' | helm template all ${CHART} ${IMAGE} -n strict -f - | ${apply} -`);
+    await type(`helm template quorate ${CHART} ${IMAGE} -n strict | ${apply} -`);
     if (!without("helm 4.0")) {
       // The chart renders its hook only when it can query the cluster. The hook's pod needs an existing service
       // account.
       await type(`kubectl create serviceaccount quorate.replicas -n strict
-        helm template quorate ${CHART} -n strict --dry-run=server > all.yaml; grep -q pre-rollback all.yaml; ${apply} all.yaml`);
+        helm template quorate ${CHART} ${IMAGE} -n strict --dry-run=server > all.yaml; grep -q pre-rollback all.yaml; ${apply} all.yaml`);
       const nodeSelectorTerms = [
         { matchExpressions: [{ key: "kubernetes.io/arch", operator: "In", values: ["arm64"] }] },
       ];
       const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } };
       const placement = JSON.stringify({ affinity: { nodeAffinity, podAntiAffinity: {} } });
       const affinity = await type(`echo '${placement}' |
-        helm template quorate ${CHART} -n strict --dry-run=server -f - --show-only templates/replicas-hook.yaml > hook.yaml
+        helm template quorate ${CHART} ${IMAGE} -n strict --dry-run=server -f - --show-only templates/replicas-hook.yaml > hook.yaml
         ${apply} hook.yaml 2>/dev/null -o 'jsonpath={.items[?(@.kind=="Pod")].spec.affinity}'`);
       assert.deepEqual(JSON.parse(affinity), { nodeAffinity });
     }
-    await type(`${apply} packaging/kubernetes.yaml`);
+    await type(`${MANIFEST} | ${apply} -`);
+    assert.match(await type(`${apply} packaging/kubernetes.yaml`, 1), /image: Required value/);
   });
 
   it("leaves the objects of a release named quorate-replicas alone when its hook runs", async () => {
     // No member has to run for this.
     for (const name of ["quorate-replicas-0", "quorate-0"]) kubernetes.kubelet.broken.add(name);
-    const install = `${CHART} --namespace pair --create-namespace --set replicas=1`;
+    const install = `${CHART} ${IMAGE} --namespace pair --create-namespace --set replicas=1`;
     await type(`helm install quorate ${install}; helm install quorate-replicas ${install}`);
     await type("helm rollback quorate 1 --namespace pair");
     await type("kubectl get --namespace pair serviceaccount,role,rolebinding quorate-replicas");
@@ -131,7 +132,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     3,
     [0, 1, 2],
     async () => {
-      await type(`${shown(`helm install quorate ${CHART} --set image=registry.example.com/quorate`)} ${QUICK}`);
+      await type(`${shown(`helm install quorate ${CHART} --set image=registry.example.com/quorate:1.1.0`)} ${QUICK}`);
       await kubernetes.untilSettled("quorate");
       assert.match(await type(shown("kubectl exec quorate-0 -- quorate cluster status")), /3 voting members/);
       await type(shown("kubectl exec quorate-0 -- quorate cluster client app --out - > app.pem"));
@@ -156,7 +157,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     const before = await type(state);
     await type(shown(`helm upgrade quorate ${CHART} --reuse-values`));
     assert.equal(await type(state), before);
-    const rendered = `helm template quorate ${CHART} --show-only templates/secret.yaml | kubectl apply -f -`;
+    const rendered = `helm template quorate ${CHART} ${IMAGE} --show-only templates/secret.yaml | kubectl apply -f -`;
     assert.match(await type(rendered, 1), /field is immutable/);
   });
 
@@ -224,7 +225,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
 
   it("runs a single member for clients without certificates, next to the other cluster", () =>
     kubernetes.during(async () => {
-      await type(`helm install plain ${CHART} ${shown("--set clients.tls=false")} --set replicas=1 ${QUICK}`);
+      await type(`helm install plain ${CHART} ${IMAGE} ${shown("--set clients.tls=false")} --set replicas=1 ${QUICK}`);
       await kubernetes.untilSettled("plain-quorate");
       const port = await kubernetes.kubelet.services.proxy("plain-quorate", "default", 2379);
       await using store = connect(`http://127.0.0.1:${port}`, { discover: false, timeout: "1m" });
@@ -239,7 +240,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
 
   it("does not delay the deletion of its namespace", () =>
     kubernetes.during(async () => {
-      await type(`helm install doomed ${CHART} --namespace doomed --create-namespace ${QUICK}`);
+      await type(`helm install doomed ${CHART} ${IMAGE} --namespace doomed --create-namespace ${QUICK}`);
       await kubernetes.untilSettled("doomed-quorate", "doomed");
       await type("kubectl delete namespace doomed --wait=false");
       await type(

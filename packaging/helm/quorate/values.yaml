@@ -1,5 +1,5 @@
-# The image built from packaging/Dockerfile, under its name in your registry.
-image: quorate
+# Required: the image's name in your registry, with its tag (docs/guides/deploy.md).
+image: ""
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 

@@ -7,6 +7,10 @@
 {{- $name -}}
 {{- end -}}
 
+{{- define "quorate.image" -}}
+{{- required "push the image to your registry, and name it with --set image=REGISTRY/quorate:TAG" .Values.image | quote -}}
+{{- end -}}
+
 {{- define "quorate.selector" -}}
 app.kubernetes.io/name: quorate
 app.kubernetes.io/instance: {{ .Release.Name | quote }}

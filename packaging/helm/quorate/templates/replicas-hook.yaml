@@ -56,7 +56,7 @@ spec:
   securityContext: {{ include "quorate.podSecurityContext" . }}
   containers:
     - name: release-replicas
-      image: {{ .Values.image | quote }}
+      image: {{ include "quorate.image" . }}
       imagePullPolicy: {{ .Values.imagePullPolicy }}
       command: [/opt/quorate/lib/node, --input-type=module-typescript, --eval]
       args: [{{ .Files.Get "files/release-replicas.ts" | toJson }}]

@@ -67,7 +67,7 @@ spec:
       securityContext: {{ include "quorate.podSecurityContext" . }}
       containers:
         - name: quorate
-          image: {{ .Values.image | quote }}
+          image: {{ include "quorate.image" . }}
           imagePullPolicy: {{ .Values.imagePullPolicy }}
           {{- with .Values.envFrom }}
           envFrom: {{- toYaml . | nindent 12 }}
