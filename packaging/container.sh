@@ -43,6 +43,15 @@ check_bitnami_settings() {
   fi
 }
 
+# Keeps V8's compiled code in the volume, for faster starts. The image cannot include it: it differs by CPU and from run to run.
+use_compile_cache() {
+  cache=/var/lib/quorate/compile-cache
+  [ -z "$NODE_COMPILE_CACHE" ] || return
+  [ -e "$cache" ] || mkdir -m 700 "$cache" 2>/dev/null
+  # Any user may write to the volume, and the member runs the code in this directory.
+  [ -O "$cache" ] && [ ! -L "$cache" ] && export NODE_COMPILE_CACHE="$cache"
+}
+
 if [ "$program" = etcd ] || [ "$1" = serve ]; then
   # This is the working directory of etcd's image. The default data directory is NAME.etcd there, so an existing volume stays in use.
   if [ -d /var/lib/etcd ] && [ "$PWD" = /var/lib/quorate ]; then
@@ -55,7 +64,13 @@ if [ "$program" = etcd ] || [ "$1" = serve ]; then
     name=${name#-}
     flags="$flags${name#-} "
   done
-  case $flags in *" version "* | *" help "* | *" h "*) ;; *) check_bitnami_settings ;; esac
+  case $flags in
+    *" version "* | *" help "* | *" h "*) ;;
+    *)
+      check_bitnami_settings
+      use_compile_cache
+      ;;
+  esac
   if ! given config-file ETCD_CONFIG_FILE; then
     if [ -d /bitnami/etcd ]; then
       suits data-dir ETCD_DATA_DIR /bitnami/etcd/data

@@ -2,7 +2,17 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -79,7 +89,7 @@ describe("the standalone archive", { skip: !isPossible || without("tar"), timeou
     assert.equal(node.hashes[0]!.content, createHash("sha256").update(binary).digest("hex"));
   });
 
-  describe("as packaging/Dockerfile lays it out", () => {
+  describe("as the image lays it out", () => {
     const packaging = join(import.meta.dirname, "../packaging");
     /** Replaces /var/lib and /opt, where this machine may have real etcd data. */
     const volumes = join(scratch, "volumes");
@@ -148,6 +158,18 @@ describe("the standalone archive", { skip: !isPossible || without("tar"), timeou
       } finally {
         rmSync(join(volumes, "etcd"), { recursive: true });
       }
+    });
+
+    it("keeps compiled code in the volume, but not behind a link that another user may have made", () => {
+      const cache = join(volumes, "quorate/compile-cache");
+      settings(["quorate", "serve"]);
+      assert.equal(statSync(cache).mode & 0o777, 0o700);
+      assert.notDeepEqual(readdirSync(cache), []);
+      rmSync(cache, { recursive: true });
+      mkdirSync(join(volumes, "elsewhere"));
+      symlinkSync(join(volumes, "elsewhere"), cache);
+      settings(["quorate", "serve"]);
+      assert.deepEqual(readdirSync(cache), []);
     });
 
     it("opens no unrequested ports, so that several members can share one network", () => {

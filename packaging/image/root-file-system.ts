@@ -44,9 +44,9 @@ const DEBIAN_FILES = [
 
 const COMMANDS = [
   // For container.sh, bin/quorate, a member (stat), the manual's commands, and `kubectl cp` (tar).
-  "sh base64 dirname env grep head kill pidof readlink sed stat tar",
+  "sh base64 dirname env grep head kill mkdir pidof readlink sed stat tar",
   // For the scripts of health checks, init containers and backup jobs, and for a look around with `docker exec`.
-  "[ awk basename cat chmod chown cp cut date df du echo false find gzip hostname id ln ls mkdir mktemp mv printf ps",
+  "[ awk basename cat chmod chown cp cut date df du echo false find gzip hostname id ln ls mktemp mv printf ps",
   "rm rmdir sha256sum sleep sort sync tail tee test timeout touch tr true uname wc which xargs",
 ].flatMap((line) => line.split(" "));
 

@@ -85,3 +85,4 @@ if [ ! -x "$CACHE/older-etcd/etcd-3.6.17" ]; then
     go build -o "$CACHE/older-etcd/etcd-3.6.17" go.etcd.io/etcd/server/v3)
   rm -rf "$sources"
 fi
+debian runc umoci skopeo podman buildah containernetworking-plugins iptables docker-registry qemu-user-static
