@@ -24,6 +24,7 @@ const PYTHONS = ["python3", "/usr/bin/python3"] as const;
 
 export type ProgramName =
   | "age"
+  | "apiextensions-apiserver"
   | "bash"
   | "bun"
   | "chromium"
@@ -69,6 +70,7 @@ export type ProgramName =
 
 /** Search rules for programs that are not on PATH under their name, or do not support --version. */
 const SEARCHES: Readonly<Partial<Record<ProgramName, Search>>> = {
+  "apiextensions-apiserver": { ask: ["--help"] },
   chromium: { variable: "CHROMIUM" },
   dig: { ask: ["-v"] },
   etcd: { variable: "ETCD" },

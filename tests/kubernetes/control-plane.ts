@@ -4,7 +4,7 @@
  */
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import type { IncomingMessage } from "node:http";
+import { createServer, type IncomingMessage, type Server } from "node:http";
 import { Agent, request } from "node:https";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
@@ -22,6 +22,15 @@ const CONTROLLERS = [
   "namespace",
 ];
 
+/** The admission plugins that need a kube-apiserver. */
+const ADMISSION_PLUGINS = [
+  "NamespaceLifecycle",
+  "MutatingAdmissionWebhook",
+  "ValidatingAdmissionWebhook",
+  "MutatingAdmissionPolicy",
+  "ValidatingAdmissionPolicy",
+];
+
 export class ControlPlane {
   readonly address: string;
   port = 0;
@@ -36,6 +45,7 @@ export class ControlPlane {
   readonly #apiServer: MemberProcess = new MemberProcess("kube-apiserver", { keptLogCharacters: 16 * 1024 * 1024 });
   readonly #controllers: MemberProcess = new MemberProcess("kube-controller-manager");
   #store: ServerProcess | undefined;
+  #tokenReviewer: Server | undefined;
 
   /** `address` must be a local address. */
   constructor(address: string, directory: string) {
@@ -74,7 +84,7 @@ export class ControlPlane {
       generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ type: "sec1", format: "pem" }),
     );
     writeFileSync(tokens, `${this.#token},admin,admin,system:masters\n`);
-    this.#writeKubeconfig();
+    this.#writeKubeconfig({ server: `https://${this.address}:${this.port}`, "certificate-authority": this.caFile });
     this.#apiServer.launch({
       program: pathOf("kube-apiserver"),
       args: [
@@ -94,6 +104,38 @@ export class ControlPlane {
       ],
     });
     await this.#until(this.#apiServer, "/api/v1/namespaces/default/services/kubernetes");
+  }
+
+  /**
+   * Alternative to {@link start}: starts only an apiextensions-apiserver, which serves custom resources through the
+   * storage code of kube-apiserver. It asks another API server about tokens, so a stand-in accepts every token, and
+   * {@link kubeconfig} names that stand-in.
+   */
+  async startCustomResourceServer(storeUrl: string, flags: readonly string[] = []): Promise<void> {
+    const status = { authenticated: true, user: { username: "admin", groups: ["system:masters"] } };
+    const review = JSON.stringify({ apiVersion: "authentication.k8s.io/v1", kind: "TokenReview", status });
+    const reviewerPort = await freePort();
+    this.#tokenReviewer = createServer(({ url }, response) => {
+      if (url!.includes("/tokenreviews")) response.writeHead(201, { "content-type": "application/json" }).end(review);
+      else response.writeHead(404).end();
+    }).listen(reviewerPort, this.address);
+    this.#writeKubeconfig({ server: `http://${this.address}:${reviewerPort}` });
+    this.port = await freePort();
+    this.#apiServer.launch({
+      program: pathOf("apiextensions-apiserver"),
+      args: [
+        `--etcd-servers=${storeUrl}`,
+        `--bind-address=${this.address}`,
+        `--secure-port=${this.port}`,
+        `--cert-dir=${this.#directory}`,
+        ...["", "authentication-", "authorization-"].map((use) => `--${use}kubeconfig=${this.kubeconfig}`),
+        "--authentication-skip-lookup",
+        "--enable-priority-and-fairness=false",
+        `--disable-admission-plugins=${ADMISSION_PLUGINS}`,
+        ...flags,
+      ],
+    });
+    await this.#until(this.#apiServer, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions");
   }
 
   /**
@@ -129,6 +171,7 @@ export class ControlPlane {
 
   async stop(): Promise<void> {
     this.#agent.destroy();
+    this.#tokenReviewer?.close();
     await Promise.all([this.#controllers.end("SIGKILL"), this.#apiServer.end("SIGKILL"), this.#store?.dispose()]);
   }
 
@@ -140,8 +183,7 @@ export class ControlPlane {
     });
   }
 
-  #writeKubeconfig(): void {
-    const cluster = { server: `https://${this.address}:${this.port}`, "certificate-authority": this.caFile };
+  #writeKubeconfig(cluster: object): void {
     const config = {
       apiVersion: "v1",
       kind: "Config",

@@ -86,3 +86,12 @@ if [ ! -x "$CACHE/older-etcd/etcd-3.6.17" ]; then
   rm -rf "$sources"
 fi
 debian runc umoci skopeo podman buildah containernetworking-plugins iptables docker-registry qemu-user-static
+
+# Kubernetes 1.37 lists by RangeStream. conda-forge does not have it, but its server of custom resources builds as a Go module.
+if [ ! -x "$CACHE/apiextensions-apiserver-0.37.4/apiextensions-apiserver" ]; then
+  sources=$(mktemp -d)
+  (cd "$sources" && go mod init kubernetes-tools && go get k8s.io/apiextensions-apiserver@v0.37.4 &&
+    go build -o "$CACHE/apiextensions-apiserver-0.37.4/" k8s.io/apiextensions-apiserver)
+  rm -rf "$sources"
+fi
+ln -sf "$CACHE/apiextensions-apiserver-0.37.4/apiextensions-apiserver" "$CACHE/bin/"
