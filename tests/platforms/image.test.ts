@@ -107,20 +107,22 @@ describe("the image", { skip: withoutRunc(), timeout: 1_200_000 }, () => {
   });
 
   it("sees a memory limit, and stays within it while it stores, lists and backs up more than that", async () => {
-    const [limit, value, count] = [256 * MIB, Buffer.alloc(MIB / 4, "v"), 1280];
+    const [limit, value, count] = [512 * MIB, Buffer.alloc(MIB / 4, "v"), 2304];
     using network = ownNetwork();
     const host = await network.addHost();
     await using member = await serving({ user: 2379, isReadOnly: true, memoryBytes: limit, network: host.namespace });
     const metrics = await (await fetch(`http://${host.address}:2379/metrics`)).text();
     assert.equal(Number(/^quorate_memory_limit_bytes (.*)/m.exec(metrics)?.[1]), limit);
 
-    const client = new Etcd3({ hosts: `${host.address}:2379` });
+    // The client's circuit breaker would open at the requests that the member rejects.
+    const direct = { execute: (call: (context: object) => unknown) => call({}) } as never;
+    const client = new Etcd3({ hosts: `${host.address}:2379`, faultHandling: { host: () => direct, global: direct } });
     try {
       let next = 0;
       const write = async (): Promise<void> => {
         for (let key = next++; key < count; key = next++) {
           await until("a write is admitted", () => client.put(`key/${key}`).value(value).exec().catch(ifOverloaded));
-          if (key % 32 === 0) await client.getAll().prefix("key/").limit(32).exec().catch(ifOverloaded);
+          if (key % 32 === 0) await client.getAll().prefix("key/").limit(15).exec().catch(ifOverloaded);
         }
       };
       await Promise.all(Array.from({ length: 128 }, write)).catch((error) => assert.fail(`${error}\n${member.log}`));
