@@ -211,6 +211,11 @@ export const MEMBERS: readonly KnownBug[] = [
     edits: [{ file: SERVICE, find: "if (peerUrlsOf(peerURLs) === null) return", put: "if (false) return" }],
   },
   {
+    id: "MB-21",
+    outside:
+      "No simulated forced start has a database that is ahead of its WAL. member/src/startup/force-new-cluster.test.ts covers it.",
+  },
+  {
     id: "MB-18",
     outside: "HTTP redirects exist only on real sockets. server/src/peers/peer-handler.test.ts covers them.",
   },

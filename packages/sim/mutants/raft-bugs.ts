@@ -220,6 +220,11 @@ const REPLICATION: readonly KnownBug[] = [
     edits: [{ file: PROGRESS, find: "    this.#bytes = 0;\n", put: "" }],
   },
   {
+    id: "RA-24",
+    outside:
+      "Raft tolerates reordered appends, and no oracle measures their cost. member/src/consensus/append-order.test.ts covers it.",
+  },
+  {
     id: "RA-20",
     outside:
       "Only a faulty peer sends a malformed message, and all simulated peers are correct. raft/src/raw-node.test.ts, raft/src/codec.test.ts and member/src/proposals/forwarded-proposals.test.ts cover it.",

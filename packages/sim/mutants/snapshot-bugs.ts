@@ -79,6 +79,10 @@ export const SNAPSHOTS: readonly KnownBug[] = [
     outside: "The length prefix of a file exists only on real sockets. server/src/peers/transport.test.ts covers it.",
   },
   {
+    id: "SN-14",
+    outside: "No simulated client calls `Hash`. member/src/services/kv/replaced-store.test.ts covers it.",
+  },
+  {
     id: "SN-09",
     outside:
       "`snapshot status` is an offline tool. tests/etcd-import-export.test.ts and bbolt/src/corruption.test.ts cover it.",
