@@ -180,7 +180,9 @@ test("the API server of Kubernetes 1.37", { skip: without("apiextensions-apiserv
     await t.test("has never fallen back to Range", async () => {
       for (const server of [direct, cached]) {
         const metrics = await text(await server.open("GET", "/metrics"));
-        const operations = metrics.matchAll(/^etcd_requests_total\{.*operation="(list|listStream)",resource="widgets"\}/gm);
+        const operations = metrics.matchAll(
+          /^etcd_requests_total\{.*operation="(list|listStream)",resource="widgets"\}/gm,
+        );
         assert.deepEqual(
           [...operations].map(([, operation]) => operation),
           ["listStream"],
