@@ -10,10 +10,13 @@ import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { CompactionRequest, CompactionResponse } from "@quorate/api/messages";
+import { usePinnedTools } from "../../packaging/tools.ts";
 import { type Cluster, LONG_RAFT_LOG, STABLE_LEADER, withCluster } from "../harness/cluster.ts";
 import { until } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
 import { ControlPlane } from "../kubernetes/control-plane.ts";
+
+usePinnedTools();
 
 const DEFINITION = {
   metadata: { name: "widgets.example.com" },
