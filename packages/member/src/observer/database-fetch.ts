@@ -39,6 +39,7 @@ export interface DatabaseFetchListener {
 
 /** The maximum backoff after a failed fetch, in election timeouts. The delay grows as 1, 3, 7 … ticks. */
 const BACKOFF_ELECTIONS_MAX = 30;
+/** How long an observer waits for a donor with its history ID, in election timeouts. */
 const HISTORY_WAIT_ELECTIONS = 30;
 
 export class DatabaseFetch {
@@ -59,8 +60,9 @@ export class DatabaseFetch {
   #failureCount = 0;
   #waitTicks = 0;
   /** For how many ticks in a row the observer has found only donors without its history ID. */
-  #doubtTicks = 0;
-  #isInDoubt = false;
+  #historyWaitTicks = 0;
+  /** True if {@link donorsAmong} has found that in the current tick. */
+  #awaitsHistory = false;
   #isStopped = false;
 
   constructor(deps: DatabaseFetchDeps, options: MemberOptions, listener: DatabaseFetchListener) {
@@ -91,14 +93,14 @@ export class DatabaseFetch {
   donorsAmong(connections: readonly MemberConnection[]): MemberConnection[] {
     const { electionTicks, identity, log } = this.#options;
     const own = identity?.historyId ?? 0n;
-    const mayBeUnknown = this.#doubtTicks >= HISTORY_WAIT_ELECTIONS * electionTicks;
+    const mayBeUnknown = this.#historyWaitTicks >= HISTORY_WAIT_ELECTIONS * electionTicks;
     const all = connections.filter(({ status }) => status!.appliedIndex > this.#deps.consensus.lastEntry.index);
     const ahead = all.filter(
       ({ status }) => own === 0n || status!.historyId === own || (mayBeUnknown && !status!.historyId),
     );
-    if (ahead.length === 0 && all.length > 0 && !this.#isInDoubt && this.#doubtTicks === 0)
+    if (ahead.length === 0 && all.length > 0 && !this.#awaitsHistory && this.#historyWaitTicks === 0)
       log.info("waiting for a member to know its cluster's history ID, before fetching its database");
-    this.#isInDoubt ||= all.length > 0 && (ahead.length === 0 || mayBeUnknown);
+    this.#awaitsHistory ||= all.length > 0 && (ahead.length === 0 || mayBeUnknown);
     if (this.#waitTicks > 0) return [];
     const fewest = Math.min(...ahead.map((connection) => this.#failuresOf(connection)));
     return ahead.filter((connection) => this.#failuresOf(connection) === fewest);
@@ -127,10 +129,10 @@ export class DatabaseFetch {
     if (this.#underWay !== null && this.#underWay.donor.status?.hasDiverged !== false) this.#underWay.cancel();
   }
 
-  /** Counts down the backoff. Call once per heartbeat interval. */
+  /** Advances the backoff and the wait for a history ID. Call once per heartbeat interval. */
   tick(): void {
-    this.#doubtTicks = this.#isInDoubt ? this.#doubtTicks + 1 : 0;
-    this.#isInDoubt = false;
+    this.#historyWaitTicks = this.#awaitsHistory ? this.#historyWaitTicks + 1 : 0;
+    this.#awaitsHistory = false;
     if (this.#waitTicks > 0) this.#waitTicks--;
   }
 
