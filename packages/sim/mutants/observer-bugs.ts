@@ -98,7 +98,7 @@ export const OBSERVERS: readonly Mutant[] = [
   }),
   {
     ...mutant(
-      "one-giver",
+      "one-donor",
       "An observer keeps requesting a database from the same donor, however often that fails.",
       false,
       {
