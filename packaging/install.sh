@@ -156,7 +156,8 @@ EOF
   read_options "$@"
   choose_archive
   choose_directories
-  # It is beside the destination, because a rename stays within a file system and /tmp may forbid running programs.
+  # The download goes into a temporary directory beside the destination, because a rename cannot cross file systems and
+  # /tmp may forbid running programs. mktemp replaces the X characters.
   scratch=$(mktemp -d "$parent/.quorate-XXXXXX")
   trap 'rm -rf "$scratch"' EXIT
   trap 'exit 1' HUP INT TERM PIPE

@@ -32,7 +32,7 @@ async function contend(vote: bigint): Promise<void> {
   try {
     if (await registers.compareAndSwap(key, value!, encodeRecord({ ...record, sequence, vote })))
       result.won.push(sequence);
-    // Whoever has won, the expected record is gone.
+    // This writer or a competitor has replaced the expected record, so no later read may return it.
     highest = Math.max(highest, sequence);
   } catch (error) {
     if (!(error as Error).message.includes("may have taken effect")) throw error;
