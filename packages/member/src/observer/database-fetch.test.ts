@@ -2,16 +2,43 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DatabaseFetch } from "./database-fetch.ts";
 
-function fetchOf(historyId: bigint, cancel = () => {}) {
-  const deps = { consensus: { lastEntry: { index: 5 } }, link: { fetchDatabase: () => cancel } };
+/** The observer lists the members 1, 2 and 3. */
+function fetchOf(historyId: bigint, cancel = () => {}, unproven = () => {}) {
+  const state = { confState: { voters: [1n, 2n], learners: [3n] } };
+  const deps = { consensus: { lastEntry: { index: 5 } }, link: { fetchDatabase: () => cancel }, state };
   const options = { electionTicks: 10, identity: { historyId }, log: { info: () => {} } };
-  return new DatabaseFetch(deps as never, options as never, {} as never);
+  return new DatabaseFetch(deps as never, options as never, { unproven } as never);
 }
 
-/** Returns the history IDs of the donors among members with these history IDs. */
-function donors(fetch: DatabaseFetch, ...ids: bigint[]) {
-  const connections = ids.map((historyId) => ({ status: { appliedIndex: 9, historyId } }));
+/** Returns the history IDs of the donors among members with these history IDs, or these differences from member 2. */
+function donors(fetch: DatabaseFetch, ...members: (bigint | object)[]) {
+  const second = { id: 2n, leader: 1n, term: 4, appliedIndex: 9, historyId: 0n };
+  const connections = members.map((each) => ({
+    status: { ...second, ...(typeof each === "bigint" ? { historyId: each } : each) },
+  }));
   return fetch.donorsAmong(connections as never).map(({ status }) => status!.historyId);
+}
+
+test("an observer without a history ID fetches only from a cluster that still has two of its members", () => {
+  const count = (...members: object[]) => donors(fetchOf(0n), ...members).length;
+  assert.equal(count({ id: 3n }), 1);
+  assert.equal(count({ id: 2n, leader: 9n }, { id: 3n, leader: 9n }), 2);
+  assert.equal(count({ id: 1n }, { id: 9n }), 0);
+  assert.equal(count({ id: 1n }, { id: 2n, term: 3, appliedIndex: 5 }), 0);
+  assert.equal(count({ id: 1n, leader: 0n }, { id: 2n, leader: 0n }), 0);
+});
+
+for (const historyId of [0n, 7n]) {
+  test(`an observer with history ID ${historyId} counts as diverged after 30 election timeouts with a leader but no proof`, () => {
+    let count = 0;
+    const fetch = fetchOf(historyId, undefined, () => void count++);
+    for (let tick = 0; tick <= 700; tick++) {
+      assert.equal(count, 0);
+      assert.deepEqual(donors(fetch, { id: 9n, leader: tick < 400 ? 0n : 1n }), []);
+      fetch.tick();
+    }
+    assert.equal(count, 1);
+  });
 }
 
 test("an observer with a history ID fetches a database only from a member with the same", () => {

@@ -17,6 +17,8 @@ import { Message, MessageType, NO_NODE, term } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { PeerNetworkCallbacks } from "../consensus/peer-network.ts";
 import type { MemberOptions } from "../member-options.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
+import { continuesCluster } from "./divergence-check.ts";
 import type { MemberConnection } from "./member-connection.ts";
 import type { FetchedDatabase, UpstreamLink } from "./replication-stream.ts";
 
@@ -25,6 +27,7 @@ export interface DatabaseFetchDeps {
   readonly consensus: Pick<Consensus, "lastEntry" | "term">;
   readonly link: Pick<UpstreamLink, "fetchDatabase">;
   readonly snapshots: Pick<PeerNetworkCallbacks, "receiveSnapshot">;
+  readonly state: Pick<StateMachine, "confState">;
 }
 
 export interface DatabaseFetchListener {
@@ -35,6 +38,8 @@ export interface DatabaseFetchListener {
    * snapshot, so this callback must synchronously tell Raft again who the leader is.
    */
   ended(): void;
+  /** Called at most once per tick for each member that has failed to show the observer's history in time. */
+  unproven(member: MemberConnection): void;
 }
 
 /** The maximum backoff after a failed fetch, in election timeouts. The delay grows as 1, 3, 7 … ticks. */
@@ -59,7 +64,7 @@ export class DatabaseFetch {
   readonly #backoff: Backoff;
   #failureCount = 0;
   #waitTicks = 0;
-  /** For how many ticks in a row the observer has found only donors without its history ID. */
+  /** For how many ticks in a row the observer has found only members that may have another history. */
   #historyWaitTicks = 0;
   /** True if {@link donorsAmong} has found that in the current tick. */
   #awaitsHistory = false;
@@ -86,21 +91,30 @@ export class DatabaseFetch {
    * failed downloads. Past failures are the only guide, because a member's status does not show that its database is
    * corrupt or that its disk has no space for a copy.
    *
-   * A download overwrites the observer's data, which may be the last copy of another history's writes, and a new member
-   * has too little Raft log to notice that. So an observer waits for a donor with its history ID. The wait is limited,
-   * because a member that etcd leads never learns that ID.
+   * A download overwrites the observer's data, which may be the last copy of another history's writes, and a member
+   * with a short Raft log cannot notice that. So a donor must have the observer's history ID. An ID may stay unknown,
+   * as while etcd is a member, and then the donor must prove that it {@link continuesCluster}. If no member qualifies
+   * in time, the observer counts as diverged.
    */
   donorsAmong(connections: readonly MemberConnection[]): MemberConnection[] {
     const { electionTicks, identity, log } = this.#options;
+    const { consensus, state } = this.#deps;
     const own = identity?.historyId ?? 0n;
-    const mayBeUnknown = this.#historyWaitTicks >= HISTORY_WAIT_ELECTIONS * electionTicks;
-    const all = connections.filter(({ status }) => status!.appliedIndex > this.#deps.consensus.lastEntry.index);
-    const ahead = all.filter(
-      ({ status }) => own === 0n || status!.historyId === own || (mayBeUnknown && !status!.historyId),
+    const hasWaited = this.#historyWaitTicks >= HISTORY_WAIT_ELECTIONS * electionTicks;
+    const statuses = connections.map(({ status }) => status!);
+    const all = connections.filter(({ status }) => status!.appliedIndex > consensus.lastEntry.index);
+    const ahead = all.filter(({ status }) =>
+      own === 0n || (hasWaited && status!.historyId === 0n)
+        ? consensus.lastEntry.index === 0 || continuesCluster(status!, statuses, state.confState)
+        : status!.historyId === own,
     );
-    if (ahead.length === 0 && all.length > 0 && !this.#awaitsHistory && this.#historyWaitTicks === 0)
-      log.info("waiting for a member to know its cluster's history ID, before fetching its database");
-    this.#awaitsHistory ||= all.length > 0 && (ahead.length === 0 || mayBeUnknown);
+    const hasLeader = all.some(({ status }) => status!.leader !== NO_NODE);
+    if (ahead.length === 0 && hasLeader && !this.#awaitsHistory) {
+      if (this.#historyWaitTicks === 0)
+        log.info("waiting for a member to show this observer's history, before fetching its database");
+      if (hasWaited) for (const connection of all) this.#listener.unproven(connection);
+    }
+    this.#awaitsHistory ||= hasLeader && (ahead.length === 0 || hasWaited);
     if (this.#waitTicks > 0) return [];
     const fewest = Math.min(...ahead.map((connection) => this.#failuresOf(connection)));
     return ahead.filter((connection) => this.#failuresOf(connection) === fewest);

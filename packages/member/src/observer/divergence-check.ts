@@ -9,10 +9,10 @@
  * Such a restart also gives the cluster a new history ID, which exists to reveal it. But not every member or observer
  * knows its history ID, so the logs are compared too.
  */
-import type { LogPosition } from "@quorate/api/messages";
+import type { LogPosition, MemberStanding } from "@quorate/api/messages";
 import type { Store } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
-import { type EntryId, index, type LogStorage, nextIndex } from "@quorate/raft";
+import { type ConfState, type EntryId, index, type LogStorage, NO_NODE, nextIndex } from "@quorate/raft";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 
 export interface History {
@@ -64,6 +64,24 @@ export function containsPosition(history: History, position: LogPosition): boole
   if (position.appliedIndex > 0 && store.revision - position.revision > entryCount) return false;
   const timeMs = timeOf(history, position.revision);
   return timeMs === 0 || position.revisionTimeMs === 0 || timeMs === position.revisionTimeMs;
+}
+
+/**
+ * A position that no member contains. An observer sends it to be treated as diverged: the member records the writes
+ * that only the observer may hold, and then rejects it, so that it quarantines its files.
+ */
+export const DIVERGED_POSITION: Partial<LogPosition> = { index: 1, revision: Number.MAX_SAFE_INTEGER };
+
+/**
+ * Returns true if no --force-new-cluster has removed members of `known`, an observer's configuration, from the cluster
+ * of `member`. That flag keeps one member, so two of them under one leader prove it. `all` includes `member`.
+ */
+export function continuesCluster(member: MemberStanding, all: readonly MemberStanding[], known: ConfState): boolean {
+  if (member.leader === NO_NODE) return false;
+  const peers = all.filter(({ leader, term }) => leader === member.leader && term === member.term);
+  const ids = [...known.voters, ...known.learners];
+  const kept = ids.filter((id) => id === member.leader || peers.some((each) => each.id === id));
+  return kept.length >= (ids.length === 1 ? 1 : 2);
 }
 
 function headOf({ logStorage }: History, at: EntryId["index"], term: number): Uint8Array {

@@ -51,7 +51,7 @@ import type { PeerNetwork } from "../consensus/peer-network.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { DatabaseFetch, type DatabaseFetchDeps } from "./database-fetch.ts";
-import { type History, positionOf } from "./divergence-check.ts";
+import { DIVERGED_POSITION, type History, positionOf } from "./divergence-check.ts";
 import { MemberConnection, type MemberConnectionListener } from "./member-connection.ts";
 import { QuorumRead, quorumAmong } from "./quorum-read.ts";
 import {
@@ -188,6 +188,7 @@ export class Upstream implements PeerNetwork {
         this.#leader = { id: NO_NODE, term: 0 };
         this.#reevaluate();
       },
+      unproven: (member) => member.send(frameOf(FrameKind.Follow, LogPosition, DIVERGED_POSITION)),
     });
   }
 
