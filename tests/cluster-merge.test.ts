@@ -7,6 +7,7 @@ import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { connect } from "@quorate/client";
 import { mergeCopy } from "../packages/cli/src/cluster/recovery/merge-lost-writes.ts";
 import { Cluster, readEndpoints } from "../packages/client/src/cluster/index.ts";
 import { nodePlatform } from "../packages/client/src/machine/node-platform.ts";
@@ -229,5 +230,67 @@ test("the writes that only an observer holds after --force-new-cluster are named
     await untilSaid(new RegExp(`held\\s+by\\s+${observer.clientUrl}`), "cluster status", at(c));
     await untilSaid(/Done: 1 change applied/, "cluster merge --yes", dataOf(observer), at(c));
     await untilSaid(/^only\nhere/, "ctl get only", at(c));
+    assert.doesNotMatch(await said("cluster status", at(c)), /cluster merge/);
+  }));
+
+test("an observer without a history ID keeps its writes if the forced cluster has compacted meanwhile", () =>
+  withCluster({ size: 3, flags: ["--heartbeat-interval=30", "--election-timeout=300"] }, async (cluster) => {
+    const [a, b, c] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+    const observer = await cluster.observe();
+    await observer.untilHealthy();
+    await c.end("SIGKILL");
+    await untilSaid(/^OK/, "put only here", at(a));
+    await untilSaid(/^only\nhere/, "ctl get only", at(observer));
+    await observer.end("SIGTERM");
+    await Promise.all([a, b].map((each) => each.end("SIGKILL")));
+    // No machine has a history ID while etcd is a member.
+    for (const each of [c, observer]) rmSync(join(each.directory, "data/member/identity"), { force: true });
+    await c.start(["--force-new-cluster", "--snapshot-count=10", "--snapshot-catchup-entries=1"]);
+    await c.untilHealthy();
+    const store = connect(c.clientUrl);
+    cluster.attach({ abandon: () => void store.close() });
+    for (let i = 0; i < 100; i++) await store.put("later", "v");
+    await untilSaid(/compacted revision/, "ctl compaction 100 --physical", at(c));
+    await c.end("SIGTERM");
+    await c.start(["--snapshot-catchup-entries=1"]);
+    await c.untilHealthy();
+
+    await observer.start();
+    await untilSaid(/^later\nv/, "ctl get later", at(observer));
+    await untilSaid(new RegExp(`held\\s+by\\s+${observer.clientUrl}`), "cluster status", at(c));
+    assert.match(await said("cluster merge --create-missing --yes", dataOf(observer), at(c)), /1 change applied/);
+    await untilSaid(/^only\nhere/, "ctl get only", at(c));
+  }));
+
+test("a machine that two forced starts have left out is named until the writes of both are merged", () =>
+  withCluster({ size: 3 }, async (cluster) => {
+    const [a, b, c] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+    const loseAndRejoin = async (key: string): Promise<void> => {
+      await c.end("SIGKILL");
+      await untilSaid(/^OK/, `put ${key} here`, at(a));
+      await Promise.all([a, b].map((each) => each.end("SIGTERM")));
+      await c.start(["--force-new-cluster"]);
+      await untilSaid(/^OK/, `put after-${key} v`, at(c));
+      // The flag works again only after a start without it.
+      await c.end("SIGTERM");
+      await c.start();
+      await c.untilHealthy();
+      await a.start();
+      await a.ended();
+      cpSync(join(a.directory, "data"), join(c.directory, key), { recursive: true });
+      for (const each of [a, b]) {
+        await cluster.addAgain(each);
+        await each.untilHealthy();
+      }
+    };
+    await loseAndRejoin("first");
+    await loseAndRejoin("second");
+    await untilSaid(/alongside the forced one.*alongside the forced one/s, "cluster status", at(c));
+    for (const key of ["first", "second"])
+      cpSync(join(c.directory, key), join(a.directory, "data/aside", key), { recursive: true });
+    assert.match(await said("cluster merge --yes", dataOf(a), at(c)), /1 change applied, but .* other unmerged/);
+    assert.match(await said("cluster status", at(c)), /cluster merge/);
+    assert.match(await said("cluster merge --yes", dataOf(a), at(c)), /Done: 1 change applied/);
+    assert.match(await said("ctl get --from-key first", at(c)), /^first\nhere\nsecond\nhere/);
     assert.doesNotMatch(await said("cluster status", at(c)), /cluster merge/);
   }));

@@ -265,8 +265,8 @@ export interface UnmergedWrites extends RescuePoint {
    */
   readonly forRoot?: { readonly directory: string };
   readonly peerUrl: string;
-  /** The holder's ID in hexadecimal, if it is an observer that has diverged after --force-new-cluster. */
-  readonly observerId?: string;
+  /** The hexadecimal ID of the member or observer at `peerUrl`, if `cause` is "force". Release 1.0.0 records none. */
+  readonly holderId?: string;
   /** Present if the old member's certificate was revoked or expired, so that the record is only its claim. */
   readonly isUnverified?: true;
   /**

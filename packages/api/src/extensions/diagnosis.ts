@@ -50,12 +50,15 @@ export interface DismissUnmergedRequest {
    * that incident is dismissed. 0 selects all incidents.
    */
   readonly leftAtMs: number;
+  /** Selects the writes since one fork, as the record's "upTo.term/upTo.index/rescue.first". Empty selects all forks. */
+  readonly forkId: string;
 }
 export const DismissUnmergedRequest: MessageType<DismissUnmergedRequest> = message("quorate.DismissUnmergedRequest", {
   clusterId: string(1, "cluster_id"),
   revision: int64(2),
   peerUrl: string(3, "peer_url"),
   leftAtMs: int64(4, "left_at_ms"),
+  forkId: string(5, "fork_id"),
 });
 
 export const DismissUnmergedResponse: MessageType<WithHeader> = headerOnly("quorate.DismissUnmergedResponse");

@@ -20,8 +20,10 @@ export function unmergedWritesFindings(members: readonly ReportedMember[]): Find
   // Without that flag the command would use the default endpoint, where this cluster may not listen, and another
   // cluster may.
   const target = hasOwnCa(members) ? "" : ` --endpoints=${asWord(endpoint, "URL")}`;
-  const ofSameCluster = ({ clusterId, leftAtMs }: UnmergedWrites): UnmergedWrites[] =>
-    all.filter((each) => each.clusterId === clusterId && each.leftAtMs === leftAtMs);
+  const ofSameCluster = ({ clusterId, leftAtMs, rescue }: UnmergedWrites): UnmergedWrites[] =>
+    all.filter(
+      (each) => each.clusterId === clusterId && each.leftAtMs === leftAtMs && each.rescue.first === rescue.first,
+    );
   const best = all.filter((each) => each === ofSameCluster(each)[0]);
   return best.map((record) => {
     const { peerUrl, rescue, cause } = record;

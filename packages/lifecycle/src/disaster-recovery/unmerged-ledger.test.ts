@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { UnmergedWrites } from "@quorate/health";
 import { type Ledger, recordsAmong, withCopies, withDismissal, withOpen } from "./unmerged-ledger.ts";
-import { UNMERGED_MAX } from "./unmerged-writes.ts";
+import { dismissalOf, UNMERGED_MAX } from "./unmerged-writes.ts";
 
 const RECORD: UnmergedWrites = {
   clusterId: "c1",
@@ -15,7 +15,7 @@ const RECORD: UnmergedWrites = {
 const EMPTY: Ledger = { open: [], dismissed: [] };
 
 function dismissing(record: UnmergedWrites): Ledger {
-  return withDismissal(withOpen(EMPTY, record), record.clusterId, record.revision, record.peerUrl);
+  return withDismissal(withOpen(EMPTY, record), dismissalOf(record, record.revision));
 }
 
 test("a member that was down during a dismissal learns of it, and does not undo it", () => {
@@ -41,7 +41,7 @@ test("a dismissal closes no record of other writes", () => {
   }
   const unordered = { ...RECORD, upTo: { term: 0, index: 0 } };
   assert.equal(withOpen(dismissing(unordered), { ...unordered, revision: 899 }).open.length, 1);
-  assert.deepEqual(withDismissal(withOpen(EMPTY, RECORD), "c1", 899, ""), { open: [RECORD], dismissed: [] });
+  assert.deepEqual(withDismissal(withOpen(EMPTY, RECORD), dismissalOf(RECORD, 899)), { open: [RECORD], dismissed: [] });
 });
 
 test("copying records between members converges, even if there are more dismissals than each member keeps", () => {

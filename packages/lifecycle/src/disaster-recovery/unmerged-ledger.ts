@@ -9,9 +9,10 @@
  * Invariant: an open record is closed only by a dismissal that names the same old member and fork point, and covers all
  * of the record's writes.
  */
+import type { DismissUnmergedRequest } from "@quorate/api/messages";
 import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
 import { assert } from "@quorate/platform";
-import { UNMERGED_MAX, withoutMerged, withRecord } from "./unmerged-writes.ts";
+import { isSameBranch, UNMERGED_MAX, withoutMerged, withRecord } from "./unmerged-writes.ts";
 
 export interface Ledger {
   readonly open: readonly UnmergedWrites[];
@@ -31,19 +32,9 @@ export function withOpen({ open, dismissed }: Ledger, record: UnmergedWrites): L
   return { open: dismissed.some((each) => covers(each, record)) ? open : withRecord(open, record), dismissed };
 }
 
-/**
- * Returns `ledger` with the selected records moved from open to dismissed, at an operator's request. A record describes
- * writes that an old member holds and this cluster lacks. The other arguments select the records, as in
- * {@link withoutMerged}.
- */
-export function withDismissal(
-  ledger: Ledger,
-  clusterId: string,
-  revision: number,
-  peerUrl: string,
-  leftAtMs = 0,
-): Ledger {
-  const kept = withoutMerged(ledger.open, clusterId, revision, peerUrl, leftAtMs);
+/** Returns `ledger` with the records that an operator's request selects moved from open to dismissed. */
+export function withDismissal(ledger: Ledger, request: DismissUnmergedRequest): Ledger {
+  const kept = withoutMerged(ledger.open, request);
   const result = ledger.open.filter((each) => !kept.includes(each)).reduce(withDismissed, ledger);
   const areOthersOpen = kept.every((each) => result.open.includes(each));
   assert(areOthersOpen, "a dismissal closes only the records that it selects");
@@ -87,20 +78,15 @@ function withDismissed({ open, dismissed }: Ledger, record: UnmergedWrites): Led
 /**
  * Returns true if dismissing the record `dismissed` also dismisses all writes of `record`. Each record describes writes
  * that an old member holds and this cluster lacks.
- *
- * The two records must also have the same fork point. --force-new-cluster keeps the cluster ID, so one member can be
- * excluded from the same cluster twice, with different writes each time.
  */
 function covers(dismissed: UnmergedWrites, record: UnmergedWrites): boolean {
-  const { clusterId, peerUrl, upTo, rescue } = dismissed;
-  if (record.clusterId !== clusterId || record.peerUrl !== peerUrl || record.leftAtMs !== dismissed.leftAtMs)
-    return false;
-  if (compareLogEnds(record.upTo, upTo) !== 0 || record.rescue.first !== rescue.first) return false;
+  if (!isSameBranch(dismissed, record)) return false;
   const order = compareLogEnds(record.lastEntry, dismissed.lastEntry);
   // A shorter Raft log is normally covered by the dismissal of a longer one. But index 0 means that the old member has
   // no Raft log in common with this cluster. A shorter log may then hold different writes, so require an exact match.
   // The same holds for an unverified claim, which may be exaggerated in order to hide real writes.
-  if (upTo.index === 0 || dismissed.isUnverified) return order === 0 && record.revision === dismissed.revision;
+  if (dismissed.upTo.index === 0 || dismissed.isUnverified)
+    return order === 0 && record.revision === dismissed.revision;
   return order <= 0 && record.revision <= dismissed.revision;
 }
 

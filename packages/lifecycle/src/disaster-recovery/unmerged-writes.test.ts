@@ -4,6 +4,7 @@ import type { UnmergedWrites } from "@quorate/health";
 import { bootstrapHistory, type History, type HistoryView } from "../identity/history.ts";
 import {
   coverageOf,
+  dismissalOf,
   hasRescuedMore,
   positionIn,
   recordsOfCopy,
@@ -11,9 +12,11 @@ import {
   unmergedOfRival,
   withCaller,
   withoutMerged,
+  withRecord,
 } from "./unmerged-writes.ts";
 
 const revisions = { shared: 100, rescued: 103, first: 5000, sharedAuthVersion: 6 };
+const ANY = { peerUrl: "", leftAtMs: 0, forkId: "" };
 const LINEAGE = { replaces: ["c1", "c0"], upTo: { term: 2, index: 110 }, revisions };
 const CALLER = {
   clusterId: "c1",
@@ -72,8 +75,8 @@ test("each holder has one record with its highest revision, until a merge has re
   const both = withCaller(later, LINEAGE, { ...CALLER, peerUrl: "https://m3:2380" });
   const revisionsOf = (known: readonly UnmergedWrites[]): number[] => known.map(({ revision }) => revision);
   assert.deepEqual(revisionsOf(both), [950, 900]);
-  assert.deepEqual(revisionsOf(withoutMerged(both, "c1", 900)), [950]);
-  assert.deepEqual(revisionsOf(withoutMerged(both, "c0", 2000)), [950, 900]);
+  assert.deepEqual(revisionsOf(withoutMerged(both, { ...ANY, clusterId: "c1", revision: 900 })), [950]);
+  assert.deepEqual(revisionsOf(withoutMerged(both, { ...ANY, clusterId: "c0", revision: 2000 })), [950, 900]);
 });
 
 test("senders cannot grow the list without limit, and malformed positions are rejected", () => {
@@ -137,7 +140,7 @@ test("after --force-new-cluster, a merge closes only the records of holders that
   assert.deepEqual(recordsOfCopy([...known, observed], observer, ["1"], { term: 7, index: 7 }), []);
   const later = { term: 99, index: 999 };
   assert.deepEqual(recordsOfCopy(known, observer, ["1"], later), [], "an observer of the running cluster");
-  const named = { ...observed, observerId: "9" };
+  const named = { ...observed, holderId: "9" };
   assert.deepEqual(recordsOfCopy([...known, named], observer, ["1"], later), [named]);
   assert.deepEqual(endedBy(1n, 1), []);
   assert.deepEqual(endedBy(2n, 2), [urlOf(2), urlOf(3)]);
@@ -148,11 +151,34 @@ test("after --force-new-cluster, a merge closes only the records of holders that
   const { upTo } = known.find(({ peerUrl }) => peerUrl === urlOf(2))!;
   assert.deepEqual(recordsOfCopy(known, removed, ["1"], later, upTo), [], "and has been removed since");
   assert.equal(recordsOfCopy(known, removed, ["1"], later, { term: 1, index: 1 }).length, 2, "an earlier fork");
-  assert.deepEqual(withoutMerged(known, "c1", 900, urlOf(4)), known.toSpliced(2, 1));
+  assert.deepEqual(withoutMerged(known, dismissalOf(known[2]!, 900)), known.toSpliced(2, 1));
 });
 
 test("a member that an earlier rescue has left out is compared with that rescue", () => {
   const earlier = { clusterId: "c0", upTo: { term: 1, index: 7 }, rescue: revisions };
   const [record] = withCaller([], { ...LINEAGE, earlierRescues: [earlier] }, { ...CALLER, clusterId: "c0" });
   assert.deepEqual([record?.clusterId, record?.upTo], ["c0", earlier.upTo]);
+});
+
+test("each forced start that leaves a machine out has its own record, which only that member's directory closes", () => {
+  const recordOf = (holderId: string, index: number): UnmergedWrites => ({
+    ...CALLER,
+    cause: "force",
+    holderId,
+    upTo: { term: 2, index },
+    rescue: revisions,
+  });
+  const [first, second] = [recordOf("2", 110), recordOf("6", 120)];
+  const known = withRecord([first], second);
+  const closedBy = (id: bigint, records = known) =>
+    recordsOfCopy(
+      records,
+      { clusterId: 0xc1n, memberId: id, members: [{ id, peerUrls: [CALLER.peerUrl] }] } as never,
+      [],
+    );
+  assert.deepEqual([closedBy(2n), closedBy(6n), closedBy(7n)], [[first], [second], []]);
+  assert.deepEqual(withoutMerged(known, dismissalOf(second, 900)), [first]);
+  // Member 2 calls again after the second start, which does not know where it diverged.
+  const again = recordOf("2", 0);
+  assert.deepEqual(closedBy(2n, withRecord(known, again)), [first, again]);
 });

@@ -10,6 +10,7 @@
  * 5. The new cluster reports those writes until an operator has copied them in (merge-plan.ts) or dismissed them.
  */
 
+import type { DismissUnmergedRequest } from "@quorate/api/messages";
 import { compareLogEnds, type LogEnd, type RescuePoint, type UnmergedWrites } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
@@ -140,7 +141,7 @@ function writesBeyondFork(point: RescuePoint, fork: RescuedFork, caller: OldCall
   const shared = isRemoved ? Math.min(fork.shared, point.rescue.shared) : 0;
   const rescue = { ...point.rescue, shared, sharedAuthVersion: fork.authVersion };
   const record = writesBeyond({ ...point, upTo: isRemoved ? fork.upTo : { term: 0, index: 0 }, rescue }, caller);
-  return record && { ...record, cause: "force" };
+  return forced(record, caller);
 }
 
 /**
@@ -172,7 +173,11 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
   const rescue = { shared, rescued, first: rescued + 1, sharedAuthVersion: fork.authVersion };
   const upTo = isSibling || !isRelated ? { term: 0, index: 0 } : fork.upTo;
   const record = writesBeyond({ clusterId, upTo, rescue }, caller);
-  return record && { ...record, cause: "force" };
+  return forced(record, caller);
+}
+
+function forced(record: UnmergedWrites | null, { memberId }: OldCaller): UnmergedWrites | null {
+  return record && { ...record, cause: "force", ...(memberId && { holderId: memberId }) };
 }
 
 /** Returns a record of all that `caller` holds, whose cluster has no Raft log in common with this one; null if nothing. */
@@ -200,14 +205,26 @@ export function hasRescuedMore(caller: RescuedWal, own: RescuedWal): boolean {
 }
 
 /**
- * Returns the `known` records with `record` added, replacing any earlier record for the same member. Returns `known`
- * itself if `record` has nothing new.
+ * Identifies the point at which a record's writes diverged. --force-new-cluster keeps the cluster ID, so one machine
+ * can be left out of the same cluster twice, with different writes each time.
+ */
+function forkIdOf({ upTo, rescue }: RescuePoint): string {
+  return `${upTo.term}/${upTo.index}/${rescue.first}`;
+}
+
+/** True if both records describe one member's writes since one fork, though perhaps not equally many. */
+export function isSameBranch(a: UnmergedWrites, b: UnmergedWrites): boolean {
+  return (
+    a.clusterId === b.clusterId && a.peerUrl === b.peerUrl && a.leftAtMs === b.leftAtMs && forkIdOf(a) === forkIdOf(b)
+  );
+}
+
+/**
+ * Returns the `known` records with `record` added, replacing any earlier record for the same member and fork. Returns
+ * `known` itself if `record` has nothing new.
  */
 export function withRecord(known: readonly UnmergedWrites[], record: UnmergedWrites): readonly UnmergedWrites[] {
-  const earlier = known.find(
-    ({ clusterId, peerUrl, leftAtMs }) =>
-      clusterId === record.clusterId && peerUrl === record.peerUrl && leftAtMs === record.leftAtMs,
-  );
+  const earlier = known.find((each) => isSameBranch(each, record));
   // Callers with rejected certificates must not crowd out the others, least of all under cluster IDs of their choice.
   const countMax = record.isUnverified ? UNMERGED_MAX / (record.cause === "secondRecovery" ? 4 : 2) : UNMERGED_MAX;
   if (earlier === undefined) return known.length < countMax ? [...known, record] : known;
@@ -260,20 +277,19 @@ export function recordsOfCopy(
 ): UnmergedWrites[] {
   const records = known.filter((each) => each.clusterId === idText(clusterId));
   if (records.every(({ cause }) => cause !== "force")) return records;
+  if (currentIds.includes(idText(memberId))) return [];
   const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls;
-  // No member list has an observer's URL, so its ID or the end of its Raft log identifies its record. A longer log proves
-  // nothing, because it may be from the running cluster.
-  const isObservers = (each: UnmergedWrites): boolean =>
-    each.observerId === idText(memberId) ||
-    (lastEntry !== undefined && compareLogEnds(each.lastEntry, lastEntry) === 0);
-  const own = records.find((each) => (peerUrls ? peerUrls.includes(each.peerUrl) : isObservers(each)));
-  if (own === undefined || currentIds.includes(idText(memberId))) return [];
-  // The directory is from the forced side of the fork: its machine rejoined at its old URL, and has left again.
-  if (forkedAt !== undefined && compareLogEnds(forkedAt, own.upTo) === 0) return [];
-  // `own` is the record of the member whose data directory was merged. Index 0 means that this directory has no Raft
-  // log in common with the running cluster. It is then unknown whether the directory also contains the other old
-  // members' writes, so return only `own`.
-  return own.upTo.index === 0 ? [own] : records.filter(({ upTo }) => compareLogEnds(upTo, own.upTo) === 0);
+  const isAt = (a: LogEnd | undefined, b: LogEnd): boolean => a !== undefined && compareLogEnds(a, b) === 0;
+  // A record of a rescue, or of release 1.0.0, has only a URL. A directory from the forced side of the fork may have
+  // that URL too, if its machine rejoined. No member list has an observer's URL, so the end of its Raft log must match.
+  const mayBeOwn = ({ holderId, peerUrl, upTo, lastEntry: end }: UnmergedWrites): boolean =>
+    peerUrls ? holderId === undefined && peerUrls.includes(peerUrl) && !isAt(forkedAt, upTo) : isAt(lastEntry, end);
+  const named = records.filter(({ holderId }) => holderId === idText(memberId));
+  const own = named.length > 0 ? named : records.filter(mayBeOwn).slice(0, 1);
+  // Index 0 means that this directory has no Raft log in common with the running cluster. It is then unknown whether
+  // the directory also contains the other old members' writes.
+  if (own.some(({ upTo }) => upTo.index === 0)) return own;
+  return records.filter((each) => own.some(({ upTo }) => isAt(upTo, each.upTo)));
 }
 
 /**
@@ -295,20 +311,21 @@ export function mayBeOfCopy(
   return revision === record.revision && compareLogEnds(lastEntry, record.lastEntry) === 0;
 }
 
-/**
- * Returns `known` without the records that an operator has dealt with. Each record describes writes that an old member
- * holds and this cluster lacks. A record is removed if its member belongs to cluster `clusterId` and has no writes
- * beyond `revision`. If `peerUrl` is given, only that member's record is removed. If `leftAtMs` is given, only the
- * record of the split brain that was resolved at that time is removed.
- */
+/** Returns the request that dismisses only `record`, provided that its member has no writes beyond `revision`. */
+export function dismissalOf(record: UnmergedWrites, revision: number): DismissUnmergedRequest {
+  const { clusterId, peerUrl, leftAtMs = 0 } = record;
+  return { clusterId, revision, peerUrl, leftAtMs, forkId: forkIdOf(record) };
+}
+
+/** Returns `known` without the records that an operator's request selects. */
 export function withoutMerged(
   known: readonly UnmergedWrites[],
-  clusterId: string,
-  revision: number,
-  peerUrl = "",
-  leftAtMs = 0,
+  { clusterId, revision, peerUrl, leftAtMs, forkId }: DismissUnmergedRequest,
 ): UnmergedWrites[] {
   const isNamed = (each: UnmergedWrites): boolean =>
-    each.clusterId === clusterId && ["", each.peerUrl].includes(peerUrl) && [0, each.leftAtMs].includes(leftAtMs);
+    each.clusterId === clusterId &&
+    ["", each.peerUrl].includes(peerUrl) &&
+    [0, each.leftAtMs].includes(leftAtMs) &&
+    ["", forkIdOf(each)].includes(forkId);
   return known.filter((each) => !isNamed(each) || each.revision > revision);
 }

@@ -268,8 +268,8 @@ export class IdentityMonitor {
       appliedIndex: 0,
       authVersion: 0,
     };
-    const unmerged = unmergedOfRival(own, other, { ...holds, clusterId: own.clusterId, peerUrl });
-    this.#record(unmerged && { ...unmerged, observerId: idText(id) }, true);
+    const holder = { ...holds, clusterId: own.clusterId, memberId: idText(id), peerUrl };
+    this.#record(unmergedOfRival(own, other, holder), true);
   }
 
   /**

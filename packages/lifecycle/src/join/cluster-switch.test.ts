@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { Member } from "@quorate/membership";
 import type { CachedMemberList } from "../directory/member-list-cache.ts";
 import { withDismissal, withOpen } from "../disaster-recovery/unmerged-ledger.ts";
-import { mayBeOfCopy } from "../disaster-recovery/unmerged-writes.ts";
+import { dismissalOf, mayBeOfCopy } from "../disaster-recovery/unmerged-writes.ts";
 import { awaitedIdentity, heldText, switchProblem, switchRequestIn, unmergedOfLeft } from "./cluster-switch.ts";
 import { BadJoinToken } from "./join-token.ts";
 
@@ -63,7 +63,7 @@ test("the writes of two splits whose clusters have the same ID are reported, mer
   assert.deepEqual(ledger.open, records);
   const isOf = (path: string) => records.map((each) => mayBeOfCopy(each, { ...copy, path }));
   assert.deepEqual(isOf("/mnt/aside/2000-split"), [false, true]);
-  assert.deepEqual(withDismissal(ledger, "1", 2, HERE, 2000).open, [records[0]]);
+  assert.deepEqual(withDismissal(ledger, dismissalOf(records[1]!, 2)).open, [records[0]]);
 });
 
 test("changes are counted by revisions, unless a restore has skipped some", () => {

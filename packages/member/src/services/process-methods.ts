@@ -36,12 +36,8 @@ export interface ProcessOperations {
   readonly certificates?: CertificateOperations | undefined;
   /** Changes the witness. Absent on an observer. */
   readonly witness?: WitnessOperations | undefined;
-  /**
-   * Stops the health warning about the writes, up to `revision`, that the earlier cluster `clusterId` (hexadecimal)
-   * accepted and that this cluster lacks. `peerUrl` and `leftAtMs` narrow the selection; "" and 0 match all. Absent if
-   * the member does not track such writes.
-   */
-  readonly dismissUnmerged?: (clusterId: string, revision: number, peerUrl: string, leftAtMs: number) => void;
+  /** Stops the warning about the selected unmerged writes. Absent if the member does not track such writes. */
+  readonly dismissUnmerged?: (request: DismissUnmergedRequest) => void;
 }
 
 export type BackupListing = Omit<BackupListResponse, "header">;
@@ -93,7 +89,7 @@ export function processMethods(member: MemberView, operations: ProcessOperations
       void witness(call, WitnessResponse, (each) => each.remove());
     }),
     unary("/quorate.Diagnosis/DismissUnmerged", DismissUnmergedRequest, (call, request) => {
-      dismissUnmerged?.(request.clusterId, request.revision, request.peerUrl, request.leftAtMs);
+      dismissUnmerged?.(request);
       respond(call, DismissUnmergedResponse, { header: headerOf(member) });
     }),
   ];

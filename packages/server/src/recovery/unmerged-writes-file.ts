@@ -8,6 +8,7 @@
  * they survive when a rejoin or another recovery replaces that directory.
  */
 import { existsSync, readFileSync } from "node:fs";
+import type { DismissUnmergedRequest } from "@quorate/api/messages";
 import type { ClusterReport, UnmergedWrites } from "@quorate/health";
 import {
   type Ledger,
@@ -81,8 +82,7 @@ export class UnmergedWritesFile {
     this.#save(withCopies(this.#ledger, others));
   }
 
-  readonly dismiss = (clusterId: string, revision: number, peerUrl: string, leftAtMs = 0): void =>
-    this.#save(withDismissal(this.#ledger, clusterId, revision, peerUrl, leftAtMs));
+  readonly dismiss = (request: DismissUnmergedRequest): void => this.#save(withDismissal(this.#ledger, request));
 
   #read(list: keyof Ledger): UnmergedWrites[] {
     const path = `${this.#dataDirectory}/${FILES[list]}`;

@@ -10,7 +10,7 @@ import { type NewClusterOptions, newCluster } from "@quorate/lifecycle/disaster-
 import { type Candidate, planRecovery, type RecoveryPlan } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import type { RunningPeer } from "@quorate/lifecycle/disaster-recovery/surviving-members";
-import { recordsOfCopy, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { dismissalOf, recordsOfCopy, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText, type Member } from "@quorate/membership";
 import { DATA } from "../cluster/supervisor-host.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -224,9 +224,9 @@ export class Operator {
       const isReported = ({ running }: Machine) => running?.report().divergedPeers?.includes(finding.memberId!);
       return this.#deployment.until("a merged member tells its cluster", () => !all.some(isReported));
     }
-    for (const { clusterId, peerUrl } of recordsOf(copy))
+    for (const each of recordsOf(copy))
       for (const { directory } of all)
-        directory.unmerged = withoutMerged(directory.unmerged, clusterId, copy.revision, peerUrl);
+        directory.unmerged = withoutMerged(directory.unmerged, dismissalOf(each, copy.revision));
   }
 
   #request<Response>(

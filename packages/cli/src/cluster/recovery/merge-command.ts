@@ -9,7 +9,12 @@
 import { existsSync, realpathSync } from "node:fs";
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
 import { compareLogEnds, divergedIn, nameOf, type RescuePoint, type UnmergedWrites } from "@quorate/health";
-import { coverageOf, mayBeOfCopy, recordsOfCopy } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import {
+  coverageOf,
+  dismissalOf,
+  mayBeOfCopy,
+  recordsOfCopy,
+} from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
 import { divergedDirectory } from "@quorate/server/local-ca";
 import type { Copy } from "@quorate/server/recovery";
@@ -160,17 +165,20 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
     if (!existsSync(source) && (path ?? givenDirectory(values)) !== undefined)
       throw new CommandFailure(`${source} does not exist`);
     if (path === undefined) {
-      // An observer has moved the old cluster's files aside by itself.
-      for (const each of target.records.length === 0 ? [] : recoveryTarget.quarantines) {
-        if (!/-observer-(superseded|diverged)/.test(each)) continue;
+      const isOwn = cachedMembers !== null && idText(cachedMembers.clusterId) === target.report.clusterId;
+      const takesPart =
+        isOwn && isRunning && !recoveryTarget.hasMarker("diverged") && !recoveryTarget.hasMarker("superseded");
+      // An observer moves the old cluster's files aside by itself, and a member does so when it rejoins.
+      for (const each of recoveryTarget.quarantines) {
+        const isObservers = /-observer-(superseded|diverged)/.test(each);
+        const records = target.records.filter(({ holderId }) => isObservers || (takesPart && holderId !== undefined));
+        if (records.length === 0) continue;
         const copy = await orSkip(`${each} is left out, because it cannot be read`, () => recoveryTarget.read(each));
-        if (copy !== null && recordsOfCopy(target.records, copy.roster!, [], copy.lastEntry).length > 0)
+        if (copy?.roster && recordsOfCopy(records, copy.roster, [], copy.lastEntry).length > 0)
           return await mergeFrom(copy, context, target, values);
       }
       if (!existsSync(`${source}/member`)) return finishWithoutWork(target, "no member's data directory is here");
-      const isOwn = cachedMembers !== null && idText(cachedMembers.clusterId) === target.report.clusterId;
-      if (isOwn && isRunning && !recoveryTarget.hasMarker("diverged") && !recoveryTarget.hasMarker("superseded"))
-        return finishWithoutWork(target, `the member in ${source} takes part in the cluster`);
+      if (takesPart) return finishWithoutWork(target, `the member in ${source} takes part in the cluster`);
     }
     const copy = await recoveryTarget.read(path, textOf(values, "wal-dir")).catch((error: Error) => {
       throw new CommandFailure(`cannot read ${source}: ${error.message}`, { cause: error });
@@ -249,22 +257,16 @@ async function mergeFrom(
  * warning from each other, so the request goes to every member, even those that had no record when the status was
  * collected. Errors from those members are ignored, because they might run an older Quorate release.
  */
-async function dismiss(
-  { report, connection }: Target,
-  { clusterId, peerUrl, leftAtMs = 0 }: UnmergedWrites,
-  revision: number,
-): Promise<void> {
+async function dismiss({ report, connection }: Target, record: UnmergedWrites, revision: number): Promise<void> {
   for (const member of report.members.filter(
     (each) => (each.report !== null && each.relayedFor === undefined) || each.report?.unmerged !== undefined,
   )) {
     const endpoint = new Endpoint(addressOf(member, connection), connection.credentials, RPC_TIMEOUT_MS);
     await endpoint
-      .call(ownMethod("Diagnosis/DismissUnmerged", DismissUnmergedRequest, DismissUnmergedResponse), {
-        clusterId,
-        revision,
-        peerUrl,
-        leftAtMs,
-      })
+      .call(
+        ownMethod("Diagnosis/DismissUnmerged", DismissUnmergedRequest, DismissUnmergedResponse),
+        dismissalOf(record, revision),
+      )
       .catch((error: unknown) => {
         if (member.report!.unmerged !== undefined) throw error;
       })
