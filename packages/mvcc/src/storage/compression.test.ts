@@ -155,3 +155,22 @@ test("compression resumes after a long run of incompressible records of the same
   const lengths = Array.from({ length: 100 }, () => compressor.compress(text, 0, text.length));
   assert.ok(lengths.slice(4096 / 64).every((length) => length > 0));
 });
+
+test("large records share a buffer only while it is kept", () => {
+  const compressor = new Compressor(new Uint8Array(0));
+  const records = [300_000, 200_000, 100].map((sizeBytes) => {
+    const record = Buffer.alloc(sizeBytes, String(sizeBytes));
+    const length = compressor.compress(record, 0, sizeBytes);
+    return { record, stored: Buffer.from(compressor.output.subarray(0, length)) };
+  });
+  const decompressor = new Decompressor(compressor.dictionary);
+  const bufferOf = ({ record, stored }: (typeof records)[number]) => {
+    const buffer = decompressor.decompress(stored, 0, stored.length, record.length)!;
+    assert.ok(buffer.subarray(decompressor.recordStart, decompressor.recordStart + record.length).equals(record));
+    return buffer;
+  };
+  decompressor.keepLargeWindow(true);
+  assert.equal(new Set(records.map(bufferOf)).size, 1);
+  decompressor.keepLargeWindow(false);
+  assert.equal(new Set(records.map(bufferOf)).size, 3);
+});

@@ -290,6 +290,8 @@ export class Decompressor {
    * within one buffer is fastest.
    */
   #window: Words;
+  /** The buffer for records that do not fit `#window`; null unless it is kept. */
+  #largeWindow: Words | null = null;
   /** The read offset in the compressed input. */
   #at = 0;
 
@@ -349,14 +351,21 @@ export class Decompressor {
   }
 
   /**
-   * Allocates a larger decompression buffer. A buffer for a large record is not kept for reuse, because hundreds of
-   * files may be open.
+   * Sets whether the buffer of a record above 64 KiB is kept for the next one. By default it is not, because hundreds
+   * of files may be open. But a scan that allocates one for each record outruns the garbage collector.
    */
+  keepLargeWindow(isKept: boolean): void {
+    this.#largeWindow = isKept ? this.#window : null;
+  }
+
   #largerWindow(sizeBytes: number): Words {
-    const isKept = sizeBytes <= KEPT_RECORD_BYTES_MAX;
-    const window = new Words(this.recordStart + (isKept ? Math.min(2 * sizeBytes, KEPT_RECORD_BYTES_MAX) : sizeBytes));
+    const large = this.#largeWindow;
+    if (large !== null && this.recordStart + sizeBytes <= large.capacity) return large;
+    const isSmall = sizeBytes <= KEPT_RECORD_BYTES_MAX;
+    const window = new Words(this.recordStart + (isSmall ? Math.min(2 * sizeBytes, KEPT_RECORD_BYTES_MAX) : sizeBytes));
     window.bytes.set(this.dictionary);
-    if (isKept) this.#window = window;
+    if (isSmall) this.#window = window;
+    else if (large !== null) this.#largeWindow = window;
     return window;
   }
 

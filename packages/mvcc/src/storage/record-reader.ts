@@ -75,6 +75,7 @@ export class RecordReader {
   readonly #cachedFiles = new Map<RevisionFile, CachedFile>();
   /** The offset at which the most recently decompressed record starts in its buffer. */
   #decompressedStart = 0;
+  #lastDecompressor: Decompressor | null = null;
 
   #cache: Buffer = NO_BYTES;
   #cacheEnd = 0;
@@ -188,6 +189,11 @@ export class RecordReader {
     // Reload the dictionary if it has grown, which happens while the last file is being appended to.
     if (cached.decompressor?.recordStart !== file.dictionaryBytes)
       cached.decompressor = new Decompressor(this.dictionaryOf(file));
+    if (cached.decompressor !== this.#lastDecompressor) {
+      this.#lastDecompressor?.keepLargeWindow(false);
+      this.#lastDecompressor = cached.decompressor;
+      cached.decompressor.keepLargeWindow(true);
+    }
     return cached.decompressor;
   }
 
