@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
+import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { type ClusterMember, withCluster } from "./harness/cluster.ts";
 import { MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 
@@ -110,4 +111,21 @@ describe("a member of a three-member cluster", () => {
       assert.equal(added, `--peer-urls=${removed.peerUrl} ${removed.name}`);
     });
   });
+});
+
+it("a member that has lost its --address warns that no other member can reach it", async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "quorate-words-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const [client, peerPort] = [`http://127.0.0.1:${await freePort()}`, await freePort()];
+  const logOf = async (peer: string, ...flags: string[]): Promise<string> => {
+    const member = new MemberProcess("default");
+    flags.push(`--listen-client-urls=${client}`, `--advertise-client-urls=${client}`, `--listen-peer-urls=${peer}`);
+    flags.push(`--initial-advertise-peer-urls=${peer}`, `--data-dir=${directory}`);
+    member.launch({ program: NODE, args: [MAIN, "serve", ...flags] });
+    await until("it serves", () => member.log.includes("ready to serve client")).finally(() => member.end("SIGTERM"));
+    return member.log;
+  };
+  const warning = /was created with --address or --join.*this start has neither/;
+  assert.doesNotMatch(await logOf(`https://127.0.0.1:${peerPort}`, "--address=127.0.0.1"), warning);
+  assert.match(await logOf(`http://127.0.0.1:${peerPort}`), warning);
 });

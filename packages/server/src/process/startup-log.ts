@@ -1,4 +1,5 @@
 /** The log lines at the beginning and end of startup. Tools wait for them, so they use etcd's wording. */
+import { existsSync } from "node:fs";
 import { isTls, type ServiceUrl, VERSIONS } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
 import { type Config, electionMsOf } from "../config/config.ts";
@@ -23,6 +24,13 @@ export function logStart(config: Config, log: Log): void {
     "quota-backend-bytes": config.quotaBytes,
     "max-request-bytes": config.maxRequestBytes,
   });
+  const hasCaFiles = config.builtInCa === null && existsSync(`${config.dataDirectory}/authority/has-run`);
+  if (hasCaFiles && config.listenPeerUrls.every(isLoopback)) {
+    log.warn(
+      "this data directory was created with --address or --join (ETCD_ADDRESS, ETCD_JOIN), but this start has neither: " +
+        "the member does not use its certificates, and no other member can reach it. Restore that setting and restart",
+    );
+  }
 }
 
 export function logReady({ builtInCa, listenClientHttpUrls, listenClientUrls }: Config, log: Log): void {
