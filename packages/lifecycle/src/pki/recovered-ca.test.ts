@@ -153,3 +153,14 @@ test("a voter that rejoins a cluster which has missed its rotation brings its re
   const { rotation, revocations } = old.registry.read();
   assert.deepEqual([rotation, revocations], [null, [revocation]]);
 });
+
+test("a second recovery takes a rotation that the first has missed only together with its key", () => {
+  const [own, rejoined] = [machine("first"), rotated(machine("first"), A)];
+  rejoined.deleteKey();
+  recover(own, []);
+  const encoded = encodeRegistry(rejoined.registry.read());
+  const fetched = new Map([[2n, { kind: "registry", encoded, isLost: false } as const]]);
+  assert.equal(recover(own, [], { fetched, isVoterAlong: true }), "own");
+  assert.equal(recover(own, [rejoined]), "own");
+  assert.equal(recover(own, [rotated(machine("first"), A)]), A);
+});

@@ -10,15 +10,16 @@
  * A recovery cannot take a rotation that only unreachable voters have stored. It leaves a mark instead, by which the
  * client certificates from before it are rejected as soon as any machine shows a newer CA (rotation.ts).
  */
+import { idText } from "@quorate/membership";
 import { type Clock, nullOnError } from "@quorate/platform";
 import type { CachedMemberList } from "../directory/member-list-cache.ts";
 import { type CaFiles, type CaState, isSameLineage } from "./ca-files.ts";
-import type { Registry } from "./registry.ts";
+import { Registry, type RegistryParts } from "./registry.ts";
 import { decodeRegistry } from "./registry-codec.ts";
 import type { FetchOutcome } from "./registry-deps.ts";
 import { hasHeardMajority, knowsAllRevocations, type PullState } from "./registry-quorum.ts";
 import { missedRotationOf, missesRotation, NO_ROTATION, successionOf } from "./rotation.ts";
-import { admitRotations } from "./rotation-admission.ts";
+import { admitRotations, withoutMissedRotation } from "./rotation-admission.ts";
 
 export interface CaSources {
   /** The files of the new cluster's first member, which may not exist yet. */
@@ -64,21 +65,29 @@ export function planCa({ own, copies, backups, old, fetched, chains, isVoterAlon
   const base = [mine, ...withKey, ...directories].find(({ cas }) => cas.length > 0) ?? mine;
   const [baseCa = ""] = base.cas;
   const related = directories.filter((each) => isSameLineage(base, each));
-  let registry = related.reduce((all, each) => all.merge(each.registry), base.registry);
+  let { registry } = base;
+  // An earlier recovery may have missed a rotation, which a member of the old cluster has stored without its key.
+  const receiver = { ownCa: baseCa, memberIds: old?.members.map(({ id }) => idText(id)) ?? [], isSynced: false };
+  const withoutMissed = (other: Registry): RegistryParts => ({
+    ...other,
+    rotation: withoutMissedRotation(registry.rotation, other.rotation, receiver),
+  });
+  for (const each of related)
+    registry = registry.merge(each.keys.length > 0 ? each.registry : withoutMissed(each.registry));
   const states = new Map<bigint | undefined, PullState>();
   const hear = (id: bigint | undefined, state: PullState): void => {
     if (states.get(id) !== "intact") states.set(id, state);
   };
   for (const { memberId, loss } of related) hear(memberId, loss === null ? "intact" : "lost");
   // An attacker with an old CA's key may respond at the address of a lost member.
-  const merged = (other: Registry): Registry =>
+  const merged = (other: RegistryParts): Registry =>
     registry.merge({ ...other, rotation: admitRotations(registry.rotation, other.rotation, baseCa, own.crypto) });
   for (const [id, outcome] of fetched) {
     if (outcome.kind === "unsupported" && !states.has(id)) hear(id, "unsupported");
     if (outcome.kind !== "registry") continue;
     const other = nullOnError(() => decodeRegistry(outcome.encoded ?? ""));
     if (other === null) continue;
-    registry = merged(other);
+    registry = merged(withoutMissed(other));
     hear(id, outcome.isLost ? "lost" : "intact");
   }
   // The files may be ahead of the registry after a crash.
@@ -98,8 +107,6 @@ export function planCa({ own, copies, backups, old, fetched, chains, isVoterAlon
   const source = hasKey ? "own" : (holder ?? (isVoterAlong ? "voter" : "create"));
   const voters = old?.members.filter(({ isLearner }) => !isLearner) ?? [];
   const heard = voters.map(({ id }) => states.get(id) ?? "unreachable");
-  // With a witness, half of the voters can remove the others, and then revoke without them.
-  const isComplete = old?.witness === undefined ? knowsAllRevocations(heard) : hasHeardMajority(heard);
   const keepsCa = source !== "create" && baseCa !== "";
   return {
     source,
@@ -107,7 +114,7 @@ export function planCa({ own, copies, backups, old, fetched, chains, isVoterAlon
     cas: (typeof source === "string" ? mine : source).cas,
     registry,
     repairsLoss: mine.loss !== null && [...states.values()].includes("intact"),
-    isIncomplete: keepsCa && !isComplete,
+    isIncomplete: keepsCa && mayMissChanges(heard, old?.witness !== undefined),
     missesRotation: keepsCa && missesRotation(registry.rotation),
   };
 }
@@ -121,9 +128,19 @@ export function applyCa(
   if (source === "create") return own.create(clock);
   if (typeof source !== "string") own.adopt({ ...source, registry });
   if (!own.exists) return;
-  const mark = isIncomplete ? { ...NO_ROTATION, recoveries: { [own.io.newId()]: issuer } } : null;
-  own.registry.spool(registry.with({ rotation: mark }));
+  own.registry.spool(isIncomplete ? registry.merge(recoveryMark(own, issuer)) : registry);
   if (repairsLoss) own.registry.acceptLoss();
+}
+
+/** True if the old voters that a recovery has not heard could have acknowledged a revocation or rotation on their own. */
+export function mayMissChanges(voters: readonly PullState[], hasWitness: boolean): boolean {
+  // With a witness, half of the voters can remove the others, and then revoke without them.
+  return !(hasWitness ? hasHeardMajority(voters) : knowsAllRevocations(voters));
+}
+
+/** Returns a new mark of a recovery that keeps the CA `issuer`, and may have missed its rotation. */
+export function recoveryMark(own: CaFiles, issuer: string): Registry {
+  return Registry.EMPTY.with({ rotation: { ...NO_ROTATION, recoveries: { [own.io.newId()]: issuer } } });
 }
 
 /** Describes what a recovery does with the CA in a backup, as a step of the plan. `plan` is null without a built-in CA. */

@@ -1,15 +1,20 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Member } from "@quorate/membership";
+import type { Member, Witness } from "@quorate/membership";
 import { warnOfMissedRevocations } from "./forced-start.ts";
 
 function warns(...removed: ("voter" | "learner")[]): boolean {
   const lines: string[] = [];
   const others = removed.map((role) => ({ isLearner: role === "learner" }) as Member);
-  warnOfMissedRevocations({ others }, { warn: (line) => void lines.push(line) });
+  warnOfMissedRevocations({ others, witness: null }, { warn: (line) => void lines.push(line) });
   return lines.length > 0;
 }
 
 test("--force-new-cluster warns of lost revocations only if the removed voters were a majority", () => {
   assert.deepEqual([warns(), warns("voter", "learner"), warns("voter", "voter")], [false, false, true]);
+});
+
+test("with a witness, one removed voter of two may have revoked on its own", () => {
+  const others = [{ isLearner: false } as Member];
+  assert.ok(warnOfMissedRevocations({ others, witness: {} as Witness }, { warn: () => {} }));
 });

@@ -5,11 +5,13 @@
  */
 import { unseenQuorum, witnessLossOf } from "@quorate/lifecycle/disaster-recovery/witness-loss";
 import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
-import { knowsAllRevocations, type PullState } from "@quorate/lifecycle/pki/registry-quorum";
+import { mayMissChanges, recoveryMark } from "@quorate/lifecycle/pki/recovered-ca";
+import type { PullState } from "@quorate/lifecycle/pki/registry-quorum";
 import type { ForceNewClusterPlan, Platform } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
+import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { OldWitnessAccess } from "./old-witness.ts";
 
 const KEEP_ADVICE = 'keep their data directories for "quorate cluster merge"';
@@ -23,7 +25,10 @@ export async function beginForcedHistory(plan: ForceNewClusterPlan, config: Conf
   const data = { members, removedIds: state.membership.removedIds(), seenIds: [memberId], lastEntry };
   if (unseenQuorum(data).length > 0)
     log.warn("--force-new-cluster loses any writes that only the removed voters had stored", { advice: KEEP_ADVICE });
-  if (config.builtInCa !== null) warnOfMissedRevocations(plan, log);
+  if (config.builtInCa !== null && warnOfMissedRevocations(plan, log)) {
+    const ca = new BuiltInCa(config.builtInCa.directory);
+    ca.registry.spool(recoveryMark(ca, ca.issuer()));
+  }
   if (witness === null) return;
   const access = new OldWitnessAccess({ ...witness, clusterId, witnessId: witness.id }, dataDirectory, platform);
   const loss = witnessLossOf(await access.read(), data);
@@ -49,11 +54,16 @@ export async function beginForcedHistory(plan: ForceNewClusterPlan, config: Conf
   });
 }
 
-/** Logs a warning if the voters that the flag removes could have acknowledged a revocation without this member. */
-export function warnOfMissedRevocations({ others }: Pick<ForceNewClusterPlan, "others">, log: Pick<Log, "warn">): void {
+/** Warns and returns true if the removed voters could have acknowledged a revocation or CA rotation without this member. */
+export function warnOfMissedRevocations(
+  { others, witness }: Pick<ForceNewClusterPlan, "others" | "witness">,
+  log: Pick<Log, "warn">,
+): boolean {
   const removed = others.filter(({ isLearner }) => !isLearner).map((): PullState => "unreachable");
-  if (knowsAllRevocations(["intact", ...removed])) return;
+  if (!mayMissChanges(["intact", ...removed], witness !== null)) return false;
   log.warn("--force-new-cluster loses any revocation that only the removed voters had stored", {
-    advice: 'check the list of "quorate cluster certificates", and revoke again what it lacks',
+    advice:
+      'check the list of "quorate cluster certificates", and revoke again what it lacks; a CA rotation that only they had stored is lost too',
   });
+  return true;
 }

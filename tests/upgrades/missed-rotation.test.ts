@@ -1,0 +1,81 @@
+/** A recovery misses a rotation of the CA, and an old voter rejoins on 1.0.0, which keeps that rotation but not its key. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
+import { withoutNamespaces } from "../harness/network.ts";
+import { NODE, until } from "../harness/processes.ts";
+import { type Machine, Machines, untilHealthy, Writer } from "../operations/simulated-machines.ts";
+import { release, withoutReleases } from "./release-builder.ts";
+
+const RELEASE_1_0_0 = "c7e63da5";
+const READY = /ready to serve client requests/;
+const WARNING = /CA rotation that only they had stored/;
+const skip = withoutNamespaces() || withoutReleases(RELEASE_1_0_0);
+
+const RECOVERIES: Record<string, (survivor: Machine) => Promise<void>> = {
+  "a rescue": async (survivor) => {
+    assert.match(await survivor.run("cluster rescue --yes"), WARNING);
+    await survivor.serve().untilLogged(READY);
+  },
+  "a forced start": async (survivor) => {
+    await survivor.serve([...survivor.flags, "--force-new-cluster"]).untilLogged(READY);
+    await survivor.untilLogged(WARNING);
+  },
+};
+
+for (const [name, recover] of Object.entries(RECOVERIES)) {
+  test(`the CA key survives a voter of 1.0.0 that brings a rotation which ${name} has missed`, { skip }, async (t) => {
+    const machines = new Machines();
+    t.after(() => machines.dispose());
+    const [survivor, ...old] = [await machines.add(), await machines.add(), await machines.add()] as const;
+    for (const each of [survivor, ...old]) each.settings = { ...each.settings, ETCD_ELECTION_TIMEOUT: "1000" };
+    const ca = (): BuiltInCa => new BuiltInCa(join(survivor.dataDirectory, "authority"));
+    const startJoining = (machine: Machine): Machine => {
+      const token = ca().invite([`https://${survivor.address}:2380`], Date.now() + 3_600_000);
+      return machine.serve(["--address", machine.address, "--join", token]);
+    };
+    const writerWith = async (client: string): Promise<Writer> => {
+      const file = join(survivor.directory, `${client}.pem`);
+      const writer = new Writer([`https://${survivor.address}:2379`], { file, discover: false }, `${client}/`);
+      t.after(() => writer.stop());
+      await writer.untilWritten();
+      return writer;
+    };
+    const follow = async (advice: RegExp): Promise<void> => {
+      const command = await until(`status says ${advice}`, async () => {
+        const { stdout } = await survivor.type("cluster", "status").end();
+        assert.ok(ca().hasKey);
+        return advice.exec(stdout.replace(/\s+/g, " "))?.[1] ?? false;
+      });
+      await survivor.run(`${command} --yes`);
+    };
+
+    await machines.during(async () => {
+      await survivor.serve(["--address", survivor.address]).untilLogged(READY);
+      for (const each of old) await startJoining(each).untilLogged(/this member votes now/);
+      await survivor.run("cluster client dropped");
+      await survivor.kill();
+      const rotate = ["cluster", "certificates", "--rotate-ca", "--drop-old-clients", "--yes"];
+      await until("the CA is rotated", async () => (await old[0].type(...rotate).end()).code === 0);
+      for (const each of old) await each.kill();
+      await recover(survivor);
+      await survivor.run("cluster client since");
+      const [dropped, since] = [await writerWith("dropped"), await writerWith("since")];
+
+      old[0].server = [NODE, release(RELEASE_1_0_0), "serve"];
+      await old[0].serve().untilExited();
+      await startJoining(old[0]).untilLogged(READY);
+      await follow(/rotation that this cluster has missed.*?(cluster remove \S+)/);
+      await assert.rejects(dropped.store.put("key", "", { timeout: "2s" }));
+      await old[0].untilExited();
+      await follow(/has missed a rotation.*?(cluster certificates --rotate-ca)/);
+      await since.verify(t);
+      await follow(/has missed a rotation.*?(cluster certificates --drop-old-clients)/);
+      await untilHealthy(survivor);
+
+      await startJoining(old[0]).untilLogged(/this member votes now/);
+      await untilHealthy(survivor);
+    });
+  });
+}
