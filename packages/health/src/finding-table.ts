@@ -36,7 +36,7 @@ export const FINDINGS = {
     ["degraded"],
     "If the member has moved, update the list; otherwise restart the member with the listed address.",
   ],
-  /** Another cluster claims the address of a member, or may run at that of a former one. */
+  /** Another cluster claims a member's address, this cluster's ID or to replace it, or may run at a former member's address. */
   split: [["degraded"], "Check which cluster that machine belongs to, and keep the data directories of both."],
 
   // The endpoints

@@ -205,10 +205,12 @@ export interface ForeignCluster {
    */
   readonly isCaller: boolean;
   /**
-   * Present if `claimedUrl` is instead the address of a member that a recovery has left out, and the certificate of the
-   * server there is rejected, or that server rejects this member's.
+   * Present if `claimedUrl` is instead the address of a member that a recovery has left out, and the server there either
+   * runs under the old cluster's ID or cannot be verified.
    */
   readonly isFormer?: true;
+  /** Present if the caller has the cluster ID of the leader at `claimedUrl`, which has never had it as a member. */
+  readonly isUnknownMember?: true;
   /** The peer URL of one of the other cluster's members. */
   readonly peerUrl: string;
   /**

@@ -75,12 +75,13 @@ export function withSplits(report: ClusterReport, hasQuorum: boolean, found: rea
     const same = all.filter(({ clusterId }) => clusterId === each.clusterId);
     return same[0] === each && same.every(({ isCaller }) => isCaller);
   });
+  const former = new Map(all.filter(({ isFormer }) => isFormer).map((each) => [each.claimedUrl, each]));
   const isExplained = ({ kind, memberId }: Finding): boolean =>
     kind === "unreachable" && displaced.some((each) => each.memberId === memberId);
   return [
     ...displaced,
     ...callers.map((each) => callerFinding(each, report)),
-    ...[...new Set(all.flatMap(({ isFormer, claimedUrl }) => (isFormer ? claimedUrl : [])))].map(formerFinding),
+    ...[...former.values()].map((each) => finding("split", titleOf(each, report), { advice: FORMER_ADVICE })),
     ...found.filter((each) => !isExplained(each)),
   ];
 }
@@ -90,12 +91,24 @@ export function splitText(
   other: ForeignCluster,
   own: { readonly memberCount: number; readonly revision: number },
 ): string {
+  if (other.isFormer) {
+    const server = other.clusterId === "" ? "a server that this cluster cannot verify" : "another cluster";
+    return `Possible split brain: ${server} answers at ${other.claimedUrl}, the address of a member that a recovery left out.`;
+  }
   const size =
     other.memberCount === undefined ? "does not report its size" : `says that it has ${membersText(other.memberCount)}`;
   const writes = other.hasWrites === undefined ? "" : ` and has taken ${other.hasWrites ? "writes" : "no writes"}`;
   const ownWrites = own.revision > 1 ? `has taken writes up to revision ${own.revision}` : "has taken no writes";
+  const caller = `a caller that gives its address as ${other.peerUrl}`;
+  // Both sides have the same IDs, so the status of either may show this text, and "this cluster" would be ambiguous.
+  if (other.isUnknownMember)
+    return `Possible split brain: ${caller} has the cluster ID of the leader at ${other.claimedUrl}, which does not know it as a member. The caller's cluster ${size}${writes}.`;
+  const claimed =
+    other.lineage === "successor"
+      ? "that a recovery has made its cluster in place of this one"
+      : `${other.claimedUrl} for a member of another cluster`;
   const claim = other.isCaller
-    ? `a caller that gives its address as ${other.peerUrl} claims ${other.claimedUrl} for a member of another cluster`
+    ? `${caller} claims ${claimed}`
     : `another cluster answers at ${other.claimedUrl}, the address of a member of this one`;
   return `${other.isCaller ? "Possible split brain" : "Split brain"}: ${claim}. That cluster ${size}${writes}; this one has ${membersText(own.memberCount)} and ${ownWrites}.`;
 }
@@ -145,14 +158,15 @@ function displacedFinding(
   );
 }
 
-function formerFinding(url: string): Finding {
-  const title = `Possible split brain: a server that this cluster cannot verify answers at ${url}, the address of a member that a recovery left out.`;
-  return finding("split", title, {
-    advice: `Check that machine. If the old cluster runs there, ${RETIRE}`,
-  });
-}
-
 function callerFinding(other: ForeignCluster, report: ClusterReport): Finding {
+  if (other.isUnknownMember || other.lineage === "successor") {
+    const remedy = other.isUnknownMember
+      ? `If the machine of ${other.claimedUrl} was reinstalled, its cluster lacks the earlier data: stop that cluster's members, and ask for the status at the caller again.`
+      : "If a recovered cluster runs there, decide which of the two goes on, and stop the members of the other.";
+    return finding("split", titleOf(other, report), {
+      advice: `The claim is unverified, so first run "quorate cluster status" on the machine of ${other.peerUrl}, if it is yours. ${remedy} Keep all data directories: each side may have writes that the other lacks.`,
+    });
+  }
   const replace = `quorate cluster replace ${asWord(other.claimedUrl, "MEMBER")}`;
   const there = `"quorate cluster status" on the machine of ${other.peerUrl} shows whether the claim is true.`;
   const rejoin = rejoinCommand(report, other.peerUrl, undefined);
@@ -183,6 +197,7 @@ function rejoinCommand({ members }: ClusterReport, peerUrl?: string, clientUrl?:
 const RETIRE =
   "stop the old cluster's members, and keep their data directories, which may have writes that the new one lacks. Their machines can join " +
   "the new cluster with another --data-dir.";
+const FORMER_ADVICE = `Check that machine. If the old cluster runs there, even if reinstalled, ${RETIRE}`;
 
 function titleOf(other: ForeignCluster, { members, revision }: ClusterReport): string {
   return splitText(other, { memberCount: members.length, revision });

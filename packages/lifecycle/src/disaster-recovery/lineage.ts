@@ -59,6 +59,8 @@ export interface Lineage extends Omit<Supersession, "memberId"> {
   readonly earlierRescues?: readonly LineagePoint[] | undefined;
   /** The IDs of the replaced clusters, most recent first. */
   readonly replaces: readonly string[];
+  /** The old ID of the member on whose machine the recovery ran. Release 1.0.0 does not record it. */
+  readonly originalId?: string | undefined;
   /** Maps the old ID of each member that was carried over into the new cluster to its new ID. */
   readonly successors: Readonly<Record<string, string>>;
   /** The replaced cluster's backup settings; absent if it had none, or they are unknown. */

@@ -78,6 +78,7 @@ export function newCluster(options: NewClusterOptions, newId: () => bigint, wall
     fork: by === "rescue" ? forkOf(options) : undefined,
     earlierRescues: by === "rescue" ? earlierRescues?.slice(0, REPLACED_MAX - 1) : undefined,
     replaces: old === null ? [] : [idText(old.clusterId), ...old.replaces].slice(0, REPLACED_MAX),
+    originalId: idText(options.own.id),
     successors: Object.fromEntries(along.map((member) => [idText(member.id), idText(successors.get(member)!)])),
   };
   // Mark the old cluster's member IDs as removed in the new cluster. This clears their alarms, and prevents the reuse

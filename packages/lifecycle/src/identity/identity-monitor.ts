@@ -49,7 +49,7 @@ import type {
 } from "./identity-protocol.ts";
 import type { MemberIdentity } from "./member-identity.ts";
 import { PeerGate } from "./peer-gate.ts";
-import { disconnectedFrom } from "./split-brain-detector.ts";
+import { disconnectedFrom, type Unfenced } from "./split-brain-detector.ts";
 
 export interface IdentityMonitorOptions {
   readonly identity: MemberIdentity;
@@ -102,8 +102,8 @@ export class IdentityMonitor {
    * from the same data as this one.
    */
   readonly #comparisons = new Map<string, { readonly done: Promise<void>; endedMs: number }>();
-  /** The former members' URLs at which a server that may accept writes has responded with a rejected certificate. */
-  readonly #unfenced = new Set<string>();
+  /** The URLs at which a server of another history may still accept writes, and whether it could be verified. */
+  readonly #unfenced = new Map<string, { readonly isTrusted: boolean }>();
   #finalReport: Promise<unknown> = Promise.resolve();
   #isReady = false;
   #isStranded = false;
@@ -132,8 +132,23 @@ export class IdentityMonitor {
 
   /** For the member's status report: what responds at the addresses of former members, and cannot be verified. */
   get foreignClusters(): ForeignCluster[] {
-    const urls = [...this.#unfenced].filter((url) => this.#formerUrls.includes(url));
+    const urls = this.#unfencedUrls.filter((url) => !this.#unfenced.get(url)!.isTrusted);
     return urls.map((url) => ({ clusterId: "", peerUrl: url, claimedUrl: url, isCaller: false, isFormer: true }));
+  }
+
+  /** The former members that have not stopped, so that the split-brain detector must tell them of this cluster. */
+  get unfenced(): Unfenced[] {
+    if (this.#member.isStopping) return [];
+    const { clusterId, memberId, history } = this.#options.identity.record;
+    return this.#unfencedUrls.map((claimedUrl) => {
+      // A forced start keeps both IDs.
+      const lineage = history?.by === "force" ? null : lineageOf(this.#member.state);
+      return {
+        claimedUrl,
+        clusterId: lineage?.replaces[0] ?? clusterId,
+        memberId: lineage ? lineage.originalId : memberId,
+      };
+    });
   }
 
   get profile(): Profile {
@@ -304,6 +319,10 @@ export class IdentityMonitor {
     return disconnectedFrom(this.#member).flatMap(({ peerUrls }) => peerUrls);
   }
 
+  get #unfencedUrls(): string[] {
+    return [...this.#unfenced.keys()].filter((url) => this.#formerUrls.includes(url));
+  }
+
   get #formerUrls(): string[] {
     const { history } = this.#options.identity.record;
     const { options, state, upstream } = this.#member;
@@ -446,7 +465,8 @@ export class IdentityMonitor {
     const other = "answer" in outcome ? outcome.answer?.from : undefined;
     const own = this.profile;
     const comparison = other && this.#meet(own, other, url, isTrusted);
-    if (!isTrusted && (other === undefined || (comparison!.isRelated && other.hasLeader))) this.#unfenced.add(url);
+    const shouldStop = isTrusted ? comparison?.loser === "other" : (comparison?.isRelated ?? true);
+    if (shouldStop && other?.hasLeader !== false) this.#unfenced.set(url, { isTrusted });
     else this.#unfenced.delete(url);
     if (other === undefined || !comparison!.isRelated) return outcome.kind !== "unreachable";
     // The peer has recorded our writes from the request. If we have acknowledged more since, it must hear of them first.

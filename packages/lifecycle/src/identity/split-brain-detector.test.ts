@@ -10,6 +10,7 @@ import {
   type OwnCluster,
   SplitDetector,
   type Summary,
+  type Unfenced,
 } from "./split-brain-detector.ts";
 
 const memberOf = (n: number, hasRun = true): Member => ({
@@ -23,10 +24,12 @@ const THREE: OwnCluster = {
   clusterId: 0xan,
   memberId: 2n,
   members: [1, 2, 3].map((n) => memberOf(n)),
+  isRemoved: (id) => id === 4n,
+  isLeader: true,
   revision: 9,
   lineage: null,
 };
-const LONE: OwnCluster = { clusterId: 0xbn, memberId: 1n, members: [memberOf(1)], revision: 1, lineage: null };
+const LONE: OwnCluster = { ...THREE, clusterId: 0xbn, memberId: 1n, members: [memberOf(1)], revision: 1 };
 const CALLER: CallerSummary = {
   clusterId: "a",
   memberCount: 3,
@@ -40,6 +43,7 @@ class Side {
   readonly detector: SplitDetector;
   readonly warnings: string[] = [];
   disconnected: readonly Member[] = [];
+  unfenced: readonly Unfenced[] = [];
   there: (summary: CallerSummary) => Summary | null = () => null;
   nowMs = 0;
 
@@ -47,6 +51,7 @@ class Side {
     this.detector = new SplitDetector({
       own: () => own,
       disconnected: () => this.disconnected,
+      unfenced: () => this.unfenced,
       exchange: async (summary) => this.there(summary),
       electionTimeoutMs: 1000,
       clock: { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs },
@@ -119,3 +124,39 @@ property(
     }
   },
 );
+
+test("only a leader reports a caller with its cluster ID, and only one that has never been its member", () => {
+  const isReported = (caller: Partial<CallerSummary>, isLeader = true): boolean => {
+    const { detector } = new Side({ ...THREE, isLeader });
+    detector.answer({ ...CALLER, ...caller });
+    return detector.foreignClusters.length > 0;
+  };
+  const peerUrl = "https://m5:2380";
+  assert.ok(isReported({ memberId: "5" }));
+  assert.ok(isReported({ peerUrl }), "release 1.0.0 sends no member ID");
+  assert.ok(!isReported({ memberId: "5" }, false));
+  assert.ok(!isReported({ memberId: "4" }), "removed");
+  assert.ok(!isReported({ memberId: "3", peerUrl }), "moved");
+  assert.equal(callerSummaryIn(JSON.stringify({ ...CALLER, memberId: "x" })), null);
+});
+
+test("a recovered cluster and an unfenced one report each other, unless it is a copy or they are unrelated", async () => {
+  for (const [why, clusterId, memberId, count] of [
+    ["the original was removed", "a", "4", 1],
+    ["the original is disconnected", "a", "3", 1],
+    ["the original runs", "a", "1", 0],
+    ["the address was reused", "c", "4", 0],
+  ] as const) {
+    const [recovered, old] = meeting(LONE, THREE);
+    const counts = () => [recovered, old].map(({ detector }) => detector.foreignClusters.length);
+    recovered.disconnected = [];
+    recovered.unfenced = [{ claimedUrl: "https://m2:2380", clusterId, memberId }];
+    old.disconnected = [memberOf(3)];
+    await recovered.detector.check();
+    assert.deepEqual(counts(), [count, count], why);
+    recovered.there = () => null;
+    old.nowMs += 10_000;
+    await recovered.detector.check();
+    assert.deepEqual(counts(), [0, 0], why);
+  }
+});

@@ -7,7 +7,11 @@
  * 1. A member sends its summary (POST /members/summary) to the address of each disconnected peer, without certificates
  *    if necessary.
  * 2. The process at that address responds with its own summary.
- * 3. If the cluster IDs differ, each side records the other cluster.
+ * 3. If the cluster IDs differ, each side records the other cluster. etcd's flags give a reinstalled machine its old
+ *    cluster ID, so a leader also records a caller with its own cluster ID that has never been its member.
+ *
+ * A recovered cluster also sends its summary to each old member that it has failed to fence. The old cluster may not
+ * list the recovered member, and then has no other way to learn of the split.
  *
  * Invariants:
  * - summaries are not authenticated, so they lead only to status findings and log lines. This file cannot stop or
@@ -20,7 +24,7 @@ import type { MemberView } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
 import { assert, type Clock, type Log } from "@quorate/platform";
 import { type Lineage, lineageOf } from "../disaster-recovery/lineage.ts";
-import { integerIn, isBoolean, isId, matching, parsed, shape } from "../json-shapes.ts";
+import { integerIn, isBoolean, isId, matching, optional, parsed, shape } from "../json-shapes.ts";
 
 /**
  * The description that a cluster sends to another cluster. Some or all of the details are missing if that cluster runs
@@ -33,11 +37,16 @@ export interface Summary {
   readonly clusterId: string;
   readonly memberCount?: number;
   readonly hasWrites?: boolean;
-  /** True if disaster recovery created the responding cluster to replace the sender's cluster. */
+  /** True if disaster recovery created the described cluster to replace the one that receives this description. */
   readonly isSuccessor?: boolean;
+  /** True if the responding cluster runs beside the caller, which replaces it and is not a mere copy. */
+  readonly isPredecessor?: true;
 }
 
+/** With `isSuccessor`, the two IDs are those that the caller's data had before the recovery. */
 export interface CallerSummary extends Summary {
+  /** The caller's hexadecimal member ID. Release 1.0.0 does not send it. */
+  readonly memberId?: string | undefined;
   /** The caller's own peer URL. */
   readonly peerUrl: string;
   /** The peer URL to which the sender sent the summary. */
@@ -49,15 +58,21 @@ export interface OwnCluster {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly members: readonly Member[];
+  readonly isRemoved: (id: bigint) => boolean;
+  readonly isLeader: boolean;
   readonly revision: number;
   readonly lineage: Pick<Lineage, "replaces" | "successors"> | null;
 }
+
+/** An address at which the old cluster may still run, and the IDs that the recovered data had in that cluster. */
+export type Unfenced = Pick<CallerSummary, "claimedUrl" | "clusterId" | "memberId">;
 
 export interface SplitDetectorOptions {
   /** Returns the state of this member's cluster; null while the member is stopping, when its database may be closed. */
   readonly own: () => OwnCluster | null;
   /** The peers that have no connection to this member. */
   readonly disconnected: () => readonly Member[];
+  readonly unfenced: () => readonly Unfenced[];
   /** Sends the summary to its `claimedUrl`. Resolves with null if no cluster answers there. Never rejects. */
   readonly exchange: (summary: CallerSummary) => Promise<Summary | null>;
   readonly electionTimeoutMs: number;
@@ -106,7 +121,8 @@ export class SplitDetector {
    */
   async check(): Promise<void> {
     const peers = this.#options.disconnected();
-    if (peers.length === 0) return this.#answering.clear();
+    const unfenced = this.#options.unfenced();
+    if (peers.length + unfenced.length === 0) return this.#answering.clear();
     const own = this.#options.own();
     if (own === null) return;
     // Disaster recovery can add members of the old cluster to this cluster before they have restarted as part of it.
@@ -115,9 +131,11 @@ export class SplitDetector {
     const awaited = Object.values(own.lineage?.successors ?? {});
     const urls = peers
       .filter(({ id, clientUrls }) => clientUrls.length > 0 || !awaited.includes(idText(id)))
-      .flatMap(({ peerUrls }) => peerUrls);
+      .flatMap(({ peerUrls }) => peerUrls)
+      .concat(unfenced.map(({ claimedUrl }) => claimedUrl));
     for (const url of this.#answering.keys()) if (!urls.includes(url)) this.#answering.delete(url);
-    await Promise.all(urls.filter((url) => !this.#asking.has(url)).map((url) => this.#ask(url, own)));
+    const formerAt = (url: string) => unfenced.find(({ claimedUrl }) => claimedUrl === url);
+    await Promise.all(urls.filter((url) => !this.#asking.has(url)).map((url) => this.#ask(url, own, formerAt(url))));
   }
 
   /**
@@ -128,28 +146,47 @@ export class SplitDetector {
     const own = this.#options.own();
     if (own === null) return null;
     const isSuccessor = own.lineage?.replaces.includes(caller.clusterId) === true;
-    if (caller.clusterId !== idText(own.clusterId)) {
-      const { isSuccessor: _, ...told } = caller;
-      // A restore may not know which cluster it replaces, and no caller may make a recovered cluster look reinstalled.
-      const other: ForeignCluster = { ...told, isCaller: true, ...(own.lineage && { lineage: "predecessor" }) };
+    const other = this.#foreignClusterOf(caller, own);
+    if (other !== null) {
       this.#callers.delete(caller.clusterId);
       if (this.#callers.size === CALLERS_MAX) this.#callers.delete(this.#callers.keys().next().value!);
       this.#callers.set(caller.clusterId, { other, atMs: this.#options.clock.monotonicMs() });
       assert(this.#callers.size <= CALLERS_MAX, "callers cannot fill the memory");
       this.#log(other, own);
     }
-    return { ...summaryOf(own), isSuccessor };
+    return { ...summaryOf(own), isSuccessor, ...(other?.lineage === "successor" && { isPredecessor: true }) };
   }
 
-  async #ask(claimedUrl: string, own: OwnCluster): Promise<void> {
+  /** Returns the caller's cluster; null if the call is no sign of a split. */
+  #foreignClusterOf({ isSuccessor, memberId, ...told }: CallerSummary, own: OwnCluster): ForeignCluster | null {
+    const other = { ...told, isCaller: true };
+    const hasSameId = told.clusterId === idText(own.clusterId);
+    const id = memberId === undefined ? null : BigInt(`0x${memberId}`);
+    const listed = own.members.find((each) => (id === null ? each.peerUrls.includes(told.peerUrl) : each.id === id));
+    if (isSuccessor) {
+      const isRelated = hasSameId || own.lineage?.replaces.includes(told.clusterId);
+      // The caller is only a copy, such as a test restore, if the member whose data it has still runs here.
+      const isCopy = listed !== undefined && !this.#options.disconnected().some((each) => each.id === listed.id);
+      return isRelated && !isCopy ? { ...other, lineage: "successor" } : null;
+    }
+    // A restore may not know which cluster it replaces, and no caller may make a recovered cluster look reinstalled.
+    if (!hasSameId) return { ...other, ...(own.lineage && { lineage: "predecessor" }) };
+    // A follower may not have heard of a new member yet.
+    const isUnknown = own.isLeader && listed === undefined && (id === null || !own.isRemoved(id));
+    return isUnknown ? { ...other, isUnknownMember: true } : null;
+  }
+
+  async #ask(claimedUrl: string, own: OwnCluster, former: Unfenced | undefined): Promise<void> {
     const peerUrl = own.members.find(({ id }) => id === own.memberId)?.peerUrls[0];
     if (peerUrl === undefined) return;
     this.#asking.add(claimedUrl);
-    const answer = await this.#options.exchange({ ...summaryOf(own), peerUrl, claimedUrl });
+    const ids = former === undefined ? { memberId: idText(own.memberId) } : { ...former, isSuccessor: true };
+    const answer = await this.#options.exchange({ ...summaryOf(own), ...ids, peerUrl, claimedUrl });
     this.#asking.delete(claimedUrl);
-    if (answer === null || answer.clusterId === idText(own.clusterId)) return void this.#answering.delete(claimedUrl);
-    const { isSuccessor, ...told } = answer;
-    const place = { peerUrl: claimedUrl, claimedUrl, isCaller: false };
+    const isSplit = former === undefined ? answer?.clusterId !== idText(own.clusterId) : answer?.isPredecessor;
+    if (answer === null || !isSplit) return void this.#answering.delete(claimedUrl);
+    const { isSuccessor, isPredecessor: _, ...told } = answer;
+    const place = { peerUrl: claimedUrl, claimedUrl, isCaller: false, ...(former && { isFormer: true as const }) };
     const other: ForeignCluster = { ...told, ...place, ...(isSuccessor === true ? { lineage: "successor" } : {}) };
     this.#answering.set(claimedUrl, other);
     this.#log(other, own);
@@ -173,12 +210,20 @@ export class SplitDetector {
 export function ownClusterOf({
   id,
   state,
+  consensus,
   isStopping,
-}: Pick<MemberView, "id" | "isStopping" | "state">): OwnCluster | null {
+}: Pick<MemberView, "consensus" | "id" | "isStopping" | "state">): OwnCluster | null {
   if (isStopping) return null;
   const { membership, store } = state;
   const ids = { clusterId: membership.clusterId, memberId: id };
-  return { ...ids, members: membership.members(), revision: store.revision, lineage: lineageOf(state) };
+  return {
+    ...ids,
+    members: membership.members(),
+    isRemoved: (each) => membership.isRemoved(each),
+    isLeader: consensus.isLeader,
+    revision: store.revision,
+    lineage: lineageOf(state),
+  };
 }
 
 export function disconnectedFrom({ id, state, network }: Pick<MemberView, "id" | "network" | "state">): Member[] {
@@ -194,8 +239,14 @@ export function summaryIn(text: string): Summary | null {
   const isSummary = shape({ clusterId: isId, memberCount: integerIn(1, MEMBER_COUNT_MAX), hasWrites: isBoolean });
   const summary = parsed<Required<Summary>>(text, isSummary);
   if (summary === null) return null;
-  const { clusterId, memberCount, hasWrites, isSuccessor } = summary;
-  return { clusterId, memberCount, hasWrites, isSuccessor: isSuccessor === true };
+  const { clusterId, memberCount, hasWrites, isSuccessor, isPredecessor } = summary;
+  return {
+    clusterId,
+    memberCount,
+    hasWrites,
+    isSuccessor: isSuccessor === true,
+    ...(isPredecessor === true && { isPredecessor }),
+  };
 }
 
 /**
@@ -205,6 +256,11 @@ export function summaryIn(text: string): Summary | null {
 export function callerSummaryIn(text: string): CallerSummary | null {
   const isPlainUrl = matching(/^(https?|unixs?):\/\/[\w.:/[\]-]{1,260}$/);
   const summary = summaryIn(text);
-  const caller = parsed<CallerSummary>(text, shape({ peerUrl: isPlainUrl, claimedUrl: isPlainUrl }));
-  return summary && caller && { ...summary, peerUrl: caller.peerUrl, claimedUrl: caller.claimedUrl };
+  const caller = parsed<CallerSummary>(
+    text,
+    shape({ peerUrl: isPlainUrl, claimedUrl: isPlainUrl, memberId: optional(isId) }),
+  );
+  if (summary === null || caller === null) return null;
+  const { peerUrl, claimedUrl, memberId } = caller;
+  return { ...summary, peerUrl, claimedUrl, ...(memberId && { memberId }) };
 }

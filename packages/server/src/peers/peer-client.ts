@@ -196,7 +196,7 @@ export class PeerClient {
     const spec = specOf("summary", timeoutMs, { body: Buffer.from(JSON.stringify(own)), limitBytes: SUMMARY_BYTES });
     // Send our cluster ID. If a disaster recovery has replaced our cluster with the receiver's, the receiver recognizes
     // the ID and rejects the request. Neither side then reports a split brain.
-    const headers = { "X-Etcd-Cluster-ID": own.clusterId };
+    const headers = own.isSuccessor ? {} : { "X-Etcd-Cluster-ID": own.clusterId };
     const answer = await this.http.request([own.claimedUrl], { ...spec, headers }, (response) => response);
     if ("status" in answer) {
       if (answer.status !== 404) return answer.status === 200 ? summaryIn(textOf(answer.body)) : null;
@@ -204,7 +204,9 @@ export class PeerClient {
       const list = await this.members([own.claimedUrl], timeoutMs);
       return list.kind === "answered" ? { clusterId: idText(list.clusterId), memberCount: list.members.length } : null;
     }
-    if (!/signed by unknown authority|revoked/.test(answer.message)) return null;
+    // An old cluster that has revoked the recovered member hangs up on it.
+    const isRejected = own.isSuccessor && own.claimedUrl.startsWith("https:") && isHangUp(answer);
+    if (!isRejected && !/signed by unknown authority|revoked/.test(answer.message)) return null;
     const url = parseUrl(own.claimedUrl);
     if (url.path !== "") return null;
     // Retry without a certificate. Only members that use a built-in CA accept such callers, so the request is not sent to

@@ -351,14 +351,6 @@ function coreOf(
     disk: platform.disk,
     log: log.for("recovery"),
   });
-  const splits = new SplitDetector({
-    own: () => ownClusterOf(member),
-    disconnected: () => disconnectedFrom(member),
-    exchange: (summary) => client.summary(summary, electionTimeoutMs),
-    electionTimeoutMs,
-    clock,
-    log: log.for("recovery"),
-  });
   const canMove = joinController !== null;
   const ownUrl = isObserver ? "" : config.advertisePeerUrls[0]!;
   const identityPlatform = { ...platform, log: log.for("identity") };
@@ -371,6 +363,15 @@ function coreOf(
     canMove,
     unmerged: unmerged.add,
     interrupt: listener.fenced,
+  });
+  const splits = new SplitDetector({
+    own: () => ownClusterOf(member),
+    disconnected: () => disconnectedFrom(member),
+    unfenced: () => identityMonitor.unfenced,
+    exchange: (summary) => client.summary(summary, electionTimeoutMs),
+    electionTimeoutMs,
+    clock,
+    log: log.for("recovery"),
   });
   const local: LocalIdentity = {
     memberId,

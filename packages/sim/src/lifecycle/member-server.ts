@@ -160,6 +160,7 @@ export class MemberServer implements Routing, Caller {
     this.#splits = new SplitDetector({
       own: () => ownClusterOf(this.member),
       disconnected: () => disconnectedFrom(this.member),
+      unfenced: () => this.monitor.unfenced,
       exchange: (summary) =>
         fleet.request(this, [summary.claimedUrl], electionTimeoutMs, ({ running }) =>
           running === null ? null : running.#splits.answer(summary),
