@@ -1,10 +1,11 @@
 /** A cluster runs beside a member that it does not list, and therefore never calls. Its status must report the split. */
 import assert from "node:assert/strict";
+import { globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { readCachedMemberList } from "../../packages/server/src/recovery/recovery-target.ts";
-import { type ClusterMember, withCluster } from "../harness/cluster.ts";
+import { type Cluster, type ClusterMember, withCluster } from "../harness/cluster.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { runQuorate, until } from "../harness/processes.ts";
 import { type Machine, Machines } from "./simulated-machines.ts";
@@ -54,15 +55,31 @@ test("old voters report a rescued member that they have revoked", { skip: withou
   });
 });
 
+/** Grows the cluster to two, stops both, and starts the first with an empty disk. Also returns the second's directory. */
+async function reinstallFirst(cluster: Cluster): Promise<[ClusterMember, ClusterMember, string]> {
+  const [a, b] = [cluster.members[0]!, await cluster.add()];
+  const data = join(b.directory, "data");
+  await until("b has cached both members", () => readCachedMemberList(data)?.members.length === 2);
+  await Promise.all([a, b].map((each) => each.end("SIGKILL")));
+  a.wipe();
+  await a.start();
+  await a.untilHealthy();
+  return [a, b, data];
+}
+
+test("a reinstalled member reports one that asks it to repair a corrupt database", () =>
+  withCluster({ size: 1 }, async (cluster) => {
+    const [a, b, data] = await reinstallFirst(cluster);
+    for (const path of globSync(join(data, "member/db*/manifest"))) writeFileSync(path, "corrupt");
+    // The member exits when its repair has failed, and is restarted as by a service manager.
+    const restarts = setInterval(() => b.hasExited && void b.start(), 500);
+    await untilStatus(a, UNKNOWN).finally(() => clearInterval(restarts));
+    assert.match(b.log, /the database is corrupt/);
+  }));
+
 test("a member that was reinstalled with etcd's flags reports the one with the data, before and after its rescue", () =>
   withCluster({ size: 1 }, async (cluster) => {
-    const [a, b] = [cluster.members[0]!, await cluster.add()];
-    const data = join(b.directory, "data");
-    await until("b has cached both members", () => readCachedMemberList(data)?.members.length === 2);
-    await Promise.all([a, b].map((each) => each.end("SIGKILL")));
-    a.wipe();
-    await a.start();
-    await a.untilHealthy();
+    const [a, b, data] = await reinstallFirst(cluster);
     await b.start();
     assert.doesNotMatch(await untilStatus(a, UNKNOWN), /cluster (replace|rejoin|remove)/);
 

@@ -90,6 +90,7 @@ export const CHECK_EVERY_MS = 1000;
 const CHECKS_REMEMBERED = 5;
 const LOG_EVERY_MS = 60_000;
 const MEMBER_COUNT_MAX = 10_000;
+const isPlainUrl = matching(/^(https?|unixs?):\/\/[\w.:/[\]-]{1,260}$/);
 
 export class SplitDetector {
   readonly #options: SplitDetectorOptions;
@@ -155,6 +156,14 @@ export class SplitDetector {
       this.#log(other, own);
     }
     return { ...summaryOf(own), isSuccessor, ...(other?.lineage === "successor" && { isPredecessor: true }) };
+  }
+
+  /** Treats another request that has this cluster's ID as a summary without details. Ignores malformed arguments. */
+  heard(memberId: string, peerUrl: string): void {
+    const own = this.#options.own();
+    const claimedUrl = own?.members.find(({ id }) => id === own.memberId)?.peerUrls[0];
+    if (own !== null && claimedUrl !== undefined && isId(memberId) && isPlainUrl(peerUrl))
+      this.answer({ clusterId: idText(own.clusterId), memberId, peerUrl, claimedUrl });
   }
 
   /** Returns the caller's cluster; null if the call is no sign of a split. */
@@ -254,7 +263,6 @@ export function summaryIn(text: string): Summary | null {
  * control characters are rejected.
  */
 export function callerSummaryIn(text: string): CallerSummary | null {
-  const isPlainUrl = matching(/^(https?|unixs?):\/\/[\w.:/[\]-]{1,260}$/);
   const summary = summaryIn(text);
   const caller = parsed<CallerSummary>(
     text,

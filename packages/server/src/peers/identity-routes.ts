@@ -30,10 +30,18 @@ export function identityHandlers(
   monitor: IdentityMonitor,
   splits: SplitDetector,
   diverged: DivergedPeers,
+  { database }: RouteHandlers,
 ): RouteHandlers {
   return {
     identity: jsonHandler(parseIdentityRequest, INQUIRY_BYTES_MAX, (asked) => monitor.answer(asked)),
     summary: summaryHandler(splits),
+    // A member with a corrupt database sends no summary. It asks for an offer by GET, which observers never do.
+    database: (call) => {
+      const { method, headers } = call.request;
+      if (method === "GET")
+        splits.heard(headerOf(headers, "x-server-from"), headerOf(headers, "x-peerurls").split(",")[0]!);
+      database!(call);
+    },
     diverged: ({ request, respond }) => {
       const id = idOf(headerOf(request.headers, "x-server-from"));
       if (id === null) respond(text(400, ""));

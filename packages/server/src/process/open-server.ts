@@ -484,7 +484,7 @@ function peerListenerOf(components: Components, ofProcess: () => ProcessReport):
       ...(guard && {
         stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),
       }),
-      ...identityHandlers(identityMonitor, splits, diverged),
+      ...identityHandlers(identityMonitor, splits, diverged, port.handlers),
       recoveryLock: recoveryLockRoute(member, platform.clock),
       witness: (call) => witness.handleProbe(call),
     },
