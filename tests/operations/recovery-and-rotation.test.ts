@@ -1,14 +1,15 @@
-/** A recovery and a change of the CA meet, in either order, and the old members return while clients write. */
+/** A change of the CA meets a recovery or a lost voter, and the old members return while clients write. */
 import assert from "node:assert/strict";
-import { copyFileSync, readFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { request } from "node:https";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { CROSS_CERTIFICATES_MAX } from "../../packages/lifecycle/src/pki/ca-trust.ts";
 import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { NODE, until } from "../harness/processes.ts";
 import { LAST_RELEASE, release } from "../upgrades/release-builder.ts";
-import { type Machine, Machines, untilHealthy, Writer } from "./simulated-machines.ts";
+import { type Machine, Machines, untilHealthy, type Writer } from "./simulated-machines.ts";
 
 const READY = /ready to serve client requests/;
 
@@ -35,10 +36,8 @@ function scenario(
   });
 }
 
-async function writerAt(t: TestContext, at: readonly Machine[], file: string, prefix: string): Promise<Writer> {
-  const urls = at.map(({ address }) => `https://${address}:2379`);
-  const writer = new Writer(urls, { file, discover: false }, prefix);
-  t.after(() => writer.stop());
+async function writerAt(machines: Machines, at: readonly Machine[], file: string): Promise<Writer> {
+  const writer = machines.load(at, { file });
   await writer.untilWritten();
   return writer;
 }
@@ -58,7 +57,7 @@ async function mergeAsAdvised(survivor: Machine, old: readonly Machine[]): Promi
   const holder = old.find((each) => each.address === address)!;
   await survivor.run(issue!);
   copyFileSync(join(survivor.directory, "root.pem"), join(holder.directory, "root.pem"));
-  assert.match(await holder.run(`${merge} --yes`), /Done: \d+ changes applied/);
+  assert.match(await holder.run(`${merge} --yes`), /Done: [\d,]+ changes applied/);
 }
 
 /** Resolves with the status of a GET with the certificate of `caller`, or with 0 if there is no response. */
@@ -71,16 +70,46 @@ function peerStatus({ address }: Machine, { dataDirectory }: Machine, path: stri
   });
 }
 
+for (const recovery of ["rescue", "restore backup.db"]) {
+  const name = `old members stop after \`cluster ${recovery}\` on a running member and the rotation that it advises`;
+  scenario(name, async (t, survivor, old, machines) => {
+    const isRescue = recovery === "rescue";
+    const file = join(survivor.directory, "app.pem");
+    const [oldSide, newSide] = [await writerAt(machines, old, file), await writerAt(machines, [survivor], file)];
+    if (!isRescue) await survivor.run("snapshot save backup.db");
+    // The partition ensures that the old members have writes that the survivor lacks.
+    for (const each of old) machines.network.cutBothWays(survivor.host, each.host);
+    await oldSide.untilWritten();
+    await Promise.all(old.map((each) => each.kill()));
+    machines.network.heal();
+    const said = await survivor.run(`cluster ${recovery} --yes`);
+    const [advice] = /cluster certificates --rotate-ca/.exec(said) ?? assert.fail(said);
+    await survivor.run(`${advice} --yes`);
+    // This precedes the return of the old members, so that no write which they acknowledge then counts as given up.
+    if (!isRescue) for (const each of [oldSide, newSide]) each.restored(said);
+
+    // A member waits for one election timeout to hear of a recovery, and a busy machine may stall for a second.
+    for (const each of old) each.settings = { ...each.settings, ETCD_ELECTION_TIMEOUT: "5000" };
+    const countBefore = oldSide.acknowledged.length;
+    for (const each of old) each.serve();
+    for (const each of old) assert.match(await each.untilExited(), /the cluster was (rescued|restored)/);
+    assert.equal(oldSide.acknowledged.length, countBefore);
+    if (isRescue) await mergeAsAdvised(survivor, old);
+    await untilHealthy(survivor);
+    await machines.verifyLoad(t, newSide);
+  });
+}
+
 scenario(
   "old members of the last release stop although the rescued cluster has rotated its CA twice, and their writes are merged",
-  async (t, survivor, old) => {
+  async (t, survivor, old, machines) => {
     const file = join(survivor.directory, "app.pem");
     await survivor.kill();
-    const oldSide = await writerAt(t, old, file, "old/");
+    await writerAt(machines, old, file);
     for (const each of old) await each.kill();
     await survivor.run("cluster rescue --yes");
     await survivor.serve().untilLogged(READY);
-    const newSide = await writerAt(t, [survivor], file, "new/");
+    const newSide = await writerAt(machines, [survivor], file);
     for (let count = 0; count < 2; count++) await survivor.run("cluster certificates --rotate-ca --yes");
 
     old[0].server = [NODE, release(LAST_RELEASE), "serve"];
@@ -90,8 +119,7 @@ scenario(
       assert.equal(await peerStatus(survivor, old[1], path), 0, path);
     assert.doesNotMatch(await untilStatus(survivor, /writes that are missing here/), /--dismiss/);
     await mergeAsAdvised(survivor, old);
-    await oldSide.verifyAt(newSide.store);
-    await newSide.verify(t);
+    await machines.verifyLoad(t, newSide);
   },
 );
 
@@ -99,41 +127,40 @@ scenario("old members stop although a forced member has rotated its CA", async (
   const file = join(survivor.directory, "app.pem");
   await survivor.kill();
   for (const each of old) machines.network.cutBothWays(survivor.host, each.host);
-  const oldSide = await writerAt(t, old, file, "old/");
+  await writerAt(machines, old, file);
   await survivor.serve([...survivor.flags, "--force-new-cluster"]).untilLogged(READY);
-  const newSide = await writerAt(t, [survivor], file, "new/");
+  const newSide = await writerAt(machines, [survivor], file);
   await survivor.run("cluster certificates --rotate-ca --yes");
   machines.network.heal();
   for (const each of old) assert.match(await each.untilExited(), /a start with --force-new-cluster/);
   await mergeAsAdvised(survivor, old);
-  await oldSide.verifyAt(newSide.store);
-  await newSide.verify(t);
+  await machines.verifyLoad(t, newSide);
 });
 
 scenario(
   "a rescue that has missed a rotation shuts out the dropped files when an old member returns, and lets that rejoin",
-  async (t, survivor, old) => {
+  async (t, survivor, old, machines) => {
+    await writerAt(machines, old, join(survivor.directory, "app.pem"));
     await survivor.kill();
     await until("the CA is rotated", async () => {
       const { code } = await old[0].type("cluster", "certificates", "--rotate-ca", "--drop-old-clients", "--yes").end();
       return code === 0;
     });
     await old[0].run("cluster client app");
-    const oldSide = await writerAt(t, old, join(old[0].directory, "app.pem"), "old/");
+    await writerAt(machines, old, join(old[0].directory, "app.pem"));
     for (const each of old) await each.kill();
     assert.match(await survivor.run("cluster rescue --yes"), /CA rotation that only they had stored would be lost/);
     await survivor.serve().untilLogged(READY);
-    const dropped = await writerAt(t, [survivor], join(survivor.directory, "app.pem"), "dropped/");
+    const dropped = await writerAt(machines, [survivor], join(survivor.directory, "app.pem"));
     await survivor.run("cluster client since");
-    const newSide = await writerAt(t, [survivor], join(survivor.directory, "since.pem"), "new/");
+    const newSide = await writerAt(machines, [survivor], join(survivor.directory, "since.pem"));
 
     for (const each of old) each.serve();
     for (const each of old) await each.untilExited();
     await untilStatus(survivor, /has missed a rotation.*certificates --rotate-ca/);
     await assert.rejects(dropped.store.put("key", "", { timeout: "2s" }));
     await mergeAsAdvised(survivor, old);
-    await oldSide.verifyAt(newSide.store);
-    await newSide.verify(t);
+    await machines.verifyLoad(t, newSide);
 
     // The returning voter must not bring the rotation along, because no voter would then have the CA key.
     const ca = new BuiltInCa(join(survivor.dataDirectory, "authority"));
@@ -146,6 +173,30 @@ scenario(
     await survivor.run("cluster certificates --drop-old-clients --yes");
     await untilHealthy(survivor);
     await assert.rejects(dropped.store.put("key", "", { timeout: "2s" }));
+    await machines.verifyLoad(t, machines.load([survivor], survivor.certificates));
+  },
+);
+
+scenario(
+  "--rotate-ca and --drop-old-clients do not wait for each other when the last rotation before a drop has lost its key",
+  async (t, lost, others, machines) => {
+    const [rotate, drop] = ["cluster certificates --rotate-ca --yes", "cluster certificates --drop-old-clients --yes"];
+    for (let count = 1; count < CROSS_CERTIFICATES_MAX; count++) await lost.run(rotate);
+    const writer = await writerAt(machines, others, join(lost.directory, "app.pem"));
+    // A directory in place of the temporary file keeps the others from storing the next CA's key.
+    const obstacles = others.map(({ dataDirectory }) => join(dataDirectory, "authority", "authority-next.key.new"));
+    for (const each of obstacles) mkdirSync(join(each, "entry"), { recursive: true });
+    lost.type(...rotate.split(" "));
+    for (const each of others) await each.untilLogged(/cannot take the next step of the CA rotation/);
+    await lost.kill();
+
+    assert.match(await others[0].run(drop, 1), /complete it with --rotate-ca first/);
+    for (const each of obstacles) rmSync(each, { recursive: true });
+    assert.doesNotMatch(await others[0].run(rotate), /is resumed/);
+    await writer.untilWritten();
+    assert.match(await others[0].run(rotate, 1), /run --drop-old-clients first/);
+    await others[0].run(drop);
+    await machines.verifyLoad(t, machines.load(others, others[0].certificates));
   },
 );
 

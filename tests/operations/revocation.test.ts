@@ -149,11 +149,22 @@ describe("revocation in a cluster of three voters and an observer", {
     await assertRejects(b, first, second, third);
   });
 
-  scenario("is not forgotten by a sole member that loses its registry, which `cluster status` reports", async () => {
+  scenario("is not forgotten by a sole member that loses its registry, which `cluster status` reports", async (t) => {
+    const load = machines.load([b], { tls: kept });
+    await load.untilWritten(100);
     await b.kill();
+    const intact = readFileSync(fileOf(b, "registry"));
     writeFileSync(fileOf(b, "registry"), "corrupt");
     await b.serve().untilLogged(READY);
+    const countBefore = load.acknowledged.length;
     const said = await b.run("cluster status", 2);
     assert.match(said, /DOWN: Clients cannot write.*\nDegraded: .* refuses every client certificate, because its/s);
+    await assert.rejects(load.store.put("key", "", { timeout: "2s" }));
+    assert.equal(load.acknowledged.length, countBefore);
+
+    await b.kill();
+    writeFileSync(fileOf(b, "registry"), intact);
+    await assertRejects(b.serve(), first, second, third);
+    await machines.verifyLoad(t, load);
   });
 });

@@ -123,11 +123,28 @@ export class Machines {
   readonly network: NamespacedNetwork = new NamespacedNetwork();
   readonly #root: string = mkdtempSync(join(tmpdir(), "quorate-days-"));
   readonly #all: Machine[] = [];
+  readonly #writers: Writer[] = [];
 
   async add(): Promise<Machine> {
     const machine = new Machine(await this.network.addHost(), join(this.#root, String(this.#all.length + 1)));
     this.#all.push(machine);
     return machine;
+  }
+
+  /** Starts concurrent writes of new keys that go only to the machines `at`, and continue while those are down. */
+  load(at: readonly Machine[], credentials: ConnectOptions): Writer {
+    const urls = at.map(({ address }) => `https://${address}:2379`);
+    const options = { ...credentials, discover: false };
+    const writer = new Writer(urls, options, `load${this.#writers.length}/`, LOAD_CONCURRENCY);
+    this.#writers.push(writer);
+    return writer;
+  }
+
+  /** Asserts that the cluster of `current` accepts writes, and has every acknowledged write of every {@link load}. */
+  async verifyLoad(t: TestContext, current: Writer): Promise<void> {
+    await current.untilWritten();
+    const counts = await Promise.all(this.#writers.map((each) => each.verifyAt(current.store)));
+    t.diagnostic(`${counts.join(" + ")} acknowledged writes are there`);
   }
 
   /** Simulates the loss of a machine: its processes are killed and packets to it are silently dropped. */
@@ -149,6 +166,7 @@ export class Machines {
   }
 
   async dispose(): Promise<void> {
+    await Promise.all(this.#writers.map((writer) => writer.stop()));
     await Promise.all(this.#all.map((machine) => machine.kill()));
     this.network.dispose();
     rmSync(this.#root, { recursive: true, force: true });
@@ -161,6 +179,8 @@ const ATTEMPT_TIMEOUT = "2s";
 const PAUSE_MS = 40;
 /** The pause between writes while a test waits for them. */
 const AWAITED_PAUSE_MS = 5;
+/** The number of concurrent writes of {@link Machines.load}. */
+const LOAD_CONCURRENCY = 8;
 
 /** A client that writes continuously and stays connected through all scenarios. */
 export class Writer {
@@ -173,21 +193,23 @@ export class Writer {
   #goal = 0;
   #isStopped = false;
   #isPaused = false;
-  #writing: Promise<unknown> = Promise.resolve();
+  #keyCount = 0;
+  /** The latest write of each loop. */
+  readonly #writing: Promise<unknown>[] = [];
 
-  /** `prefix` is the prefix of the keys to write. */
-  constructor(urls: readonly string[], options: ConnectOptions = {}, prefix = "load/") {
+  /** `prefix` is the prefix of the keys to write, and `concurrency` the number of loops that write them. */
+  constructor(urls: readonly string[], options: ConnectOptions = {}, prefix = "load/", concurrency = 1) {
     this.#prefix = prefix;
     this.store = connect(urls.join(), { timeout: WAIT_TIMEOUT_MS, ...options });
-    void this.#write();
+    for (let loop = 0; loop < concurrency; loop++) void this.#write(loop);
   }
 
-  async #write(): Promise<void> {
-    for (let count = 0, lastMs = performance.now(); !this.#isStopped; count++) {
-      const key = `${this.#prefix}${count}`;
+  async #write(loop: number): Promise<void> {
+    for (let lastMs = performance.now(); !this.#isStopped; ) {
+      const key = `${this.#prefix}${this.#keyCount++}`;
       if (this.#isPaused) lastMs = performance.now();
       else {
-        this.#writing = this.store.put(key, "", { timeout: ATTEMPT_TIMEOUT }).then(
+        this.#writing[loop] = this.store.put(key, "", { timeout: ATTEMPT_TIMEOUT }).then(
           ({ revision }) => {
             this.#acknowledged.push(key);
             this.#revisions.set(key, revision);
@@ -196,7 +218,7 @@ export class Writer {
           },
           () => {},
         );
-        await this.#writing;
+        await this.#writing[loop];
       }
       await sleep(this.#acknowledged.length < this.#goal ? AWAITED_PAUSE_MS : PAUSE_MS);
     }
@@ -216,7 +238,7 @@ export class Writer {
   /** Runs `work` with writes paused. Afterwards, only the keys then in the store are expected. */
   async whilePaused(work: () => Promise<void>): Promise<void> {
     this.#isPaused = true;
-    await this.#writing;
+    await Promise.all(this.#writing);
     await work();
     this.#acknowledged = await until("the store answers", () => this.#stored().catch(() => null));
     this.#isPaused = false;

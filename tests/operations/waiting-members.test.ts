@@ -7,15 +7,18 @@ import { readCachedMemberList } from "@quorate/server/recovery";
 import { invite } from "../../packages/server/src/pki/local-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { type Machine, Machines, untilHealthy } from "./simulated-machines.ts";
+import { type Machine, Machines, untilHealthy, type Writer } from "./simulated-machines.ts";
 
 const READY = /ready to serve client requests/;
 
-/** Runs `play` on a cluster of two voters that has the key "greeting". */
+/**
+ * Runs `play` on a cluster of two voters that has the key "greeting" and is under `load`. It resolves with a writer at the
+ * member that serves in the end, which must have every acknowledged write.
+ */
 function scene(
   name: string,
   hasWitness: boolean,
-  play: (machines: Machines, a: Machine, b: Machine) => Promise<void>,
+  play: (machines: Machines, a: Machine, b: Machine, load: Writer) => Promise<Writer>,
 ): void {
   it(name, async (t) => {
     const machines = new Machines();
@@ -37,7 +40,9 @@ function scene(
           return cached?.members.length === 2 && (cached.witness !== undefined) === hasWitness;
         });
       }
-      await play(machines, a, b);
+      const load = machines.load([a, b], a.certificates);
+      await load.untilWritten(100);
+      await machines.verifyLoad(t, await play(machines, a, b, load));
     });
   });
 }
@@ -76,6 +81,7 @@ describe("members that serve no client", { skip: withoutNamespaces(), timeout: 2
       }
       const moved = await machines.add();
       renameSync(a.dataDirectory, join(moved.directory, basename(a.dataDirectory)));
+      const writer = machines.load([moved], moved.certificates);
       const wait =
         /has a new address, and waits for 1 more .* stop this member, run \\?"quorate (cluster rescue)\\?" here, and start it again/;
       await moved.serve(["--address", moved.address]).untilLogged(wait);
@@ -88,6 +94,7 @@ describe("members that serve no client", { skip: withoutNamespaces(), timeout: 2
       await moved.serve().untilLogged(READY);
       assert.match(await moved.run("get greeting"), /hello/);
       assert.deepEqual((await untilHealthy(moved)).voters, [moved.address]);
+      return writer;
     });
   }
 
@@ -100,12 +107,13 @@ describe("members that serve no client", { skip: withoutNamespaces(), timeout: 2
     await moved.serve(["--address", moved.address]).untilLogged(READY);
     assert.match(leader.member.log, /engaged the witness[\s\S]*updated member/);
     assert.match(await moved.run("get greeting"), /hello/);
+    return machines.load([moved], moved.certificates);
   });
 
   scene(
     "a leader that reaches only the witness is named on both machines, and its data is rescued",
     true,
-    async (machines, a, b) => {
+    async (machines, a, b, load) => {
       const [leader, follower] = (await untilHealthy(a)).leader === a.address ? [a, b] : [b, a];
       machines.network.unplug(leader.host);
       // A write whose fate is unknown may be repeated, because it always has the same value.
@@ -113,6 +121,7 @@ describe("members that serve no client", { skip: withoutNamespaces(), timeout: 2
         "the leader goes on alone",
         async () => (await leader.type("put", "greeting", "alone").end()).code === 0,
       );
+      const countBefore = load.acknowledged.length;
       const [[, command]] = await Promise.all([
         untilStatus(
           follower,
@@ -121,12 +130,14 @@ describe("members that serve no client", { skip: withoutNamespaces(), timeout: 2
         ),
         untilStatus(leader, 1, /that has lost its network, clients elsewhere cannot write/),
       ]);
+      assert.equal(load.acknowledged.length, countBefore);
 
       await leader.kill();
       const copy = join(follower.directory, "copy");
       cpSync(leader.dataDirectory, copy, { recursive: true });
       await follower.run(`${command!.replace("COPY", copy)} --yes`);
       assert.match(await follower.run("get greeting"), /alone/);
+      return load;
     },
   );
 });
