@@ -107,7 +107,7 @@ describe("the image", { skip: withoutRunc(), timeout: 1_200_000 }, () => {
   });
 
   it("sees a memory limit, and stays within it while it stores, lists and backs up more than that", async () => {
-    const [limit, value, count] = [512 * MIB, Buffer.alloc(MIB / 4, "v"), 2304];
+    const [limit, value, count] = [256 * MIB, Buffer.alloc(MIB / 4, "v"), 1280];
     using network = ownNetwork();
     const host = await network.addHost();
     await using member = await serving({ user: 2379, isReadOnly: true, memoryBytes: limit, network: host.namespace });
