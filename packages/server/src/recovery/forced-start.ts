@@ -56,11 +56,11 @@ export async function beginForcedHistory(plan: ForceNewClusterPlan, config: Conf
 
 /** Warns and returns true if the removed voters could have acknowledged a revocation or CA rotation without this member. */
 export function warnOfMissedRevocations(
-  { others, witness }: Pick<ForceNewClusterPlan, "others" | "witness">,
+  { own, others, witness }: Pick<ForceNewClusterPlan, "own" | "others" | "witness">,
   log: Pick<Log, "warn">,
 ): boolean {
   const removed = others.filter(({ isLearner }) => !isLearner).map((): PullState => "unreachable");
-  if (!mayMissChanges(["intact", ...removed], witness !== null)) return false;
+  if (!mayMissChanges(own?.isLearner === false ? ["intact", ...removed] : removed, witness !== null)) return false;
   log.warn("--force-new-cluster loses any revocation that only the removed voters had stored", {
     advice:
       'check the list of "quorate cluster certificates", and revoke again what it lacks; a CA rotation that only they had stored is lost too',
