@@ -1,5 +1,6 @@
 /** A recovery misses a rotation of the CA, and an old voter rejoins on 1.0.0, which keeps that rotation but not its key. */
 import assert from "node:assert/strict";
+import { cpSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
@@ -11,6 +12,8 @@ import { release, withoutReleases } from "./release-builder.ts";
 const RELEASE_1_0_0 = "c7e63da5";
 const READY = /ready to serve client requests/;
 const WARNING = /CA rotation that only they had stored/;
+/** The survivor takes part in the rotation, under the ID that it keeps. */
+const FROM_COPY = "a forced start from an earlier copy";
 const skip = withoutNamespaces() || withoutReleases(RELEASE_1_0_0);
 
 const RECOVERIES: Record<string, (survivor: Machine) => Promise<void>> = {
@@ -18,11 +21,14 @@ const RECOVERIES: Record<string, (survivor: Machine) => Promise<void>> = {
     assert.match(await survivor.run("cluster rescue --yes"), WARNING);
     await survivor.serve().untilLogged(READY);
   },
-  "a forced start": async (survivor) => {
-    await survivor.serve([...survivor.flags, "--force-new-cluster"]).untilLogged(READY);
-    await survivor.untilLogged(WARNING);
-  },
+  "a forced start": force,
+  [FROM_COPY]: force,
 };
+
+async function force(survivor: Machine): Promise<void> {
+  await survivor.serve([...survivor.flags, "--force-new-cluster"]).untilLogged(READY);
+  await survivor.untilLogged(WARNING);
+}
 
 for (const [name, recover] of Object.entries(RECOVERIES)) {
   test(`the CA key survives a voter of 1.0.0 that brings a rotation which ${name} has missed`, { skip }, async (t) => {
@@ -56,9 +62,19 @@ for (const [name, recover] of Object.entries(RECOVERIES)) {
       for (const each of old) await startJoining(each).untilLogged(/this member votes now/);
       await survivor.run("cluster client dropped");
       await survivor.kill();
+      const [data, copy] = [survivor.dataDirectory, join(survivor.directory, "copy")];
+      if (name === FROM_COPY) {
+        cpSync(data, copy, { recursive: true, filter: (path) => !statSync(path).isSocket() });
+        await survivor.serve().untilLogged(READY);
+      }
       const rotate = ["cluster", "certificates", "--rotate-ca", "--drop-old-clients", "--yes"];
       await until("the CA is rotated", async () => (await old[0].type(...rotate).end()).code === 0);
       for (const each of old) await each.kill();
+      if (name === FROM_COPY) {
+        await survivor.kill();
+        rmSync(data, { recursive: true });
+        renameSync(copy, data);
+      }
       await recover(survivor);
       await survivor.run("cluster client since");
       const [dropped, since] = [await writerWith("dropped"), await writerWith("since")];

@@ -226,7 +226,8 @@ export abstract class Admission<Files extends CaFiles = CaFiles> implements Regi
   #withoutMissed(fetched: Rotation | null): Rotation | null {
     const { current, isSynced } = this.service;
     const memberIds = this.members().map(({ id }) => id);
-    return withoutMissedRotation(current.rotation, fetched, { ownCa: this.ownCa, memberIds, isSynced });
+    const receiver = { ownCa: this.ownCa, selfId: this.selfId(), memberIds, isSynced };
+    return withoutMissedRotation(current.rotation, fetched, receiver);
   }
 
   protected dialed({ id, name }: RegistryMember, presented: Presented): void {

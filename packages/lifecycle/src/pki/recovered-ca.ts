@@ -66,8 +66,9 @@ export function planCa({ own, copies, backups, old, fetched, chains, isVoterAlon
   const [baseCa = ""] = base.cas;
   const related = directories.filter((each) => isSameLineage(base, each));
   let { registry } = base;
+  const memberIds = old?.members.map(({ id }) => idText(id)) ?? [];
   // An earlier recovery may have missed a rotation, which a member of the old cluster has stored without its key.
-  const receiver = { ownCa: baseCa, memberIds: old?.members.map(({ id }) => idText(id)) ?? [], isSynced: false };
+  const receiver = { ownCa: baseCa, selfId: idText(old?.memberId ?? 0n), memberIds, isSynced: false };
   const withoutMissed = (other: Registry): RegistryParts => ({
     ...other,
     rotation: withoutMissedRotation(registry.rotation, other.rotation, receiver),

@@ -97,6 +97,7 @@ export function admitRotations(
 /** The machine that is about to merge another's state. */
 export interface Receiver {
   readonly ownCa: string;
+  readonly selfId: string;
   /** The IDs in its member list. */
   readonly memberIds: readonly string[];
   /** True if it has heard from most voters, and so knows the rotations that its cluster has inherited in a recovery. */
@@ -113,17 +114,20 @@ export interface Receiver {
 export function withoutMissedRotation(
   own: Rotation | null,
   fetched: Rotation | null,
-  { ownCa, memberIds, isSynced }: Receiver,
+  { ownCa, selfId, memberIds, isSynced }: Receiver,
 ): Rotation | null {
   const succession = successionOf(fetched, own?.rotations[ownCa]?.plan.origin.fingerprint ?? ownCa);
   if (succession === null) return fetched;
   const { issuer, earlier } = succession;
   const { rotations, recoveries, successors } = mergeRotations(own, fetched)!;
+  // A forced start from an earlier copy of the directory keeps the ID, but not the key that was reported under it.
+  const progressOf = (id: string, ca: string): number =>
+    (id === selfId ? own?.rotations : rotations)?.[ca]?.progress[id] ?? Progress.Removed;
   const isOurs = ({ fingerprint }: Ca): boolean =>
     fingerprint === ownCa ||
     !(fingerprint in rotations) ||
     hasIssued(own, fingerprint) ||
-    memberIds.some((id) => (rotations[fingerprint]!.progress[id] ?? Progress.Removed) < Progress.Removed);
+    memberIds.some((id) => progressOf(id, fingerprint) < Progress.Removed);
   if (isOurs(issuer)) return fetched;
   let replaced = issuer;
   for (const signer of earlier) {

@@ -136,7 +136,7 @@ test("a rotation whose key no member has reported is taken as evidence of a miss
   const once = stateOf({ a: { ...a!, progress: { old: Progress.Reissued, forced: Progress.Removed } } });
   const mark = { ...NO_ROTATION, recoveries: { id: "first" } };
   const outcome = (own: Rotation | null, fetched: Rotation, more = {}): [string, boolean] => {
-    const receiver = { ownCa: "first", memberIds: ["new", "forced"], isSynced: false, ...more };
+    const receiver = { ownCa: "first", selfId: "new", memberIds: ["new", "forced"], isSynced: false, ...more };
     const state = pulled(own, withoutMissedRotation(own, fetched, receiver)!);
     return [successionOf(state, "first")?.issuer.fingerprint ?? "first", missesRotation(state)];
   };
@@ -150,6 +150,10 @@ test("a rotation whose key no member has reported is taken as evidence of a miss
   }
   assert.deepEqual(outcome(mark, once, { memberIds: ["old"] }), ["a", false]);
   assert.deepEqual(outcome(stateOf(rotation("b", 1, "first", Phase.Retired)), once, { isSynced: true }), ["b", false]);
+  const self = { selfId: "old", memberIds: ["old"] };
+  const reported = marked({ a: { ...a!, phase: Phase.Trust, progress: { old: Progress.Trusts } } });
+  assert.deepEqual(outcome(mark, once, self), ["first", true]);
+  assert.deepEqual(outcome(reported, once, self), ["a", false]);
   assert.deepEqual(outcome(mark, once, { ownCa: "a" }), ["a", false]);
   assert.deepEqual(outcome(null, { ...once, recoveries: { id: "a" } }), ["a", false]);
 });
