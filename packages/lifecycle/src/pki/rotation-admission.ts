@@ -138,7 +138,8 @@ export function withoutMissedRotation(
   const ours = successionOf(own, ownCa);
   const isInUse = ours === null || [ours.issuer, ours.settled].some((ca) => ca.fingerprint === replaced.fingerprint);
   // A starting machine's member list may be stale, and a retired key's rotation is void anyway.
-  if (!isNamed && !(isSynced && isInUse)) return fetched;
+  // An observer may outlast all voters that have reported, and those that join later on 1.0.0 do not report.
+  if (!isNamed && !(isSynced && isInUse && memberIds.includes(selfId))) return fetched;
   return { ...fetched!, rotations: {}, successors: { ...successors, [issuer.fingerprint]: replaced.fingerprint } };
 }
 

@@ -150,6 +150,10 @@ test("a rotation whose key no member has reported is taken as evidence of a miss
   }
   assert.deepEqual(outcome(mark, once, { memberIds: ["old"] }), ["a", false]);
   assert.deepEqual(outcome(stateOf(rotation("b", 1, "first", Phase.Retired)), once, { isSynced: true }), ["b", false]);
+  const observer = { selfId: "observer", isSynced: true };
+  assert.deepEqual(outcome(null, once, observer), ["a", false]);
+  assert.deepEqual(outcome(mark, once, observer), ["first", true]);
+  assert.deepEqual(outcome({ ...NO_ROTATION, successors: { a: "first" } }, once, observer), ["first", true]);
   const self = { selfId: "old", memberIds: ["old"] };
   const reported = marked({ a: { ...a!, phase: Phase.Trust, progress: { old: Progress.Trusts } } });
   assert.deepEqual(outcome(mark, once, self), ["first", true]);
