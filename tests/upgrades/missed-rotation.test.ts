@@ -1,4 +1,4 @@
-/** A recovery misses a rotation of the CA, and an old voter rejoins on 1.0.0, which keeps that rotation but not its key. */
+/** A recovery misses a rotation of the CA, which an old voter that rejoined on 1.0.0 would bring without its key. */
 import assert from "node:assert/strict";
 import { cpSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -21,7 +21,6 @@ const RECOVERIES: Record<string, (survivor: Machine) => Promise<void>> = {
     assert.match(await survivor.run("cluster rescue --yes"), WARNING);
     await survivor.serve().untilLogged(READY);
   },
-  "a forced start": force,
   [FROM_COPY]: force,
 };
 
@@ -31,7 +30,7 @@ async function force(survivor: Machine): Promise<void> {
 }
 
 for (const [name, recover] of Object.entries(RECOVERIES)) {
-  test(`the CA key survives a voter of 1.0.0 that brings a rotation which ${name} has missed`, { skip }, async (t) => {
+  test(`after ${name} that has missed a rotation, 1.0.0 joins only once the CA is rotated`, { skip }, async (t) => {
     const machines = new Machines();
     t.after(() => machines.dispose());
     const [survivor, ...old] = [await machines.add(), await machines.add(), await machines.add()] as const;
@@ -81,16 +80,14 @@ for (const [name, recover] of Object.entries(RECOVERIES)) {
 
       old[0].server = [NODE, release(RELEASE_1_0_0), "serve"];
       await old[0].serve().untilExited();
-      await startJoining(old[0]).untilLogged(READY);
-      await follow(/rotation that this cluster has missed.*?(cluster remove \S+)/);
+      assert.match(await startJoining(old[0]).untilExited(), /cannot join it safely: upgrade this machine/);
+      await old[1].serve().untilExited();
+      await startJoining(old[1]).untilLogged(/this member votes now/);
       await assert.rejects(dropped.store.put("key", "", { timeout: "2s" }));
-      await old[0].untilExited();
       await follow(/has missed a rotation.*?(cluster certificates --rotate-ca)/);
+      await startJoining(old[0]).untilLogged(/this member votes now/);
       await since.verify(t);
       await follow(/has missed a rotation.*?(cluster certificates --drop-old-clients)/);
-      await untilHealthy(survivor);
-
-      await startJoining(old[0]).untilLogged(/this member votes now/);
       await untilHealthy(survivor);
     });
   });

@@ -27,8 +27,6 @@ export interface CaReport {
   readonly removedKeyHolders: readonly string[];
   /** Present if the cluster accepts the clients of a CA that was replaced by a rotation which it has missed. */
   readonly missesRotation?: true;
-  /** The IDs of the members that follow such a rotation. Absent if there are none. */
-  readonly divergedMemberIds?: readonly string[];
   /**
    * Whether this member holds each CA key that a voter needs, by the CA's fingerprint: the issuing CA's, and during a
    * rotation also the next CA's. A member that knows of its removal reports that it holds none. Absent if the member

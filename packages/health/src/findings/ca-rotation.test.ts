@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ReportedMember } from "../report.ts";
 import type { CaReport } from "../security-reports.ts";
-import { caReportOf, caRotationFindings } from "./ca-rotation.ts";
+import { caRotationFindings } from "./ca-rotation.ts";
 import { isLocalCommand } from "./finding.ts";
 
 function findingsOf(...reports: readonly Partial<CaReport>[]): string[] {
@@ -47,14 +47,4 @@ test("if every voter lacks the CA key, the advice is to copy it back instead of 
   const down = { isLearner: false, report: null } as ReportedMember;
   for (const other of [memberOf(true), memberOf(undefined), down])
     assert.equal(caRotationFindings([memberOf(false), other])[0]?.kind, "ca-key-left");
-});
-
-test("a member that follows a missed rotation is to be removed first, and its report does not speak for the cluster", () => {
-  const ca = { rotationCount: 0, phase: "none", waitingMembers: [], removedKeyHolders: [] };
-  const members = [
-    { id: "1", report: { ca: { ...ca, missesRotation: true, divergedMemberIds: ["2"] } } },
-    { id: "2", report: { ca: { ...ca, rotationCount: 1, phase: "dropped" } } },
-  ] as unknown as ReportedMember[];
-  const commands = caRotationFindings(members).map(({ clusterCommand }) => clusterCommand);
-  assert.deepEqual([commands, caReportOf(members)?.phase], [["remove 2"], "none"]);
 });

@@ -3,11 +3,6 @@ import type { ReportedMember, SelfReport } from "../report.ts";
 import type { CaReport } from "../security-reports.ts";
 import { type Finding, finding } from "./finding.ts";
 
-interface CaReporter {
-  readonly id?: string;
-  readonly report: Pick<SelfReport, "ca"> | null;
-}
-
 const ROTATE = "certificates --rotate-ca";
 
 export function caRotationFindings(members: readonly ReportedMember[]): Finding[] {
@@ -16,9 +11,6 @@ export function caRotationFindings(members: readonly ReportedMember[]): Finding[
   // The other findings recommend commands that need the key.
   const missing = keyMissingFinding(members);
   if (missing !== null) return [missing];
-  // Such a member takes no part in a new rotation, which may then lack a majority.
-  const diverged = members.filter(({ id }) => hasDiverged(id, members));
-  if (diverged.length > 0) return diverged.map(divergedFinding);
   const { phase, waitingMembers, removedKeyHolders } = report;
   if (phase === "trust" || phase === "reissue") {
     const joining = phase === "trust" ? "No machine can join until it has advanced. " : "";
@@ -53,19 +45,6 @@ export function caRotationFindings(members: readonly ReportedMember[]): Finding[
   return found;
 }
 
-function hasDiverged(id: string, members: readonly CaReporter[]): boolean {
-  return members.some(({ report }) => report?.ca?.divergedMemberIds?.includes(id));
-}
-
-function divergedFinding({ id, name }: ReportedMember): Finding {
-  const title = `${name || id} follows a CA rotation that this cluster has missed, so it rejects this cluster's clients.`;
-  return finding("ca-rotation-missed", title, {
-    memberId: id,
-    advice: "Remove it, and keep it stopped until you have rotated the CA. Then it can join again.",
-    clusterCommand: `remove ${id}`,
-  });
-}
-
 /** False also if the member is down, or does not report its keys. */
 function holdsNoKey({ report }: ReportedMember): boolean {
   const heldKeys = report?.ca?.heldKeys;
@@ -94,10 +73,11 @@ export function keyLeftFinding(names: readonly string[]): Finding {
 }
 
 /** Returns the report that is furthest ahead, because members learn of each step at slightly different times. */
-export function caReportOf(members: readonly CaReporter[]): CaReport | undefined {
+export function caReportOf(
+  members: readonly { readonly report: Pick<SelfReport, "ca"> | null }[],
+): CaReport | undefined {
   const phases = ["none", "trust", "reissue", "retired", "dropped"];
   return members
-    .filter(({ id = "" }) => !hasDiverged(id, members))
     .flatMap(({ report }) => report?.ca ?? [])
     .sort(
       (a, b) =>

@@ -35,6 +35,7 @@ const code = encodeJoinToken(invitation, authority.joinTokenSecret);
 
 const NOTHING_REVOKED: JoinRegistry = {
   unsyncedReason: () => null,
+  mayMissRotation: () => false,
   checkToken: () => null,
   checkCertificate: () => null,
   admitIssued: () => null,
@@ -98,6 +99,12 @@ test("a release without witness support is refused only by a cluster with a witn
     assert.match(await refusal(wants, { requiresWitnessSupport, supportsWitness: false }), /has a witness/);
   assert.equal((await answerTo("place", { requiresWitnessSupport })).kind, "place");
   assert.equal((await answerTo("place", { supportsWitness: false })).kind, "place");
+});
+
+test("a cluster that may have missed a rotation certifies only a machine that would discard it", async () => {
+  const registry = { mayMissRotation: () => true };
+  assert.match(await refusal("certificate", { registry }), /upgrade this machine.*--rotate-ca/);
+  assert.equal((await answerTo("certificate", { registry, asked: { discardsRotation: true } })).kind, "certificate");
 });
 
 test("a joining member receives a certificate, is added as a learner and is promoted", async () => {

@@ -50,6 +50,8 @@ export interface JoinRequest {
   readonly publicKey?: string;
   /** For "certificate": the joining member's clock, in milliseconds since 1970. */
   readonly nowMs?: number;
+  /** For "certificate": true if the machine discards a CA rotation that the cluster lacks. Release 1.0.0 does not. */
+  readonly discardsRotation?: boolean;
 }
 
 export interface ObserverRequest {
@@ -139,6 +141,8 @@ export function hostOf(member: RunningMember): JoinHost {
 export interface JoinRegistry {
   /** Says why this member does not know all revocations yet; null once it does. */
   unsyncedReason(): string | null;
+  /** True if a recovery may have missed a rotation of the issuing CA. */
+  mayMissRotation(): boolean;
   /** Checks a join token, without verifying it. Throws BadJoinToken. */
   checkToken(token: string): string | null;
   /** Checks a certificate that one of the cluster's CAs has signed, given as PEM, and records it if it passes. */
@@ -283,10 +287,19 @@ export class JoinService {
     }
   }
 
-  #certify({ code, peerUrl, publicKey = "", nowMs }: JoinRequest, known: Member | undefined): JoinAnswer {
+  #certify(
+    { code, peerUrl, publicKey = "", nowMs, discardsRotation }: JoinRequest,
+    known: Member | undefined,
+  ): JoinAnswer {
     const { authority, host, clock } = this.#options;
     if (known !== undefined && known.clientUrls.length > 0) {
       return refused(`the member of this join token has run and lost its data: ${JOIN_TOKEN_ADVICE}`);
+    }
+    // An old voter would bring that rotation without its key, and the voters would delete the only CA key for it.
+    if (discardsRotation !== true && this.#options.registry?.mayMissRotation()) {
+      return refused(
+        'a recovery of this cluster may have missed a rotation of the CA, so this release cannot join it safely: upgrade this machine to 1.1.0 or later, or run "quorate cluster certificates --rotate-ca" on a voter and create a new join token',
+      );
     }
     const offClock = nowMs === undefined ? null : clockProblem(nowMs, clock.wallMs());
     if (offClock !== null) return refused(offClock);

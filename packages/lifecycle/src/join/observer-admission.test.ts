@@ -51,7 +51,13 @@ test("an expired certificate is renewed whatever the observer's clock says, but 
 test("a revoked join token, certificate or key gets no certificate", () => {
   const rejecting = (check: "checkToken" | "checkCertificate" | "admitIssued"): ObserverAdmission => {
     const none = (): null => null;
-    const passing = { unsyncedReason: none, checkToken: none, checkCertificate: none, admitIssued: none };
+    const passing = {
+      unsyncedReason: none,
+      mayMissRotation: () => false,
+      checkToken: none,
+      checkCertificate: none,
+      admitIssued: none,
+    };
     return { ...admission, registry: { ...passing, revocationIdsOf: () => [], [check]: () => "revoked" } };
   };
   assert.equal(answerTo(token(3n), {}, rejecting("checkToken")), "revoked");

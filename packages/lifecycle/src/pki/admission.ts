@@ -12,8 +12,8 @@ import { Registry } from "./registry.ts";
 import type { RegistryCluster, RegistryDeps, RegistryMember, RegistryObserver } from "./registry-deps.ts";
 import { RegistryService } from "./registry-service.ts";
 import { RegistryRefusal } from "./revocation.ts";
-import { missedRotationOf, type Rotation, renewalVerdict } from "./rotation.ts";
-import { admitRotations, withoutMissedRotation } from "./rotation-admission.ts";
+import { missedRotationOf, renewalVerdict } from "./rotation.ts";
+import { admitRotations } from "./rotation-admission.ts";
 import { type Presented, verdictOf } from "./verdict.ts";
 
 /**
@@ -91,7 +91,7 @@ export abstract class Admission<Files extends CaFiles = CaFiles> implements Regi
       fetch: (member, request, signal) => this.fetch(member, request, signal),
       admit: (own, fetched) => ({
         ...fetched,
-        rotation: admitRotations(own.rotation, this.#withoutMissed(fetched.rotation), this.ownCa, files.crypto),
+        rotation: admitRotations(own.rotation, fetched.rotation, this.ownCa, files.crypto),
       }),
       enforce: () => this.enforce(),
       newId: files.io.newId,
@@ -213,21 +213,6 @@ export abstract class Admission<Files extends CaFiles = CaFiles> implements Regi
       this.service.record(Registry.EMPTY.with({ rotation }));
     }, throwIfBroken);
     this.#isAskingVoters = false;
-  }
-
-  /** Returns the IDs of the members that follow a rotation which this cluster has missed. */
-  divergedMemberIds(): string[] {
-    return this.members().flatMap(({ id }) => {
-      const held = this.service.heldBy(id)?.rotation ?? null;
-      return this.#withoutMissed(held) === held ? [] : id;
-    });
-  }
-
-  #withoutMissed(fetched: Rotation | null): Rotation | null {
-    const { current, isSynced } = this.service;
-    const memberIds = this.members().map(({ id }) => id);
-    const receiver = { ownCa: this.ownCa, selfId: this.selfId(), memberIds, isSynced };
-    return withoutMissedRotation(current.rotation, fetched, receiver);
   }
 
   protected dialed({ id, name }: RegistryMember, presented: Presented): void {

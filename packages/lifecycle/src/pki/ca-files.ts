@@ -208,8 +208,8 @@ export class CaFiles implements CaStore {
     const ca = this.crypto.casIn(caPem)[0]!.fingerprint;
     this.#leaveUnless({ cas: [ca], registry: Registry.EMPTY });
     const { registry } = this.lineage();
-    // A recovered cluster has missed the later rotation. If this machine kept it, it would reject that cluster's
-    // certificates, and voters of 1.0.0 would delete their CA key for one that none of them has.
+    // A recovered cluster has missed the later rotation. Its voters would learn of it from this machine, and delete
+    // their CA key for one that none of them has.
     if (latestCaOf(registry.rotation, ca) !== ca) {
       this.registry.discard();
       this.registry.spool(Registry.EMPTY.with({ ...registry, rotation: null }));

@@ -61,7 +61,6 @@ export class MemberCa {
 
   protected caReport(): CaReport {
     const status = this.admin.status();
-    const divergedMemberIds = this.#admission.divergedMemberIds();
     return {
       rotationCount: this.controller.succession?.latest.plan.generation ?? 0,
       phase: PHASES[status?.phase ?? 0] ?? "dropped",
@@ -69,7 +68,6 @@ export class MemberCa {
       removedKeyHolders: this.controller.removedHolders().map(({ id, name }) => name || id),
       heldKeys: this.controller.heldKeys(),
       ...(missesRotation(this.#admission.service.current.rotation) && { missesRotation: true }),
-      ...(divergedMemberIds.length > 0 && { divergedMemberIds }),
     };
   }
 }

@@ -9,7 +9,7 @@ import { trustOf } from "./ca-trust.ts";
 import { applyCa, type CaSources, planCa } from "./recovered-ca.ts";
 import { Registry } from "./registry.ts";
 import { encodeRegistry } from "./registry-codec.ts";
-import { missedRotationOf, NO_ROTATION, Phase, Progress, successionOf } from "./rotation.ts";
+import { missedRotationOf, NO_ROTATION, Phase, successionOf } from "./rotation.ts";
 import { signedTextOf } from "./rotation-admission.ts";
 import { clientIssuedAfter, presentedOf, verdictOf } from "./verdict.ts";
 
@@ -152,24 +152,4 @@ test("a voter that rejoins a cluster which has missed its rotation brings its re
   old.accept("{}", fakeCa("first").certificate, "token");
   const { rotation, revocations } = old.registry.read();
   assert.deepEqual([rotation, revocations], [null, [revocation]]);
-});
-
-test("a second recovery takes a rotation that the first has missed only together with its key", () => {
-  const [own, rejoined] = [machine("first"), rotated(machine("first"), A)];
-  rejoined.deleteKey();
-  recover(own, []);
-  const encoded = encodeRegistry(rejoined.registry.read());
-  const fetched = new Map([[2n, { kind: "registry", encoded, isLost: false } as const]]);
-  assert.equal(recover(own, [], { fetched, isVoterAlong: true }), "own");
-  assert.equal(recover(own, [rejoined]), "own");
-  assert.equal(recover(own, [rotated(machine("first"), A)]), A);
-});
-
-test("a member that runs on an earlier copy of its directory does not take its own later report for the key", () => {
-  const [own, rejoined] = [machine("first"), rotated(machine("first"), A)];
-  const reported = { ...rejoined.registry.read().rotation!.rotations[A]!, progress: { 1: Progress.Reissued } };
-  rejoined.registry.spool(Registry.EMPTY.with({ rotation: { ...NO_ROTATION, rotations: { [A]: reported } } }));
-  rejoined.deleteKey();
-  recover(own, []);
-  assert.equal(recover(own, [rejoined]), "own");
 });

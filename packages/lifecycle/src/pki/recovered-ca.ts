@@ -10,16 +10,15 @@
  * A recovery cannot take a rotation that only unreachable voters have stored. It leaves a mark instead, by which the
  * client certificates from before it are rejected as soon as any machine shows a newer CA (rotation.ts).
  */
-import { idText } from "@quorate/membership";
 import { type Clock, nullOnError } from "@quorate/platform";
 import type { CachedMemberList } from "../directory/member-list-cache.ts";
 import { type CaFiles, type CaState, isSameLineage } from "./ca-files.ts";
-import { Registry, type RegistryParts } from "./registry.ts";
+import { Registry } from "./registry.ts";
 import { decodeRegistry } from "./registry-codec.ts";
 import type { FetchOutcome } from "./registry-deps.ts";
 import { hasHeardMajority, knowsAllRevocations, type PullState } from "./registry-quorum.ts";
 import { missedRotationOf, missesRotation, NO_ROTATION, successionOf } from "./rotation.ts";
-import { admitRotations, withoutMissedRotation } from "./rotation-admission.ts";
+import { admitRotations } from "./rotation-admission.ts";
 
 export interface CaSources {
   /** The files of the new cluster's first member, which may not exist yet. */
@@ -65,30 +64,21 @@ export function planCa({ own, copies, backups, old, fetched, chains, isVoterAlon
   const base = [mine, ...withKey, ...directories].find(({ cas }) => cas.length > 0) ?? mine;
   const [baseCa = ""] = base.cas;
   const related = directories.filter((each) => isSameLineage(base, each));
-  let { registry } = base;
-  const memberIds = old?.members.map(({ id }) => idText(id)) ?? [];
-  // An earlier recovery may have missed a rotation, which a member of the old cluster has stored without its key.
-  const receiver = { ownCa: baseCa, selfId: idText(old?.memberId ?? 0n), memberIds, isSynced: false };
-  const withoutMissed = (other: Registry): RegistryParts => ({
-    ...other,
-    rotation: withoutMissedRotation(registry.rotation, other.rotation, receiver),
-  });
-  for (const each of related)
-    registry = registry.merge(each.keys.length > 0 ? each.registry : withoutMissed(each.registry));
+  let registry = related.reduce((all, each) => all.merge(each.registry), base.registry);
   const states = new Map<bigint | undefined, PullState>();
   const hear = (id: bigint | undefined, state: PullState): void => {
     if (states.get(id) !== "intact") states.set(id, state);
   };
   for (const { memberId, loss } of related) hear(memberId, loss === null ? "intact" : "lost");
   // An attacker with an old CA's key may respond at the address of a lost member.
-  const merged = (other: RegistryParts): Registry =>
+  const merged = (other: Registry): Registry =>
     registry.merge({ ...other, rotation: admitRotations(registry.rotation, other.rotation, baseCa, own.crypto) });
   for (const [id, outcome] of fetched) {
     if (outcome.kind === "unsupported" && !states.has(id)) hear(id, "unsupported");
     if (outcome.kind !== "registry") continue;
     const other = nullOnError(() => decodeRegistry(outcome.encoded ?? ""));
     if (other === null) continue;
-    registry = merged(withoutMissed(other));
+    registry = merged(other);
     hear(id, outcome.isLost ? "lost" : "intact");
   }
   // The files may be ahead of the registry after a crash.

@@ -121,11 +121,6 @@ export class RegistryService {
     return rejecting.length >= majorityOf(pullers.length) ? rejecting[0]!.rejection : null;
   }
 
-  /** Returns what the member `id` is known to have stored, admitted here or not; see {@link RegistryPuller.held}. */
-  heldBy(id: string): Registry | null {
-    return this.#pullers.get(id)?.held ?? null;
-  }
-
   /** Calls `listener` after each change of {@link current}, {@link stored} or {@link isSynced}. */
   onChange(listener: () => void): void {
     this.#listeners.push(listener);

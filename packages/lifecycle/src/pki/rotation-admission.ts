@@ -15,11 +15,8 @@ import {
   type Ca,
   type CaRotation,
   compareCas,
-  hasIssued,
-  mergeRotations,
   NO_ROTATION,
   Phase,
-  Progress,
   type Rotation,
   type RotationPlan,
   rotationsOf,
@@ -92,55 +89,6 @@ export function admitRotations(
     return [ca, isRival ? { ...rotation, phase: Math.min(rotation.phase, Phase.Reissue) } : rotation] as const;
   });
   return { ...fetched, rotations: Object.fromEntries(rotations) };
-}
-
-/** The machine that is about to merge another's state. */
-export interface Receiver {
-  readonly ownCa: string;
-  readonly selfId: string;
-  /** The IDs in its member list. */
-  readonly memberIds: readonly string[];
-  /** True if it has heard from most voters, and so knows the rotations that its cluster has inherited in a recovery. */
-  readonly isSynced: boolean;
-}
-
-/**
- * Returns `fetched` itself, unless its issuing CA is that of a rotation which the receiver's cluster has missed. Then it
- * returns a state with the evidence of that in place of the rotations.
- *
- * A voter that rejoins a recovered cluster on 1.0.0 keeps such a rotation, but not its key. If the voters merged it, they
- * would delete their key for one that nobody has. In the cluster's own rotations, members have reported having the key.
- */
-export function withoutMissedRotation(
-  own: Rotation | null,
-  fetched: Rotation | null,
-  { ownCa, selfId, memberIds, isSynced }: Receiver,
-): Rotation | null {
-  const succession = successionOf(fetched, own?.rotations[ownCa]?.plan.origin.fingerprint ?? ownCa);
-  if (succession === null) return fetched;
-  const { issuer, earlier } = succession;
-  const { rotations, recoveries, successors } = mergeRotations(own, fetched)!;
-  // A forced start from an earlier copy of the directory keeps the ID, but not the key that was reported under it.
-  const progressOf = (id: string, ca: string): number =>
-    (id === selfId ? own?.rotations : rotations)?.[ca]?.progress[id] ?? Progress.Removed;
-  const isOurs = ({ fingerprint }: Ca): boolean =>
-    fingerprint === ownCa ||
-    !(fingerprint in rotations) ||
-    hasIssued(own, fingerprint) ||
-    memberIds.some((id) => progressOf(id, fingerprint) < Progress.Removed);
-  if (isOurs(issuer)) return fetched;
-  let replaced = issuer;
-  for (const signer of earlier) {
-    if (!isOurs(replaced) && signer.fingerprint in rotations[replaced.fingerprint]!.crossCertificates)
-      replaced = signer;
-  }
-  const isNamed = Object.values({ ...recoveries, ...successors }).includes(replaced.fingerprint);
-  const ours = successionOf(own, ownCa);
-  const isInUse = ours === null || [ours.issuer, ours.settled].some((ca) => ca.fingerprint === replaced.fingerprint);
-  // A starting machine's member list may be stale, and a retired key's rotation is void anyway.
-  // An observer may outlast all voters that have reported, and those that join later on 1.0.0 do not report.
-  if (!isNamed && !(isSynced && isInUse && memberIds.includes(selfId))) return fetched;
-  return { ...fetched!, rotations: {}, successors: { ...successors, [issuer.fingerprint]: replaced.fingerprint } };
 }
 
 function isSigned(fingerprint: string, { plan, signature }: CaRotation, verifier: RotationVerifier): boolean {

@@ -203,8 +203,9 @@ export class RotationController {
     if (this.#missingCrossCertificate() !== null || !this.#install(true)) return;
     assert(latest.fingerprint === fingerprint, "a member reports progress only in the latest rotation");
     const isReissued = store.ownSigner() === fingerprint;
-    // A voter that has joined after the rotation reports too, which shows that the cluster has the key (rotation-admission.ts).
-    await this.recordIn(latest, { progress: { [host.id]: isReissued ? Progress.Reissued : Progress.Trusts } });
+    // Nobody waits for a member that has joined after the rotation.
+    if (latest.phase < Phase.Retired || pinsOf(latest, host.key).length > 0)
+      await this.recordIn(latest, { progress: { [host.id]: isReissued ? Progress.Reissued : Progress.Trusts } });
     if (isReissued) this.#doneWith = fingerprint;
   }
 

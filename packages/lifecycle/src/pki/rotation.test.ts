@@ -12,12 +12,11 @@ import {
   missesRotation,
   NO_ROTATION,
   Phase,
-  Progress,
   parseRotation,
   type Rotation,
   successionOf,
 } from "./rotation.ts";
-import { admitRotations, signedTextOf, withoutMissedRotation } from "./rotation-admission.ts";
+import { admitRotations, signedTextOf } from "./rotation-admission.ts";
 
 const SIGNER = fakeSigner(() => "");
 
@@ -123,41 +122,9 @@ test("a missed rotation is reported until it is learned or its old CA is dropped
   const isReportedWith = (ca: string, phase: number): boolean =>
     missesRotation(mergeRotations(missed, stateOf(rotation(ca, 1, "first", phase))));
   assert.deepEqual(
-    [isReportedWith("own", Phase.Retired), isReportedWith("own", Phase.Dropped), isReportedWith("a", Phase.Reissue)],
+    [isReportedWith("own", Phase.Retired), isReportedWith("own", Phase.Dropped), isReportedWith("a", Phase.Trust)],
     [true, false, false],
   );
-  assert.ok(isReportedWith("a", Phase.Trust), "a cluster that knows only its beginning may have missed the drop");
   const own = stateOf(rotation("own", 1, "first", Phase.Retired));
   for (const ca of ["own", "forged"]) assert.equal(missedRotationOf(own, "first", [ca, "first"]), null);
-});
-
-test("a rotation whose key no member has reported is taken as evidence of a missed one, and never issues", () => {
-  const { a } = rotation("a", 1, "first", Phase.Dropped);
-  const once = stateOf({ a: { ...a!, progress: { old: Progress.Reissued, forced: Progress.Removed } } });
-  const mark = { ...NO_ROTATION, recoveries: { id: "first" } };
-  const outcome = (own: Rotation | null, fetched: Rotation, more = {}): [string, boolean] => {
-    const receiver = { ownCa: "first", selfId: "new", memberIds: ["new", "forced"], isSynced: false, ...more };
-    const state = pulled(own, withoutMissedRotation(own, fetched, receiver)!);
-    return [successionOf(state, "first")?.issuer.fingerprint ?? "first", missesRotation(state)];
-  };
-  const marked = (rotations: Record<string, CaRotation>): Rotation => ({ ...mark, rotations });
-  for (const fetched of [once, stateOf(once.rotations, rotation("c", 2, "a", Phase.Reissue))]) {
-    assert.deepEqual(outcome(mark, fetched), ["first", true]);
-    assert.deepEqual(outcome(null, marked(fetched.rotations)), ["first", true]);
-    assert.deepEqual(outcome(null, fetched, { isSynced: true }), ["first", true]);
-    assert.deepEqual(outcome(marked(rotation("a", 1, "first", Phase.Trust)), fetched), ["first", true]);
-    assert.deepEqual(outcome(marked(rotation("b", 1, "first", Phase.Reissue)), fetched), ["b", true]);
-  }
-  assert.deepEqual(outcome(mark, once, { memberIds: ["old"] }), ["a", false]);
-  assert.deepEqual(outcome(stateOf(rotation("b", 1, "first", Phase.Retired)), once, { isSynced: true }), ["b", false]);
-  const observer = { selfId: "observer", isSynced: true };
-  assert.deepEqual(outcome(null, once, observer), ["a", false]);
-  assert.deepEqual(outcome(mark, once, observer), ["first", true]);
-  assert.deepEqual(outcome({ ...NO_ROTATION, successors: { a: "first" } }, once, observer), ["first", true]);
-  const self = { selfId: "old", memberIds: ["old"] };
-  const reported = marked({ a: { ...a!, phase: Phase.Trust, progress: { old: Progress.Trusts } } });
-  assert.deepEqual(outcome(mark, once, self), ["first", true]);
-  assert.deepEqual(outcome(reported, once, self), ["a", false]);
-  assert.deepEqual(outcome(mark, once, { ownCa: "a" }), ["a", false]);
-  assert.deepEqual(outcome(null, { ...once, recoveries: { id: "a" } }), ["a", false]);
 });

@@ -87,7 +87,7 @@ export interface Rotation {
   readonly rotations: Readonly<Record<string, CaRotation>>;
   /** By CA fingerprint, then by member ID. */
   readonly keyHolders: Readonly<Record<string, Readonly<Record<string, KeyHolder>>>>;
-  /** The CAs that a machine of another history has shown to succeed one of ours, each with that one ({@link missedRotationOf}). */
+  /** The CAs that a machine outside the cluster has shown to succeed one of ours, each with that one ({@link missedRotationOf}). */
   readonly successors?: Readonly<Record<string, string>>;
   /** A random ID for each recovery that may have missed a rotation, with the CA that it kept (recovered-ca.ts). */
   readonly recoveries?: Readonly<Record<string, string>>;
@@ -218,9 +218,9 @@ export function successionOf(state: Rotation | null, ca: string): CaSuccession |
   }
   const [latest, ...others] = valid;
   if (latest === undefined) return null;
-  const wasIssuer = ({ fingerprint, phase }: NewCa): boolean =>
+  const hasIssued = ({ fingerprint, phase }: NewCa): boolean =>
     phase >= Phase.Reissue || valid.some(({ crossCertificates }) => fingerprint in crossCertificates);
-  const earlier = [...others.filter(wasIssuer), origin];
+  const earlier = [...others.filter(hasIssued), origin];
   return { latest, earlier, issuer: latest.phase >= Phase.Reissue ? latest : earlier[0]!, settled: signers[0]! };
 }
 
@@ -279,19 +279,21 @@ export function missesRotation(state: Rotation | null): boolean {
   return replacedCasOf(state).some((ca) => !isCaDropped(state, ca));
 }
 
+/** True if a machine outside the cluster may have stored a rotation that replaces the issuing CA `ca`. */
+export function mayMissRotationOf(state: Rotation | null, ca: string): boolean {
+  return recoveryIdsOf(state, ca).length > 0 || replacedCasOf(state).includes(ca);
+}
+
 /** Returns the IDs that a new client certificate of the CA `ca` lists, to show that it was issued after the recoveries. */
 export function recoveryIdsOf(state: Rotation | null, ca: string): string[] {
   return Object.entries(state?.recoveries ?? {}).flatMap(([id, kept]) => (kept === ca ? id : []));
 }
 
-/** True if the rotation to the CA `ca` has reached {@link Phase.Reissue}. */
-export function hasIssued(state: Rotation | null, ca: string): boolean {
-  return (state?.rotations[ca]?.phase ?? 0) >= Phase.Reissue;
-}
-
 /** Returns the CAs that a missed rotation has replaced. */
 function replacedCasOf(state: Rotation | null): string[] {
-  return Object.entries(state?.successors ?? {}).flatMap(([successor, ca]) => (hasIssued(state, successor) ? [] : ca));
+  return Object.entries(state?.successors ?? {}).flatMap(([successor, ca]) =>
+    successor in state!.rotations ? [] : ca,
+  );
 }
 
 /**

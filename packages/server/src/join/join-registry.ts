@@ -3,6 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { addressBytes, addressText } from "@quorate/certificates";
 import type { JoinRegistry } from "@quorate/lifecycle/join/join-service";
 import { presentedToken, tokenIdOf } from "@quorate/lifecycle/join/join-token";
+import { mayMissRotationOf } from "@quorate/lifecycle/pki/rotation";
 import { observerIssuedAfter, type Presented } from "@quorate/lifecycle/pki/verdict";
 import type { BuiltInCa } from "../pki/built-in-ca.ts";
 import { presentedOf } from "../pki/certificate-facts.ts";
@@ -12,6 +13,7 @@ export function joinRegistryOf(registry: RegistryController, ca: BuiltInCa): Joi
   const presentedIn = (pem: string): Presented => presentedOf(new X509Certificate(pem), ca.signerOf(pem) ?? "");
   return {
     unsyncedReason: () => registry.unsynced()?.why ?? null,
+    mayMissRotation: () => mayMissRotationOf(registry.service.current.rotation, ca.issuer()),
     checkToken: (token) => registry.verdict(presentedToken(token)),
     checkCertificate: (pem) => registry.checkRenewal(presentedIn(pem)),
     admitIssued: (pem, token) => registry.admitIssued(presentedIn(pem), token === null ? null : tokenIdOf(token)),

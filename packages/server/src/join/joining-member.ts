@@ -43,7 +43,7 @@ export class JoiningMember {
     key: KeyObject = ca.memberKey(),
   ): Promise<Extract<JoinAnswer, { readonly kind: "certificate" }>> {
     const publicKey = createPublicKey(key).export({ type: "spki", format: "pem" }) as string;
-    const answer = await this.#client.ask({ ...this.#own, wants: "certificate", publicKey });
+    const answer = await this.#client.ask({ ...this.#own, wants: "certificate", publicKey, discardsRotation: true });
     if (!mayJoin(VERSIONS.etcd, [answer.version], false)) {
       throw new BootstrapError(`the cluster's version is ${answer.version}, which this release cannot join`);
     }
