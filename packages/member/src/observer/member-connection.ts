@@ -16,7 +16,7 @@ import {
 
 export interface MemberConnectionListener {
   /** Returns the Hello frame with which each stream starts. */
-  hello(): Uint8Array;
+  hello(connection: MemberConnection): Uint8Array;
   /** Handles a frame. May throw an error that {@link isMalformed} recognizes, which closes the stream. */
   received(line: MemberConnection, frame: Uint8Array): void;
   ended(line: MemberConnection): void;
@@ -41,6 +41,8 @@ export class MemberConnection {
   isBusy = false;
   /** The last term in which the member answered a ReadIndex request. */
   confirmedTerm = 0;
+  /** The end of the observer's Raft log according to this stream's Hello frame. */
+  helloIndex = 0;
   /** The monotonic time of the member's first frame on this stream. */
   sinceMs = 0;
   /** Why the last stream closed; "" while connected, and before any stream has closed. */
@@ -95,7 +97,7 @@ export class MemberConnection {
       },
       closed: (why) => this.#end(why),
     });
-    this.send(this.#listener.hello());
+    this.send(this.#listener.hello(this));
     this.flush();
   }
 

@@ -17,6 +17,7 @@ import {
   MemberListResponse,
   MemberRemoveRequest,
   MemberRemoveResponse,
+  type ObserverHello,
   PutRequest,
   PutResponse,
   RangeRequest,
@@ -430,4 +431,32 @@ test("a learner started as an observer serves the requests that other learners r
   put(cluster, learner, "v");
   assert.equal(get(cluster, learner), "v");
   assert.ok(learner.member.isLearner);
+});
+
+test("a diverged observer reports the entries that it got from the old members after it met the new history", async () => {
+  const { cluster, observer } = await observed();
+  put(cluster, observer, "old");
+  let reportedIndex = 0;
+  const observerDiverged = ({ position }: ObserverHello): void => {
+    reportedIndex = position!.index;
+  };
+  const again = await SimulatedCluster.serving(3, {}, { observerDiverged });
+  const advance = (): void => {
+    for (let i = 0; i < 80; i++) for (const each of [cluster, again]) each.advance(100);
+  };
+  const forced = again.machines.find(({ id }) => id === cluster.followers[0]!.id)!;
+  again.advance(5);
+  for (let i = 0; i < 5; i++) put(again, again.leader, "new");
+  cluster.partition(observer);
+  cluster.advance(11_000);
+  cluster.isLost = ({ from, to }) => from === forced.id || to === forced.id;
+  cluster.machines[again.machines.indexOf(forced)] = forced;
+  cluster.reconnect(observer);
+  advance();
+  assert.equal(reportedIndex, observer.member.consensus.lastEntry.index);
+  put(cluster, observer, "later");
+  for (const each of cluster.machines) if (each !== forced) observer.unreached.add(each);
+  advance();
+  assert.equal((observer.failure as { kind?: string } | null)?.kind, "ObserverDiverged");
+  assert.equal(reportedIndex, observer.member.consensus.lastEntry.index);
 });

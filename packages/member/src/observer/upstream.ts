@@ -159,7 +159,8 @@ export class Upstream implements PeerNetwork {
     this.#confirmedBytes = (options.streamLimits ?? STREAM_LIMITS).confirmedBytes;
     this.#storedIndex = deps.logStorage.lastIndex();
     this.#connectionListener = {
-      hello: () => {
+      hello: (connection) => {
+        connection.helloIndex = deps.consensus.lastEntry.index;
         const { name, advertiseClientUrls: clientUrls } = options;
         return frameOf(FrameKind.Hello, ObserverHello, {
           id: deps.observerId,
@@ -523,7 +524,15 @@ export class Upstream implements PeerNetwork {
     const hasDiverged = led.some((each) => each.hasDiverged);
     const wasRejected = this.#isRejected;
     this.#isRejected = this.#leader.id === NO_NODE && (hasDiverged || other !== undefined);
-    if (!wasRejected || !this.#isRejected) return;
+    if (!this.#isRejected) return;
+    // A member records a diverged observer's writes from its Hello frame, and the old members may have sent more since.
+    // The observer reports those by reconnecting, before it quarantines them.
+    const lastIndex = this.#deps.consensus.lastEntry.index;
+    const outdated = this.#connections.filter(
+      ({ status, helloIndex }) => status?.hasDiverged && helloIndex < lastIndex,
+    );
+    for (const connection of outdated) connection.close();
+    if (!wasRejected || outdated.length > 0) return;
     this.stop();
     if (hasDiverged)
       this.#failed(new ObserverDiverged("this observer has entries that are not in its cluster's history"));
