@@ -258,6 +258,9 @@ export interface UnmergedWrites extends RescuePoint {
    * Set after a split brain (`cause` is "split"), in which a reinstalled machine ran a cluster of its own: the time at
    * which the machine left that cluster to rejoin this one. If the same machine causes several split brains, this time
    * tells them apart. The cluster ID does not, because with etcd's flags the machine bootstraps the same ID each time.
+   *
+   * After --force-new-cluster it is the time of that start. Without it, a member of release 1.0.0 would combine the
+   * records of two forced starts, and one dismissal would close both.
    */
   readonly leftAtMs?: number;
   /**
@@ -267,7 +270,7 @@ export interface UnmergedWrites extends RescuePoint {
    */
   readonly forRoot?: { readonly directory: string };
   readonly peerUrl: string;
-  /** The hexadecimal ID of the member or observer at `peerUrl`, if `cause` is "force". Release 1.0.0 records none. */
+  /** The hexadecimal ID of the member or observer at `peerUrl`, after a forced start. Release 1.0.0 records none. */
   readonly holderId?: string;
   /** Present if the old member's certificate was revoked or expired, so that the record is only its claim. */
   readonly isUnverified?: true;

@@ -46,7 +46,7 @@ export interface DismissUnmergedRequest {
    */
   readonly peerUrl: string;
   /**
-   * Selects one split-brain incident, by the time at which it was resolved. Only the warning about the writes lost in
+   * Selects one split brain or forced start, by the time in its record. Only the warning about the writes lost in
    * that incident is dismissed. 0 selects all incidents.
    */
   readonly leftAtMs: number;

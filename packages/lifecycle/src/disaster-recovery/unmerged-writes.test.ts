@@ -182,3 +182,29 @@ test("each forced start that leaves a machine out has its own record, which only
   const again = recordOf("2", 0);
   assert.deepEqual(closedBy(2n, withRecord(known, again)), [first, again]);
 });
+
+test("a directory that a forced start has left out closes no record of the rescue that followed", () => {
+  const fork = { keptIds: ["6"], removedIds: ["2"], upTo: { term: 1, index: 50 }, shared: 40, authVersion: 6 };
+  const known = withCaller([], { ...LINEAGE, fork }, { ...CALLER, memberId: "6" });
+  const closedBy = (id: bigint) => {
+    const members = [{ id, name: "", peerUrls: [CALLER.peerUrl], clientUrls: [], isLearner: false }];
+    return recordsOfCopy(known, { clusterId: 0xc1n, memberId: id, members }, ["1"], { term: 9, index: 2000 });
+  };
+  assert.deepEqual([closedBy(2n).length, closedBy(6n).length], [0, 1]);
+});
+
+test("the records of two forced starts differ in a field by which release 1.0.0 tells records apart", () => {
+  const fork = {
+    formerId: "c1",
+    removedIds: [],
+    removedUrls: [],
+    upTo: LINEAGE.upTo,
+    uncommittedCount: 0,
+    authVersion: 6,
+  };
+  const leftAtMsOf = (atMs: number) => {
+    const own = viewOf({ id: `f${atMs}`, by: "force", atMs, formerUrls: [], unusedAtRevision: 100, fork });
+    return unmergedOfRival(own, viewOf(bootstrapHistory(0xc1n)), CALLER)!.leftAtMs;
+  };
+  assert.deepEqual([1, 2].map(leftAtMsOf), [1, 2]);
+});

@@ -130,7 +130,9 @@ export function withCaller(
   assert(shared <= rescued && rescued < first, "a rescue only adds revisions");
   const isOfRescued = fork === undefined || fork.keptIds.includes(caller.memberId ?? "");
   const record = isOfRescued ? writesBeyond(point, caller) : writesBeyondFork(point, fork, caller);
-  return record === null ? known : withRecord(known, record);
+  if (record === null) return known;
+  // Both sides of a fork have the old cluster's ID, so only the holder's ID identifies its data directory.
+  return withRecord(known, fork && caller.memberId ? { ...record, holderId: caller.memberId } : record);
 }
 
 function writesBeyondFork(point: RescuePoint, fork: RescuedFork, caller: OldCaller): UnmergedWrites | null {
@@ -173,7 +175,7 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
   const rescue = { shared, rescued, first: rescued + 1, sharedAuthVersion: fork.authVersion };
   const upTo = isSibling || !isRelated ? { term: 0, index: 0 } : fork.upTo;
   const record = writesBeyond({ clusterId, upTo, rescue }, caller);
-  return forced(record, caller);
+  return forced(record && { ...record, leftAtMs: own.history!.atMs }, caller);
 }
 
 function forced(record: UnmergedWrites | null, { memberId }: OldCaller): UnmergedWrites | null {
@@ -276,11 +278,11 @@ export function recordsOfCopy(
   forkedAt?: LogEnd,
 ): UnmergedWrites[] {
   const records = known.filter((each) => each.clusterId === idText(clusterId));
-  if (records.every(({ cause }) => cause !== "force")) return records;
+  if (records.every(({ cause, holderId }) => cause !== "force" && holderId === undefined)) return records;
   if (currentIds.includes(idText(memberId))) return [];
   const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls;
   const isAt = (a: LogEnd | undefined, b: LogEnd): boolean => a !== undefined && compareLogEnds(a, b) === 0;
-  // A record of a rescue, or of release 1.0.0, has only a URL. A directory from the forced side of the fork may have
+  // A record without `holderId`, as of 1.0.0, has only a URL. A directory from the forced side of the fork may have
   // that URL too, if its machine rejoined. No member list has an observer's URL, so the end of its Raft log must match.
   const mayBeOwn = ({ holderId, peerUrl, upTo, lastEntry: end }: UnmergedWrites): boolean =>
     peerUrls ? holderId === undefined && peerUrls.includes(peerUrl) && !isAt(forkedAt, upTo) : isAt(lastEntry, end);
