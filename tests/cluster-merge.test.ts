@@ -294,3 +294,23 @@ test("a machine that two forced starts have left out is named until the writes o
     assert.match(await said("ctl get --from-key first", at(c)), /^first\nhere\nsecond\nhere/);
     assert.doesNotMatch(await said("cluster status", at(c)), /cluster merge/);
   }));
+
+test("the advised merge finds the writes that a rescue has left out, after their machine has rejoined", () =>
+  withCluster({ size: 3 }, async (cluster) => {
+    const [a, b, c] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+    await c.end("SIGTERM");
+    await untilSaid(/^OK/, "put only here", at(a));
+    await Promise.all([a, b].map((each) => each.end("SIGTERM")));
+    assert.match(await said("cluster rescue --yes", dataOf(c)), /The data is ready/);
+    await c.start();
+    await c.untilHealthy();
+    await a.start();
+    await a.ended();
+    cpSync(join(a.directory, "data"), join(a.directory, "old"), { recursive: true });
+    await cluster.addAgain(a);
+    await a.untilHealthy();
+    cpSync(join(a.directory, "old"), join(a.directory, "data/aside/old"), { recursive: true });
+    assert.match(await said("cluster merge --yes", dataOf(c), at(c)), /takes part in the cluster: run this on/);
+    assert.match(await said("cluster merge --yes", dataOf(a), at(c)), /Done: 1 change applied/);
+    assert.doesNotMatch(await said("cluster status", at(c)), /cluster merge/);
+  }));

@@ -171,10 +171,12 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
       // An observer moves the old cluster's files aside by itself, and a member does so when it rejoins.
       for (const each of recoveryTarget.quarantines) {
         const isObservers = /-observer-(superseded|diverged)/.test(each);
-        const records = target.records.filter(({ holderId }) => isObservers || (takesPart && holderId !== undefined));
+        const records = target.records.filter((record) => isObservers || (takesPart && identifiesCopy(record)));
         if (records.length === 0) continue;
         const copy = await orSkip(`${each} is left out, because it cannot be read`, () => recoveryTarget.read(each));
-        if (copy?.roster && recordsOfCopy(records, copy.roster, [], copy.lastEntry).length > 0)
+        if (!copy?.roster) continue;
+        const own = recordsOfCopy(records, copy.roster, [], copy.lastEntry);
+        if (own.some((record) => coverageOf(copy.lastEntry, record) !== "none"))
           return await mergeFrom(copy, context, target, values);
       }
       if (!existsSync(`${source}/member`)) return finishWithoutWork(target, "no member's data directory is here");
@@ -187,6 +189,11 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
   } finally {
     context.recoveryTarget.close();
   }
+}
+
+/** True if the record's IDs suffice to find its data directory. A forced start or a split may reuse a cluster ID. */
+function identifiesCopy({ cause, holderId }: UnmergedWrites): boolean {
+  return holderId !== undefined || (cause !== "force" && cause !== "split");
 }
 
 async function mergeFrom(
