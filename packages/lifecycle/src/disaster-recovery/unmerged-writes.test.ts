@@ -208,3 +208,11 @@ test("the records of two forced starts differ in a field by which release 1.0.0 
   };
   assert.deepEqual([1, 2].map(leftAtMsOf), [1, 2]);
 });
+
+test("a directory that was forced after it was left out closes no other member's record", () => {
+  const fork = { ...CALLER, cause: "force", upTo: LINEAGE.upTo, rescue: revisions } as const;
+  const known = ["2", "3"].map((holderId) => ({ ...fork, holderId }));
+  const closedIfForkedAt = (index: number) =>
+    recordsOfCopy(known, { clusterId: 0xc1n, memberId: 2n, members: [] }, [], undefined, { term: 2, index });
+  assert.deepEqual([closedIfForkedAt(50), closedIfForkedAt(120)], [known, [known[0]]]);
+});
