@@ -24,7 +24,7 @@ const THREE: OwnCluster = {
   clusterId: 0xan,
   memberId: 2n,
   members: [1, 2, 3].map((n) => memberOf(n)),
-  isRemoved: (id) => id === 4n,
+  removedIds: [4n],
   isLeader: true,
   revision: 9,
   lineage: null,
@@ -126,15 +126,16 @@ property(
 );
 
 test("only a leader reports a caller with its cluster ID, and only one that has never been its member", () => {
-  const isReported = (caller: Partial<CallerSummary>, isLeader = true): boolean => {
-    const { detector } = new Side({ ...THREE, isLeader });
+  const isReported = (caller: Partial<CallerSummary>, own: Partial<OwnCluster> = {}): boolean => {
+    const { detector } = new Side({ ...THREE, ...own });
     detector.answer({ ...CALLER, ...caller });
     return detector.foreignClusters.length > 0;
   };
   const peerUrl = "https://m5:2380";
   assert.ok(isReported({ memberId: "5" }));
-  assert.ok(isReported({ peerUrl }), "release 1.0.0 sends no member ID");
-  assert.ok(!isReported({ memberId: "5" }, false));
+  assert.ok(isReported({ peerUrl }, { removedIds: [] }), "release 1.0.0 sends no member ID");
+  assert.ok(!isReported({ peerUrl }), "removed, and runs release 1.0.0");
+  assert.ok(!isReported({ memberId: "5" }, { isLeader: false }));
   assert.ok(!isReported({ memberId: "4" }), "removed");
   assert.ok(!isReported({ memberId: "3", peerUrl }), "moved");
   assert.equal(callerSummaryIn(JSON.stringify({ ...CALLER, memberId: "x" })), null);

@@ -58,7 +58,7 @@ export interface OwnCluster {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly members: readonly Member[];
-  readonly isRemoved: (id: bigint) => boolean;
+  readonly removedIds: readonly bigint[];
   readonly isLeader: boolean;
   readonly revision: number;
   readonly lineage: Pick<Lineage, "replaces" | "successors"> | null;
@@ -180,8 +180,10 @@ export class SplitDetector {
     }
     // A restore may not know which cluster it replaces, and no caller may make a recovered cluster look reinstalled.
     if (!hasSameId) return { ...other, ...(own.lineage && { lineage: "predecessor" }) };
+    // A removed member calls until it exits, and cannot be recognized if it sends no ID.
+    const mayBeRemoved = id === null ? own.removedIds.length > 0 : own.removedIds.includes(id);
     // A follower may not have heard of a new member yet.
-    const isUnknown = own.isLeader && listed === undefined && (id === null || !own.isRemoved(id));
+    const isUnknown = own.isLeader && listed === undefined && !mayBeRemoved;
     return isUnknown ? { ...other, isUnknownMember: true } : null;
   }
 
@@ -228,7 +230,7 @@ export function ownClusterOf({
   return {
     ...ids,
     members: membership.members(),
-    isRemoved: (each) => membership.isRemoved(each),
+    removedIds: membership.removedIds(),
     isLeader: consensus.isLeader,
     revision: store.revision,
     lineage: lineageOf(state),
