@@ -216,3 +216,13 @@ test("a directory that was forced after it was left out closes no other member's
     recordsOfCopy(known, { clusterId: 0xc1n, memberId: 2n, members: [] }, [], undefined, { term: 2, index });
   assert.deepEqual([closedIfForkedAt(50), closedIfForkedAt(120)], [known, [known[0]]]);
 });
+
+test("a directory that was forced after a rescue left it out closes no record of writes that it lacks", () => {
+  const recordOf = (peerUrl: string, index: number) =>
+    withCaller([], LINEAGE, { ...CALLER, peerUrl, lastEntry: { term: 2, index } })[0]!;
+  const [own, ahead, behind] = [recordOf("a", 200), recordOf("b", 150), recordOf("c", 120)];
+  const members = [{ id: 2n, name: "", peerUrls: ["a"], clientUrls: [], isLearner: false }];
+  const closedIfForkedAt = (index: number) =>
+    recordsOfCopy([own, ahead, behind], { clusterId: 0xc1n, memberId: 2n, members }, [], undefined, { term: 2, index });
+  assert.deepEqual([100, LINEAGE.upTo.index, 120].map(closedIfForkedAt), [[own], [own], [own, behind]]);
+});

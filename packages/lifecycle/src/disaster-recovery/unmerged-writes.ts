@@ -278,10 +278,16 @@ export function recordsOfCopy(
   forkedAt?: LogEnd,
 ): UnmergedWrites[] {
   const records = known.filter((each) => each.clusterId === idText(clusterId));
-  if (records.every(({ cause, holderId }) => cause !== "force" && holderId === undefined)) return records;
-  if (currentIds.includes(idText(memberId))) return [];
   const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls;
   const isAt = (a: LogEnd | undefined, b: LogEnd): boolean => a !== undefined && compareLogEnds(a, b) === 0;
+  // A directory that was forced after a rescue left it out has the other old members' writes only up to its fork.
+  const mayHold = ({ cause, peerUrl, lastEntry: end }: UnmergedWrites): boolean => {
+    if (cause !== undefined || forkedAt === undefined) return true;
+    return compareLogEnds(end, forkedAt) <= 0 || (peerUrls?.includes(peerUrl) ?? isAt(lastEntry, end));
+  };
+  if (records.every(({ cause, holderId }) => cause !== "force" && holderId === undefined))
+    return records.filter(mayHold);
+  if (currentIds.includes(idText(memberId))) return [];
   // A record without `holderId`, as of 1.0.0, has only a URL. A directory from the forced side of the fork may have
   // that URL too, if its machine rejoined. No member list has an observer's URL, so the end of its Raft log must match.
   const mayBeOwn = ({ holderId, peerUrl, upTo, lastEntry: end }: UnmergedWrites): boolean =>
