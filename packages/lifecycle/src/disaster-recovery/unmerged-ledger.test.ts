@@ -70,3 +70,11 @@ test("claims under invented cluster IDs leave room for an old member whose certi
     ledger = withOpen(ledger, { ...real, clusterId: `f${id}`, cause: "secondRecovery" });
   assert.deepEqual(withOpen(ledger, real).open.at(-1), real);
 });
+
+test("writes that were dismissed on 1.0.0, which records no time of a forced start, stay dismissed", () => {
+  const untimed = { ...RECORD, cause: "force" } as const;
+  const timed = { ...untimed, leftAtMs: 1 };
+  assert.deepEqual(withOpen(dismissing(untimed), timed).open, []);
+  assert.equal(withOpen(dismissing(untimed), { ...timed, upTo: { term: 2, index: 111 } }).open.length, 1);
+  assert.equal(withOpen(dismissing(timed), { ...timed, leftAtMs: 2 }).open.length, 1);
+});

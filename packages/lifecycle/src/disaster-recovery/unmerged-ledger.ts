@@ -80,7 +80,9 @@ function withDismissed({ open, dismissed }: Ledger, record: UnmergedWrites): Led
  * that an old member holds and this cluster lacks.
  */
 function covers(dismissed: UnmergedWrites, record: UnmergedWrites): boolean {
-  if (!isSameBranch(dismissed, record)) return false;
+  // Release 1.0.0 does not record the time of a forced start.
+  const leftAtMs = dismissed.leftAtMs ?? (record.cause === "force" ? record.leftAtMs : undefined);
+  if (!isSameBranch({ ...dismissed, ...(leftAtMs !== undefined && { leftAtMs }) }, record)) return false;
   const order = compareLogEnds(record.lastEntry, dismissed.lastEntry);
   // A shorter Raft log is normally covered by the dismissal of a longer one. But index 0 means that the old member has
   // no Raft log in common with this cluster. A shorter log may then hold different writes, so require an exact match.
