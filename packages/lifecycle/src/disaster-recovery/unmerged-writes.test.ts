@@ -212,9 +212,12 @@ test("the records of two forced starts differ in a field by which release 1.0.0 
 test("a directory that was forced after it was left out closes no other member's record", () => {
   const fork = { ...CALLER, cause: "force", upTo: LINEAGE.upTo, rescue: revisions } as const;
   const known = ["2", "3"].map((holderId) => ({ ...fork, holderId }));
-  const closedIfForkedAt = (index: number) =>
-    recordsOfCopy(known, { clusterId: 0xc1n, memberId: 2n, members: [] }, [], undefined, { term: 2, index });
-  assert.deepEqual([closedIfForkedAt(50), closedIfForkedAt(120)], [known, [known[0]]]);
+  const closedIfListing = (index: number, ...ids: bigint[]) => {
+    const copy = { clusterId: 0xc1n, memberId: 2n, members: ids.map((id) => ({ id, peerUrls: [] })) };
+    return recordsOfCopy(known, copy as never, [], undefined, { term: 2, index });
+  };
+  for (const index of [50, 120]) assert.deepEqual(closedIfListing(index, 2n), [known[0]]);
+  assert.deepEqual(closedIfListing(50, 2n, 3n), known);
 });
 
 test("a directory that was forced after a rescue left it out closes no record of writes that it lacks", () => {

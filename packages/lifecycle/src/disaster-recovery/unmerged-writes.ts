@@ -295,9 +295,15 @@ export function recordsOfCopy(
   const named = records.filter(({ holderId }) => holderId === idText(memberId));
   const own = named.length > 0 ? named : records.filter(mayBeOwn).slice(0, 1);
   // Index 0 means that this directory has no Raft log in common with the running cluster. It is then unknown whether
-  // the directory also contains the other old members' writes. The same holds if it has had a forced start of its own.
-  if (own.some(({ upTo }) => upTo.index === 0 || (forkedAt && compareLogEnds(forkedAt, upTo) >= 0))) return own;
-  return records.filter((each) => own.some(({ upTo }) => isAt(upTo, each.upTo)));
+  // the directory also contains the other old members' writes.
+  if (own.some(({ upTo }) => upTo.index === 0)) return own;
+  // A directory that has had a forced start shares its history only with the members that it still lists.
+  const isPeer = (each: UnmergedWrites): boolean => {
+    if (forkedAt === undefined || own.includes(each)) return true;
+    if (each.holderId === undefined) return compareLogEnds(forkedAt, each.upTo) < 0;
+    return members.some(({ id }) => idText(id) === each.holderId);
+  };
+  return records.filter((each) => isPeer(each) && own.some(({ upTo }) => isAt(upTo, each.upTo)));
 }
 
 /**
