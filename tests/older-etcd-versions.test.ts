@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { mkdtempSync, readdirSync, renameSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
@@ -107,6 +107,12 @@ class Seat {
     const { code, stdout, stderr } = await runQuorate(["utl", "export-etcd", "--in-place", this.data]);
     assert.equal(code, 0, stderr);
     return /start etcd (\S+) on it/.exec(stdout)?.[1];
+  }
+
+  async exportedStorageVersion(): Promise<string | undefined> {
+    const database = join(this.data, "member/snap/db");
+    const { stdout } = await runQuorate(["utl", "snapshot", "status", database, "-w", "fields"]);
+    return /^"Version" : (.*)$/m.exec(stdout)?.[1];
   }
 
   /** Returns the log of a conversion that must be refused without changing a file. */
@@ -330,6 +336,28 @@ describe("a migration", { concurrency: 2 }, () => {
     ["3.5", "etcd-3.5.36", ""],
     ["3.6", "etcd-3.6.17", "3.6.0"],
   ] as const) {
+    test(`from ${etcd} can be undone before the first start, with the same storage version`, {
+      skip: without(etcd, "etcd-3.6.17"),
+    }, async (context) => {
+      const m1 = await Seat.make(context, "m1");
+      await m1.start(etcd);
+      await m1.put("before");
+      await until("the versions are decided", async () => {
+        const versions = await (await fetch(`http://${m1.endpoint}/version`)).text();
+        return (
+          versions.includes(`"etcdcluster":"${version}.0"`) && (await m1.status()).storageVersion === storageVersion
+        );
+      });
+      await m1.stop("SIGTERM");
+      const original = join(m1.directory, "original");
+      renameSync(m1.data, original);
+      assert.equal((await runQuorate(["utl", "import-etcd", original, "--data-dir", m1.data])).code, 0);
+      assert.equal(await m1.exportInPlace(), version);
+      assert.equal(await m1.exportedStorageVersion(), storageVersion);
+      await m1.start(version === "3.5" ? "etcd-3.6.17" : etcd);
+      await m1.has("before");
+    });
+
     test(`can be undone while a member of ${etcd} remains, and the export names its version`, {
       skip: without(etcd, "etcd-3.6.17"),
     }, async (context) => {
@@ -343,15 +371,7 @@ describe("a migration", { concurrency: 2 }, () => {
       await m2.put("mixed");
       assert.equal(await m2.exportInPlace(), version);
       // etcd 3.4 and 3.5 ignore a newer storage version, but keep it, and the upgrade to 3.6 then fails.
-      const { stdout } = await runQuorate([
-        "utl",
-        "snapshot",
-        "status",
-        join(m2.data, "member/snap/db"),
-        "-w",
-        "fields",
-      ]);
-      assert.match(stdout, new RegExp(`^"Version" : ${storageVersion}$`, "m"));
+      assert.equal(await m2.exportedStorageVersion(), storageVersion);
       await m2.start(etcd);
       await m2.has("mixed");
       if (version !== "3.5") return;
