@@ -71,7 +71,9 @@ jobs:
         run: |
           tag=$GITHUB_REF_NAME
           # A rerun continues the draft of a failed run, and never changes a published release.
-          if ! is_draft=$(gh release view "$tag" --json isDraft --jq .isDraft); then
+          if ! is_draft=$(gh release view "$tag" --json isDraft --jq .isDraft 2>error); then
+            # After any other error, the release may be published.
+            grep "release not found" error || { cat error >&2; exit 1; }
             gh release create "$tag" --draft --verify-tag --title "Quorate ${tag#v}"
           elif [ "$is_draft" != true ]; then
             echo "$tag is published already" >&2

@@ -8,10 +8,10 @@ import { test } from "node:test";
 import { parse } from "yaml";
 import { ROOT, withoutTools } from "./harness.ts";
 
-/** Keeps a release in the files `is-draft` and `assets/`. FAULT makes an upload fail, or lose a file silently. */
+/** Keeps a release in the files `is-draft` and `assets/`. FAULT fails a query or an upload, or loses a file silently. */
 const GH = `#!/bin/sh -e
 case $2 in
-  view) cat is-draft ;;
+  view) [ "$FAULT" != unanswered ]; cat is-draft 2>/dev/null || { echo "release not found" >&2; exit 1; } ;;
   create) case " $* " in *" --draft "*) echo true ;; *) echo false ;; esac >is-draft ;;
   upload) [ "$FAULT" != fails ]; mkdir -p assets; cp release/* assets; [ "$FAULT" != loses ] || rm assets/a ;;
   download) rm -rf "$5"; cp -r assets "$5" ;;
@@ -45,5 +45,6 @@ test("a release stays a draft until every file is uploaded, and is not changed a
   assert.deepEqual(publish(""), [true, false]);
   writeFileSync(join(directory, "release/a"), "rebuilt");
   assert.deepEqual(publish(""), [false, false]);
+  assert.deepEqual(publish("unanswered"), [false, false]);
   assert.equal(readFileSync(join(directory, "assets/a"), "utf8"), "a");
 });
