@@ -82,7 +82,12 @@ EOF
     else
       [ -n "$prefix${HOME-}" ] || fail "HOME is not set; give --prefix DIRECTORY"
       prefix=${prefix:-$HOME/.local}
-      case $prefix in /*) ;; *) prefix=$PWD/$prefix ;; esac
+      case $prefix in
+        /*) ;;
+        # A shell does not expand the tilde in --prefix=~/tools.
+        \~ | \~/*) prefix=${HOME:?}${prefix#?} ;;
+        *) prefix=$PWD/$prefix ;;
+      esac
       parent=${prefix%/}/lib bin=${prefix%/}/bin
     fi
     current=$parent/quorate

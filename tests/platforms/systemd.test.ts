@@ -290,9 +290,9 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       machine.run("sudo systemctl enable --now quorate; quorate put from archive; sudo quorate cluster invite");
       const [pid, dynamicId] = [property(machine, "MainPID"), property(machine, "UID")];
 
-      const [install, ...rest] = SWITCH.trim().split("\n");
-      machine.run(INSTALL.replace(/ && .*/, ""));
-      const advice = machine.run(install!).match(/(?<=^ +)sudo .*/gm);
+      const [aptGet, ...rest] = SWITCH.trim().split("\n");
+      const install = INSTALL.replace(/ && .*/, "") + aptGet;
+      const advice = machine.run(install).match(/(?<=^ +)sudo .*/gm);
       assert.deepEqual(advice, rest.slice(0, 3));
       machine.run(`sudo apt-get remove -y quorate; ${install}`);
       assert.deepEqual([property(machine, "MainPID"), stateOf(machine)], [pid, "active, enabled"]);

@@ -1,0 +1,83 @@
+/** Steps of the guides and of install.sh when something is amiss. tests/platforms runs them with the real programs. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { VERSION } from "../packaging/publication.ts";
+
+const ROOT = join(import.meta.dirname, "..");
+
+/** Returns the guide's code block that contains `text`. */
+function block(guide: string, text: string): string {
+  const blocks = readFileSync(join(ROOT, "docs/guides", guide), "utf8").matchAll(/^ *```\w*\n(.*?)^ *```$/gms);
+  return [...blocks].find(([, each]) => each!.includes(text))![1]!;
+}
+
+/** Runs the lines in an empty directory, and returns their output. Like a terminal, it continues after a failure. */
+function paste(...lines: readonly string[]): string {
+  const cwd = mkdtempSync(join(tmpdir(), "quorate-steps-"));
+  try {
+    return spawnSync("sh", ["-c", lines.join("\n")], { cwd, encoding: "utf8" }).stdout;
+  } finally {
+    rmSync(cwd, { recursive: true });
+  }
+}
+
+describe("an installation step", { skip: process.platform !== "linux" && "it needs Linux" }, () => {
+  const NO_DOWNLOAD = "curl() { :; }";
+
+  it("keeps kubeadm's manifest if the swap is repeated while the member is stopped", () => {
+    const steps = ["mv manifests/etcd.yaml", "image: registry.example.com"].map((text) =>
+      block("kubeadm.md", text).replace("/etc/kubernetes", "."),
+    );
+    const output = paste("mkdir manifests; echo pod >manifests/etcd.yaml", ...steps, "cat etcd.yaml; ls manifests");
+    assert.equal(output, "pod\n");
+  });
+
+  it("installs only the .deb that it has verified", () => {
+    const output = paste(
+      `${NO_DOWNLOAD}; dpkg() { echo amd64; }; sudo() { echo "$@"; }`,
+      "touch quorate_1_amd64.deb quorate_2_amd64.deb; sha256sum quorate_1_amd64.deb >SHA256SUMS",
+      block("deploy.md", "dpkg --print-architecture"),
+      block("deploy.md", "--force-confold"),
+    );
+    assert.deepEqual(output.match(/\.\/quorate_\S+/g), ["./quorate_1_amd64.deb", "./quorate_1_amd64.deb"]);
+  });
+
+  it("loads the image only if it matches its checksum", () => {
+    const file = `quorate-${VERSION}-image.oci.tar`;
+    const load = (damage: string): string =>
+      paste(
+        `${NO_DOWNLOAD}; docker() { echo loaded-amd64; }`,
+        `touch ${file}; sha256sum ${file} >SHA256SUMS; printf '${damage}' >>${file}`,
+        block("deploy.md", "docker load"),
+        'echo "$IMAGE"',
+      );
+    assert.match(load(""), /loaded/);
+    assert.doesNotMatch(load("damage"), /loaded/);
+  });
+
+  it("follows redirects, by which GitHub serves the files of a release", () => {
+    const downloads = readFileSync(join(ROOT, "docs/guides/deploy.md"), "utf8").match(/^curl .*\$RELEASE.*/gm)!;
+    for (const download of downloads) assert.match(download, /^curl -\w*L/);
+  });
+
+  it("names the unit's data directory in the example of a configuration file", () => {
+    const unit = readFileSync(join(ROOT, "packaging/quorate.service"), "utf8");
+    assert.equal(
+      /^data-dir: (.*)/m.exec(block("deploy.md", "# quorate.yaml"))![1],
+      /ETCD_DATA_DIR=(.*)/.exec(unit)![1],
+    );
+  });
+
+  it("takes --prefix=~/tools for a path in the home directory", () => {
+    const output = paste(
+      `${NO_DOWNLOAD}; getconf() { echo glibc 2.36; }; HOME=$PWD/home`,
+      `(set -- --from=http://release.invalid --prefix=~/tools; . '${ROOT}/packaging/install.sh')`,
+      "echo */tools",
+    );
+    assert.equal(output, "home/tools\n");
+  });
+});
