@@ -162,6 +162,9 @@ describe("the arm64 archive", { skip }, () => {
     await write("arm64/SIGTERM");
     calls.close();
     assert.equal(await server!.kill("SIGTERM"), "SIGTERM");
+    await serve("x64");
+    await verify();
+    await kill();
     await serve("arm64");
     await write("arm64/SIGKILL");
     await kill();

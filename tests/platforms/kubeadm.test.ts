@@ -329,7 +329,9 @@ describe("a running cluster of etcd", { skip, timeout: TIMEOUT_MS }, () => {
     await type(cluster.first, enable!);
     await typeUntil(cluster.first, status!, (table) => table.match(/│ +3\.7\.\d+ │ +3\.6\.0 │/g)?.length === 3);
     const convert = block("export-etcd");
-    assert.notEqual((await cluster.first.run(convert)).code, 0, "a running member's directory is not converted");
+    const refused = await cluster.first.run(convert);
+    assert.notEqual(refused.code, 0);
+    assert.match(refused.stdout + refused.stderr, /cannot lock directory .* it is in use/);
     for (const node of cluster.nodes) {
       await type(node, block("mv manifests/etcd.yaml"));
       await typeUntil(node, convert);
