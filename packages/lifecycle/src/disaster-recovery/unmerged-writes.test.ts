@@ -150,7 +150,11 @@ test("after --force-new-cluster, a merge closes only the records of holders that
   const removed = { clusterId: 0xc1n, memberId: 6n, members: [{ id: 6n, peerUrls: [urlOf(2)] }] } as never;
   const { upTo } = known.find(({ peerUrl }) => peerUrl === urlOf(2))!;
   assert.deepEqual(recordsOfCopy(known, removed, ["1"], later, upTo), [], "and has been removed since");
-  assert.equal(recordsOfCopy(known, removed, ["1"], later, { term: 1, index: 1 }).length, 2, "an earlier fork");
+  const early = { term: 1, index: 1 };
+  const members = [2, 3].map((at) => ({ id: BigInt(at + 4), peerUrls: [urlOf(at)] }));
+  const withPeer = { clusterId: 0xc1n, memberId: 6n, members } as never;
+  assert.equal(recordsOfCopy(known, withPeer, ["1"], later, early).length, 2, "an earlier fork");
+  assert.equal(recordsOfCopy(known, removed, ["1"], later, early).length, 1, "a lagging member's own fork");
   assert.deepEqual(withoutMerged(known, dismissalOf(known[2]!, 900)), known.toSpliced(2, 1));
 });
 

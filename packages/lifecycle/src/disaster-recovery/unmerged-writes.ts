@@ -300,7 +300,8 @@ export function recordsOfCopy(
   // A directory that has had a forced start shares its history only with the members that it still lists.
   const isPeer = (each: UnmergedWrites): boolean => {
     if (forkedAt === undefined || own.includes(each)) return true;
-    if (each.holderId === undefined) return compareLogEnds(forkedAt, each.upTo) < 0;
+    if (each.holderId === undefined)
+      return compareLogEnds(forkedAt, each.upTo) < 0 && members.some(({ peerUrls }) => peerUrls.includes(each.peerUrl));
     return members.some(({ id }) => idText(id) === each.holderId);
   };
   return records.filter((each) => isPeer(each) && own.some(({ upTo }) => isAt(upTo, each.upTo)));

@@ -175,7 +175,7 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
         if (records.length === 0) continue;
         const copy = await orSkip(`${each} is left out, because it cannot be read`, () => recoveryTarget.read(each));
         if (!copy?.roster) continue;
-        const own = recordsOfCopy(records, copy.roster, [], copy.lastEntry);
+        const own = recordsOfCopy(records, copy.roster, [], copy.lastEntry, recoveryTarget.forkOf(copy));
         if (own.some((record) => coverageOf(copy.lastEntry, record) !== "none"))
           return await mergeFrom(copy, context, target, values);
       }
