@@ -351,9 +351,13 @@ describe("a migration", { concurrency: 2 }, () => {
       await m1.stop("SIGTERM");
       const original = join(m1.directory, "original");
       renameSync(m1.data, original);
-      assert.equal((await runQuorate(["utl", "import-etcd", original, "--data-dir", m1.data])).code, 0);
-      assert.equal(await m1.exportInPlace(), version);
-      assert.equal(await m1.exportedStorageVersion(), storageVersion);
+      const restore = ["snapshot", "restore", join(original, "member/snap/db"), "--skip-hash-check"];
+      for (const words of [restore, ["import-etcd", original]]) {
+        rmSync(m1.data, { recursive: true, force: true });
+        assert.equal((await runQuorate(["utl", ...words, "--data-dir", m1.data])).code, 0);
+        assert.equal(await m1.exportInPlace(), version);
+        assert.equal(await m1.exportedStorageVersion(), storageVersion);
+      }
       await m1.start(version === "3.5" ? "etcd-3.6.17" : etcd);
       await m1.has("before");
     });

@@ -10,6 +10,15 @@ export function databaseFromSnapshot(path: string, directory: string, platform: 
   return settled((done) => RevisionStorage.readSnapshot({ platform, path, directory }, done));
 }
 
+/**
+ * Returns the row that a database from etcd's file needs if it has no storage version. Such a file is of 3.5 or older,
+ * but our database would be exported as the newest.
+ */
+export function missingVersionRows(storage: Storage): TableChange[] {
+  const key = Buffer.from("storageVersion");
+  return storage.get("meta", key) === undefined ? [{ table: "meta", key, value: Buffer.from("3.5.0") }] : [];
+}
+
 /** Writes the rows in one durable transaction. */
 export function commitRows(storage: Storage, changes: readonly TableChange[]): Promise<void> {
   return settled((done) => storage.commit({ regions: [], recordCount: 0, drops: new Float64Array(0), changes }, done));

@@ -18,7 +18,14 @@ import { type Log, NO_BYTES, settled } from "@quorate/platform";
 import { EMPTY_CONF_STATE, index, term } from "@quorate/raft";
 import { type History, restoredHistoryId } from "../identity/history.ts";
 import { newIdentity, writeFirstIdentity } from "../identity/member-identity.ts";
-import { closeDatabase, commitRows, databaseFromSnapshot, type FirstLog, writeWal } from "./database-steps.ts";
+import {
+  closeDatabase,
+  commitRows,
+  databaseFromSnapshot,
+  type FirstLog,
+  missingVersionRows,
+  writeWal,
+} from "./database-steps.ts";
 import { RefusedError } from "./refused-error.ts";
 
 /** The initial data of a new cluster's members. */
@@ -69,7 +76,7 @@ export async function buildMember(
     writeFirstIdentity(memberDirectory, newIdentity(bootstrap, history), platform.disk);
     if (bumpRevision > 0) await raiseRevision(storage, revision, bumpRevision, platform.log);
     warnOfWitness(storage, platform.log);
-    await commitRows(storage, newClusterChanges(storage, bootstrap, log));
+    await commitRows(storage, [...newClusterChanges(storage, bootstrap, log), ...missingVersionRows(storage)]);
     const removals = [...new Set(removedIds)].map(
       (id): TableChange => ({ table: "members_removed", key: Buffer.from(idText(id)), value: Buffer.from("removed") }),
     );

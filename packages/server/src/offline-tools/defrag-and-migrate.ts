@@ -155,7 +155,7 @@ interface MigrateOptions extends StoppedMemberOptions {
   readonly isForced: boolean;
 }
 
-export const STORAGE_VERSION: Uint8Array = Buffer.from("storageVersion");
+const STORAGE_VERSION = Buffer.from("storageVersion");
 /** The minor versions of etcd 3 whose storage schema is supported. */
 const KNOWN_MINORS: readonly number[] = [5, 6, 7];
 

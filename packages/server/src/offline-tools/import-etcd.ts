@@ -27,6 +27,7 @@ import {
   commitRows,
   databaseFromSnapshot,
   type FirstLog,
+  missingVersionRows,
   writeWal,
 } from "@quorate/lifecycle/disaster-recovery/database-steps";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
@@ -38,7 +39,7 @@ import { EMPTY_CONF_STATE, index, type Snapshot, type Term } from "@quorate/raft
 import { Wal } from "@quorate/wal";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
-import { retryWhileBusy, STORAGE_VERSION } from "./defrag-and-migrate.ts";
+import { retryWhileBusy } from "./defrag-and-migrate.ts";
 import { EtcdRunningError, withSystemErrors } from "./errors.ts";
 import { inBothForms, lastUnknownIndex } from "./etcd-entries.ts";
 import { checkedMembers, type EtcdRecords } from "./import-etcd-membership.ts";
@@ -263,12 +264,8 @@ function readDatabase(path: string, disk: Disk): EtcdDatabase {
 async function importDatabase(source: Source, directory: string, platform: Platform): Promise<number> {
   const storage = await databaseFromSnapshot(source.databasePath, directory, storageMachine());
   try {
-    const rows = correctionsOf(storage, source.list, source.confState, source.appliedTerm);
-    // Without a stored version, etcd's database is of 3.5 or older, but ours would be exported as the newest.
-    if (storage.get("meta", STORAGE_VERSION) === undefined) {
-      rows.push({ table: "meta", key: STORAGE_VERSION, value: Buffer.from("3.5.0") });
-    }
-    await commitRows(storage, rows);
+    const corrections = correctionsOf(storage, source.list, source.confState, source.appliedTerm);
+    await commitRows(storage, [...corrections, ...missingVersionRows(storage)]);
     const { clusterId } = source.log.identity;
     const options = { ...configOfDirectory(directory), clusterId, clock: platform.clock, log: platform.log };
     // Open the state as startup does, so that unreadable rows are detected during the import.
