@@ -110,9 +110,10 @@ export class RotationOracle {
     };
     const latest = successionOf(stored.rotation, FIRST_CA)?.latest;
     const ca = latest?.fingerprint ?? FIRST_CA;
-    // A voter that crashes while it begins a rotation keeps the key of a CA that no host trusts.
+    // A voter that crashes while it begins a rotation keeps the key of a CA that no host trusts. If it crashes
+    // within the write of that key, it is not counted as a holder.
     const mayStay = (kept: RotatedCa): boolean =>
-      this.after(ca).includes(kept) || (kept.isLost && kept.holders.size === 1 && kept.issuers.size === 0);
+      this.after(ca).includes(kept) || (kept.isLost && kept.holders.size <= 1 && kept.issuers.size === 0);
     return (
       unmet("registries converge", hosts, (host) => {
         const { loss, current, stored: own } = host.running!.service;
