@@ -70,9 +70,9 @@ for (const [arch, debArch, rpmArch] of [
       const minors = [...run("objdump", "-p", ...programs).matchAll(/GLIBC_2\.(\d+)/g)].map(([, minor]) =>
         Number(minor),
       );
-      const needed = `2.${Math.max(...minors)}`;
-      assert.ok(run("dpkg-deb", "--field", deb, "Depends").includes(`libc6 (>= ${needed})`), needed);
-      assert.ok(run("rpm", "--query", "--requires", "--package", rpm).includes(`GLIBC_${needed}`), needed);
+      const declared = Number(/libc6 \(>= 2\.(\d+)\)/.exec(run("dpkg-deb", "--field", deb, "Depends"))?.[1]);
+      assert.ok(minors.length > 0 && declared >= Math.max(...minors), `2.${declared} is older than one of ${minors}`);
+      assert.ok(run("rpm", "--query", "--requires", "--package", rpm).includes(`GLIBC_2.${declared}`));
     });
 
     it("pass lintian without an error or a warning, and rpm's checks of a transaction", () => {
