@@ -137,7 +137,8 @@ describe("members that serve no client", { skip: withoutNamespaces(), timeout: 2
       cpSync(leader.dataDirectory, copy, { recursive: true });
       await follower.run(`${command!.replace("COPY", copy)} --yes`);
       assert.match(await follower.run("get greeting"), /alone/);
-      return load;
+      // A client follows a new cluster ID only at an endpoint that it has used before.
+      return machines.load([follower], follower.certificates);
     },
   );
 });
