@@ -36,9 +36,9 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
    */
   reached: number = NONE;
   protected readonly index: KeyIndex;
+  protected rangeEnd: Uint8Array;
   /** The next key to visit; null when the iteration is complete. */
   #next: Uint8Array | null;
-  #rangeEnd: Uint8Array;
   #isPaused = false;
 
   /**
@@ -48,7 +48,7 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
   constructor(index: KeyIndex, key: Uint8Array = FIRST_KEY, rangeEnd: Uint8Array = NO_END) {
     this.index = index;
     this.#next = key;
-    this.#rangeEnd = rangeEnd;
+    this.rangeEnd = rangeEnd;
   }
 
   /**
@@ -71,8 +71,8 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
   protected walk(): boolean {
     const from = this.#next!;
     this.#next = null;
-    if (!isSingleKey(this.#rangeEnd)) {
-      this.index.walk(from, upperBound(this.#rangeEnd), this);
+    if (!isSingleKey(this.rangeEnd)) {
+      this.index.walk(from, upperBound(this.rangeEnd), this);
     } else {
       const slot = this.index.find(from, 0, from.length);
       if (slot !== NONE) this.visit(slot);
@@ -87,7 +87,7 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
   protected pause(slot: number): false {
     this.#next = new Uint8Array(this.index.keyLength(slot));
     this.index.copyKey(slot, this.#next, 0);
-    if (!this.#isPaused) this.#rangeEnd = new Uint8Array(this.#rangeEnd);
+    if (!this.#isPaused) this.rangeEnd = new Uint8Array(this.rangeEnd);
     this.#isPaused = true;
     return false;
   }

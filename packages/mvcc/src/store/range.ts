@@ -104,6 +104,8 @@ export class RangeScan extends RangeWalk {
   #count = 0;
   /** The number of keys that passed the filters. */
   #passed = 0;
+  /** The node of the first key after the limit, if the range may be one page of a list; otherwise NONE. */
+  #nextPageNode: number = NONE;
   /** The work that this scan has done so far, where visiting one key counts as 1. */
   #workDone = 0;
 
@@ -182,6 +184,7 @@ export class RangeScan extends RangeWalk {
         this.left--;
       } else {
         this.#isWalking = this.walk();
+        if (!this.#isWalking) this.#noteNextPage();
         if (this.#sorter === null) return this.#isWalking;
         this.#isSorting = !this.#isWalking || this.#sorter.isFull;
       }
@@ -221,9 +224,9 @@ export class RangeScan extends RangeWalk {
       return true;
     }
     if (this.#passed >= this.#keptMax) {
-      this.#passed++;
       this.#count++;
-      return this.#isCounted;
+      const isFirstBeyond = this.#passed++ === this.#keptMax;
+      return this.#isCounted && !(isFirstBeyond && this.#endPage(node));
     }
     if (this.#sorter !== null) {
       if (this.#sorter.isFull) return this.pause(slot);
@@ -237,6 +240,24 @@ export class RangeScan extends RangeWalk {
     this.#passed++;
     this.#count++;
     return true;
+  }
+
+  /** Call with the first key after the limit. Returns true if the previous page has left the count of the range. */
+  #endPage(nextNode: number): boolean {
+    const { pageCounts, revision } = this.#state;
+    // The keys of an open write transaction can still change.
+    if (this.#isFiltered || this.#nodes.length === 0 || this.readRevision > revision) return false;
+    this.#nextPageNode = nextNode;
+    const count = pageCounts.take(this.#nodes.nodes[0]!, this.rangeEnd, this.readRevision);
+    if (count >= 0) this.#count = count;
+    return count >= 0;
+  }
+
+  #noteNextPage(): void {
+    const left = this.#count - this.#keptMax;
+    // The last page needs no count.
+    if (this.#nextPageNode === NONE || left <= this.#keptMax) return;
+    this.#state.pageCounts.add(this.#nextPageNode, this.rangeEnd, this.readRevision, left);
   }
 
   /**

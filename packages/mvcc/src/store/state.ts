@@ -14,6 +14,7 @@ import { RecordSpan } from "../backend/storage.ts";
 import type { KeyIndex } from "../key-index/key-index.ts";
 import { CreateRevisionCache } from "./create-revision-cache.ts";
 import { RecordView } from "./key-value.ts";
+import { PageCounts } from "./page-counts.ts";
 import { CompactedError, FutureRevisionError } from "./requests.ts";
 
 /** The revision of a store that was never written to. */
@@ -49,6 +50,7 @@ export class StoreState {
   readonly bumps: RevisionBumps;
   /** Must be notified of every key creation and deletion once the store is open. */
   readonly createRevisionCache: CreateRevisionCache;
+  readonly pageCounts: PageCounts = new PageCounts();
   /** The main revision of the last committed write transaction. */
   revision: number = FIRST_REVISION;
   /** The sub revision of the last change in `revision`, or 0 if unknown. A hint for finding the newest record. */
