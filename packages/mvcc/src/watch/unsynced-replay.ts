@@ -35,6 +35,8 @@ export class UnsyncedReplay implements MatchListener {
    */
   readonly #chosen: Watcher[] = [];
   #at = 0;
+  /** The store's revision at the last step, or 0 if that step left no watcher to serve. */
+  #newestBefore = 0;
 
   constructor(registry: WatcherRegistry, live: SyncedDelivery, limits: ReplayLimits, work: WatchBudget) {
     this.#registry = registry;
@@ -45,23 +47,37 @@ export class UnsyncedReplay implements MatchListener {
   }
 
   /**
-   * Continues replaying history to unsynced watchers, starting a new replay if none is in progress. Returns when the
-   * replay is complete or this event-loop turn's work limit is reached.
+   * Continues replaying history to unsynced watchers, within this event-loop turn's work limit. One replay is short, so
+   * more follow until they have covered twice the revisions that were committed since the last step. Otherwise the
+   * watchers of a busy member, whose turns are few and long, would fall ever further behind.
    */
   step(source: WatchSource): void {
+    const { ready } = this.#registry;
+    const { newest } = this.#live;
+    let owedRevisions = this.#newestBefore === 0 ? 0 : 2 * (newest - this.#newestBefore) * ready.length;
+    let advanced: number;
+    do {
+      advanced = this.#replay(source);
+      owedRevisions -= advanced;
+    } while (advanced > 0 && owedRevisions > 0 && !this.#work.isSpent);
+    this.#newestBefore = ready.length === 0 ? 0 : newest;
+  }
+
+  /** Starts or continues one replay. Returns the number of revisions by which it has advanced its watchers, in sum. */
+  #replay(source: WatchSource): number {
     if (this.#chosen.length === 0) this.#choose(source);
-    if (this.#chosen.length === 0) return;
+    if (this.#chosen.length === 0) return 0;
     if (this.#isReading) {
       if (this.#scan.position < source.compactRevision) {
         // A compaction has removed the history being replayed, so abandon this replay. The next replay reports the
         // compaction to the watchers that needed that history.
         this.abandon();
-        return;
+        return 0;
       }
-      if (!this.#scan.read(source)) return;
+      if (!this.#scan.read(source)) return 0;
       this.#isReading = false;
     }
-    this.#serve(source);
+    return this.#serve(source);
   }
 
   /** Discards the current history replay. Its watchers stay at the revisions that they had reached. */
@@ -131,13 +147,14 @@ export class UnsyncedReplay implements MatchListener {
     this.#chosen.push(watcher);
   }
 
-  #serve(source: WatchSource): void {
+  #serve(source: WatchSource): number {
     const registry = this.#registry;
     const chosen = this.#chosen;
     const { reached } = this.#scan;
     let composed: SharedEvents | null = null;
+    let advanced = 0;
     while (this.#at < chosen.length) {
-      if (this.#work.isSpent) return;
+      if (this.#work.isSpent) return advanced;
       const watcher = chosen[this.#at]!;
       // Skip a watcher that was cancelled meanwhile, whose stream is full, or that starts after the last revision read.
       const isServed = watcher.state === "unsynced" && !watcher.stream.isBlocked && watcher.next <= reached;
@@ -149,7 +166,7 @@ export class UnsyncedReplay implements MatchListener {
       }
       const { replay } = watcher.group;
       const events = replay === null ? NO_EVENTS : replay.compose(watcher.next, watcher.variant, source, this.#work);
-      if (events === null) return;
+      if (events === null) return advanced;
       this.#at++;
       if (events !== composed) {
         composed = events;
@@ -157,10 +174,12 @@ export class UnsyncedReplay implements MatchListener {
       }
       // As in etcd, the header carries the current revision, even though older events may still follow.
       if (events.count > 0 && !registry.offer(watcher, this.#live.newest, events)) continue;
+      advanced += reached + 1 - watcher.next;
       watcher.next = reached + 1;
       if (watcher.next > this.#live.revision) registry.sync(watcher);
       else registry.toEnd(watcher);
     }
     this.abandon();
+    return advanced;
   }
 }

@@ -302,6 +302,22 @@ test("undelivered revisions are counted for each unsynced watcher", () => {
   assert.equal(fixture.hub.undeliveredRevisions, 0);
 });
 
+test("lagging watchers catch up even if each turn commits more than one replay covers", () => {
+  const fixture = new Fixture();
+  const commit = (count: number): void => {
+    for (let i = 0; i < count; i++) fixture.put(`k${i}`, "v".repeat(8000));
+  };
+  commit(200);
+  const watchers = [2, 60, 120].map((startRevision) =>
+    fixture.watch("k", { end: "l", startRevision }, fixture.hub.openStream(new RecordingSink())),
+  );
+  for (let turn = 0; turn < 12; turn++) {
+    commit(30);
+    fixture.hub.step();
+  }
+  for (const watcher of watchers) assert.equal(watcher.state, "synced");
+});
+
 test("a slow watcher whose next revision is the compacted one loses nothing", () => {
   const fixture = new Fixture({ capacity: 1 });
   const watcher = fixture.watch("k");
