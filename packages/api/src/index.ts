@@ -7,7 +7,6 @@
 export * from "./console-protocol.ts";
 export * from "./enums.ts";
 export * from "./errors.ts";
-export * from "./fast-codecs/first-key.ts";
 export * from "./fast-codecs/key-value.ts";
 export * from "./fast-codecs/kv-requests.ts";
 export * from "./fast-codecs/raft-request.ts";

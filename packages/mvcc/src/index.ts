@@ -12,7 +12,6 @@
  * This package does not handle lease expiry, authorization or networking.
  */
 export * from "./backend/index.ts";
-export { PREFETCH_KEYS_MAX } from "./key-index/prefetcher.ts";
 export * from "./space/index.ts";
 export * from "./storage/index.ts";
 export { storedCompactions } from "./store/compactor.ts";

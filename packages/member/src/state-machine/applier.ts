@@ -20,7 +20,6 @@ import {
   DeleteRangeView,
   decodeTxnRequest,
   type ErrorKind,
-  FirstKeyView,
   PutView,
   RaftOp,
   RaftRequestView,
@@ -43,7 +42,6 @@ import {
   isShortTxn,
   isSingleKey,
   LONG_VALUE_BYTES,
-  PREFETCH_KEYS_MAX,
   type PutInput,
   type TxnInput,
   txnCost,
@@ -97,7 +95,6 @@ export class Applier {
   #work: SlicedWork<void> | null = null;
   #entry: Entry | null = null;
   readonly #request = new RaftRequestView();
-  readonly #firstKey = new FirstKeyView();
   readonly #put = new PutView();
   readonly #delete = new DeleteRangeView();
   readonly #outcome = new ApplyResult();
@@ -141,22 +138,6 @@ export class Applier {
    */
   get isInProgress(): boolean {
     return this.#work !== null;
-  }
-
-  /**
-   * Prefetches the keys of some entries from `entries[first]` on, which makes applying them faster (bench/put.ts).
-   * Returns the index of the first entry that is not covered. Changes no replicated state.
-   */
-  prefetch(entries: readonly Entry[], first: number): number {
-    const { prefetcher } = this.#state.store.index;
-    const key = this.#firstKey;
-    const end = Math.min(entries.length, first + PREFETCH_KEYS_MAX);
-    for (let i = first; i < end; i++) {
-      const { data } = entries[i]!;
-      if (key.find(data)) prefetcher.add(data, key.start, key.end);
-    }
-    prefetcher.run();
-    return end;
   }
 
   /**

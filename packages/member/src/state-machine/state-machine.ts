@@ -219,9 +219,7 @@ export class StateMachine {
     budget.left = applyBudget;
     let entryBytes = 0;
     let next = first;
-    let prefetched = first;
     while (next < entries.length && budget.left > 0) {
-      if (next === prefetched) prefetched = applier.prefetch(entries, next);
       const entry = entries[next]!;
       if (!(applier.isInProgress ? applier.resume() : applier.apply(entry))) break;
       entryBytes += entry.data.length;

@@ -28,7 +28,6 @@ import { KeySlab } from "./key-slab.ts";
 import { KeyTree } from "./key-tree.ts";
 import { NONE } from "./limits.ts";
 import { type ChainWalk, CompactionFilter, OldRevisionCache, oldestKept } from "./old-revision-cache.ts";
-import { KeyPrefetcher } from "./prefetcher.ts";
 import { ChainSkipIndex, leaseFlag, RevisionNodes, TOMBSTONE } from "./revision-nodes.ts";
 
 /** Called for each key in order; returns false to stop the iteration. Must not modify the index. */
@@ -51,8 +50,6 @@ const CURSOR_STRIDE = 8192;
 const WALK_MAX = 64;
 
 export class KeyIndex {
-  /** Speeds up {@link find} for keys that are known in advance. */
-  readonly prefetcher: KeyPrefetcher;
   readonly #slab: KeySlab;
   readonly #tree: KeyTree;
   readonly #nodes: RevisionNodes;
@@ -72,7 +69,6 @@ export class KeyIndex {
     this.#slab = new KeySlab();
     this.#tree = new KeyTree(this.#slab);
     this.#nodes = new RevisionNodes();
-    this.prefetcher = new KeyPrefetcher(this.#slab, this.#tree, this.#nodes);
     this.#skipIndex = new ChainSkipIndex(this.#nodes);
     this.#oldRevisions = new OldRevisionCache(this.#slab, this.#nodes);
   }
@@ -263,8 +259,7 @@ export class KeyIndex {
    * is a tombstone.
    */
   find(buffer: Uint8Array, start: number, end: number): number {
-    const slot = this.prefetcher.slotOf(buffer, start, end);
-    return slot === NONE ? this.#tree.find(buffer, start, end) : slot;
+    return this.#tree.find(buffer, start, end);
   }
 
   isLive(slot: number): boolean {
@@ -549,7 +544,6 @@ export class KeyIndex {
   }
 
   #removeKey(slot: number): void {
-    this.prefetcher.forget();
     this.#tree.remove(slot);
     this.#slab.free(slot);
     this.#keyCount--;

@@ -57,20 +57,6 @@ const HEIGHT_MAX = 32;
  */
 const PREFIX_GAIN_BYTES_MIN = 3;
 
-/** The keys for {@link KeyTree.guessSlots}: key i is buffers[i][starts[i], ends[i]), for i below `count`. */
-export interface KeyBatch {
-  count: number;
-  readonly buffers: Uint8Array[];
-  readonly starts: Int32Array;
-  readonly ends: Int32Array;
-  /** The page that each key's search has reached, and finally the result. */
-  readonly refs: Uint32Array;
-  /** The state of each key's search within its page. */
-  readonly counts: Int32Array;
-  readonly indexes: Int32Array;
-  readonly heads: Float64Array;
-}
-
 export class KeyTree {
   readonly #slab: KeySlab;
   /** The chunks that hold the pages. #words and #heads are two views of the same memory. */
@@ -136,56 +122,6 @@ export class KeyTree {
     if (this.#isMatch) return this.slotAt(leaf, index);
     const belongsHere = index > 0 && (index < this.#read(leaf, COUNT) || this.#read(leaf, NEXT) === NONE);
     return belongsHere ? NONE : this.find(buffer, start, end);
-  }
-
-  /**
-   * Searches for all keys of the batch in lockstep (see prefetcher.ts). Sets each of `batch.refs` to the slot of a key
-   * in the tree that is probably the wanted key, or to NONE. Prefixes are not checked, so either may be wrong.
-   */
-  guessSlots(batch: KeyBatch): void {
-    const { count, buffers, starts, ends, refs, counts, indexes, heads } = batch;
-    refs.fill(this.#root);
-    for (let level = 1; level <= this.#height; level++) {
-      this.#searchHeads(batch);
-      for (let i = 0; i < count; i++) {
-        const page = refs[i]!;
-        let index = indexes[i]!;
-        const isTie = index < counts[i]! && this.#headAt(page, index) === heads[i]!;
-        if (level === this.#height) {
-          refs[i] = isTie ? this.slotAt(page, index) : NONE;
-          continue;
-        }
-        if (isTie) {
-          this.#known = 0;
-          index = this.#search(page, buffers[i]!, starts[i]!, ends[i]!) + (this.#isMatch ? 1 : 0);
-        }
-        refs[i] = this.#read(page, CHILDREN + index);
-      }
-    }
-  }
-
-  /**
-   * Finds, for each key of the batch, the first entry of its page whose head is not smaller than the key's. The binary
-   * search has no branch on the data, because a mispredicted branch would discard the other keys' reads.
-   */
-  #searchHeads({ count, buffers, starts, ends, refs, counts, indexes, heads }: KeyBatch): void {
-    let countBits = 0;
-    for (let i = 0; i < count; i++) {
-      counts[i] = this.#read(refs[i]!, COUNT);
-      indexes[i] = this.#read(refs[i]!, SKIP);
-      countBits |= counts[i]!;
-    }
-    for (let i = 0; i < count; i++) {
-      heads[i] = headOf(buffers[i]!, starts[i]! + indexes[i]!, ends[i]!);
-      indexes[i] = 0;
-    }
-    for (let step = LEAF_MAX / 2; step > 0; step >>= 1) {
-      if (step > countBits) continue;
-      for (let i = 0; i < count; i++) {
-        const probe = indexes[i]! + step - 1;
-        indexes[i]! += step & -(+(probe < counts[i]!) & +(this.#headAt(refs[i]!, probe) < heads[i]!));
-      }
-    }
   }
 
   /**

@@ -15,7 +15,6 @@
 import { CompareTarget } from "@quorate/api";
 import { assert, runToCompletion, type SlicedWork, unlimitedBudget, type WorkBudget } from "@quorate/platform";
 import { NONE } from "../key-index/limits.ts";
-import { PREFETCH_KEYS_MAX } from "../key-index/prefetcher.ts";
 import { NodeList } from "../key-index/revision-nodes.ts";
 import { CompareScan } from "./compare.ts";
 import { evaluateRange, type RangeResult, RangeScan, readRevision } from "./range.ts";
@@ -112,7 +111,6 @@ export class Executor {
     this.#write.open();
     const responses: OpResult[] = [];
     for (let i = 0; i < ops.length; i++) {
-      if (ops.length > 1 && i % PREFETCH_KEYS_MAX === 0) this.#prefetchPuts(ops, i);
       const response = this.#executeShortOp(ops[i]!, respond);
       if (respond) responses.push(response);
     }
@@ -251,16 +249,6 @@ export class Executor {
     while (scan.step(budget.left * VISITS_PER_KEY)) yield;
     budget.left = scan.left / VISITS_PER_KEY;
     return this.#chargeResult(scan.result);
-  }
-
-  /** Prefetches the keys of the next puts, from `ops[first]` on (bench/txn.ts). */
-  #prefetchPuts(ops: readonly OpInput[], first: number): void {
-    const { prefetcher } = this.#state.index;
-    for (let i = first; i < Math.min(ops.length, first + PREFETCH_KEYS_MAX); i++) {
-      const op = ops[i]!;
-      if (op.kind === "put") prefetcher.add(op.request.key, 0, op.request.key.length);
-    }
-    prefetcher.run();
   }
 
   #executeShortOp(op: OpInput, respond: boolean): OpResult {
