@@ -181,7 +181,7 @@ export class KeyIndex {
     hasLease: boolean,
   ): number {
     const flags = leaseFlag(hasLease);
-    const slot = this.#tree.findNearby(buffer, start, end);
+    const slot = this.#tree.find(buffer, start, end);
     if (slot === NONE) {
       return this.#add(buffer, start, end, main, sub, createRevision, version, position, sizeBytes, flags);
     }

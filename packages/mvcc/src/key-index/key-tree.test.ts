@@ -9,18 +9,15 @@ import { seededBelow } from "./testing/naive-index.ts";
 class Fixture {
   readonly slab = new KeySlab();
   readonly tree = new KeyTree(this.slab);
-  #insertionCount = 0;
 
   find(key: string): number {
     const bytes = Buffer.from(key, "latin1");
     return this.tree.find(bytes, 0, bytes.length);
   }
 
-  /** Uses both kinds of search in turn, two insertions at a time. */
   insert(key: string): boolean {
     const bytes = Buffer.from(key, "latin1");
-    const search = this.#insertionCount++ % 4 < 2 ? "findNearby" : "find";
-    if (this.tree[search](bytes, 0, bytes.length) !== NONE) return false;
+    if (this.tree.find(bytes, 0, bytes.length) !== NONE) return false;
     this.tree.insertHere(this.slab.allocate(bytes, 0, bytes.length, 0));
     return true;
   }

@@ -81,8 +81,6 @@ export class KeyTree {
   #known = 0;
   /** True if the last search has confirmed that its key has the common prefix of the page where it ended. */
   #hasPrefix = false;
-  /** True if the search path still leads to its leaf, because no page has been split or removed since the search. */
-  #isPathValid = false;
 
   /**
    * The position of the last insertion. An insertion directly after it indicates that keys are arriving in ascending
@@ -106,22 +104,6 @@ export class KeyTree {
   find(buffer: Uint8Array, start: number, end: number): number {
     this.#descend(buffer, start, end);
     return this.#isMatch ? this.slotAt(this.seekPage, this.seekIndex) : NONE;
-  }
-
-  /**
-   * Like {@link find}, but looks first in the leaf of the previous search. That is faster for keys that often follow a
-   * neighbor, as the stored records of a bulk load do (bench/cluster-catch-up.ts).
-   */
-  findNearby(buffer: Uint8Array, start: number, end: number): number {
-    if (!this.#isPathValid) return this.find(buffer, start, end);
-    const level = this.#height - 1;
-    const leaf = this.#pathPages[level]!;
-    this.#known = 0;
-    const index = this.#search(leaf, buffer, start, end);
-    this.#pathIndexes[level] = index;
-    if (this.#isMatch) return this.slotAt(leaf, index);
-    const belongsHere = index > 0 && (index < this.#read(leaf, COUNT) || this.#read(leaf, NEXT) === NONE);
-    return belongsHere ? NONE : this.find(buffer, start, end);
   }
 
   /**
@@ -159,7 +141,6 @@ export class KeyTree {
     const leaf = this.seekPage;
     this.#removeEntry(leaf, this.seekIndex);
     this.#lastPage = NONE;
-    this.#isPathValid = false;
     const count = this.#read(leaf, COUNT);
     if (count === 0) {
       this.#unlinkLeaf(leaf);
@@ -275,7 +256,6 @@ export class KeyTree {
   #descend(buffer: Uint8Array, start: number, end: number): void {
     this.#isMatch = false;
     this.#hasPrefix = false;
-    this.#isPathValid = this.#height > 0;
     this.#known = 0;
     const leafLevel = this.#height - 1;
     let page = this.#root;
@@ -380,7 +360,6 @@ export class KeyTree {
       this.#lastIndex = index;
       return;
     }
-    this.#isPathValid = false;
     const isAfterLast = page === this.#lastPage && index === this.#lastIndex + 1;
     const isAtEnd = index === LEAF_MAX && this.#read(page, NEXT) === NONE;
     const right = this.#splitLeaf(page, isAfterLast || isAtEnd ? index : LEAF_MAX / 2);
