@@ -16,6 +16,14 @@ const DISK_MEGABYTES = 100;
 /** The last release that reserved no disk space. */
 const WITHOUT_RESERVE = "f942494b";
 const KEY_COUNT = 20;
+const VALUE_BYTES = 100_000;
+/** The free space that a member asks for, beyond the records of a commit. */
+const COMMIT_MARGIN_BYTES = 2 * 1024 * 1024;
+const BLOCKED_COMPACTION = /they do not fit: enlarge the volume .* by (\d+) MB/;
+
+function randomValue(): string {
+  return randomBytes((VALUE_BYTES * 3) / 4).toString("base64");
+}
 
 async function onSmallDisk(member: ClusterMember): Promise<void> {
   await member.end("SIGTERM");
@@ -30,7 +38,7 @@ async function fillWithHistory({ calls }: ClusterMember): Promise<{ error: unkno
   const rewrite = async (key: number): Promise<string[]> => {
     let acknowledged = "";
     while (error === null) {
-      const value = randomBytes(75_000).toString("base64");
+      const value = randomValue();
       try {
         await calls.put(`k${key}`, value);
         acknowledged = value;
@@ -49,15 +57,31 @@ async function statusOf({ clientUrl }: ClusterMember): Promise<string> {
   return (await runQuorate(["cluster", "status", `--endpoints=${clientUrl}`])).stdout;
 }
 
-/** Runs the command that `cluster status` prints, and checks that the space is back and every key has its value. */
-async function followAdvice(full: ClusterMember, values: readonly string[][]): Promise<void> {
+/** Runs the command that `cluster status` prints. */
+async function freeHistory(full: ClusterMember): Promise<{ code: number | string; output: string }> {
   let command: string | undefined;
   await until("the status advises freeing the history", async () => {
     command = /NOSPACE.*volume of the data directory.*\n.* (space free --history .*)/.exec(await statusOf(full))?.[1];
     return command !== undefined;
   });
   const { code, stdout, stderr } = await runQuorate([...command!.split(" "), "--yes"]);
-  assert.equal(code, 0, stdout + stderr);
+  return { code, output: stdout + stderr };
+}
+
+/** Checks that the volume is too full to commit the live keys, and enlarges it by what `output` asks for. */
+async function enlargeAsAdvised(full: ClusterMember, output: string, keyCount: number): Promise<void> {
+  assert.match(output, BLOCKED_COMPACTION);
+  assert.match(await statusOf(full), BLOCKED_COMPACTION);
+  const megabytes = Number(BLOCKED_COMPACTION.exec(output)![1]);
+  const { bavail, bsize } = statfsSync(full.directory);
+  const missingBytes = 1.01 * keyCount * VALUE_BYTES + COMMIT_MARGIN_BYTES - bavail * bsize;
+  assert.ok(megabytes <= Math.ceil(missingBytes / 1e6), output);
+  full.enlargeDisk(megabytes * 1e6);
+  await full.untilHealthy();
+}
+
+/** Checks that the space is back, that writes work, and that every key has its value. */
+async function verifyRecovery(full: ClusterMember, values: readonly string[][]): Promise<void> {
   await until("half of the volume is free", () => {
     const { bavail, blocks } = statfsSync(full.directory);
     return bavail > blocks / 2;
@@ -65,6 +89,12 @@ async function followAdvice(full: ClusterMember, values: readonly string[][]): P
   for (const [key, allowed] of values.entries()) {
     assert.ok(allowed.includes((await full.calls.get(`k${key}`)) ?? ""), `k${key}`);
   }
+  await until("a write succeeds", () =>
+    full.calls.put("probe", "").then(
+      () => true,
+      () => false,
+    ),
+  );
 }
 
 describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
@@ -74,7 +104,9 @@ describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
       await onSmallDisk(member);
       const { error, values } = await fillWithHistory(await cluster.leader());
       assert.match(String(error), /database space exceeded/);
-      await followAdvice(member, values);
+      const { code, output } = await freeHistory(member);
+      assert.equal(code, 0, output);
+      await verifyRecovery(member, values);
       assert.equal(member.hasExited, false);
     }));
 
@@ -89,7 +121,36 @@ describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
         assert.notEqual((await member.ended()).code, 0);
         member.program = THIS_PROGRAM;
         await member.start();
-        await followAdvice(member, values);
+        const { code, output } = await freeHistory(member);
+        // The start frees what the interrupted commit had written. If that commit had barely begun, this is too little
+        // for the live keys. The next test always produces that case.
+        if (code !== 0) await enlargeAsAdvised(member, output, KEY_COUNT);
+        await verifyRecovery(member, values);
+      }),
+  );
+
+  it(
+    "without space for the live keys in the WAL recovers once it is enlarged by the advised amount",
+    { skip: withoutReleases(WITHOUT_RESERVE) },
+    () =>
+      withCluster({ size: 1, program: [THIS_PROGRAM[0], release(WITHOUT_RESERVE), "serve"] }, async (cluster) => {
+        const member = cluster.members[0]!;
+        await onSmallDisk(member);
+        for (let i = 0; i < 700; i++) await member.calls.put("k0", randomValue());
+        await member.end("SIGTERM");
+        await member.start(["--backend-batch-interval=1h"]);
+        await member.untilHealthy();
+        // These keys are too few to trigger a commit, and too many for the space of the WAL's spare segments.
+        const values = Array.from({ length: 120 }, () => [randomValue()]);
+        for (const [key, [value]] of values.entries()) await member.calls.put(`k${key}`, value!);
+        await member.end("SIGKILL");
+        member.fillDisk();
+        member.program = THIS_PROGRAM;
+        await member.start();
+        const { code, output } = await freeHistory(member);
+        assert.equal(code, 1, output);
+        await enlargeAsAdvised(member, output, values.length);
+        await verifyRecovery(member, values);
       }),
   );
 

@@ -4,7 +4,17 @@
  * Both take the same flags, and nothing else here depends on the choice.
  */
 import { execFileSync } from "node:child_process";
-import { closeSync, cpSync, mkdirSync, mkdtempSync, openSync, renameSync, rmSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  renameSync,
+  rmSync,
+  statfsSync,
+  writeSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import {
@@ -446,6 +456,12 @@ export class ClusterMember extends MemberProcess {
     this.#isDiskLimited = true;
     cpSync(aside, data, { recursive: true });
     rmSync(aside, { recursive: true });
+  }
+
+  /** Enlarges the disk that {@link limitDisk} moved the member to. */
+  enlargeDisk(bytes: number): void {
+    const { blocks, bsize } = statfsSync(this.directory);
+    execFileSync("mount", ["-o", `remount,size=${blocks * bsize + bytes}`, this.directory]);
   }
 
   /** Fills the disk that {@link limitDisk} moved the member to. */

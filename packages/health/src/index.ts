@@ -4,6 +4,7 @@ export type { FindingKind } from "./finding-table.ts";
 export { backupsText } from "./findings/backups.ts";
 export { caReportOf, keyLeftFinding, keyMissingFinding } from "./findings/ca-rotation.ts";
 export { expiresSoon, remainingText } from "./findings/certificates.ts";
+export { blockedCompactionAdvice } from "./findings/disk-space.ts";
 export { divergedIn } from "./findings/divergence.ts";
 export {
   type Finding,

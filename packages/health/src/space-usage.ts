@@ -70,6 +70,11 @@ export interface VolumeReport {
   readonly roomBytes: number;
   /** The bytes that must be freed to clear the NOSPACE alarm; 0 if none. */
   readonly missingBytes: number;
+  /**
+   * Present if a compaction frees nothing yet, because its database commit does not fit on the volume: an estimate of
+   * the bytes that must be freed for that commit.
+   */
+  readonly compactionMissingBytes?: number;
   /** Present if the limiting resource is inodes or the user's disk quota rather than free bytes. */
   readonly limitedBy?: "inodes" | "quota";
 }

@@ -61,6 +61,7 @@ export interface MemberView {
     | "corruption"
     | "flushingSinceMs"
     | "hub"
+    | "isStorageFull"
     | "lessor"
     | "membership"
     | "resumeCompaction"

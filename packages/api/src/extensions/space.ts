@@ -25,12 +25,17 @@ export interface SpaceUsageResponse extends WithHeader {
   readonly compactsForSpace: boolean;
   /** Revisions below this one cannot be read any more; 0 if nothing was compacted. */
   readonly compactRevision: number;
-  /** True if a compaction is in progress on this member, so `historyBytes` is about to decrease. */
+  /** True if a compaction is in progress on this member, so `historyBytes` or the disk usage is about to decrease. */
   readonly isCompacting: boolean;
   /** True if enough space is free to clear the NOSPACE alarm. */
   readonly hasRoom: boolean;
   /** The bytes that must be freed on the member's volumes before the NOSPACE alarm can be cleared; 0 if none. */
   readonly volumeMissingBytes: number;
+  /**
+   * If a compaction frees no disk space yet, because its database commit does not fit on the volume, an estimate of
+   * the bytes that must be freed for that commit; otherwise 0.
+   */
+  readonly compactionMissingBytes: number;
 }
 export const SpaceUsageResponse: MessageType<SpaceUsageResponse> = message("quorate.SpaceUsageResponse", {
   header: embedded(1, () => ResponseHeader),
@@ -43,6 +48,7 @@ export const SpaceUsageResponse: MessageType<SpaceUsageResponse> = message("quor
   isCompacting: bool(8, "is_compacting"),
   hasRoom: bool(9, "has_room"),
   volumeMissingBytes: int64(10, "volume_missing_bytes"),
+  compactionMissingBytes: int64(11, "compaction_missing_bytes"),
 });
 
 export interface SpaceByPrefixRequest {

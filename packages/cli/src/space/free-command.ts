@@ -9,7 +9,7 @@
 import { AlarmAction, AlarmType, CompareResult, CompareTarget, prefixEnd } from "@quorate/api";
 import { CompactedError, NoSpaceError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
-import { corruptionIn } from "@quorate/health";
+import { blockedCompactionAdvice, corruptionIn } from "@quorate/health";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
 import { sizeText } from "@quorate/platform/formats";
 import { confirmInSession, sleep, stepsText } from "../cluster/confirmation-prompt.ts";
@@ -69,6 +69,12 @@ export async function free(session: Session, prefix: Uint8Array | null, sinceMs:
   if (writesWork) return printLine("Writes work.");
   const left = await usageByPrefix(session, NO_BYTES, sinceMs);
   if (left !== null) printLine(`\n${reportText(left, sinceMs)}`);
+  const blocked = voters.find(({ state }) => isCompactionBlocked(state));
+  if (blocked !== undefined) {
+    const full = `the volume of ${nameText(Buffer.from(blocked.name))} is full`;
+    const advice = blockedCompactionAdvice(blocked.state!.usage!.compactionMissingBytes);
+    throw new CommandError(EXIT.error, `writes are still rejected: ${full}. ${advice}`);
+  }
   const lowOnDisk = voters.find(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
   if (lowOnDisk !== undefined) {
     const needs = `${sizeText(lowOnDisk.state!.usage!.volumeMissingBytes)} more have to be free on the volume of ${nameText(Buffer.from(lowOnDisk.name))}`;
@@ -205,13 +211,21 @@ async function withVolumeFreed(
   let changedMs = performance.now();
   while (state?.usage && state.usage.volumeMissingBytes > 0) {
     const { dbSize, dbSizeInUse } = state.status;
-    const timeoutMs = dbSize > 1.01 * dbSizeInUse ? SHRINKING_MS : MEASURING_MS;
+    // The sizes do not show a compaction before it is committed, and the member's next attempt may succeed.
+    const isBlocked = isCompactionBlocked(state);
+    const timeoutMs = isBlocked || dbSize > 1.01 * dbSizeInUse ? SHRINKING_MS : MEASURING_MS;
     if (performance.now() > Math.min(untilMs, changedMs + timeoutMs)) break;
     await sleep(POLL_MS);
     state = await voterStatusAt(session, state.endpoint);
-    if (state !== null && state.status.dbSize < dbSize) changedMs = performance.now();
+    const hasShrunk = state !== null && state.status.dbSize < dbSize;
+    if (hasShrunk || (isBlocked && !isCompactionBlocked(state))) changedMs = performance.now();
   }
   return state;
+}
+
+/** True if the member's last attempt to commit a compaction found its volume full. */
+function isCompactionBlocked(state: VoterStatus | null): boolean {
+  return (state?.usage?.compactionMissingBytes ?? 0) > 0;
 }
 
 const PROBED_KEY = Buffer.from("health");

@@ -44,3 +44,10 @@ test("the alarm advises freeing the history where that is enough, and deleting n
     assert.equal(finding!.ownCommands, undefined);
   }
 });
+
+test("the alarm advises only the space that a blocked compaction needs, and deleting nothing", () => {
+  const volume = { ...FULL, databaseBytes: 150e6, compactionMissingBytes: 3.2e6 };
+  const [finding] = diagnoseMembers([on(volume)], ALARM).findings;
+  assert.match(finding!.advice!, /compaction frees disk space only once .* by 4 MB or more/);
+  assert.equal(finding!.ownCommands, undefined);
+});

@@ -43,16 +43,26 @@ export function volumeText({ holds, freeBytes, totalBytes, limitedBy }: VolumeRe
   return `${subject} has ${sizeText(freeBytes)} of ${sizeText(totalBytes)} free`;
 }
 
+/** Returns the advice for a volume that lacks `missingBytes` for the database commit of a compaction. */
+export function blockedCompactionAdvice(missingBytes: number): string {
+  return (
+    "The compaction frees disk space only once the latest writes have moved from the WAL to the database, and they do " +
+    `not fit: ${enlargeText(missingBytes)}. The member then continues without a restart.`
+  );
+}
+
+function enlargeText(bytes: number): string {
+  const megabytes = Math.ceil(bytes / 1e6).toLocaleString("en-US");
+  return `enlarge the volume or delete files of other programs there, by ${megabytes} MB or more`;
+}
+
 export function volumeRemedy(
   { space }: SelfReport,
   volume: VolumeReport,
 ): { advice: string; ownCommands?: readonly string[] } {
   if (volume.limitedBy === "inodes") return { advice: "Delete files of other programs there; df -i counts them." };
   const wantedBytes = wantedBytesOf(volume);
-  const byHand =
-    volume.limitedBy === "quota"
-      ? "raise the quota and restart the member"
-      : `enlarge the volume or delete files of other programs there, by ${Math.ceil(wantedBytes / 1e6).toLocaleString("en-US")} MB or more`;
+  const byHand = volume.limitedBy === "quota" ? "raise the quota and restart the member" : enlargeText(wantedBytes);
   const { liveBytes = 0, historyBytes = 0 } = space ?? {};
   const historyOnDisk = (volume.databaseBytes * historyBytes) / Math.max(1, liveBytes + historyBytes);
   if (historyOnDisk >= wantedBytes) {
@@ -61,6 +71,8 @@ export function volumeRemedy(
       `short; or ${byHand}.`;
     return { advice, ownCommands: ["space free --history"] };
   }
+  if (volume.compactionMissingBytes !== undefined)
+    return { advice: blockedCompactionAdvice(volume.compactionMissingBytes) };
   const takes = `The database takes ${sizeText(volume.databaseBytes)} of it`;
   if (volume.databaseBytes < wantedBytes) {
     const why =

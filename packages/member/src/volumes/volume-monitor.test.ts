@@ -11,6 +11,8 @@ import {
   PutRequest,
   RangeRequest,
   RangeResponse,
+  SpaceUsageRequest,
+  SpaceUsageResponse,
 } from "@quorate/api/messages";
 import { MessageType } from "@quorate/raft";
 import { systemError } from "@quorate/wal/testing";
@@ -209,6 +211,49 @@ test("a member on a full volume without a reserve, whose WAL holds more than the
   await simulated.boot();
   for (const [key, value] of last.acknowledged) writer.acknowledged.set(key, value);
   writer.verify(simulated);
+});
+
+function usageOf(simulated: SimulatedMember): SpaceUsageResponse {
+  const bytes = Buffer.concat(simulated.send("/quorate.Space/SpaceUsage", SpaceUsageRequest, {}).messages);
+  return SpaceUsageResponse.decode(bytes, 0, bytes.length);
+}
+
+for (const freeBytes of [5000, 50_000, 200_000]) {
+  test(`a compaction whose commit does not fit into ${freeBytes} free bytes reports what is missing, and that is enough`, async () => {
+    const simulated = new SimulatedMember(SIZES);
+    await simulated.boot();
+    new Writer(simulated).burst(simulated, 150);
+    assert.equal(simulated.stop(), null);
+    await simulated.boot();
+    const unflushed = new Writer({ settle: () => simulated.saveLog(), advance: () => {} }, 30);
+    unflushed.burst(simulated, 60);
+    simulated.kill();
+    simulated.disk.capacityBytes = simulated.disk.usedBytes + freeBytes;
+    await simulated.boot();
+    simulated.advance(1000);
+    assert.equal(usageOf(simulated).compactionMissingBytes, 0);
+    compact(simulated, simulated);
+    simulated.advance(60_000);
+    const { isCompacting, compactionMissingBytes, volumeMissingBytes } = usageOf(simulated);
+    assert.deepEqual([simulated.member.state.isStorageFull, isCompacting], [true, false]);
+    assert.ok(compactionMissingBytes > 0 && compactionMissingBytes < volumeMissingBytes / 2);
+    simulated.disk.capacityBytes += compactionMissingBytes;
+    simulated.advance(4000);
+    assert.deepEqual([alarmsOf(simulated), usageOf(simulated).compactionMissingBytes], [[], 0]);
+    simulated.crash();
+    await simulated.boot();
+    unflushed.verify(simulated);
+  });
+}
+
+test("a compaction counts as in progress until it is committed, because it frees no disk space before", async () => {
+  const simulated = await alone({ flushIntervalMs: 10_000 });
+  new Writer(simulated).burst(simulated, 10);
+  simulated.advance(11_000);
+  compact(simulated, simulated);
+  assert.deepEqual([simulated.member.state.store.pendingCompactions, usageOf(simulated).isCompacting], [0, true]);
+  simulated.advance(10_000);
+  assert.equal(usageOf(simulated).isCompacting, false);
 });
 
 test("on a full copy-on-write volume, a member that has exited restarts and can be compacted", async () => {

@@ -86,6 +86,8 @@ export class VolumeMonitor {
    * Measuring the volume's free space does not reveal such a quota.
    */
   #quotaBytes: number = Number.POSITIVE_INFINITY;
+  /** The free disk space that the last rejected commit needs. */
+  #commitBytes = 0;
   #isMeasuring = false;
   #isReclaiming = false;
   #reclaimAtMs = 0;
@@ -183,6 +185,7 @@ export class VolumeMonitor {
   commitRejected(error: StorageFullError): boolean {
     if (error.code === "EDQUOT" && !Number.isFinite(this.#quotaBytes))
       this.#quotaBytes = this.#ownBytes(this.#sample());
+    this.#commitBytes = error.neededBytes;
     this.headroomBytes = Math.min(this.headroomBytes, -1);
     const isFreed = this.#releaseSpace();
     this.measure();
@@ -223,12 +226,17 @@ export class VolumeMonitor {
     const data = this.#withinQuota(measured, sample);
     const wal = this.#isWalSeparate ? measuredWal : data;
     const [ofData, ofWal] = reportsOf(data, this.#isWalSeparate ? wal : null, sample) as [VolumeReport, VolumeReport?];
-    const { isStorageFull } = this.#deps.state;
+    const { isStorageFull, backend } = this.#deps.state;
+    // A compaction is committed together with the writes before it. If its records were removed first, a restart would
+    // replay those writes on a state that they did not see.
+    const isCompactionBlocked =
+      isStorageFull && backend.unflushedDrops > 0 && data === measured && ofData.limitedBy === undefined;
     const reports: VolumeReport[] = [
       {
         ...ofData,
         ...(data === measured ? {} : { limitedBy: "quota" }),
         ...(isStorageFull ? { roomBytes: Math.min(ofData.roomBytes, -1), missingBytes: ofData.missingBytes || 1 } : {}),
+        ...(isCompactionBlocked ? { compactionMissingBytes: Math.max(1, this.#commitBytes - data.writableBytes) } : {}),
       },
     ];
     if (ofWal !== undefined) reports.push(ofWal);

@@ -141,10 +141,11 @@ export class Backend {
    * changes. Includes the batch being flushed.
    */
   get unflushedCount(): number {
-    return this.#recordCount + this.#flushingRecordCount + this.#unflushedDrops + this.unflushedChanges;
+    return this.#recordCount + this.#flushingRecordCount + this.unflushedDrops + this.unflushedChanges;
   }
 
-  get #unflushedDrops(): number {
+  /** The number of compacted records whose removal is not yet durable. Their disk space cannot be reclaimed before. */
+  get unflushedDrops(): number {
     return this.#drops.length + this.#flushingDrops.length + this.#unreadableDrops.length;
   }
 
@@ -171,7 +172,7 @@ export class Backend {
     return (
       this.#recordBuffer.endPosition -
       this.#recordBuffer.flushedPosition +
-      this.#unflushedDrops * DROP_BYTES +
+      this.unflushedDrops * DROP_BYTES +
       this.#openChanges.sizeBytes +
       this.#sealedChanges.sizeBytes +
       this.#flushingChangeBytes

@@ -289,9 +289,12 @@ export class StorageFullError extends Error {
   readonly kind = "StorageFull";
   /** "ENOSPC" or "EDQUOT". */
   readonly code: string;
-  constructor(detail: string, code: string) {
+  /** An estimate of the free disk space with which the commit would succeed; 0 if unknown. */
+  readonly neededBytes: number;
+  constructor(detail: string, code: string, neededBytes = 0) {
     super(`storage has no space for a commit: ${detail}`);
     this.name = "StorageFullError";
+    this.neededBytes = neededBytes;
     this.code = code;
   }
 }

@@ -325,7 +325,9 @@ export class RevisionStorage implements Storage {
       this.#commit = null;
       this.#isReclaimNext = true;
       this.#isDigestNext = true;
-      done(obstacle === null ? this.#failure : new StorageFullError(obstacle.detail, obstacle.code));
+      done(
+        obstacle === null ? this.#failure : new StorageFullError(obstacle.detail, obstacle.code, obstacle.neededBytes),
+      );
     };
     const isEmpty = batch.recordCount === 0 && batch.drops.length === 0 && batch.changes.length === 0;
     if (isEmpty || this.#failure !== null) this.#runWithoutWriter(end);

@@ -135,12 +135,14 @@ export class StorageWriter {
       return database.handle(request);
     } catch (error) {
       if (!(error instanceof OutOfSpace) || (request.kind === "commit" && !this.#setup.retriesCommits)) throw error;
-      const problem = serializeError(error);
       this.#database = null;
       this.#database = database.rollBack(request.kind === "commit");
-      if (request.kind === "commit") {
-        this.#rejected = { problem, sizeBytes: keptBytesOf(request.batch), freeBytes: this.#freeBytes(), count: 0 };
-      }
+      if (request.kind !== "commit") return this.#database.report({ obstacle: serializeError(error) });
+      const sizeBytes = keptBytesOf(request.batch);
+      // One share stays free for the WAL. The other is an allowance for dictionaries and the manifest's new entry.
+      const neededBytes = sizeBytes + 2 * this.#setup.fileBytes * SMALL_COMMIT_SHARE;
+      const problem = { ...serializeError(error), neededBytes };
+      this.#rejected = { problem, sizeBytes, freeBytes: this.#freeBytes(), count: 0 };
       return this.#database.report({ obstacle: problem });
     }
   }

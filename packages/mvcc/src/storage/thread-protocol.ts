@@ -152,6 +152,8 @@ export interface SerializedError {
   readonly detail: string;
   /** The OS error code, or "ECANCELED"; "" if there is none. */
   readonly code: string;
+  /** For a commit that did not fit on the volume, an estimate of the free disk space with which it would succeed. */
+  readonly neededBytes?: number;
   /** The constructor arguments of a StorageCorruptError, if the error was one. */
   readonly damage?: readonly [path: string, offset: number, detail: string, revisions: RevisionRange | null];
   /** The constructor arguments of a SnapshotCorruptError, if the error was one. */
