@@ -246,6 +246,25 @@ for (const freeBytes of [5000, 50_000, 200_000]) {
   });
 }
 
+test("a large commit that cannot fit does not take the last free bytes from the WAL, even briefly", async () => {
+  const simulated = new SimulatedMember(SIZES);
+  const { disk } = simulated;
+  await simulated.boot();
+  new Writer({ settle: () => simulated.saveLog(), advance: () => {} }).burst(simulated, 60);
+  simulated.kill();
+  disk.capacityBytes = disk.usedBytes + 5000;
+  await simulated.boot();
+  simulated.advance(1000);
+  disk.capacityBytes = disk.usedBytes + 5000;
+  const touched = new Set<string>();
+  disk.onCall = (call, path) => {
+    if (path.endsWith(".rev")) touched.add(call);
+    return null;
+  };
+  simulated.advance(10_000);
+  assert.deepEqual([simulated.member.state.isStorageFull, [...touched]], [true, []]);
+});
+
 test("a compaction counts as in progress until it is committed, because it frees no disk space before", async () => {
   const simulated = await alone({ flushIntervalMs: 10_000 });
   new Writer(simulated).burst(simulated, 10);

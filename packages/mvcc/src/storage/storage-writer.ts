@@ -315,7 +315,8 @@ class WritableDatabase {
   #append(batch: StorageBatch): void {
     if (batch.regions.length > 0) this.#resumeLastFile();
     const smallBytes = this.#fileBytes * SMALL_COMMIT_SHARE;
-    let checkAtBytes = smallBytes;
+    // A large commit checks before its first record. If it filled the volume even briefly, a WAL write could fail.
+    let checkAtBytes = keptBytesOf(batch) > smallBytes ? 0 : smallBytes;
     this.#committedBytes = 0;
     forKeptRecords(batch, (frames, at) => {
       const from = at + FRAME_HEADER_BYTES;
