@@ -110,11 +110,12 @@ describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
       assert.equal(member.hasExited, false);
     }));
 
-  it(
-    "left by an earlier release still allows a start, and the suggested command frees space",
-    { skip: withoutReleases(WITHOUT_RESERVE) },
-    () =>
-      withCluster({ size: 1, program: [THIS_PROGRAM[0], release(WITHOUT_RESERVE), "serve"] }, async (cluster) => {
+  it("left by an earlier release still allows a start, and the suggested command frees space", {
+    skip: withoutReleases(WITHOUT_RESERVE),
+  }, async () => {
+    let isFreedByCommand = false;
+    for (let attempt = 0; attempt < 4 && !isFreedByCommand; attempt++) {
+      await withCluster({ size: 1, program: [THIS_PROGRAM[0], release(WITHOUT_RESERVE), "serve"] }, async (cluster) => {
         const member = cluster.members[0]!;
         await onSmallDisk(member);
         const { values } = await fillWithHistory(member);
@@ -123,11 +124,14 @@ describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
         await member.start();
         const { code, output } = await freeHistory(member);
         // The start frees what the interrupted commit had written. If that commit had barely begun, this is too little
-        // for the live keys. The next test always produces that case.
-        if (code !== 0) await enlargeAsAdvised(member, output, KEY_COUNT);
+        // for the live keys. That is the next test's case, so this one fills another disk.
+        isFreedByCommand = code === 0;
+        if (!isFreedByCommand) await enlargeAsAdvised(member, output, KEY_COUNT);
         await verifyRecovery(member, values);
-      }),
-  );
+      });
+    }
+    assert.ok(isFreedByCommand);
+  });
 
   it(
     "without space for the live keys in the WAL recovers once it is enlarged by the advised amount",
