@@ -32,12 +32,12 @@ const CALLS = { put: randomPut, range: () => rangeCall(randomKey()) } as const;
 
 for (const what of ["put", "range"] as const) {
   const name = `${what} with auth on, percent of auth off, 10 connections x 100`;
-  await compare({ name, least: 1, aim: 1, better: "higher" }, (kind) =>
+  await compare({ name, least: 1, better: "higher" }, (kind) =>
     withServer(kind, (server) => measureCost(server, what)),
   );
 }
 const longest = `longest put while ${LOGINS.toLocaleString("en-US")} logins arrive`;
-await compare({ name: longest, least: 1, aim: 2, better: "lower" }, (kind) => withServer(kind, measureLogins));
+await compare({ name: longest, least: 1, better: "lower" }, (kind) => withServer(kind, measureLogins));
 
 async function measureCost({ port }: MeasuredServer, what: "put" | "range"): Promise<Measurement> {
   await setUp(port);

@@ -135,8 +135,8 @@ async function writeOn(writer: ClosedLoop, stretches: number, stretchMs: number)
 async function rows(name: string, seen: Seen): Promise<void> {
   if (seen.quorate[0]!.length > 1) printSeconds(name, seen);
   const row = rowsOf(seen);
-  await row(`${name}: p50`, 1, 1, (each) => median(each.map(({ p50Ms }) => p50Ms)), " ms");
-  await row(`${name}: p99`, 1, 1, (each) => median(each.map(({ p99Ms }) => p99Ms)), " ms");
+  await row(`${name}: p50`, 1, (each) => median(each.map(({ p50Ms }) => p50Ms)), " ms");
+  await row(`${name}: p99`, 1, (each) => median(each.map(({ p99Ms }) => p99Ms)), " ms");
 }
 
 function printSeconds(name: string, seen: Seen): void {

@@ -25,7 +25,7 @@ const added = `three members: a new member, ${KEYS.toLocaleString("en-US")} keys
 await withEach<MeasuredCluster | null, void>(
   (kind, use) => (kind === "etcd" ? withLoadedCluster(kind, use) : use(null)),
   (keptOf) =>
-    compare({ name: added, least: 1.5, aim: 2, better: "lower" }, (kind) => {
+    compare({ name: added, least: 1.5, better: "lower" }, (kind) => {
       // etcd's cluster takes long to load, and stays for all rounds. Quorate's is loaded for each round, so that it is
       // measured while the other members write their checkpoints of the key index, which is its worse case.
       const kept = keptOf(kind);
@@ -34,7 +34,7 @@ await withEach<MeasuredCluster | null, void>(
 );
 
 const away = `three members: one away for ${AWAY_SECONDS} s at ${PUTS_PER_SECOND.toLocaleString("en-US")} puts/s, until it has caught up`;
-await compare({ name: away, least: 1, aim: 2, better: "lower" }, (kind) =>
+await compare({ name: away, least: 1, better: "lower" }, (kind) =>
   MeasuredCluster.with(kind, async (cluster) => {
     const load = new OpenLoop([(await cluster.leader()).port], PUTS_PER_SECOND);
     try {

@@ -41,7 +41,6 @@ for (const [i, which] of ["highest", "middle", "lowest"].entries()) {
   await row(
     `three TLS members under Kubernetes' load: peak RSS, ${which}`,
     which === "highest" ? 1.2 : 1,
-    1.2,
     (peaks) => peaks[i]! / MEGABYTE,
     " MB",
   );

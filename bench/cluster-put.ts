@@ -14,9 +14,9 @@ import { measureThroughput, type Shape } from "./load/throughput.ts";
 
 const HEAT_MS = scaled(4000);
 const SHAPES: readonly (Shape & { readonly isSpread?: boolean; readonly conditions?: Conditions })[] = [
-  { name: "put 256 B, 10 connections x 100", least: 7, aim: 7, conditions: { cpuMicrosMax: 30 }, isLong: true, next },
-  { name: "put 256 B, 10 connections x 100 over all members", isSpread: true, least: 3, aim: 6, next },
-  { name: "put 256 B, 1 client", connections: 1, inFlight: 1, least: 1.5, aim: 2.5, next },
+  { name: "put 256 B, 10 connections x 100", least: 7, conditions: { cpuMicrosMax: 30 }, isLong: true, next },
+  { name: "put 256 B, 10 connections x 100 over all members", isSpread: true, least: 3, next },
+  { name: "put 256 B, 1 client", connections: 1, inFlight: 1, least: 1.5, next },
 ];
 
 const seen = await interleaved(ROUNDS, (kind) =>
@@ -32,6 +32,6 @@ const seen = await interleaved(ROUNDS, (kind) =>
     return all;
   }),
 );
-for (const [i, { name, least, aim, conditions }] of SHAPES.entries()) {
-  await rowsOf(seen, "higher")(`three members: ${name}`, least, aim, (all) => all[i]!, "/s", conditions);
+for (const [i, { name, least, conditions }] of SHAPES.entries()) {
+  await rowsOf(seen, "higher")(`three members: ${name}`, least, (all) => all[i]!, "/s", conditions);
 }

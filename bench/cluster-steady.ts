@@ -16,7 +16,7 @@ const COMPACT_EVERY_MS = 10_000;
 const MINUTES = Number(process.env.BENCH_STEADY_MINUTES ?? 10);
 
 const name = `three members: minutes per term, full load for ${MINUTES} min`;
-await compare({ name, least: 1, aim: 1, better: "higher" }, (kind) => MeasuredCluster.with(kind, measure), 1);
+await compare({ name, least: 1, better: "higher" }, (kind) => MeasuredCluster.with(kind, measure), 1);
 
 async function measure(cluster: MeasuredCluster): Promise<Measurement> {
   const leader = await cluster.leader();

@@ -44,11 +44,11 @@ const seen = await interleavedOn<MeasuredServer, Seen>(
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
 const single = `cold read of one key out of ${KEYS.toLocaleString("en-US")}`;
 const range = `cold range of ${RANGE_KEYS.toLocaleString("en-US")} keys`;
-await rate(`${single}, 10 connections x 10`, 1, 3, (each) => rateOf(each.many), "/s");
-await row(`${single}, 1 client: p50`, 1, 2, (each) => each.oneClient.p50Ms, " ms");
-await row(`${single}, 1 client: p99`, 1, 2, (each) => each.oneClient.p99Ms, " ms");
-await row(`${range}, written in their order`, 1, 2, (each) => each.inOrderMs, " ms");
-await row(`${range}, written in a random order`, 1, 2, (each) => each.scatteredMs, " ms");
+await rate(`${single}, 10 connections x 10`, 1, (each) => rateOf(each.many), "/s");
+await row(`${single}, 1 client: p50`, 1, (each) => each.oneClient.p50Ms, " ms");
+await row(`${single}, 1 client: p99`, 1, (each) => each.oneClient.p99Ms, " ms");
+await row(`${range}, written in their order`, 1, (each) => each.inOrderMs, " ms");
+await row(`${range}, written in a random order`, 1, (each) => each.scatteredMs, " ms");
 
 async function measure(server: MeasuredServer): Promise<Seen> {
   const scatteredMs = await rangeMs(server, 0);

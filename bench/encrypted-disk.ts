@@ -21,8 +21,8 @@ const row = rowsOf(
   await overlapped(ROUNDS, ROUNDS, (kind, whileIdle) => withServer(kind, (server) => measure(server, whileIdle))),
 );
 const disk = `disk for ${Math.round((COUNT * POD_BYTES) / MEGABYTE)} MB of encrypted values after a defragmentation`;
-await row(`${disk}, log included`, 1, 1, (each) => each.totalBytes / MEGABYTE, " MB");
-await row(`${disk}, database alone`, 0.95, 1, (each) => each.databaseBytes / MEGABYTE, " MB");
+await row(`${disk}, log included`, 1, (each) => each.totalBytes / MEGABYTE, " MB");
+await row(`${disk}, database alone`, 0.95, (each) => each.databaseBytes / MEGABYTE, " MB");
 
 async function measure(
   server: MeasuredServer,

@@ -22,4 +22,4 @@ function next(): Call {
 }
 
 const NAME = "put 12 kB, incompressible, 10 connections x 10";
-await compareThroughput({ name: NAME, inFlight: 10, least: 3, aim: 3, isLong: true, next }, { isFilled: false });
+await compareThroughput({ name: NAME, inFlight: 10, least: 3, isLong: true, next }, { isFilled: false });

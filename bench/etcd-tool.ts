@@ -39,10 +39,10 @@ const single = await interleaved(ROUNDS, (kind) =>
   }),
 );
 const row = rowsOf(single, "higher");
-await row("etcd's tool: put 256 B, 10 connections x 100", 1, 2, (each) => each.put, "/s");
-await row("etcd's tool: put 256 B, 1000 connections x 1", 1, 2, (each) => each.manyConnections, "/s");
+await row("etcd's tool: put 256 B, 10 connections x 100", 1, (each) => each.put, "/s");
+await row("etcd's tool: put 256 B, 1000 connections x 1", 1, (each) => each.manyConnections, "/s");
 for (const how of ["linearizable", "serializable"] as const) {
-  await row(`etcd's tool: range one key, ${how}, 10 connections x 100`, 1, 2, (each) => each[how], "/s");
+  await row(`etcd's tool: range one key, ${how}, 10 connections x 100`, 1, (each) => each[how], "/s");
 }
 
 const three = await interleaved(ROUNDS, (kind) =>
@@ -52,13 +52,7 @@ const three = await interleaved(ROUNDS, (kind) =>
     return runTool(port, cluster, 10, PUT);
   }),
 );
-await rowsOf(three, "higher")(
-  "etcd's tool: three members: put 256 B, 10 connections x 100",
-  1,
-  2,
-  (each) => each,
-  "/s",
-);
+await rowsOf(three, "higher")("etcd's tool: three members: put 256 B, 10 connections x 100", 1, (each) => each, "/s");
 
 async function runTool(
   port: number,

@@ -28,15 +28,12 @@ for (const name of ["put", "range"] as const) {
   const benchmark = {
     name: `JSON API: ${name} 256 B, 100 connections x 1`,
     least: 1,
-    aim: 2,
     better: "higher",
   } as const;
   await compare(benchmark, (kind) => withServer(kind, (server) => measure(server, name)));
 }
 const watched = `put over gRPC beside ${WATCHES} JSON watches, percent of without`;
-await compare({ name: watched, least: 0.9, aim: 1, better: "higher" }, (kind) =>
-  withServer(kind, measureBesideWatches),
-);
+await compare({ name: watched, least: 0.9, better: "higher" }, (kind) => withServer(kind, measureBesideWatches));
 
 async function measure(server: MeasuredServer, name: keyof typeof BODIES): Promise<Measurement> {
   const body = join(dataRoot(), `bench-body-${process.pid}`);

@@ -35,14 +35,14 @@ const seen = await interleaved(ROUNDS, (kind) => withServer(kind, measure, { quo
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
 for (const [i, gigabytes] of GIGABYTES.entries()) {
   const store = `${gigabytes} GB of pods`;
-  await rate(`${store}: loading from ${GIGABYTES[i - 1] ?? 0} GB on`, 1, 2.8, (all) => rateOf(all[i]!.load), "/s");
-  await row(`${store}: disk, log included`, 1, 4, (all) => all[i]!.diskBytes / MEGABYTE, " MB");
-  await row(`${store}: RSS after loading`, 1, 2, (all) => all[i]!.loadedRssBytes / MEGABYTE, " MB");
-  await row(`${store}: start`, 1, 4, (all) => all[i]!.readyMs, " ms");
-  await rate(`${store}: cold read of one, 10 connections x 10`, 1, 2, (all) => rateOf(all[i]!.many), "/s");
-  await row(`${store}: cold read of one, 1 client: p50`, 1, 2, (all) => all[i]!.oneClient.p50Ms, " ms");
-  await row(`${store}: RSS after the start and the reads`, 1, 2, (all) => all[i]!.memory.rssBytes / MEGABYTE, " MB");
-  await row(`${store}: the same without mapped files`, 1, 1, (all) => all[i]!.memory.anonymousBytes / MEGABYTE, " MB");
+  await rate(`${store}: loading from ${GIGABYTES[i - 1] ?? 0} GB on`, 1, (all) => rateOf(all[i]!.load), "/s");
+  await row(`${store}: disk, log included`, 1, (all) => all[i]!.diskBytes / MEGABYTE, " MB");
+  await row(`${store}: RSS after loading`, 1, (all) => all[i]!.loadedRssBytes / MEGABYTE, " MB");
+  await row(`${store}: start`, 1, (all) => all[i]!.readyMs, " ms");
+  await rate(`${store}: cold read of one, 10 connections x 10`, 1, (all) => rateOf(all[i]!.many), "/s");
+  await row(`${store}: cold read of one, 1 client: p50`, 1, (all) => all[i]!.oneClient.p50Ms, " ms");
+  await row(`${store}: RSS after the start and the reads`, 1, (all) => all[i]!.memory.rssBytes / MEGABYTE, " MB");
+  await row(`${store}: the same without mapped files`, 1, (all) => all[i]!.memory.anonymousBytes / MEGABYTE, " MB");
 }
 
 async function measure(server: MeasuredServer): Promise<Seen[]> {

@@ -17,7 +17,7 @@ const WARMUP_MS = scaled(1000);
 const MEASURE_MS = scaled(2000);
 const RENEWALS = Array.from({ length: LEASES }, (_, n) => Buffer.from(LeaseKeepAliveRequest.encode({ ID: idOf(n) })));
 
-await compare({ name: "lease keep-alives, 10 streams x 100", least: 2, aim: 4, better: "higher" }, (kind) =>
+await compare({ name: "lease keep-alives, 10 streams x 100", least: 2, better: "higher" }, (kind) =>
   withServer(kind, measure),
 );
 

@@ -150,7 +150,7 @@ const COMPARED_KEYS = 200_000;
 const [kind, name, keysText] = process.argv.slice(2);
 if (kind === undefined) {
   const benchmark = `longest read while ${COMPARED_KEYS} keys are deleted`;
-  await compare({ name: benchmark, least: 1, aim: 5, better: "lower" }, async (server) => {
+  await compare({ name: benchmark, least: 1, better: "lower" }, async (server) => {
     return { value: await measure(server, "delete-all", COMPARED_KEYS), unit: " ms" };
   });
 } else {

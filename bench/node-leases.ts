@@ -27,11 +27,11 @@ const order = shuffled(COUNT, 1);
 const seen = await interleaved(ROUNDS, (kind) => withServer(kind, measure));
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
 const what = `updates of ${COUNT.toLocaleString("en-US")} node leases`;
-await rate(`${what}, 1,000 in flight`, 3, 6.6, (each) => rateOf(each.thousand), "/s");
-await row(`${what}, 1,000 in flight: p99.9`, 1, 4.3, (each) => each.thousand.p999Ms, " ms");
-await rate(`${what}, 100 in flight`, 1, 3, (each) => rateOf(each.hundred), "/s");
-await row(`${what}, 100 in flight: p99`, 5, 6, (each) => each.hundred.p99Ms, " ms", { isForEveryRound: true });
-await row(`${what}, 100 in flight: p99.9`, 4, 4, (each) => each.hundred.p999Ms, " ms", { isForEveryRound: true });
+await rate(`${what}, 1,000 in flight`, 3, (each) => rateOf(each.thousand), "/s");
+await row(`${what}, 1,000 in flight: p99.9`, 1, (each) => each.thousand.p999Ms, " ms");
+await rate(`${what}, 100 in flight`, 1, (each) => rateOf(each.hundred), "/s");
+await row(`${what}, 100 in flight: p99`, 5, (each) => each.hundred.p99Ms, " ms", { isForEveryRound: true });
+await row(`${what}, 100 in flight: p99.9`, 4, (each) => each.hundred.p999Ms, " ms", { isForEveryRound: true });
 
 async function measure(server: MeasuredServer): Promise<Seen> {
   const leases = new Objects(LEASES, COUNT);

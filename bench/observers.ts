@@ -73,7 +73,7 @@ async function fanOut(): Promise<void> {
   );
   for (const [i, connections] of CONNECTIONS.entries()) {
     const name = `one put to 100,000 watchers on two observers, ${connections.toLocaleString("en-US")} connections`;
-    await rowsOf(seen)(name, 2, 5, (figures) => figures[i]!, " ms");
+    await rowsOf(seen)(name, 2, (figures) => figures[i]!, " ms");
   }
 }
 
@@ -145,10 +145,10 @@ async function idleWatchers(): Promise<void> {
   );
   const row = rowsOf(seen, "higher");
   const name = "puts at the leader beside two observers";
-  await row(`${name}, no watchers`, 2, 4, ({ without }) => mediansOf(without, "perSecond"), "/s");
+  await row(`${name}, no watchers`, 2, ({ without }) => mediansOf(without, "perSecond"), "/s");
   for (const [i, shape] of shapes.entries()) {
     const share = `${name}, 100,000 watchers of ${shape.name}, share of those without`;
-    await row(share, 0.95, 1, ({ shares }) => shares[i]!, " %");
+    await row(share, 0.95, ({ shares }) => shares[i]!, " %");
   }
 }
 
@@ -185,13 +185,7 @@ async function leaderCost(): Promise<void> {
         const seen = await interleaved(ROUNDS, async (kind) =>
           closedLoop({ ...(await loadOf(clusterOf(kind))), warmupMs: SETTLE_MS, measureMs: SPELL_MS }),
         );
-        await rowsOf(seen)(
-          `the leader's CPU for a put, ${count} observers`,
-          2,
-          5,
-          (each) => each.cpuMicrosPerCall,
-          " us",
-        );
+        await rowsOf(seen)(`the leader's CPU for a put, ${count} observers`, 2, (each) => each.cpuMicrosPerCall, " us");
       }
     },
   );
@@ -229,7 +223,7 @@ async function join(): Promise<void> {
     joinOnce,
   );
   const name = `an observer joins, ${JOIN_KEYS.toLocaleString("en-US")} keys, until it answers a linearizable read`;
-  await rowsOf(seen)(name, 1, 2, (figures) => figures, " ms");
+  await rowsOf(seen)(name, 1, (figures) => figures, " ms");
 }
 
 /** Writes the keys in scattered order, from which an index is harder to build than from sorted order. */
@@ -285,7 +279,6 @@ async function reads(): Promise<void> {
       await rowsOf(seen)(
         `linearizable read at ${place}, 1 client${apart}`,
         i === 1 && apart === "" ? 1 : 0.9,
-        1,
         (times) => times[i]!,
         " ms",
       );

@@ -16,8 +16,8 @@ interface Times {
 }
 
 const row = rowsOf(await interleaved(ROUNDS, (kind) => withServer(kind, measure)));
-await row("range of 100k keys, wall", 2, 5, (each) => each.wallMs, " ms");
-await row("range of 100k keys, first byte", 10, 50, (each) => each.firstByteMs, " ms");
+await row("range of 100k keys, wall", 2, (each) => each.wallMs, " ms");
+await row("range of 100k keys, first byte", 10, (each) => each.firstByteMs, " ms");
 
 /** Returns the best of several runs, since the first also warms the caches. */
 async function measure({ port }: MeasuredServer): Promise<Times> {

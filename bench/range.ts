@@ -5,5 +5,5 @@ import { compareThroughput } from "./load/throughput.ts";
 for (const isSerializable of [false, true]) {
   const name = `range one key, ${isSerializable ? "serializable" : "linearizable"}, 10 connections x 100`;
   const next = randomRanges(isSerializable);
-  await compareThroughput({ name, least: 3, aim: 6, next }, { isFilled: true });
+  await compareThroughput({ name, least: 3, next }, { isFilled: true });
 }

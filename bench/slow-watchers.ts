@@ -19,12 +19,12 @@ const EVENTS_BYTES = 100_000_000;
 /** What etcd lets a connection send at once. */
 const IN_FLIGHT = 5;
 const SHAPES = [
-  { name: "memory of a watch not read, one connection", connections: 1, least: 1, aim: 4 },
-  { name: "memory of a watch not read, own connections", connections: WATCHES, least: 1, aim: 4 },
+  { name: "memory of a watch not read, one connection", connections: 1, least: 1 },
+  { name: "memory of a watch not read, own connections", connections: WATCHES, least: 1 },
 ];
 
 for (const shape of SHAPES) {
-  await compare({ name: shape.name, least: shape.least, aim: shape.aim, better: "lower" }, async (kind) => {
+  await compare({ name: shape.name, least: shape.least, better: "lower" }, async (kind) => {
     const without = await withServer(kind, (server) => residentBytes(server, 0));
     const withWatches = await withServer(kind, (server) => residentBytes(server, shape.connections));
     const value = (withWatches - without) / WATCHES / 1000;

@@ -27,17 +27,11 @@ interface Seen {
 
 const row = rowsOf(await interleaved(ROUNDS, (kind) => withServer(kind, measure)));
 const keys = KEYS === 1_000_000 ? "1M keys" : `${KEYS} keys`;
-await row(`snapshot of ${keys}`, 0.33, 1, (each) => each.seconds, " s");
-await row(`RSS growth while ${keys} are streamed (at most 64 MB)`, 1, 1, (each) => each.grownBytes / MEGABYTE, " MB");
-await row("put p99, quiet", 1, 1, (each) => each.quietP99Ms, " ms");
-await row("put p99 during a snapshot", 1, 1, (each) => each.duringP99Ms, " ms");
-await row(
-  "put p99 during a snapshot, times quiet (at most 3)",
-  1,
-  1,
-  (each) => each.duringP99Ms / each.quietP99Ms,
-  "x",
-);
+await row(`snapshot of ${keys}`, 0.33, (each) => each.seconds, " s");
+await row(`RSS growth while ${keys} are streamed (at most 64 MB)`, 1, (each) => each.grownBytes / MEGABYTE, " MB");
+await row("put p99, quiet", 1, (each) => each.quietP99Ms, " ms");
+await row("put p99 during a snapshot", 1, (each) => each.duringP99Ms, " ms");
+await row("put p99 during a snapshot, times quiet (at most 3)", 1, (each) => each.duringP99Ms / each.quietP99Ms, "x");
 
 async function measure(server: MeasuredServer): Promise<Seen> {
   const { port } = server;

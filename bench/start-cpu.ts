@@ -19,9 +19,9 @@ interface Seen {
 }
 
 const row = rowsOf(await overlapped(ROUNDS, ROUNDS, measure));
-await row("CPU of a first start", 0.2, 0.4, (each) => each.firstMs, " ms");
-await row("CPU of a start", 0.2, 0.4, (each) => each.againMs, " ms", { bound: 200 });
-await row("CPU of a start and the 5 s after it", 0.2, 0.4, (each) => each.laterMs, " ms");
+await row("CPU of a first start", 0.2, (each) => each.firstMs, " ms");
+await row("CPU of a start", 0.2, (each) => each.againMs, " ms", { bound: 200 });
+await row("CPU of a start and the 5 s after it", 0.2, (each) => each.laterMs, " ms");
 
 function measure(kind: ServerKind, whileIdle: WhileIdle): Promise<Seen> {
   return withServer(kind, async (server) => {

@@ -22,11 +22,11 @@ interface Seen {
 }
 
 const row = rowsOf(await overlapped(ROUNDS, ROUNDS, measure));
-await row("start, empty", 1, 1, (each) => each.emptyReadyMs, " ms");
-await row("RSS idle, empty", 0.33, 0.33, (each) => each.emptyRss / MEGABYTE, " MB", { bound: 90 });
-await row("RSS after loading 1M keys", 1, 2, (each) => each.loadedRss / MEGABYTE, " MB");
-await row("start with 1M keys", 4, 12, (each) => each.restartReadyMs, " ms");
-await row("RSS after a restart with 1M keys", 1, 2, (each) => each.restartRss / MEGABYTE, " MB");
+await row("start, empty", 1, (each) => each.emptyReadyMs, " ms");
+await row("RSS idle, empty", 0.33, (each) => each.emptyRss / MEGABYTE, " MB", { bound: 90 });
+await row("RSS after loading 1M keys", 1, (each) => each.loadedRss / MEGABYTE, " MB");
+await row("start with 1M keys", 4, (each) => each.restartReadyMs, " ms");
+await row("RSS after a restart with 1M keys", 1, (each) => each.restartRss / MEGABYTE, " MB");
 
 function measure(kind: ServerKind, whileIdle: WhileIdle): Promise<Seen> {
   return withServer(kind, async (server) => {

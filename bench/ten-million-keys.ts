@@ -27,10 +27,10 @@ await withEach<MeasuredServer, void>(withServer, async (serverOf) => {
     return { ...memory, readyMs: server.readyMs };
   });
   const keys = `${KEYS / 1e6}M keys`;
-  await rowsOf(loaded)(`RSS after loading ${keys}, one round`, 1, 2, (each) => each.rssBytes / MEGABYTE, " MB");
+  await rowsOf(loaded)(`RSS after loading ${keys}, one round`, 1, (each) => each.rssBytes / MEGABYTE, " MB");
   const row = rowsOf(restarted);
   const rss = `RSS after a restart with ${keys}`;
-  await row(`start with ${keys}`, 4, 12, (each) => each.readyMs, " ms");
-  await row(rss, 1, 2, (each) => each.rssBytes / MEGABYTE, " MB");
-  await row(`${rss}, without mapped files`, 1, 2, (each) => each.anonymousBytes / MEGABYTE, " MB");
+  await row(`start with ${keys}`, 4, (each) => each.readyMs, " ms");
+  await row(rss, 1, (each) => each.rssBytes / MEGABYTE, " MB");
+  await row(`${rss}, without mapped files`, 1, (each) => each.anonymousBytes / MEGABYTE, " MB");
 });

@@ -15,11 +15,11 @@ const templates = [ALWAYS_ABOVE, NEVER_ABOVE].map(
 );
 let n = 0;
 const next = () => templates[n++ % 2]!.filledAtRandom();
-await compareThroughput({ name: "txn mixed, 10 connections x 100", least: 3, aim: 5, next }, { isFilled: true });
+await compareThroughput({ name: "txn mixed, 10 connections x 100", least: 3, next }, { isFilled: true });
 
 const PUTS = 100;
 const KEY_STEP = KEYS / PUTS;
 const puts = putsTemplate(PUTS);
 const nextPuts = () => puts.filled(Math.floor(Math.random() * KEY_STEP), PUTS * n++, KEY_STEP);
 const name = `txn of ${PUTS} puts, 10 connections x 10`;
-await compareThroughput({ name, inFlight: 10, least: 1, aim: 3, next: nextPuts }, { isFilled: false });
+await compareThroughput({ name, inFlight: 10, least: 1, next: nextPuts }, { isFilled: false });

@@ -20,8 +20,8 @@ interface Seen {
 }
 
 const row = rowsOf(await interleaved(ROUNDS, (kind) => withServer(kind, measure)));
-await row("longest put during a compaction", 1, 10, (each) => longestOf(each.compact), " ms");
-await row("longest put during a defragmentation", 1, 10, (each) => longestOf(each.defragment), " ms");
+await row("longest put during a compaction", 1, (each) => longestOf(each.compact), " ms");
+await row("longest put during a defragmentation", 1, (each) => longestOf(each.defragment), " ms");
 
 async function measure(server: MeasuredServer): Promise<Seen> {
   const { port } = server;

@@ -17,8 +17,8 @@ const WATCHERS = 10_000;
 const WARMUP_PUTS = scaled(20);
 const PUTS = scaled(15);
 const SHAPES = [
-  { name: "one put to 10k watchers, shared streams", connections: 100, streams: 1, watchers: 100, least: 4, aim: 8 },
-  { name: "one put to 10k watchers, own streams", connections: 100, streams: 100, watchers: 1, least: 5, aim: 12 },
+  { name: "one put to 10k watchers, shared streams", connections: 100, streams: 1, watchers: 100, least: 4 },
+  { name: "one put to 10k watchers, own streams", connections: 100, streams: 100, watchers: 1, least: 5 },
 ];
 
 /** Counts the messages on all streams, and signals when a given count is reached. */
@@ -42,7 +42,7 @@ class Counter {
 }
 
 for (const shape of SHAPES) {
-  await compare({ name: shape.name, least: shape.least, aim: shape.aim, better: "lower" }, (kind) =>
+  await compare({ name: shape.name, least: shape.least, better: "lower" }, (kind) =>
     withServer(kind, (server) => measure(server, shape)),
   );
 }

@@ -125,7 +125,6 @@ export function rowsOf<Seen>(seen: ByServer<Seen>, better: Benchmark["better"] =
   return (
     name: string,
     least: number,
-    aim: number,
     value: (each: Seen) => number | Figures,
     unit: string,
     conditions: Conditions = {},
@@ -135,7 +134,7 @@ export function rowsOf<Seen>(seen: ByServer<Seen>, better: Benchmark["better"] =
         const measured = value(each);
         return typeof measured === "number" ? { value: measured, unit } : { ...measured, unit };
       });
-    const benchmark = { name, least, aim, better, ...conditions };
+    const benchmark = { name, least, better, ...conditions };
     return report({ benchmark, seen: { etcd: of("etcd"), before: of("before"), quorate: of("quorate") } });
   };
 }

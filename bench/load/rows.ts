@@ -16,9 +16,8 @@ export interface Conditions {
 
 export interface Benchmark extends Conditions {
   readonly name: string;
-  /** The minimum ratio to etcd that Quorate must keep, and its target ratio. */
+  /** The minimum ratio to etcd that Quorate must keep. */
   readonly least: number;
-  readonly aim: number;
   /** Whether a higher or a lower value is the better one; the ratio printed is always "how many times better". */
   readonly better: "higher" | "lower";
 }

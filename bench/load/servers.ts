@@ -25,6 +25,8 @@ export type ServerKind = "etcd" | "before" | "quorate";
 export interface ServerOptions {
   /** True if clients use TLS, and in a cluster the peers too. Default: false. */
   readonly isTls?: boolean;
+  /** True if TLS clients must present the server's own certificate, which `status` does not. Default: false. */
+  readonly requiresClientCertificate?: boolean;
   /** Default: 8 GiB. */
   readonly quotaBytes?: number;
   /** Additional command-line flags, appended to the usual ones. Default: none. */
@@ -95,7 +97,13 @@ export class MeasuredServer extends MemberProcess {
     name: string,
     dataDirectory: string,
     keyDirectory: string,
-    { isTls = false, quotaBytes = QUOTA_BYTES, flags = [], peerRoundTripMs = 0 }: ServerOptions,
+    {
+      isTls = false,
+      requiresClientCertificate = false,
+      quotaBytes = QUOTA_BYTES,
+      flags = [],
+      peerRoundTripMs = 0,
+    }: ServerOptions,
   ): Promise<MeasuredServer> {
     const port = await freePort();
     const host = `${isTls ? "https" : "http"}://127.0.0.1`;
@@ -104,6 +112,8 @@ export class MeasuredServer extends MemberProcess {
     const place = { name, dataDirectory, clientUrl: `${host}:${port}`, peerUrl, peerListenUrl: `${host}:${peerPort}` };
     const own = [`--quota-backend-bytes=${quotaBytes}`, ...flags];
     if (!isTls) return new MeasuredServer(kind, port, place, place.clientUrl, own);
+    if (requiresClientCertificate)
+      own.push("--client-cert-auth", `--trusted-ca-file=${join(keyDirectory, "server.crt")}`);
     const healthUrl = `http://127.0.0.1:${await freePort()}`;
     return new MeasuredServer(kind, port, place, healthUrl, [...own, ...tlsFlags(keyDirectory, healthUrl)]);
   }
@@ -174,8 +184,17 @@ export class MeasuredServer extends MemberProcess {
 
   /** User and system seconds of all threads so far; 0 if it does not run. */
   cpuSeconds(): number {
+    return this.#cpuSecondsIn("stat");
+  }
+
+  /** The main thread's part of {@link cpuSeconds}. In Quorate, that thread runs the event loop. */
+  mainThreadSeconds(): number {
+    return this.#cpuSecondsIn(`task/${this.pid}/stat`);
+  }
+
+  #cpuSecondsIn(file: string): number {
     if (this.pid === undefined) return 0;
-    const stat = readFileSync(`/proc/${this.pid}/stat`, "utf8");
+    const stat = readFileSync(`/proc/${this.pid}/${file}`, "utf8");
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     return (Number(fields[11]) + Number(fields[12])) / CLOCK_TICKS_PER_SECOND;
   }

@@ -7,7 +7,7 @@ import type { Benchmark, Measurement } from "./rows.ts";
 import { withServer } from "./servers.ts";
 import { scaled, setting } from "./settings.ts";
 
-export interface Shape extends Pick<Benchmark, "name" | "least" | "aim"> {
+export interface Shape extends Pick<Benchmark, "name" | "least"> {
   /** Default: 10. */
   readonly connections?: number;
   /** The calls in flight per connection. Default: 100. */
@@ -23,8 +23,8 @@ const LONG = { warmupMs: scaled(1500), measureMs: setting("BENCH_MEASURE_MS", 40
 
 /** Compares the throughput of single members. With `isFilled`, each member is preloaded with all {@link KEYS}. */
 export async function compareThroughput(shape: Shape, { isFilled }: { isFilled: boolean }): Promise<void> {
-  const { name, least, aim, isTls = false } = shape;
-  await compare({ name, least, aim, better: "higher" }, (kind) => {
+  const { name, least, isTls = false } = shape;
+  await compare({ name, least, better: "higher" }, (kind) => {
     return withServer(
       kind,
       async (server) => {

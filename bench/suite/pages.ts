@@ -1,5 +1,5 @@
 /** Formats rows as the tables of RESULTS.md and of the README, and puts them between the marks on those pages. */
-import { cellOf, figure, isBelow, lossOf, medianOf, type Row, ratioCellOf, ratioTo } from "../load/rows.ts";
+import { cellOf, figure, lossOf, medianOf, type Row, ratioCellOf, ratioTo } from "../load/rows.ts";
 import type { ServerKind } from "../load/servers.ts";
 
 /** The rows of the README's table: the name in RESULTS.md, and the label in the README. */
@@ -27,22 +27,8 @@ export function tableOf(rows: readonly Row[], kinds: readonly ServerKind[]): str
     const markOf = (row: Row): string => (lossOf(row) === null ? "" : ` **${lossOf(row)}**`);
     columns.push(["to before (spread)", (row) => ratioCellOf("before", row) + markOf(row)]);
   }
-  if (kinds.includes("etcd")) {
-    columns.push(
-      ["ratio (spread)", (row) => ratioCellOf("etcd", row) + (isBelow(row) ? " **below**" : "")],
-      ["at least", leastOf],
-      ["goal", (row) => `${row.benchmark.aim}x`],
-    );
-  }
+  if (kinds.includes("etcd")) columns.push(["ratio (spread)", (row) => ratioCellOf("etcd", row)]);
   return markdown([columns.map(([head]) => head), ...rows.map((row) => columns.map(([, cell]) => cell(row)))]);
-}
-
-function leastOf({ benchmark: { least, isForEveryRound, bound, cpuMicrosMax }, seen }: Row): string {
-  return [
-    `${least}x${isForEveryRound === true ? " in every round" : ""}`,
-    ...(bound === undefined ? [] : [`${bound}${seen.quorate[0]!.unit}`]),
-    ...(cpuMicrosMax === undefined ? [] : [`${cpuMicrosMax} us CPU`]),
-  ].join(", ");
 }
 
 /** Returns the README's table and the sentences below it. `rows` must include the {@link HEADLINES}. */

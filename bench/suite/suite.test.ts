@@ -15,7 +15,7 @@ import { SavedRun } from "./saved-run.ts";
 function rowOf(values: Partial<Record<ServerKind, number[]>>, benchmark: Partial<Benchmark> = {}): Row {
   const of = (kind: ServerKind) => (values[kind] ?? []).map((value) => ({ value, unit: "/s" }));
   return {
-    benchmark: { name: "put", least: 2, aim: 3, better: "higher", ...benchmark },
+    benchmark: { name: "put", least: 2, better: "higher", ...benchmark },
     seen: { etcd: of("etcd"), before: of("before"), quorate: of("quorate") },
   };
 }
@@ -32,7 +32,7 @@ test("a row is below if it misses its ratio, in any round where that counts, or 
   for (const condition of [{ least: 4 }, { isForEveryRound: true }, { bound: 31 }]) {
     assert.equal(isBelow(rowOf(values, condition)), true);
   }
-  assert.match(tableOf([rowOf(values, { isForEveryRound: true })], ["etcd", "quorate"]), /worst round 15.0.*below/);
+  assert.match(tableOf([rowOf(values, { isForEveryRound: true })], ["etcd", "quorate"]), /worst round 15.0/);
 });
 
 test("a row is below if its CPU time per call exceeds the limit", () => {

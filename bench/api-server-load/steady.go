@@ -1,0 +1,185 @@
+package main
+
+import (
+	"bufio"
+	"log"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+const (
+	// The responses and events of an interval must arrive within this time after its end.
+	drainLimit = 2 * time.Minute
+	retryDelay = 100 * time.Millisecond
+)
+
+// An interval collects the latencies of the writes that were issued in it, however late they complete.
+type interval struct {
+	outstanding sync.WaitGroup
+	sync.Mutex
+	writeMs, lagMs []float64
+	failedAttempts int
+	revision       int64
+}
+
+type write struct {
+	due      time.Time
+	interval *interval
+}
+
+// An eventID names one watcher's event for the write that replaces a revision of a key.
+type eventID struct {
+	apiServer int
+	key       string
+	replaced  int64
+}
+
+type object struct {
+	sync.Mutex
+	revision int64
+}
+
+// An updater writes and watches one resource, on one connection for each API server.
+type updater struct {
+	resource
+	clients  [apiServers]*clientv3.Client
+	objects  map[string]*object
+	expected sync.Map // The keys are of type eventID, and the values of type write.
+}
+
+// steady reports once when the load has begun. Each line of input then ends an interval, and begins the next.
+func steady() {
+	var mutex sync.Mutex
+	current := &interval{}
+	issue := func(due time.Time) write {
+		mutex.Lock()
+		defer mutex.Unlock()
+		current.outstanding.Add(1 + apiServers)
+		return write{due, current}
+	}
+	pods, leases := newUpdater(newPods()), newUpdater(newLeases())
+	go pods.run(300, issue)
+	go leases.run(500, issue)
+	report(map[string]any{"isRunning": true})
+	for input := bufio.NewScanner(os.Stdin); *every > 0 || input.Scan(); {
+		time.Sleep(*every)
+		mutex.Lock()
+		ended := current
+		current = &interval{}
+		mutex.Unlock()
+		ended.report()
+	}
+}
+
+func newUpdater(of resource) *updater {
+	u := &updater{resource: of, objects: map[string]*object{}}
+	for i := range u.clients {
+		u.clients[i] = connect(i)
+	}
+	revision := eachPage(u.clients[0], u.prefix, func(page *clientv3.GetResponse) {
+		for _, kv := range page.Kvs {
+			u.objects[string(kv.Key)] = &object{revision: kv.ModRevision}
+		}
+	}, clientv3.WithLimit(10_000), clientv3.WithKeysOnly())
+	if len(u.objects) != u.count {
+		log.Fatalf("%s has %d keys instead of %d", u.prefix, len(u.objects), u.count)
+	}
+	for i, client := range u.clients {
+		go u.watch(i, client.Watch(ctx, u.prefix, clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithRev(revision+1)))
+	}
+	return u
+}
+
+// run issues writes as a Poisson process, whether or not the earlier ones have completed.
+func (u *updater) run(perSecond float64, issue func(due time.Time) write) {
+	order := rand.Perm(u.count)
+	for i, due := 0, time.Now(); ; i++ {
+		due = due.Add(time.Duration(rand.ExpFloat64() / perSecond * float64(time.Second)))
+		time.Sleep(time.Until(due))
+		go u.update(order[i%u.count], issue(due))
+	}
+}
+
+// update repeats a failed attempt, so that a failure counts as latency.
+func (u *updater) update(n int, w write) {
+	key := u.key(n)
+	object := u.objects[key]
+	object.Lock()
+	defer object.Unlock()
+	for i := range apiServers {
+		u.expected.Store(eventID{i, key, object.revision}, w)
+	}
+	value := u.value(n, object.revision)
+	attempt := func() (*clientv3.TxnResponse, error) {
+		unchanged := clientv3.Compare(clientv3.ModRevision(key), "=", object.revision)
+		return u.clients[n%apiServers].Txn(ctx).If(unchanged).Then(clientv3.OpPut(key, value)).Else(clientv3.OpGet(key)).Commit()
+	}
+	failures := 0
+	response, err := attempt()
+	for ; err != nil; response, err = attempt() {
+		failures++
+		time.Sleep(retryDelay)
+	}
+	object.revision = response.Header.Revision
+	if !response.Succeeded {
+		// An attempt that timed out may have been applied.
+		found := response.Responses[0].GetResponseRange().Kvs
+		if failures == 0 || len(found) == 0 || string(found[0].Value) != value {
+			log.Fatalf("%s does not have the revision of its last write", key)
+		}
+		object.revision = found[0].ModRevision
+	}
+	w.record(&w.interval.writeMs, object.revision, failures)
+}
+
+func (u *updater) watch(apiServer int, responses clientv3.WatchChan) {
+	last := int64(0)
+	for response := range responses {
+		for _, event := range must(response.Events, response.Err()) {
+			w, isExpected := u.expected.LoadAndDelete(eventID{apiServer, string(event.Kv.Key), event.PrevKv.GetModRevision()})
+			if !isExpected || event.Kv.ModRevision <= last || len(event.PrevKv.GetValue()) == 0 {
+				log.Fatalf("the event of %s at %d is repeated, out of order, or lacks its previous value", event.Kv.Key, event.Kv.ModRevision)
+			}
+			last = event.Kv.ModRevision
+			w.(write).record(&w.(write).interval.lagMs, last, 0)
+		}
+	}
+	log.Fatalf("a watch of %s was closed", u.prefix)
+}
+
+func (w write) record(samplesMs *[]float64, revision int64, failures int) {
+	w.interval.Lock()
+	defer w.interval.Unlock()
+	*samplesMs = append(*samplesMs, time.Since(w.due).Seconds()*1000)
+	w.interval.revision = max(w.interval.revision, revision)
+	w.interval.failedAttempts += failures
+	w.interval.outstanding.Done()
+}
+
+func (i *interval) report() {
+	limit := time.AfterFunc(drainLimit, func() { log.Fatalf("responses or events are missing after %s", drainLimit) })
+	i.outstanding.Wait()
+	limit.Stop()
+	report(map[string]any{
+		"writes":         len(i.writeMs),
+		"failedAttempts": i.failedAttempts,
+		"revision":       i.revision,
+		"writeP50Ms":     percentile(i.writeMs, 50),
+		"writeP99Ms":     percentile(i.writeMs, 99),
+		"lagP99Ms":       percentile(i.lagMs, 99),
+	})
+}
+
+// percentile returns nil if there are no samples.
+func percentile(samples []float64, percent int) *float64 {
+	if len(samples) == 0 {
+		return nil
+	}
+	slices.Sort(samples)
+	return &samples[len(samples)*percent/100]
+}

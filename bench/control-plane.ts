@@ -1,0 +1,182 @@
+/**
+ * Measures the store of a Kubernetes control plane with 5,000 nodes and 150,000 pods: a steady stream of updates, and
+ * three API servers that list all pods at once. RESULTS.md has the method. The argument `one` or `three` selects the
+ * number of members; the default is both.
+ *
+ * The steady load and the lists run in separate processes, so that the listers' garbage collector delays no write.
+ */
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { dirname, join } from "node:path";
+import { createInterface } from "node:readline";
+import { sleep } from "./load/closed-loop.ts";
+import { interleavedOn, rowsOf } from "./load/compare.ts";
+import { type ByServer, median } from "./load/rows.ts";
+import { MeasuredCluster } from "./load/servers.ts";
+import { ROUNDS, scaled } from "./load/settings.ts";
+
+interface List {
+  readonly name: string;
+  /** 0 selects RangeStream. */
+  readonly pageSize: number;
+}
+
+/** The generator's report on the writes of one interval. */
+interface Writes {
+  readonly failedAttempts: number;
+  /** The revision of the last write. */
+  readonly revision: number;
+  readonly writeP50Ms: number;
+  readonly writeP99Ms: number;
+  readonly lagP99Ms: number;
+}
+
+interface Phase extends Writes {
+  readonly seconds: number;
+  /** The sum of all members. */
+  readonly cpuSeconds: number;
+  /** That of the busiest member. etcd has no event loop, so all its threads count. */
+  readonly loopSeconds: number;
+}
+
+interface Round {
+  readonly steady: Phase;
+  readonly lists: readonly (Phase & { readonly compactionSeconds: number })[];
+  readonly peakBytes: number;
+}
+
+const LISTS: readonly List[] = [
+  { name: "lists in pages of 10,000", pageSize: 10_000 },
+  { name: "lists in pages of 500", pageSize: 500 },
+  { name: "lists by RangeStream", pageSize: 0 },
+];
+const SETUPS = [
+  { argument: "one", name: "one member", size: 1, lists: LISTS },
+  { argument: "three", name: "three members", size: 3, lists: LISTS.slice(0, 1) },
+].filter(({ argument }) => argument === (process.argv[2] ?? argument));
+const LATENCIES = { writeP50Ms: "write p50", writeP99Ms: "write p99", lagP99Ms: "watch lag p99" } as const;
+const WARMUP_MS = scaled(8000);
+const STEADY_MS = scaled(12_000);
+const PAUSE_MS = 1000;
+const MEGABYTE = 1e6;
+const GENERATOR = join(import.meta.dirname, "out/api-server-load");
+
+if (SETUPS.length === 0) throw new Error(`the argument must be "one" or "three", not "${process.argv[2]}"`);
+execFileSync("go", ["build", "-buildvcs=false", "-o", GENERATOR, "."], {
+  cwd: join(import.meta.dirname, "api-server-load"),
+  stdio: "inherit",
+});
+for (const { name, size, lists } of SETUPS) {
+  const options = { size, isTls: true, requiresClientCertificate: true };
+  const seen = await interleavedOn<MeasuredCluster, Round>(
+    ROUNDS,
+    (kind, use) => MeasuredCluster.with(kind, (cluster) => load(cluster).then(() => use(cluster)), options),
+    (cluster) => measureRound(cluster, lists),
+  );
+  await report(name, lists, seen);
+}
+
+async function load(cluster: MeasuredCluster): Promise<void> {
+  const { meanPodBytes } = await startGenerator(cluster, "load").next<{ meanPodBytes: number }>();
+  await stop(cluster, `loading pods of ${meanPodBytes} bytes on average`);
+}
+
+async function measureRound(cluster: MeasuredCluster, shapes: readonly List[]): Promise<Round> {
+  for (const member of cluster.members) cluster.begin(member);
+  for (const member of cluster.members) await member.untilReady();
+  const writer = startGenerator(cluster, "steady");
+  try {
+    await writer.next();
+    await sleep(WARMUP_MS);
+    const steady = await measurePhase(cluster, writer, () => sleep(STEADY_MS));
+    const lists: Round["lists"][number][] = [];
+    for (const { pageSize } of shapes) {
+      await sleep(PAUSE_MS);
+      const { revision } = lists.at(-1) ?? steady;
+      const lister = startGenerator(cluster, "list", `-page=${pageSize}`, `-compact=${revision}`);
+      const phase = await measurePhase(cluster, writer, lister.next);
+      lists.push({ ...phase, ...(await lister.next<{ compactionSeconds: number }>()) });
+    }
+    return { steady, lists, peakBytes: Math.max(...cluster.members.map((member) => member.memory().peakBytes)) };
+  } finally {
+    await writer.stop();
+    await stop(cluster, "a round");
+  }
+}
+
+/** Measures the servers and the steady load until `during` resolves, and waits for the writes of that time. */
+async function measurePhase(
+  { kind, members }: MeasuredCluster,
+  writer: ReturnType<typeof startGenerator>,
+  during: () => Promise<unknown>,
+): Promise<Phase> {
+  const sample = () => members.map((member) => ({ all: member.cpuSeconds(), main: member.mainThreadSeconds() }));
+  const [before, startedMs] = [sample(), performance.now()];
+  writer.endInterval();
+  await during();
+  writer.endInterval();
+  const [after, seconds] = [sample(), (performance.now() - startedMs) / 1000];
+  const used = (threads: "all" | "main"): number[] => after.map((each, i) => each[threads] - before[i]![threads]);
+  const [earlier, writes] = [await writer.next<Writes>(), await writer.next<Writes>()];
+  const failures = earlier.failedAttempts + writes.failedAttempts;
+  if (failures > 0) console.log(`${kind}: ${failures} attempts to write failed, and were repeated`);
+  return {
+    ...writes,
+    seconds,
+    cpuSeconds: used("all").reduce((sum, each) => sum + each),
+    loopSeconds: Math.max(...used(kind === "etcd" ? "all" : "main")),
+  };
+}
+
+async function stop({ kind, members }: MeasuredCluster, what: string): Promise<void> {
+  for (const member of members) await member.stop();
+  console.log(`${kind}: ${what} took ${Math.round(members[0]!.uptimeMs / 1000)} s`);
+}
+
+function startGenerator({ kind, members }: MeasuredCluster, command: string, ...flags: string[]) {
+  const common = [
+    `-endpoints=${members.map(({ place }) => place.clientUrl).join(",")}`,
+    `-keys=${dirname(members[0]!.place.dataDirectory)}`,
+    `-pods=${scaled(150_000)}`,
+  ];
+  const child = spawn(GENERATOR, [command, ...common, ...flags], { stdio: ["pipe", "pipe", "inherit"] });
+  const exited = once(child, "exit");
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  // If the generator has exited, `next` reports it.
+  child.stdin.on("error", () => {});
+  return {
+    endInterval: () => child.stdin.write("\n"),
+    async next<Report>(): Promise<Report> {
+      const { done, value } = await lines.next();
+      if (done === true) throw new Error(`the load generator's command "${command}" has failed against ${kind}`);
+      return JSON.parse(value);
+    },
+    async stop(): Promise<void> {
+      child.kill();
+      await exited;
+    },
+  };
+}
+
+async function report(setup: string, shapes: readonly List[], seen: ByServer<Round>): Promise<void> {
+  const row = rowsOf(seen);
+  const latencies = Object.keys(LATENCIES) as (keyof typeof LATENCIES)[];
+  await row(`${setup}, steady: CPU`, 2, ({ steady }) => steady.cpuSeconds / steady.seconds, " cores");
+  await row(`${setup}, steady: event loop's CPU`, 2, ({ steady }) => steady.loopSeconds / steady.seconds, " cores");
+  for (const field of latencies) {
+    const least = field === "writeP99Ms" ? 15 : 1;
+    await row(`${setup}, steady: ${LATENCIES[field]}`, least, ({ steady }) => steady[field], " ms");
+  }
+  for (const [i, { name }] of shapes.entries()) {
+    const what = `${setup}, ${name}`;
+    await row(`${what}: wall time`, 1, ({ lists }) => lists[i]!.seconds, " s");
+    await row(`${what}: CPU`, 3, ({ lists }) => lists[i]!.cpuSeconds, " s");
+    await row(`${what}: event loop's CPU`, 5, ({ lists }) => lists[i]!.loopSeconds, " s");
+    for (const field of latencies) {
+      const bound = 2 * median(seen.quorate.map(({ steady }) => steady[field]));
+      await row(`${what}: ${LATENCIES[field]}`, 1, ({ lists }) => lists[i]![field], " ms", { bound });
+    }
+    await row(`${what}: compaction`, 1, ({ lists }) => lists[i]!.compactionSeconds, " s");
+  }
+  await row(`${setup}: peak RSS`, 4, ({ peakBytes }) => peakBytes / MEGABYTE, " MB");
+}
