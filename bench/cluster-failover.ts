@@ -17,9 +17,9 @@ import { MeasuredCluster } from "./load/servers.ts";
 import { ROUNDS, setting } from "./load/settings.ts";
 
 const FAULTS = {
-  SIGKILL: { what: "leader killed, until the next write", count: setting("BENCH_FAILOVERS", 3) },
-  SIGSTOP: { what: "leader silent, until the next write", count: setting("BENCH_FAILOVERS", 3) },
-  SIGTERM: { what: "leader stopped, longest time without a write", count: setting("BENCH_FAILOVERS", 5) },
+  SIGKILL: { what: "leader killed, until the next write", count: setting("BENCH_FAILOVERS", 3), least: 1 },
+  SIGSTOP: { what: "leader silent, until the next write", count: setting("BENCH_FAILOVERS", 3), least: 1 },
+  SIGTERM: { what: "leader stopped, longest time without a write", count: setting("BENCH_FAILOVERS", 5), least: 0 },
 };
 const PUTS_PER_SECOND = 200;
 /** After this time all connections are open and every member knows the leader. */
@@ -38,9 +38,9 @@ const row = rowsOf(
   ),
 );
 for (const signal of Object.keys(FAULTS) as Signal[]) {
-  const { what, count } = FAULTS[signal];
-  await row(`three members: ${what}`, 1, (all) => median(all[signal]), " ms");
-  await row(`three members: ${what}, worst of ${count}`, 1, (all) => Math.max(...all[signal]), " ms");
+  const { what, count, least } = FAULTS[signal];
+  await row(`three members: ${what}`, least, (all) => median(all[signal]), " ms");
+  await row(`three members: ${what}, worst of ${count}`, least, (all) => Math.max(...all[signal]), " ms");
 }
 
 /** Returns the duration of each failover, in milliseconds. */

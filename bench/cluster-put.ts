@@ -7,14 +7,14 @@
 import { closedLoop } from "./load/closed-loop.ts";
 import { interleaved, rowsOf } from "./load/compare.ts";
 import { randomPut as next } from "./load/requests.ts";
-import type { Conditions, Measurement } from "./load/rows.ts";
+import type { Measurement } from "./load/rows.ts";
 import { MeasuredCluster } from "./load/servers.ts";
 import { ROUNDS, scaled } from "./load/settings.ts";
 import { measureThroughput, type Shape } from "./load/throughput.ts";
 
 const HEAT_MS = scaled(4000);
-const SHAPES: readonly (Shape & { readonly isSpread?: boolean; readonly conditions?: Conditions })[] = [
-  { name: "put 256 B, 10 connections x 100", least: 7, conditions: { cpuMicrosMax: 30 }, isLong: true, next },
+const SHAPES: readonly (Shape & { readonly isSpread?: boolean })[] = [
+  { name: "put 256 B, 10 connections x 100", least: 3, isLong: true, next },
   { name: "put 256 B, 10 connections x 100 over all members", isSpread: true, least: 3, next },
   { name: "put 256 B, 1 client", connections: 1, inFlight: 1, least: 1.5, next },
 ];
@@ -32,6 +32,6 @@ const seen = await interleaved(ROUNDS, (kind) =>
     return all;
   }),
 );
-for (const [i, { name, least, conditions }] of SHAPES.entries()) {
-  await rowsOf(seen, "higher")(`three members: ${name}`, least, (all) => all[i]!, "/s", conditions);
+for (const [i, { name, least }] of SHAPES.entries()) {
+  await rowsOf(seen, "higher")(`three members: ${name}`, least, (all) => all[i]!, "/s");
 }

@@ -5,6 +5,7 @@
  *   npm run bench -- --fresh         discards the saved rows first
  *   npm run bench -- --large         also the large databases, which write 10 GB in each round
  *   npm run bench NAME…              only these files of bench/; prints their table, and saves nothing
+ *   npm run bench control-plane      if the names make up one section of RESULTS.md: like a full run, for that section
  *
  *   ETCD=/path/to/etcd               the etcd to compare with; `none`: no etcd
  *   BEFORE=/path/to/dist/quorate.js  an earlier build of Quorate, against which each row is checked for a loss
@@ -17,7 +18,6 @@
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { drawings, IMAGES } from "../docs/scripts/drawings.ts";
@@ -26,12 +26,11 @@ import { isBelow, lossOf, type Row, ratioCellOf } from "./load/rows.ts";
 import { KINDS, type ServerKind, withServer } from "./load/servers.ts";
 import { ROUNDS, scaled } from "./load/settings.ts";
 import { fileOf, runBenchmark } from "./suite/benchmark-process.ts";
-import { ENTRIES, type Entry } from "./suite/benchmarks.ts";
+import { ENTRIES, type Entry, sectionNamedBy } from "./suite/benchmarks.ts";
 import { circumstancesOf, identityNow, measureFsyncMicros, ROOT, whyUnpublished } from "./suite/circumstances.ts";
 import { HEADLINES, summaryOf, tableOf, withFigures } from "./suite/pages.ts";
 import { SavedRun } from "./suite/saved-run.ts";
 
-const SAVED = join(import.meta.dirname, "out/run");
 const REPORT = join(import.meta.dirname, "out/report.md");
 /** How long a member runs before it has saved its compile cache. */
 const COMPILE_CACHE_MS = 6000;
@@ -43,13 +42,17 @@ const { values: flags, positionals: named } = parseArgs({
   options: { fresh: FLAG, large: FLAG },
   allowPositionals: true,
 });
+const isFullRun = named.length === 0;
 for (const name of named) if (!existsSync(fileOf(name))) refuse(`there is no benchmark "${name}" in bench/`);
 if (process.env.QUORATE === undefined)
   execFileSync(process.execPath, [join(ROOT, "build/build.js")], { stdio: "inherit" });
-if (named.length > 0) await runNamed();
-else await runAll(ENTRIES.filter(({ isLarge }) => flags.large || !isLarge));
+const namedSection = sectionNamedBy(named);
+if (isFullRun) await runAll(ENTRIES.filter(({ isLarge }) => flags.large || !isLarge));
+else if (namedSection !== null && whyUnpublished() === null) await runAll(namedSection);
+else await runNamed();
 
 async function runNamed(): Promise<void> {
+  if (namedSection !== null) console.log(`bench: RESULTS.md will stay unchanged, because ${whyUnpublished()}`);
   const rows: Row[] = [];
   await fillCompileCaches();
   for (const name of named) {
@@ -57,14 +60,16 @@ async function runNamed(): Promise<void> {
       process.exitCode = 1;
   }
   if (rows.length > 0) console.log(`\n${tableOf(rows, KINDS)}`);
+  printMisses(rows);
 }
 
 async function runAll(entries: readonly Entry[]): Promise<void> {
-  if (flags.fresh) rmSync(SAVED, { recursive: true, force: true });
-  const run = new SavedRun(SAVED, identityNow());
+  const saved = join(import.meta.dirname, isFullRun ? "out/run" : `out/run-${entries[0]!.name.split(":")[0]}`);
+  if (flags.fresh) rmSync(saved, { recursive: true, force: true });
+  const run = new SavedRun(saved, identityNow());
   const requireSameIdentity = (): void => {
     const conflict = run.conflictWith(identityNow());
-    if (conflict !== null) refuse(`${conflict}; \`npm run bench -- --fresh\` discards that run`);
+    if (conflict !== null) refuse(`${conflict}; adding \`-- --fresh\` discards that run`);
   };
   const missing = (): Entry[] => entries.filter(({ name }) => run.outcomeOf(name)?.isComplete !== true);
   requireSameIdentity();
@@ -77,18 +82,25 @@ async function runAll(entries: readonly Entry[]): Promise<void> {
   }
 
   const rows = entries.flatMap(({ name }) => run.outcomeOf(name)!.rows);
-  const heading = circumstancesOf(entries.map(({ name }) => run.outcomeOf(name)!.fsyncMicros));
+  const heading = circumstancesOf(entries.map(({ name }) => run.outcomeOf(name)!.fsyncMicros))
+    .map((fact) => `- ${fact}`)
+    .join("\n");
   const report = [...sectionsOf(entries, run, KINDS)].map(([section, figures]) => `## ${section}\n\n${figures}`);
   writeFileSync(REPORT, `${[heading, ...report].join("\n\n")}\n`);
+  printMisses(rows);
+  console.log(`bench: the tables are in ${REPORT}`);
+  const isPublished = unpublished === null && (isFullRun || missing().length === 0);
+  if (isPublished) publish(heading, sectionsOf(entries, run, ["etcd", "quorate"]), rows);
+  const failed = missing().map(({ name }) => name);
+  if (failed.length > 0) refuse(`${failed.join(", ")} failed; the same command measures only what is missing`);
+}
+
+function printMisses(rows: readonly Row[]): void {
   for (const row of rows) {
     if (row.seen.etcd.length > 0 && isBelow(row)) console.log(`bench: below: ${row.benchmark.name}`);
     if (row.seen.before.length > 0 && lossOf(row) !== null)
       console.log(`bench: ${lossOf(row)}: ${row.benchmark.name}: ${ratioCellOf("before", row).replaceAll("*", "")}`);
   }
-  console.log(`bench: the tables are in ${REPORT}`);
-  if (unpublished === null) publish(heading, sectionsOf(entries, run, ["etcd", "quorate"]), rows);
-  const failed = missing().map(({ name }) => name);
-  if (failed.length > 0) refuse(`${failed.join(", ")} failed; the same command measures only what is missing`);
 }
 
 /** Runs one benchmark, and saves each row as it arrives. */
@@ -123,7 +135,8 @@ function sectionsOf(entries: readonly Entry[], run: SavedRun, kinds: readonly Se
     );
     const note =
       failed.length === 0 ? "" : `\n\nRows of ${failed.join(", ")} are missing, because the benchmark failed.`;
-    const date = own[0]!.isLarge ? `Commit ${identityNow().commit}, ${ROUNDS} rounds.\n\n` : "";
+    const facts = circumstancesOf(own.map(({ name }) => run.outcomeOf(name)!.fsyncMicros));
+    const date = own[0]!.isLarge || !isFullRun ? `Measured at ${facts.join("; ")}.\n\n` : "";
     sections.set(section, date + table + note);
   }
   return sections;
@@ -131,14 +144,13 @@ function sectionsOf(entries: readonly Entry[], run: SavedRun, kinds: readonly Se
 
 function publish(heading: string, sections: ReadonlyMap<string, string>, rows: readonly Row[]): void {
   const absent = HEADLINES.find(([name]) => !rows.some(({ benchmark }) => benchmark.name === name));
-  if (absent !== undefined) refuse(`RESULTS.md is unchanged, because the README needs the row "${absent[0]}"`);
+  if (isFullRun && absent !== undefined)
+    refuse(`RESULTS.md is unchanged, because the README needs the row "${absent[0]}"`);
   const [results, readme] = [join(import.meta.dirname, "RESULTS.md"), join(ROOT, "README.md")];
-  let page = withFigures(readFileSync(results, "utf8"), "Circumstances", heading);
+  let page = readFileSync(results, "utf8");
+  if (isFullRun) page = withFigures(page, "Circumstances", heading);
   for (const [section, figures] of sections) page = withFigures(page, section, figures);
-  writeFileSync(
-    readme,
-    withFigures(readFileSync(readme, "utf8"), "Performance", summaryOf(rows, availableParallelism())),
-  );
+  writeFileSync(readme, withFigures(readFileSync(readme, "utf8"), "Performance", summaryOf(page)));
   writeFileSync(results, page);
   for (const [name, content] of Object.entries(drawings())) writeFileSync(join(IMAGES, name), content);
   console.log("bench: RESULTS.md, its chart and the README's table are written");

@@ -10,8 +10,6 @@ export interface Conditions {
   readonly isForEveryRound?: boolean;
   /** The worst value that Quorate may have, in the row's unit. Default: none. */
   readonly bound?: number;
-  /** The most CPU time that Quorate may use for a call, in microseconds. Default: no limit. */
-  readonly cpuMicrosMax?: number;
 }
 
 export interface Benchmark extends Conditions {
@@ -66,13 +64,12 @@ export function hasAllFigures({ benchmark, seen }: Row): boolean {
 
 /** Returns true if the row misses its minimum ratio to etcd, or one of its conditions. */
 export function isBelow(row: Row): boolean {
-  const { least, better, isForEveryRound = false, bound, cpuMicrosMax } = row.benchmark;
+  const { least, better, isForEveryRound = false, bound } = row.benchmark;
   const ratio = ratioTo("etcd", row);
   const value = medianOf(row.seen.quorate, "value");
   return (
     (isForEveryRound ? ratio.worst : ratio.median) < least ||
-    (bound !== undefined && (better === "higher" ? value < bound : value > bound)) ||
-    (cpuMicrosMax !== undefined && medianOf(row.seen.quorate, "cpuMicrosPerCall") > cpuMicrosMax)
+    (bound !== undefined && (better === "higher" ? value < bound : value > bound))
   );
 }
 

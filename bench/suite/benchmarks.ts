@@ -13,6 +13,7 @@ export interface Entry {
 
 const LARGE_SECTION = "Large databases";
 const SECONDS_BY_SECTION: Readonly<Record<string, Readonly<Record<string, number>>>> = {
+  "Kubernetes control plane": { "control-plane:one": 1800, "control-plane:three": 1800 },
   "One member": {
     put: 310,
     range: 150,
@@ -47,3 +48,12 @@ const SECONDS_BY_SECTION: Readonly<Record<string, Readonly<Record<string, number
 export const ENTRIES: readonly Entry[] = Object.entries(SECONDS_BY_SECTION).flatMap(([section, entries]) =>
   Object.entries(entries).map(([name, seconds]) => ({ name, section, seconds, isLarge: section === LARGE_SECTION })),
 );
+
+/** Returns the entries that `names` select, if those are all of one section and nothing else; otherwise null. */
+export function sectionNamedBy(names: readonly string[]): readonly Entry[] | null {
+  const selections = names.map((name) => ENTRIES.filter((each) => `${each.name}:`.startsWith(`${name}:`)));
+  if (names.length === 0 || selections.some(({ length }) => length === 0)) return null;
+  const section = ENTRIES.filter((each) => each.section === selections[0]![0]!.section);
+  const selected = new Set(selections.flat());
+  return selected.size === section.length && section.every((each) => selected.has(each)) ? section : null;
+}

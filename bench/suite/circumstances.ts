@@ -35,14 +35,14 @@ export function whyUnpublished(): string | null {
   return changes === "" ? null : "the product has uncommitted changes";
 }
 
-/** Returns the list that heads the figures. `fsyncMicros` has one sample for each benchmark. */
-export function circumstancesOf(fsyncMicros: readonly number[]): string {
+/** Returns the facts that head the figures. `fsyncMicros` has one sample for each benchmark. */
+export function circumstancesOf(fsyncMicros: readonly number[]): string[] {
   return [
-    `- commit ${git("rev-parse", "--short=12", "HEAD")}, ${new Date().toISOString().slice(0, 10)}, ${ROUNDS} rounds`,
-    `- ${machine()}`,
-    `- ${versions()}`,
-    `- fdatasync of 4 KiB: p50 ${Math.round(Math.min(...fsyncMicros))} to ${Math.round(Math.max(...fsyncMicros))} us`,
-  ].join("\n");
+    `commit ${git("rev-parse", "--short=12", "HEAD")}, ${new Date().toISOString().slice(0, 10)}, ${ROUNDS} rounds`,
+    machine(),
+    versions(),
+    `fdatasync of 4 KiB: p50 ${Math.round(Math.min(...fsyncMicros))} to ${Math.round(Math.max(...fsyncMicros))} us`,
+  ];
 }
 
 /** Measures the median latency of a write of 4 KiB with fdatasync. */

@@ -1,9 +1,14 @@
 /** Formats rows as the tables of RESULTS.md and of the README, and puts them between the marks on those pages. */
-import { cellOf, figure, lossOf, medianOf, type Row, ratioCellOf, ratioTo } from "../load/rows.ts";
+import { cellOf, lossOf, type Row, ratioCellOf } from "../load/rows.ts";
 import type { ServerKind } from "../load/servers.ts";
 
 /** The rows of the README's table: the name in RESULTS.md, and the label in the README. */
 export const HEADLINES: readonly (readonly [string, string])[] = [
+  ["one member, steady: CPU", "Kubernetes with 5,000 nodes, one member: CPU"],
+  ["one member, steady: write p99", "The same: p99 of writes"],
+  ["one member, lists in pages of 10,000: CPU", "Three lists of 150,000 pods at once: CPU"],
+  ["one member, lists in pages of 10,000: write p99", "The same: p99 of writes meanwhile"],
+  ["one member: peak RSS", "The same: peak memory"],
   ["put 256 B, 10 connections x 100", "Puts, one member, 1,000 in flight"],
   ["three members: put 256 B, 10 connections x 100", "Puts, three members, 1,000 in flight"],
   ["etcd's tool: put 256 B, 10 connections x 100", "Puts from etcd's `benchmark` tool, one member"],
@@ -31,18 +36,19 @@ export function tableOf(rows: readonly Row[], kinds: readonly ServerKind[]): str
   return markdown([columns.map(([head]) => head), ...rows.map((row) => columns.map(([, cell]) => cell(row)))]);
 }
 
-/** Returns the README's table and the sentences below it. `rows` must include the {@link HEADLINES}. */
-export function summaryOf(rows: readonly Row[], cores: number): string {
-  const lines = HEADLINES.map(([name, label]) => {
-    const row = rows.find(({ benchmark }) => benchmark.name === name)!;
-    const of = (kind: ServerKind): string => figure(medianOf(row.seen[kind], "value")) + row.seen[kind][0]!.unit;
-    return [label, of("etcd"), of("quorate"), ratioCellOf("etcd", row)];
+/** Returns the README's table and the sentences below it, from the comparisons that the text of RESULTS.md has. */
+export function summaryOf(results: string): string {
+  const compared = [...results.matchAll(/^\| ([^|]+) \| ([^|]+) \| ([^|]+) \| (\*\*([\d.,]+)x\*\* [^|]+) \|$/gm)];
+  const lines = HEADLINES.flatMap(([name, label]) => {
+    const cells = compared.find((each) => each[1] === name)?.slice(2, 5);
+    return cells === undefined ? [] : [[label, ...cells.map((cell) => cell.split(";")[0]!)]];
   });
-  const compared = rows.filter(({ seen }) => seen.etcd.length > 0);
-  const behind = compared.filter((row) => ratioTo("etcd", row).median < 1);
+  const behind = compared.filter((each) => each[5]!.startsWith("0."));
+  const runs = [...results.matchAll(/, (\d+) rounds(?:\n-|;) (\d+) cores/g)];
+  const [rounds, cores] = [1, 2].map((i) => [...new Set(runs.map((run) => run[i]))].join(" or "));
   return `${markdown([["", "etcd", "Quorate", "times better (spread)"], ...lines])}
 
-These are medians of ${compared[0]!.seen.etcd.length} interleaved rounds, on ${cores} cores that the servers share with the load generator.
+These are medians of ${rounds} interleaved rounds, on ${cores} cores that the servers share with the load generator.
 [The benchmarks](bench/RESULTS.md) have the method and all ${compared.length} comparisons. etcd is ahead in ${behind.length} of them.`;
 }
 

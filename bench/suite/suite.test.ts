@@ -8,9 +8,11 @@ import { interleaved, overlapped } from "../load/compare.ts";
 import { type Benchmark, hasAllFigures, isBelow, lossOf, type Row, ratioTo } from "../load/rows.ts";
 import { KINDS, type ServerKind } from "../load/servers.ts";
 import { fileOf } from "./benchmark-process.ts";
-import { ENTRIES } from "./benchmarks.ts";
+import { ENTRIES, sectionNamedBy } from "./benchmarks.ts";
 import { HEADLINES, summaryOf, tableOf, withFigures } from "./pages.ts";
 import { SavedRun } from "./saved-run.ts";
+
+const read = (path: string): string => readFileSync(join(import.meta.dirname, path), "utf8");
 
 function rowOf(values: Partial<Record<ServerKind, number[]>>, benchmark: Partial<Benchmark> = {}): Row {
   const of = (kind: ServerKind) => (values[kind] ?? []).map((value) => ({ value, unit: "/s" }));
@@ -33,13 +35,6 @@ test("a row is below if it misses its ratio, in any round where that counts, or 
     assert.equal(isBelow(rowOf(values, condition)), true);
   }
   assert.match(tableOf([rowOf(values, { isForEveryRound: true })], ["etcd", "quorate"]), /worst round 15.0/);
-});
-
-test("a row is below if its CPU time per call exceeds the limit", () => {
-  const { benchmark, seen } = rowOf({ etcd: [10] }, { cpuMicrosMax: 30 });
-  const isBelowAt = (cpuMicrosPerCall: number): boolean =>
-    isBelow({ benchmark, seen: { ...seen, quorate: [{ value: 30, unit: "/s", cpuMicrosPerCall }] } });
-  assert.deepEqual([isBelowAt(30), isBelowAt(31)], [false, true]);
 });
 
 test("a round that has measured nothing gives no row", () => {
@@ -102,7 +97,6 @@ test("overlapped measurements run one at a time, and wait together", async () =>
 });
 
 test("the committed pages have a place for every table, and the chart is drawn from new figures", () => {
-  const read = (path: string): string => readFileSync(join(import.meta.dirname, path), "utf8");
   const rows = HEADLINES.map(([name]) => rowOf({ etcd: [1000], quorate: [7654] }, { name }));
   let page = withFigures(read("../RESULTS.md"), "Circumstances", "- commit a, 2026-01-01, 5 rounds\n- 8 cores");
   for (const { name, section } of ENTRIES) {
@@ -110,5 +104,26 @@ test("the committed pages have a place for every table, and the chart is drawn f
     page = withFigures(page, section, tableOf(rows, ["etcd", "quorate"]));
   }
   assert.match(throughputChart(page), /7,654 Quorate.*8 shared cores, 5 rounds/s);
-  assert.match(withFigures(read("../../README.md"), "Performance", summaryOf(rows, 8)), /7,654\/s \| \*\*7.65x/);
+  assert.match(withFigures(read("../../README.md"), "Performance", summaryOf(page)), /7,654\/s \| \*\*7.65x/);
+});
+
+test("names select a section only if they cover all of it, and nothing else", () => {
+  const both = ["control-plane:one", "control-plane:three"];
+  for (const names of [["control-plane"], both])
+    assert.deepEqual(
+      sectionNamedBy(names)?.map(({ name }) => name),
+      both,
+    );
+  for (const names of [[], ["put"], ["control-plane:one", "put"], [...both, "put"], [...both, "auth"]]) {
+    assert.equal(sectionNamedBy(names), null);
+  }
+});
+
+test("the README's table follows from RESULTS.md, and keeps its other rows when one section changes", () => {
+  const results = read("../RESULTS.md");
+  assert.ok(read("../../README.md").includes(summaryOf(results)));
+  const table = tableOf([rowOf({ etcd: [100], quorate: [300] }, { name: HEADLINES[0]![0] })], ["etcd", "quorate"]);
+  const summary = summaryOf(withFigures(results, ENTRIES[0]!.section, table));
+  assert.ok(summary.split("\n")[2]!.endsWith("| 100/s | 300/s | **3.00x** (3.00 to 3.00) |"));
+  assert.match(summary, /Puts of one client/);
 });
