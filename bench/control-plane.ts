@@ -87,7 +87,7 @@ async function measureRound(cluster: MeasuredCluster, shapes: readonly List[]): 
   const writer = startGenerator(cluster, "steady");
   try {
     await writer.next();
-    await sleep(WARMUP_MS);
+    await measurePhase(cluster, writer, () => sleep(WARMUP_MS));
     const steady = await measurePhase(cluster, writer, () => sleep(STEADY_MS));
     const lists: Round["lists"][number][] = [];
     for (const { pageSize } of shapes) {
@@ -112,13 +112,13 @@ async function measurePhase(
 ): Promise<Phase> {
   const sample = () => members.map((member) => ({ all: member.cpuSeconds(), main: member.mainThreadSeconds() }));
   const [before, startedMs] = [sample(), performance.now()];
-  writer.endInterval();
+  writer.send("begin");
   await during();
-  writer.endInterval();
+  writer.send("end");
   const [after, seconds] = [sample(), (performance.now() - startedMs) / 1000];
   const used = (threads: "all" | "main"): number[] => after.map((each, i) => each[threads] - before[i]![threads]);
-  const [earlier, writes] = [await writer.next<Writes>(), await writer.next<Writes>()];
-  const failures = earlier.failedAttempts + writes.failedAttempts;
+  const writes = await writer.next<Writes>();
+  const failures = writes.failedAttempts;
   if (failures > 0) console.log(`${kind}: ${failures} attempts to write failed, and were repeated`);
   return {
     ...writes,
@@ -145,7 +145,7 @@ function startGenerator({ kind, members }: MeasuredCluster, command: string, ...
   // If the generator has exited, `next` reports it.
   child.stdin.on("error", () => {});
   return {
-    endInterval: () => child.stdin.write("\n"),
+    send: (line: "begin" | "end") => child.stdin.write(`${line}\n`),
     async next<Report>(): Promise<Report> {
       const { done, value } = await lines.next();
       if (done === true) throw new Error(`the load generator's command "${command}" has failed against ${kind}`);

@@ -5,13 +5,15 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
 )
 
 // list reports when the last list is complete, and again when the compaction is.
 func list() {
 	var clients [apiServers + 1]*clientv3.Client
 	for i := range clients {
-		clients[i] = connect(i)
+		clients[i] = connect(i, grpc.WithDefaultCallOptions(grpc.ForceCodecV2(listCodec{encoding.GetCodecV2("proto")})))
 	}
 	started := time.Now()
 	compacted := make(chan time.Duration, 1)
@@ -31,7 +33,7 @@ func listPods(client *clientv3.Client) {
 	check := func(page *clientv3.GetResponse) {
 		for _, kv := range page.Kvs {
 			if string(kv.Key) <= last || len(kv.Value) == 0 {
-				log.Fatalf("%s follows %s, with a value of %d bytes", kv.Key, last, len(kv.Value))
+				log.Fatalf("%s is out of order after %s, or has no value", kv.Key, last)
 			}
 			count, last = count+1, string(kv.Key)
 		}

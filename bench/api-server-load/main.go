@@ -24,6 +24,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 )
 
 const apiServers = 3
@@ -33,7 +34,7 @@ var (
 	keys      = flag.String("keys", "", "the directory of server.crt and server.key, which are the CA and the client certificate too")
 	podCount  = flag.Int("pods", 150_000, "the number of pods")
 	nodeCount = flag.Int("nodes", 5000, "the number of node leases")
-	every     = flag.Duration("every", 0, "steady: report at this interval, instead of after each line of input")
+	every     = flag.Duration("every", 0, "steady: report at this interval, instead of as the input asks")
 	pageSize  = flag.Int64("page", 10_000, "list: the pods in a page; 0 selects RangeStream")
 	compactTo = flag.Int64("compact", 0, "list: compact to this revision during the lists")
 
@@ -79,9 +80,9 @@ func load() {
 }
 
 // connect opens a new connection to the member of an API server.
-func connect(apiServer int) *clientv3.Client {
+func connect(apiServer int, options ...grpc.DialOption) *clientv3.Client {
 	urls := strings.Split(*endpoints, ",")
-	config := clientv3.Config{Endpoints: []string{urls[apiServer%len(urls)]}, Logger: zap.NewNop()}
+	config := clientv3.Config{Endpoints: []string{urls[apiServer%len(urls)]}, Logger: zap.NewNop(), DialOptions: options}
 	if *keys != "" {
 		pair := must(tls.LoadX509KeyPair(filepath.Join(*keys, "server.crt"), filepath.Join(*keys, "server.key")))
 		config.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool()}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"unsafe"
 )
 
 const (
@@ -163,7 +164,12 @@ func nodeName(n int) string {
 
 // message encodes strings and integers as consecutive protobuf fields. The field numbers are not Kubernetes' own.
 func message(values ...any) string {
-	encoded := make([]byte, 0, 256)
+	size := 0
+	for _, value := range values {
+		text, _ := value.(string)
+		size += 1 + binary.MaxVarintLen32 + len(text)
+	}
+	encoded := make([]byte, 0, size)
 	for i, value := range values {
 		switch tag := byte(i+1) << 3; value := value.(type) {
 		case int:
@@ -172,7 +178,7 @@ func message(values ...any) string {
 			encoded = append(binary.AppendUvarint(append(encoded, tag|2), uint64(len(value))), value...)
 		}
 	}
-	return string(encoded)
+	return unsafe.String(unsafe.SliceData(encoded), len(encoded))
 }
 
 func envelope(version, kind, object string) string {

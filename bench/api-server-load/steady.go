@@ -5,8 +5,10 @@ import (
 	"log"
 	"math/rand/v2"
 	"os"
+	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -15,15 +17,22 @@ import (
 const (
 	// The responses and events of an interval must arrive within this time after its end.
 	drainLimit = 2 * time.Minute
-	retryDelay = 100 * time.Millisecond
+	// An API server allows 200 writes in flight by default. Here each resource gets half of them.
+	inFlightMax = apiServers * 100
+	queuedMax   = 1 << 18
+	retryDelay  = 100 * time.Millisecond
 )
+
+// outstanding counts the responses and events that have not arrived.
+var outstanding sync.WaitGroup
+
+// failedAttempts counts the errors since the last report.
+var failedAttempts atomic.Int64
 
 // An interval collects the latencies of the writes that were issued in it, however late they complete.
 type interval struct {
-	outstanding sync.WaitGroup
 	sync.Mutex
 	writeMs, lagMs []float64
-	failedAttempts int
 	revision       int64
 }
 
@@ -52,14 +61,20 @@ type updater struct {
 	expected sync.Map // The keys are of type eventID, and the values of type write.
 }
 
-// steady reports once when the load has begun. Each line of input then ends an interval, and begins the next.
+// steady reports once when the load has begun. The input line "begin" starts an interval. The line "end" suspends the
+// load until all writes and events have arrived, so that no backlog reaches the next interval, and then reports.
 func steady() {
+	// With more threads, Go's scheduler spins between requests on the cores that the servers need.
+	runtime.GOMAXPROCS(1)
 	var mutex sync.Mutex
-	current := &interval{}
+	current, resumed := &interval{}, time.Now()
 	issue := func(due time.Time) write {
 		mutex.Lock()
 		defer mutex.Unlock()
-		current.outstanding.Add(1 + apiServers)
+		outstanding.Add(1 + apiServers)
+		if due.Before(resumed) {
+			due = resumed
+		}
 		return write{due, current}
 	}
 	pods, leases := newUpdater(newPods()), newUpdater(newLeases())
@@ -69,10 +84,12 @@ func steady() {
 	for input := bufio.NewScanner(os.Stdin); *every > 0 || input.Scan(); {
 		time.Sleep(*every)
 		mutex.Lock()
-		ended := current
+		if input.Text() != "begin" {
+			current.report()
+			resumed = time.Now()
+		}
 		current = &interval{}
 		mutex.Unlock()
-		ended.report()
 	}
 }
 
@@ -97,11 +114,20 @@ func newUpdater(of resource) *updater {
 
 // run issues writes as a Poisson process, whether or not the earlier ones have completed.
 func (u *updater) run(perSecond float64, issue func(due time.Time) write) {
-	order := rand.Perm(u.count)
+	order, queue := rand.Perm(u.count), make(chan func(), queuedMax)
+	for range inFlightMax {
+		go func() {
+			for update := range queue {
+				update()
+			}
+		}()
+	}
 	for i, due := 0, time.Now(); ; i++ {
 		due = due.Add(time.Duration(rand.ExpFloat64() / perSecond * float64(time.Second)))
 		time.Sleep(time.Until(due))
-		go u.update(order[i%u.count], issue(due))
+		n, w := order[i%u.count], issue(due)
+		due = w.due
+		queue <- func() { u.update(n, w) }
 	}
 }
 
@@ -123,6 +149,7 @@ func (u *updater) update(n int, w write) {
 	response, err := attempt()
 	for ; err != nil; response, err = attempt() {
 		failures++
+		failedAttempts.Add(1)
 		time.Sleep(retryDelay)
 	}
 	object.revision = response.Header.Revision
@@ -134,7 +161,7 @@ func (u *updater) update(n int, w write) {
 		}
 		object.revision = found[0].ModRevision
 	}
-	w.record(&w.interval.writeMs, object.revision, failures)
+	w.record(&w.interval.writeMs, object.revision)
 }
 
 func (u *updater) watch(apiServer int, responses clientv3.WatchChan) {
@@ -146,28 +173,27 @@ func (u *updater) watch(apiServer int, responses clientv3.WatchChan) {
 				log.Fatalf("the event of %s at %d is repeated, out of order, or lacks its previous value", event.Kv.Key, event.Kv.ModRevision)
 			}
 			last = event.Kv.ModRevision
-			w.(write).record(&w.(write).interval.lagMs, last, 0)
+			w.(write).record(&w.(write).interval.lagMs, last)
 		}
 	}
 	log.Fatalf("a watch of %s was closed", u.prefix)
 }
 
-func (w write) record(samplesMs *[]float64, revision int64, failures int) {
+func (w write) record(samplesMs *[]float64, revision int64) {
 	w.interval.Lock()
 	defer w.interval.Unlock()
 	*samplesMs = append(*samplesMs, time.Since(w.due).Seconds()*1000)
 	w.interval.revision = max(w.interval.revision, revision)
-	w.interval.failedAttempts += failures
-	w.interval.outstanding.Done()
+	outstanding.Done()
 }
 
 func (i *interval) report() {
 	limit := time.AfterFunc(drainLimit, func() { log.Fatalf("responses or events are missing after %s", drainLimit) })
-	i.outstanding.Wait()
+	outstanding.Wait()
 	limit.Stop()
 	report(map[string]any{
 		"writes":         len(i.writeMs),
-		"failedAttempts": i.failedAttempts,
+		"failedAttempts": failedAttempts.Swap(0),
 		"revision":       i.revision,
 		"writeP50Ms":     percentile(i.writeMs, 50),
 		"writeP99Ms":     percentile(i.writeMs, 99),
