@@ -16,7 +16,7 @@ import { DICTIONARY_BYTES_MAX, MATCH_BYTES_MIN } from "./compression.ts";
 /** Longer input is not handled, which bounds the memory for its sequences. */
 const STORED_BYTES_MAX = 16 * 1024;
 /** A record that is compressed by less than this factor is decompressed and checksummed faster. */
-const RATIO_MIN = 4;
+const RATIO_MIN = 10;
 /** A match may repeat an earlier match, which may repeat another. Longer chains are not followed. */
 const CHAIN_MAX = 32;
 

@@ -28,7 +28,7 @@ export const DICTIONARY_BYTES_MAX: number = 128 * 1024;
  */
 const RECORD_BYTES_MIN = 24;
 const RECORD_BYTES_MAX = 2 * 1024 * 1024;
-const KEPT_RECORD_BYTES_MAX = 64 * 1024;
+const KEPT_RECORD_BYTES_MAX = 96 * 1024;
 
 /**
  * After this many consecutive incompressible records of one size class (encrypted values, for example), compression is
@@ -58,9 +58,9 @@ const DICTIONARY_HASH_BITS = 16;
 const FIRST_DICTIONARY_HASH_BITS = 12;
 const RECORD_HASH_BITS = 13;
 /** From this length on, a native copy is faster than a word-by-word loop. */
-const NATIVE_BYTES_MIN = 64;
+const NATIVE_BYTES_MIN = 128;
 /** Buffer padding: word-by-word loops may read and write this many bytes past their end. */
-const SLACK_BYTES = 8;
+const SLACK_BYTES = 16;
 
 /**
  * The number of bytes by which a file's compression dictionary may grow at first. After that it may grow by a sixteenth
@@ -286,14 +286,13 @@ export class Decompressor {
   /** The offset of a decompressed record in the output buffer, equal to the dictionary's length. */
   readonly recordStart: number;
   /**
-   * A buffer that holds the dictionary followed by the last decompressed record. They share a buffer because copying
-   * within one buffer is fastest.
+   * All that decompressing reads and writes is in one buffer, because copying within one buffer is fastest:
+   *
+   *     dictionary │ the last decompressed record │ slack │ a copy of its stored bytes │ slack
    */
   #window: Words;
   /** The buffer for records that do not fit `#window`; null unless it is kept. */
   #largeWindow: Words | null = null;
-  /** The read offset in the compressed input. */
-  #at = 0;
 
   /** @param dictionary the file's compression dictionary, which is copied. */
   constructor(dictionary: Uint8Array) {
@@ -321,37 +320,17 @@ export class Decompressor {
     if (sizeBytes > RECORD_BYTES_MAX) return null;
     const { recordStart } = this;
     const recordEnd = recordStart + sizeBytes;
-    const window = recordEnd > this.#window.capacity ? this.#largerWindow(sizeBytes) : this.#window;
+    const storedStart = recordEnd + SLACK_BYTES;
+    const storedEnd = storedStart + end - start;
+    const window = storedEnd > this.#window.capacity ? this.#largerWindow(storedEnd - recordStart) : this.#window;
+    // Apart from its literals, a sequence has at most 13 bytes, and yields at least 4.
+    copyBytes(bytes, start, Math.min(end, start + 4 * neededBytes + 32), window.bytes, storedStart);
     const neededEnd = neededBytes < sizeBytes ? recordStart + neededBytes : recordEnd + 1;
-    let at = recordStart;
-    let shift = recordStart;
-    this.#at = start;
-    while (this.#at < end) {
-      const token = bytes[this.#at++]!;
-      const count = token >> 4 === 15 ? 15 + this.#varint(bytes) : token >> 4;
-      if (count > end - this.#at || count > recordEnd - at) return null;
-      at = copyBytes(bytes, this.#at, this.#at + Math.min(count, neededEnd - at), window.bytes, at);
-      if (at >= neededEnd) return window.bytes;
-      this.#at += count;
-      if (this.#at === end) break;
-      const length = MATCH_BYTES_MIN + ((token & 15) === 15 ? 15 + this.#varint(bytes) : token & 15);
-      const code = this.#varint(bytes);
-      const isInRecord = (code & 1) === 1;
-      if (!isInRecord) shift -= (code >> 2) ^ -((code >> 1) & 1);
-      const source = at - (isInRecord ? code >> 1 : shift);
-      const isInBounds = isInRecord
-        ? source >= recordStart && source < at
-        : source >= 0 && source + length <= recordStart;
-      if (!isInBounds || length > recordEnd - at) return null;
-      copyMatch(window, source, at, Math.min(length, neededEnd - at));
-      at += length;
-      if (at >= neededEnd) return window.bytes;
-    }
-    return at === recordEnd && this.#at === end ? window.bytes : null;
+    return decode(window, recordStart, recordEnd, neededEnd, storedEnd) ? window.bytes : null;
   }
 
   /**
-   * Sets whether the buffer of a record above 64 KiB is kept for the next one. By default it is not, because hundreds
+   * Sets whether the buffer of a large record is kept for the next one. By default it is not, because hundreds
    * of files may be open. But a scan that allocates one for each record outruns the garbage collector.
    */
   keepLargeWindow(isKept: boolean): void {
@@ -368,25 +347,89 @@ export class Decompressor {
     else if (large !== null) this.#largeWindow = window;
     return window;
   }
-
-  /** Reads a varint of at most four bytes, which is enough for every number that the compressor writes. */
-  #varint(bytes: Uint8Array): number {
-    let value = 0;
-    for (let bits = 0; bits < 28; bits += 7) {
-      const byte = bytes[this.#at++]!;
-      value |= (byte & 0x7f) << bits;
-      if (byte < 0x80) break;
-    }
-    return value;
-  }
 }
 
-/** Copies a match front to back, so that a match that overlaps its own output repeats the pattern. */
-function copyMatch({ bytes, view }: Words, source: number, at: number, length: number): void {
-  if (length < NATIVE_BYTES_MIN && at - source >= 4) {
-    for (let i = 0; i < length; i += 4) view.setInt32(at + i, view.getInt32(source + i, true), true);
+/**
+ * Decompresses the record that is stored in a decompressor's window, at least up to `neededEnd`. Returns false if it is
+ * malformed. Varints have at most four bytes, which is enough for every number that the compressor writes.
+ */
+function decode(window: Words, recordStart: number, recordEnd: number, neededEnd: number, storedEnd: number): boolean {
+  const { bytes, view } = window;
+  let from = recordEnd + SLACK_BYTES;
+  let at = recordStart;
+  let shift = recordStart;
+  while (from < storedEnd) {
+    const token = view.getUint8(from++);
+    let count = token >> 4;
+    if (count === 15) {
+      const word = view.getInt32(from, true);
+      const width = varintWidth(word);
+      count += varintValue(word, width);
+      from += width;
+    }
+    if (count > storedEnd - from || count > recordEnd - at) return false;
+    copyWords(bytes, view, from, at, Math.min(count, neededEnd - at));
+    at += count;
+    from += count;
+    if (at >= neededEnd) return true;
+    if (from === storedEnd) break;
+    let length = MATCH_BYTES_MIN + (token & 15);
+    if ((token & 15) === 15) {
+      const word = view.getInt32(from, true);
+      const width = varintWidth(word);
+      length += varintValue(word, width);
+      from += width;
+    }
+    const word = view.getInt32(from, true);
+    const width = varintWidth(word);
+    const code = varintValue(word, width);
+    from += width;
+    if (length > recordEnd - at) return false;
+    let source = at - (code >> 1);
+    if ((code & 1) === 0) {
+      shift -= (code >> 2) ^ -((code >> 1) & 1);
+      source = at - shift;
+      if (source < 0 || source + length > recordStart) return false;
+    } else if (source < recordStart || source === at) return false;
+    length = Math.min(length, neededEnd - at);
+    if (source + length <= at) copyWords(bytes, view, source, at, length);
+    else repeat(bytes, source, at, length);
+    at += length;
+    if (at >= neededEnd) return from <= storedEnd;
+  }
+  return at === recordEnd && from === storedEnd;
+}
+
+/** Returns the size of the varint at the start of a little-endian word, without a branch. */
+function varintWidth(word: number): number {
+  const ends = (~word & 0x80_8080) | 0x4000_0000;
+  return (39 - Math.clz32(ends & -ends)) >> 3;
+}
+
+function varintValue(word: number, width: number): number {
+  const all = (word & 0x7f) | ((word >> 1) & 0x3f80) | ((word >> 2) & 0x1f_c000) | ((word >> 3) & 0xfe0_0000);
+  return all & ((1 << (7 * width)) - 1);
+}
+
+/** Copies bytes that do not overlap their copy. May overwrite up to SLACK_BYTES after the copy. */
+function copyWords(bytes: Buffer, view: DataView, source: number, at: number, length: number): void {
+  if (length >= NATIVE_BYTES_MIN) {
+    bytes.copyWithin(at, source, source + length);
     return;
   }
+  // Words of 64 bits would be BigInts, which Node 20 allocates, or floats, whose NaNs may lose their bits.
+  let i = 0;
+  do {
+    view.setInt32(at + i, view.getInt32(source + i, true), true);
+    view.setInt32(at + i + 4, view.getInt32(source + i + 4, true), true);
+    view.setInt32(at + i + 8, view.getInt32(source + i + 8, true), true);
+    view.setInt32(at + i + 12, view.getInt32(source + i + 12, true), true);
+    i += 16;
+  } while (i < length);
+}
+
+/** Copies a match that overlaps its own output, and so repeats a pattern. */
+function repeat(bytes: Buffer, source: number, at: number, length: number): void {
   // Each iteration doubles the length of the repeated pattern.
   for (let to = at; to < at + length; to += to - source) {
     bytes.copyWithin(to, source, source + Math.min(to - source, at + length - to));

@@ -40,7 +40,7 @@ function expectedOf(storage: Storage): number[] {
 
 test("a large record is hashed again only if a rewrite has recompressed it", async (t) => {
   const { storages, storage } = await filled();
-  const { mock } = t.mock.method(CompressedCrc.prototype, "crcOf");
+  const { mock } = t.mock.method(CompressedCrc, "isWorthwhile");
   const hashedCount = async (): Promise<number> => {
     mock.resetCalls();
     assert.deepEqual(await digestsOf(storage), expectedOf(storage));
