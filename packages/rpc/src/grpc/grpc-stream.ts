@@ -12,6 +12,7 @@
 import type { gunzipSync } from "node:zlib";
 import { copyBytes } from "@quorate/platform";
 import type { Connection } from "../http2/connection.ts";
+import { LARGE_MESSAGE_BYTES } from "../http2/connection-set.ts";
 import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameType, writeFrameHeader, writeUint32 } from "../http2/frames.ts";
 import { type BodySource, SHARED_PIECE_BYTES } from "../http2/output-buffer.ts";
 import { Stream } from "../http2/streams.ts";
@@ -243,11 +244,35 @@ export abstract class GrpcStream extends Stream {
       this.#sent(framed);
       return;
     }
+    const isBulk = length >= LARGE_MESSAGE_BYTES && flags === 0 && tailEnd === tailStart;
+    if (isBulk && this.#writeFrames(head, headStart, headEnd)) return;
     const queue = connection.scheduler.queueOf(this);
     queue.append(writePrefix(length), 0, MESSAGE_PREFIX_BYTES);
     queue.append(head, headStart, headEnd);
     if (tailEnd > tailStart) queue.append(tail, tailStart, tailEnd);
     this.#queued(framed);
+  }
+
+  /**
+   * Writes a large message directly to the output buffer, which saves the queue's copy. Returns false if the
+   * message has to be queued. Hot path: see bench/control-plane.ts, RangeStream.
+   */
+  #writeFrames(bytes: Uint8Array, start: number, end: number): boolean {
+    const { connection } = this;
+    const { output } = connection;
+    const framed = MESSAGE_PREFIX_BYTES + end - start;
+    const fits = framed <= this.sendWindow && output.bytes + framed <= connection.limits.turnBytes;
+    if (this.sending !== null || !fits || !connection.canSendNow(framed)) return false;
+    output.expect(framed);
+    for (let at = start - MESSAGE_PREFIX_BYTES; at < end; at += FRAME_BYTES_MAX) {
+      const length = Math.min(end - at, FRAME_BYTES_MAX);
+      output.reserve(FRAME_HEADER_BYTES + length);
+      output.used = writeFrameHeader(output.slab, output.used, length, FrameType.Data, 0, this.id);
+      if (at < start) output.append(writePrefix(end - start), 0, MESSAGE_PREFIX_BYTES);
+      output.append(bytes, Math.max(at, start), at + length);
+      this.#sent(length);
+    }
+    return true;
   }
 
   /** Sends one message that consists of two byte ranges, `head` followed by `tail`. A large `tail` is not copied. */

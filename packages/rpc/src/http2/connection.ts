@@ -522,8 +522,10 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
       this.pingAnswered(buffer, start);
       return;
     }
-    putPing(this.output, FrameFlag.Ack, buffer, start);
-    this.#acknowledged();
+    if (!this.holdProbeAck(buffer, start)) {
+      putPing(this.output, FrameFlag.Ack, buffer, start);
+      this.#acknowledged();
+    }
     if (!this.isClosing) this.pingReceived();
   }
 

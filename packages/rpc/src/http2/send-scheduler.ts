@@ -45,6 +45,8 @@ export class SendScheduler {
   queuedBytes = 0;
   /** The number of HEADERS and DATA frames sent. Determines how many WINDOW_UPDATEs and pings the peer may send. */
   framesSent = 0;
+  /** Set whenever a stream with queued data has less than a frame of window left. The connection resets it. */
+  wasWindowShort = false;
   readonly #output: Output;
   readonly #owner: SchedulerOwner;
   /**
@@ -117,7 +119,12 @@ export class SendScheduler {
     this.queuedBytes += bytes;
     const queue = stream.sending!;
     this.#charge(queue, queue.ownBytes + bytes - sharedBytes);
+    this.#checkWindow(stream);
     if (stream.sendWindow > 0) this.wake(stream);
+  }
+
+  #checkWindow({ sendWindow }: Stream): void {
+    if (Math.min(sendWindow, this.window) < FRAME_BYTES_MAX) this.wasWindowShort = true;
   }
 
   /** Attaches `source`, which will produce `totalBytes` after the data already in the stream's queue. */
@@ -233,6 +240,7 @@ export class SendScheduler {
     }
     const length = queued + (piece === null ? 0 : piece.length);
     const output = this.#output;
+    if (piece !== null) output.expect(Math.min(pending, stream.sendWindow, this.window));
     output.reserve(FRAME_HEADER_BYTES);
     output.used = writeFrameHeader(output.slab, output.used, length, FrameType.Data, 0, stream.id);
     if (queued > 0) {
@@ -252,6 +260,7 @@ export class SendScheduler {
     stream.sendWindow -= length;
     this.window -= length;
     this.framesSent++;
+    this.#checkWindow(stream);
     if (queue.bytes + queue.sourceBytes === 0) this.#finish(stream, queue);
     else if (stream.sendWindow > 0 && !(queue.isSourceWaiting && queue.bytes === 0)) this.wake(stream);
     if (queue.bytes < this.#highWaterBytes / 2) this.#drained(stream, queue);

@@ -18,7 +18,7 @@
  * - Nothing is read from the peer while the socket is full and `turnBytes` more are pending.
  */
 import type { Duplex } from "node:stream";
-import type { Clock } from "@quorate/platform";
+import { type Clock, compareBytes } from "@quorate/platform";
 import type { RpcLimits } from "../limits.ts";
 import { BudgetShare, LONG_CHUNK_BYTES, type MemoryBudget, type ReadScheduler } from "./connection-set.ts";
 import {
@@ -140,6 +140,8 @@ export abstract class Transport implements SchedulerOwner {
   #closeReason: CloseReason = "peer";
   #closeAtMs = Number.POSITIVE_INFINITY;
   #pingSentMs = -1;
+  /** See {@link holdProbeAck}. */
+  #isProbeAckHeld = false;
   /**
    * The stage of a graceful shutdown: 0 = not started; 1 = first GOAWAY sent, waiting for the ping's acknowledgement; 2
    * = final GOAWAY sent.
@@ -246,6 +248,7 @@ export abstract class Transport implements SchedulerOwner {
     this.#isFlushing = true;
     if (!this.isBlocked) {
       if (this.scheduler.isBusy) this.scheduler.pump(this.limits.turnBytes);
+      if (this.#isProbeAckHeld && this.scheduler.wasWindowShort) this.#releaseProbeAck();
       if (!this.output.flush(this.socket, this.socketKeepsNothing, this.directWrite)) this.isBlocked = true;
     }
     this.#isFlushing = false;
@@ -296,6 +299,27 @@ export abstract class Transport implements SchedulerOwner {
 
   #writePing(payload: Buffer): void {
     putPing(this.output, 0, payload, 0);
+    this.touched();
+  }
+
+  /**
+   * Returns true if the ping at `payload[start]` is acknowledged later. grpc-go sizes its receive window by probing the
+   * bandwidth: it pings whenever it receives data and has no ping outstanding. Prompt acknowledgements would thus add a
+   * socket read and a write to every response and watch event, on both sides (bench/control-plane.ts). The probe
+   * matters only once the window runs short, so its acknowledgement waits until then, or until the next `sweep`.
+   */
+  protected holdProbeAck(payload: Buffer, start: number): boolean {
+    if (!this.isServer || this.#isProbeAckHeld) return false;
+    if (compareBytes(payload, start, start + 8, probePing, 0, 8) !== 0) return false;
+    this.#isProbeAckHeld = true;
+    if (this.scheduler.wasWindowShort && !this.isBlocked) this.#releaseProbeAck();
+    return true;
+  }
+
+  #releaseProbeAck(): void {
+    this.#isProbeAckHeld = false;
+    this.scheduler.wasWindowShort = false;
+    putPing(this.output, FrameFlag.Ack, probePing, 0);
     this.touched();
   }
 
@@ -491,6 +515,7 @@ export abstract class Transport implements SchedulerOwner {
       return;
     }
     if (this.isClosing) return;
+    if (this.#isProbeAckHeld) this.#releaseProbeAck();
     if (this.#drainStep === 1 && nowMs - this.#drainSinceMs >= DRAIN_PING_TIMEOUT_MS) {
       this.#drainFinally();
     } else if (this.isServer && this.streams.size === 0 && nowMs - this.idleSinceMs >= this.limits.idleTimeoutMs) {
@@ -520,3 +545,5 @@ export abstract class Transport implements SchedulerOwner {
 /** The payloads of keepalive pings and of the ping between the two GOAWAYs. */
 const keepalivePing: Buffer = Buffer.from("keep\0\0\0\0", "latin1");
 const drainPing: Buffer = Buffer.from("drain\0\0\0", "latin1");
+/** The payload of grpc-go's bandwidth probes. */
+const probePing: Buffer = Buffer.from([2, 4, 16, 16, 9, 14, 7, 7]);
