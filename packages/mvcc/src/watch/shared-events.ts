@@ -51,7 +51,7 @@ const MOD_REVISION = 0x18;
 
 /**
  * Encoded events of at least this total size get a dedicated buffer instead of one from Node's buffer pool: see
- * {@link joined}.
+ * {@link allocate}.
  */
 const OWN_MEMORY_BYTES = 4096;
 
@@ -119,13 +119,17 @@ function cut(parts: readonly Uint8Array[], start: number, end: number): Uint8Arr
 }
 
 /**
- * Joins the parts into one buffer. Connections copy small buffers but retain large ones until a slow client has read
- * them. A large result therefore gets its own allocation, since a pooled buffer would keep a whole 64 KiB slab alive.
+ * Large events stay out of Node's buffer pool, whose slabs of 64 KiB live as long as any buffer in them. Connections
+ * retain large events until a slow client has read them, and the Raft log retains the entries that share the slabs.
  */
+function allocate(sizeBytes: number): Buffer {
+  return sizeBytes < OWN_MEMORY_BYTES ? Buffer.allocUnsafe(sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes);
+}
+
 function joined(parts: readonly Uint8Array[], sizeBytes: number): Uint8Array {
   const first = parts[0]!;
   if (parts.length === 1 && first.buffer.byteLength === sizeBytes) return first;
-  const bytes = sizeBytes < OWN_MEMORY_BYTES ? Buffer.allocUnsafe(sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes);
+  const bytes = allocate(sizeBytes);
   let at = 0;
   for (let i = 0; i < parts.length; i++) {
     bytes.set(parts[i]!, at);
@@ -169,7 +173,7 @@ export class ChangeEvent {
       const { plain } = this;
       const previous = scratchPrevious;
       if (previous.find(plain, 0, plain.length, this.revision, this.isDelete, source)) {
-        this.#withPrevious = Buffer.allocUnsafe(previous.eventSizeBytes);
+        this.#withPrevious = allocate(previous.eventSizeBytes);
         previous.writeEvent(this.#withPrevious, 0);
       } else this.#withPrevious = plain;
     }
@@ -206,7 +210,7 @@ function aloneOf(part: Uint8Array, revision: number): SharedEvents {
 function encodePlain(revision: number, isDelete: boolean, record: Uint8Array, start: number, end: number): Uint8Array {
   const kvSize = end - start + (isDelete ? 1 + varintSize(revision) : 0);
   const size = (isDelete ? 2 : 0) + 1 + varintSize(kvSize) + kvSize;
-  const bytes = Buffer.allocUnsafe(1 + varintSize(size) + size);
+  const bytes = allocate(1 + varintSize(size) + size);
   bytes[0] = EVENTS;
   let at = writeVarint(bytes, 1, size);
   if (isDelete) {

@@ -69,14 +69,19 @@ test("buffers that die young stay within a few megabytes, without a full collect
   assert.equal(heap.fullCollections, 0);
 });
 
-test("old buffers are collected while the event loop has time to spare", () => {
-  assert.ok(new FakeHeap().run(0.25).peakGarbageBytes <= 20 * MIB);
+test("old buffers are collected while the event loop has time to spare, the sooner the less memory there is", () => {
+  assert.ok(new FakeHeap().run(0.25).peakGarbageBytes <= 54 * MIB);
+  assert.ok(new FakeHeap().run(0.25, 384 * MIB).peakGarbageBytes <= 20 * MIB);
 });
 
-test("a busy event loop gets fewer young collections and full ones only at first", () => {
+test("a steady load with 4 MB of old garbage a second gets a full collection every ten seconds", () => {
+  assert.equal(new FakeHeap().run(0.08).fullCollections, 2);
+});
+
+test("a busy event loop gets fewer young collections and, after the first three, a full one every ten seconds", () => {
   const heap = heapWith({ busy: 0.9 }).run(0.25);
   assert.ok(heap.youngCollections < new FakeHeap().run(0.25).youngCollections / 2);
-  assert.equal(heap.fullCollections, 3);
+  assert.equal(heap.fullCollections, 4);
 });
 
 test("free pages are trimmed only while the event loop has time to spare", () => {
@@ -89,7 +94,7 @@ test("under a low memory limit, old buffers are collected however busy the event
 });
 
 test("the heap may triple only under sustained load, and with ample memory", () => {
-  assert.ok(!new FakeHeap().run(0).mayGrow);
+  assert.ok(new FakeHeap().run(0).mayGrow);
   assert.ok(!heapWith({ busy: 0.9 }).run(0, 256 * MIB).mayGrow);
   const heap = heapWith({ busy: 0.9 });
   const pacer = new GarbagePacer(heap, 16_384 * MIB);

@@ -6,8 +6,8 @@
  * - A young collection takes about a millisecond. It runs whenever a few megabytes have been allocated, so that the
  *   same pages are used again and again.
  * - A full collection also frees the buffers that outlived two young collections. It pauses the event loop for several
- *   milliseconds, so it is started only while the loop has time to spare, at the beginning of a burst of load, or when
- *   memory is short.
+ *   milliseconds, so it is started at most every ten seconds, except at the beginning of a burst of load, when memory
+ *   is short, or when a loop with time to spare has made much garbage.
  * - An incremental collection can fall behind a burst of large requests. Before that exhausts a small memory limit, a
  *   full collection blocks the event loop.
  * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
@@ -15,7 +15,7 @@
  * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
- * The sizes were chosen with bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
+ * The sizes were chosen with bench/control-plane.ts, bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
  */
 
 /** The sizes of a heap in bytes, garbage included. */
@@ -53,11 +53,18 @@ const BUSY_YOUNG_BYTES = 12 * MIB;
 const OLD_BYTES_MIN = 12 * MIB;
 /** A large key index consists of live buffers. It may grow by this share between two full collections. */
 const OLD_GROWTH_SHARE = 1 / 8;
+/**
+ * A full collection slows requests for about 25 ms. One in this interval stays out of the 99th percentile, so steady
+ * load postpones the next until then, unless the garbage exceeds this size or this share of the memory limit.
+ */
+const FULL_INTERVAL_MS = 10_000;
+const POSTPONED_BYTES_MAX = 48 * MIB;
+const POSTPONED_SHARE_MAX = 1 / 32;
 /** The event loop has time to spare while it is busy for less than this share of the time. */
 const BUSY_SHARE_MAX = 0.5;
 /** The number of full collections at the beginning of a busy period. They keep a short burst from raising the peak. */
 const BURST_COLLECTIONS = 3;
-/** Load has outlasted a burst after this many young collections in a row without time to spare. */
+/** Load has outlasted a burst after this many young collections without a quiet period. */
 const SUSTAINED_COLLECTIONS = 16;
 /** Free pages are trimmed after this many young collections in a row with time to spare. */
 const TRIM_EVERY_COLLECTIONS = 3;
@@ -93,12 +100,13 @@ export class GarbagePacer {
   #isGrowthAllowed = false;
   /** The number of young collections in a row before which the event loop had time to spare. */
   #spareCollections = 0;
-  /** The number of young collections in a row before which the event loop was busy. */
-  #busyYoungCollections = 0;
+  /** The number of young collections since the heap was last quiet. */
+  #activeCollections = 0;
   /** The number of full collections since the event loop last had time to spare. */
   #busyFullCollections = 0;
   /** The time since the last young collection of a busy event loop; null if its garbage has been released. */
   #sinceBusyMs: number | null = null;
+  #sinceFullMs: number = FULL_INTERVAL_MS;
   #lastTotalBytes = 0;
   #quietChecks = 0;
 
@@ -126,11 +134,12 @@ export class GarbagePacer {
     this.#quietChecks = Math.abs(totalBytes - this.#lastTotalBytes) > QUIET_BYTES ? 0 : this.#quietChecks + 1;
     this.#lastTotalBytes = totalBytes;
     const isActive = this.#quietChecks < QUIET_CHECKS;
-    if (!isActive) this.#busyYoungCollections = 0;
-    const mayGrow = this.#busyYoungCollections >= SUSTAINED_COLLECTIONS && totalBytes < this.#limitBytes * LIMIT_SHARE;
+    if (!isActive) this.#activeCollections = 0;
+    const mayGrow = this.#activeCollections >= SUSTAINED_COLLECTIONS && totalBytes < this.#limitBytes * LIMIT_SHARE;
     if (mayGrow !== this.#isGrowthAllowed) this.#heap.allowGrowth(mayGrow);
     this.#isGrowthAllowed = mayGrow;
     const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
+    this.#sinceFullMs += delayMs;
     this.#releaseAfterBusyPeriod(delayMs);
     return delayMs;
   }
@@ -146,7 +155,7 @@ export class GarbagePacer {
   #collect(): void {
     this.#heap.collectYoung();
     this.#isBusy = this.#heap.busyShare() >= BUSY_SHARE_MAX;
-    this.#busyYoungCollections = this.#isBusy ? this.#busyYoungCollections + 1 : 0;
+    this.#activeCollections++;
     if (this.#isBusy) {
       this.#spareCollections = 0;
       this.#sinceBusyMs = 0;
@@ -164,11 +173,14 @@ export class GarbagePacer {
     // The cost of a full collection grows with the objects, so a larger heap must promise to free more.
     const worthBytes = Math.max(OLD_BYTES_MIN, this.#oldObjectBytes / 2, this.#liveBufferBytes * OLD_GROWTH_SHARE);
     if (grownBytes < worthBytes) return false;
+    if (this.#sinceFullMs >= FULL_INTERVAL_MS) return true;
+    if (!this.#isBusy) return grownBytes >= Math.min(POSTPONED_BYTES_MAX, this.#limitBytes * POSTPONED_SHARE_MAX);
     return this.#busyFullCollections < BURST_COLLECTIONS || grownBytes >= this.#limitBytes * LIMIT_SHARE;
   }
 
   #startFullCollection(done?: () => void): void {
     this.#isCollecting = true;
+    this.#sinceFullMs = 0;
     this.#busyFullCollections++;
     this.#heap.startFullCollection(() => {
       this.#isCollecting = false;
