@@ -24,6 +24,7 @@ import type { SpaceQuota } from "./proposals/space-quota.ts";
 import type { QueueLimits } from "./queue-limits.ts";
 import type { LongReads } from "./responses/long-reads.ts";
 import type { RequestScheduler } from "./responses/request-scheduler.ts";
+import type { SharedRecords } from "./responses/shared-records.ts";
 import type { ClientSnapshots } from "./snapshots/client-snapshots.ts";
 import type { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import type { LargestPrefixes } from "./state-machine/largest-prefixes.ts";
@@ -111,6 +112,7 @@ export interface MemberView {
   readonly leadership: Pick<Leadership, "transfer">;
   /** Runs reads that take more than one event-loop turn. */
   readonly longReads: LongReads;
+  readonly sharedRecords: SharedRecords;
   /** Shares the event loop's time for short reads fairly among clients. */
   readonly requestScheduler: RequestScheduler;
   /** Re-authorizes open streams when permissions have changed. */

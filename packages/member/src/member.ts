@@ -58,6 +58,7 @@ import { SpaceQuota } from "./proposals/space-quota.ts";
 import type { QueueLimits } from "./queue-limits.ts";
 import { LongReads } from "./responses/long-reads.ts";
 import { RequestScheduler } from "./responses/request-scheduler.ts";
+import { SharedRecords } from "./responses/shared-records.ts";
 import { ClientSnapshots } from "./snapshots/client-snapshots.ts";
 import { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import { SnapshotInstallation } from "./snapshots/snapshot-installation.ts";
@@ -139,6 +140,7 @@ export class Member implements MemberView {
   readonly leaderLease: LeaderLease;
   readonly leadership: Leadership;
   readonly longReads: LongReads;
+  readonly sharedRecords: SharedRecords;
   readonly requestScheduler: RequestScheduler;
   readonly permissionRecheck: PermissionRecheck;
   readonly watchReplay: SlicedTask;
@@ -232,7 +234,8 @@ export class Member implements MemberView {
     this.appliedIndexWaiters = own(new AppliedIndexWaiters(consensus, clock));
     this.staleness = own(new StalenessTracker({ consensus, state, counters, flush }, options));
     this.leaderWaits = own(new LeaderWaits(consensus, options, flush));
-    this.longReads = own(new LongReads(timers, flush));
+    this.longReads = own(new LongReads(clock, timers, flush));
+    this.sharedRecords = own(new SharedRecords(timers, options.recordMemory?.cacheBytes));
     this.requestScheduler = own(new RequestScheduler(clock, timers, flush, limits.scheduledBytes));
     this.permissionRecheck = own(new PermissionRecheck(timers, flush));
     this.watchReplay = own(

@@ -12,9 +12,10 @@ import type { Timer } from "@quorate/platform";
 import { MESSAGE_SIZE_MAX, varintSize, Writer, writeVarint } from "@quorate/protobuf";
 import type { BodySource, ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
-import type { LongRead } from "./long-reads.ts";
+import { type LongRead, SLICE_RECORDS } from "./long-reads.ts";
 import { failTooLarge, respondWith } from "./respond.ts";
 import { ScatteredRecords } from "./scattered-records.ts";
+import type { RecordRing } from "./shared-records.ts";
 
 /** The maximum size of a record's protobuf tag and length prefix. */
 const RECORD_HEAD_BYTES_MAX = 6;
@@ -36,20 +37,27 @@ interface DeferredRecords {
 /** Encodes all records as fields with a one-byte tag. A {@link ChunkedWriter} may defer the encoding. */
 export function writeRecords(writer: Writer, tag: number, records: RecordList): void {
   if (writer instanceof ChunkedWriter && records.framedBytes() >= DEFERRED_MIN_BYTES) writer.list(tag, records);
-  else writeSomeRecords(writer, tag, records, 0, records.length);
+  else for (let i = 0; i < records.length; i++) writeRecord(writer, tag, records, i, null);
 }
 
-/** Encodes the records [from, to). */
-export function writeSomeRecords(writer: Writer, tag: number, records: RecordList, from: number, to: number): void {
-  for (let i = from; i < to; i++) writeRecord(writer, tag, records, i);
-}
-
-function writeRecord(writer: Writer, tag: number, records: RecordList, i: number): void {
+/**
+ * Encodes record `i`, and returns the {@link copyingCost}. A shared record costs half, so a list that trails another
+ * catches up with it.
+ */
+export function writeRecord(
+  writer: Writer,
+  tag: number,
+  records: RecordList,
+  i: number,
+  shared: RecordRing | null,
+): number {
   const sizeBytes = records.sizeBytes(i);
   writer.ensure(RECORD_HEAD_BYTES_MAX + sizeBytes);
   writer.buffer[writer.position] = tag;
   const at = writeVarint(writer.buffer, writer.position + 1, sizeBytes);
-  writer.position = records.copy(i, writer.buffer, at);
+  const foundBefore = shared?.foundBytes;
+  writer.position = records.copy(i, writer.buffer, at, shared);
+  return copyingCost(1, shared?.foundBytes === foundBefore ? sizeBytes : sizeBytes >> 1);
 }
 
 /**
@@ -91,19 +99,19 @@ export class ChunkedWriter extends Writer {
 /** Responses larger than this are sent in chunks. */
 export const UNCHUNKED_BYTES_MAX: number = 256 * 1024;
 /**
- * The number of records copied for one response per event-loop turn. Each may have to be read from the page cache,
- * which takes up to 20 µs.
+ * The most records of a response that is sent in one piece. Each may have to be read from the page cache, which takes up
+ * to 20 µs.
  */
 export const TURN_RECORDS = 1000;
 /** Copying and sending this many bytes takes as long as looking up one record. */
-const BYTES_PER_RECORD = 4096;
+const BYTES_PER_RECORD = 512;
 const CHUNK_BYTES = 64 * 1024;
 /** A response checks once per this many records whether the next ones are scattered over the files. */
 const SCATTER_CHECK_RECORDS = 1024;
 
 /**
- * Returns the cost of copying `count` records with a total size of `sizeBytes`. The unit is one small record. One
- * response may spend {@link TURN_RECORDS} units per event-loop turn.
+ * Returns the cost of copying `count` records with a total size of `sizeBytes`. The unit is one small record. A
+ * response may spend `LongReads.sliceRecords` units per time slice.
  */
 export function copyingCost(count: number, sizeBytes: number): number {
   return count + Math.floor(sizeBytes / BYTES_PER_RECORD);
@@ -119,8 +127,8 @@ export function respondChunked(member: MemberView, call: ServerCall, writer: Chu
 
 /**
  * Produces the bytes of a large response chunk by chunk, whenever the connection asks for more. Compaction is kept from
- * removing the response's revision until all records are copied or the call ends. At most {@link TURN_RECORDS} records
- * are copied per event-loop turn; the LongReads scheduler then resumes the response in a later turn.
+ * removing the response's revision until all records are copied or the call ends. After one time slice of copying,
+ * the LongReads scheduler resumes the response in a later turn.
  */
 class ChunkedBody implements BodySource {
   /** The memory that the record lists and the chunk use, in bytes. */
@@ -142,7 +150,7 @@ class ChunkedBody implements BodySource {
   /** The batch of scattered records that begins at `#nextRecord`. */
   #batch: ScatteredRecords | null = null;
   /** How many more records may be copied in this event-loop turn; see {@link copyingCost}. */
-  #recordsLeft = TURN_RECORDS;
+  #recordsLeft = SLICE_RECORDS;
   #isReleased = false;
 
   constructor(member: MemberView, call: ServerCall, written: ChunkedWriter, revision: number) {
@@ -215,7 +223,7 @@ class ChunkedBody implements BodySource {
         return !body.#isReleased;
       },
       step: () => {
-        this.#recordsLeft = TURN_RECORDS;
+        this.#recordsLeft = this.#member.longReads.sliceRecords;
         this.#call.resume();
         return false;
       },
@@ -249,9 +257,7 @@ class ChunkedBody implements BodySource {
       } else if (this.#nextRecord === this.#scatterCheckAt) {
         this.#beginBatch(list, null);
       } else if (this.#nextRecord < list.records.length) {
-        const before = chunk.position;
-        writeRecord(chunk, list.tag, list.records, this.#nextRecord++);
-        this.#recordsLeft -= copyingCost(1, chunk.position - before);
+        this.#recordsLeft -= writeRecord(chunk, list.tag, list.records, this.#nextRecord++, this.#pin.shared);
       } else {
         this.#nextList++;
         this.#nextRecord = 0;
@@ -314,6 +320,7 @@ export class ReadPin {
     this.#revision = revision;
     this.#giveUp = giveUp;
     this.#store.pin(revision);
+    member.sharedRecords.enter(this.#store);
     this.#timer = member.options.timers.after(CHECK_INTERVAL_MS, this.#check);
   }
 
@@ -323,6 +330,11 @@ export class ReadPin {
    */
   get isReplaced(): boolean {
     return this.#member.state.store !== this.#store;
+  }
+
+  /** The records that this response shares with others; null if there are none. */
+  get shared(): RecordRing | null {
+    return this.#member.sharedRecords.of(this.#store);
   }
 
   /** Records that the client has read more of the response. */
@@ -335,6 +347,7 @@ export class ReadPin {
     if (this.#timer === null) return;
     this.#timer.cancel();
     this.#timer = null;
+    this.#member.sharedRecords.leave();
     if (!this.isReplaced) this.#member.state.unpin(this.#revision);
   }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { FakeCall } from "../testing/fake-call.ts";
-import { type LongRead, LongReads } from "./long-reads.ts";
+import { type LongRead, LongReads, SLICE_RECORDS } from "./long-reads.ts";
 
 class CountedRead implements LongRead {
   readonly caller: FakeCall | null;
@@ -32,7 +32,7 @@ class CountedRead implements LongRead {
 
 function withReads(): { world: ManualPlatform; reads: LongReads; heard: string[] } {
   const platform = new ManualPlatform();
-  return { world: platform, reads: new LongReads(platform, () => {}), heard: [] };
+  return { world: platform, reads: new LongReads(platform, platform, () => {}), heard: [] };
 }
 
 test("long reads run round-robin, one slice per event-loop turn", () => {
@@ -161,4 +161,17 @@ test("the client that uses the most memory loses a read in favor of other client
     heard.filter((each) => each !== "a"),
     ["b", "a tooMuch", "b"],
   );
+});
+
+test("a slice grows with the time that other work has taken since the previous one, up to a limit", () => {
+  const platform = new ManualPlatform();
+  let nowMs = 1000;
+  const reads = new LongReads({ monotonicMs: () => nowMs }, platform, () => {});
+  reads.add(new CountedRead("a", 4, []));
+  const factors = [0, 10, 1000, 1].map((otherMs) => {
+    nowMs += otherMs;
+    platform.runTurn();
+    return reads.sliceRecords / SLICE_RECORDS;
+  });
+  assert.deepEqual(factors, [1, 4, 16, 1]);
 });

@@ -10,7 +10,7 @@
  * read of the heaviest client is rejected, and the other reads continue.
  */
 
-import { itemsOfHeaviestHolder, SlicedTask, type Timers } from "@quorate/platform";
+import { type Clock, itemsOfHeaviestHolder, SlicedTask, type Timers } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
 import { clientOf, userOf } from "../interceptors/caller-identity.ts";
 import { FairQueue } from "./fair-queue.ts";
@@ -39,6 +39,15 @@ export interface LongRead {
 export const SLICE_KEYS = 20_000;
 
 /**
+ * The work of a large response per time slice, in small records: about 100 kB, or a third of a millisecond. A write
+ * takes two turns, and so waits for two slices.
+ */
+export const SLICE_RECORDS = 200;
+/** A slice grows by SLICE_RECORDS for each such period of other work before it, up to this many times. */
+const OTHER_MS_PER_SLICE = 3;
+const SLICE_FACTOR_MAX = 16;
+
+/**
  * The maximum number of concurrent long reads. With more reads, each would be so slow that the client is better off
  * retrying later.
  */
@@ -51,6 +60,11 @@ const READS_MAX = 1000;
 const HELD_BYTES_MAX = 1024 * 1024 * 1024;
 
 export class LongReads {
+  /** How much a response may copy in the current slice. A busy member has few turns, so its slices are longer. */
+  sliceRecords: number = SLICE_RECORDS;
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  /** The time since which the next slice has been waiting. */
+  #waitingSinceMs = 0;
   /** Sends the client responses that were written during one step of a read. */
   readonly #flush: () => void;
   /** The reads that wait for their next time slice. */
@@ -63,7 +77,8 @@ export class LongReads {
   /** The response that holds the memory for a batch of scattered records (scattered-records.ts). */
   #batchHolder: object | null = null;
 
-  constructor(timers: Timers, flush: () => void) {
+  constructor(clock: Pick<Clock, "monotonicMs">, timers: Timers, flush: () => void) {
+    this.#clock = clock;
     this.#slices = new SlicedTask(timers, () => this.#next());
     this.#flush = flush;
   }
@@ -119,6 +134,8 @@ export class LongReads {
     let read = this.#reads.next();
     for (; read?.isWanted === false; read = this.#reads.next()) this.#abandon(read, "gone");
     if (read === undefined) return false;
+    const periods = Math.floor((this.#clock.monotonicMs() - this.#waitingSinceMs) / OTHER_MS_PER_SLICE);
+    this.sliceRecords = SLICE_RECORDS * Math.min(1 + periods, SLICE_FACTOR_MAX);
     const heldBefore = read.heldBytes;
     const hasMore = read.step();
     this.#heldBytes += read.heldBytes - heldBefore;
@@ -130,10 +147,12 @@ export class LongReads {
       if (this.#heldBytes > HELD_BYTES_MAX) this.#shedLoad(read);
     }
     this.#flush();
+    this.#waitingSinceMs = this.#clock.monotonicMs();
     return this.#reads.size > 0;
   }
 
   #put(read: LongRead): void {
+    if (this.#reads.size === 0) this.#waitingSinceMs = this.#clock.monotonicMs();
     this.#reads.put(ownerOf(read), read);
     this.#heldBytes += read.heldBytes;
     this.#slices.begin();

@@ -4,7 +4,7 @@ export { type CheckpointReader, type CheckpointTask, IndexRestore } from "./inde
 export { RecordCorruptError, RecordView } from "./key-value.ts";
 export type { KeyVersion, RangeResult, RangeScan } from "./range.ts";
 export type { ReadTxn } from "./read-txn.ts";
-export type { RecordList } from "./record-list.ts";
+export type { RecordCache, RecordList } from "./record-list.ts";
 export type { DeleteRangeInput, PutInput, TxnInput } from "./requests.ts";
 export { CompactedError, FutureRevisionError, isSingleKey, LeaseNotFoundError } from "./requests.ts";
 export { noLeases } from "./state.ts";

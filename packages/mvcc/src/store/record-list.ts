@@ -29,6 +29,13 @@ const SAMPLE_RECORDS = 64;
 /** Reading a record larger than this costs much more than the system call, so the order of reading matters little. */
 const SMALL_RECORD_BYTES_MAX = 4096;
 
+/** Holds copies of some records of one store, by revision. All buffers are borrowed until return. */
+export interface RecordCache {
+  /** Copies the record, which has `sizeBytes`, to `into` at `at`. Returns false if the cache lacks it. */
+  copy(main: number, sub: number, sizeBytes: number, into: Uint8Array, at: number): boolean;
+  add(main: number, sub: number, bytes: Uint8Array, start: number, end: number): void;
+}
+
 export class RecordList {
   readonly #state: StoreState;
   readonly #nodes: NodeList;
@@ -76,11 +83,19 @@ export class RecordList {
 
   /**
    * Copies record `i`, an encoded KeyValue, to `into` at `at`, which must have enough space. Returns the offset after
-   * it.
+   * it. A record that is no longer in memory is read through `cache`.
    */
-  copy(i: number, into: Uint8Array, at: number): number {
+  copy(i: number, into: Uint8Array, at: number, cache: RecordCache | null = null): number {
     if (this.#slots !== null) return this.#writeKeyOnly(i, into, at);
-    return this.#state.copyRecord(this.#nodes.nodes[i]!, into, at);
+    const state = this.#state;
+    const { index, backend } = state;
+    const node = this.#nodes.nodes[i]!;
+    if (cache === null || backend.isInMemory(index.position(node))) return state.copyRecord(node, into, at);
+    const main = index.main(node);
+    const sub = index.sub(node);
+    const sizeBytes = index.sizeBytes(node);
+    if (!cache.copy(main, sub, sizeBytes, into, at)) cache.add(main, sub, into, at, state.copyRecord(node, into, at));
+    return at + sizeBytes;
   }
 
   /**

@@ -1,6 +1,6 @@
 /**
  * Implements KV.RangeStream (etcd 3.7), which returns a range in chunks, each a RangeStreamResponse {range_response=1}.
- * The first chunk has few keys, to keep the time to first byte low; later chunks approach the maximum request size. All
+ * The first chunk has few keys, to keep the time to first byte low; later chunks grow to about 100 kB. All
  * chunks are read at one revision, which is protected from compaction meanwhile. Only the last chunk has `header`,
  * `more` and `count`, so merging all messages yields Range's response.
  *
@@ -24,15 +24,15 @@ import type { CallOwner, ServerCall } from "@quorate/rpc";
 import { requiresPermissions, StreamCaller } from "../../interceptors/authenticator.ts";
 import type { RecheckedStream } from "../../interceptors/permission-recheck.ts";
 import type { MemberView } from "../../member-view.ts";
-import { copyingCost, ReadPin, TURN_RECORDS, writeSomeRecords } from "../../responses/chunked-response.ts";
-import { type LongRead, SLICE_KEYS } from "../../responses/long-reads.ts";
+import { ReadPin, TURN_RECORDS, writeRecord } from "../../responses/chunked-response.ts";
+import { type LongRead, SLICE_KEYS, SLICE_RECORDS } from "../../responses/long-reads.ts";
 import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 import { KVS } from "./kv-responses.ts";
 
 /** The protobuf tag of the field `range_response`. */
 const RANGE_RESPONSE = 0x0a;
-/** A chunk is built within one event-loop turn, so its size is capped even if the request size limit is higher. */
-const CHUNK_BYTES_MAX = 2 * 1024 * 1024;
+/** A chunk ends with the record that reaches this size, because it is built within one time slice. */
+const CHUNK_BYTES_MAX = 100 * 1024;
 
 /**
  * Starts the stream. Throws CompactedError or FutureRevisionError before anything is sent. `request` only needs to be
@@ -60,8 +60,8 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
   /** The part of the range that is being sent. Its first `#nextRecord` records have been sent. */
   #part: RangeResult | null = null;
   #nextRecord = 0;
-  /** How many more records may be copied in this event-loop turn; see {@link copyingCost}. */
-  #recordsLeft = TURN_RECORDS;
+  /** How many more records may be copied in this time slice; see {@link writeRecord}. */
+  #recordsLeft = SLICE_RECORDS;
   /** True while the stream waits for the scheduler of long reads to resume it in a later event-loop turn. */
   #isWaiting = false;
   /** The number of keys in the earlier parts of the range, which were already sent. */
@@ -92,7 +92,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     this.#authRevision = member.state.auth.isEnabled && this.#caller === null ? member.state.auth.revision : null;
     if (this.#caller !== null) member.permissionRecheck.add(this);
     this.#left = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
-    this.#chunkBytes = Math.min(member.options.maxRequestBytes, CHUNK_BYTES_MAX);
+    this.#chunkBytes = member.options.maxRequestBytes;
     this.#pin = new ReadPin(member, revision, () => this.#fail("Timeout"));
   }
 
@@ -147,7 +147,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     }
     if (this.#scan !== null) this.#begin(this.#scan.result);
     this.#isWaiting = false;
-    this.#recordsLeft = TURN_RECORDS;
+    this.#recordsLeft = this.#member.longReads.sliceRecords;
     this.pump();
     return false;
   }
@@ -211,7 +211,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     writer.reset();
     const start = writer.begin(RANGE_RESPONSE);
     if (isLast) this.#member.responseHeader.write(writer, this.#revision, this.#member.state.appliedTerm);
-    writeSomeRecords(writer, KVS, records, from, to);
+    for (let i = from; i < to; i++) this.#recordsLeft -= writeRecord(writer, KVS, records, i, this.#pin.shared);
     // Compute the total key count for the last message. The range was scanned in several parts, and `count` covers only
     // the keys from the start of the current part, so add the keys already sent from earlier parts.
     if (isLast) writeRangeTail(writer, more, this.#sentBefore + count);
@@ -222,7 +222,6 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     this.#member.options.traffic?.charge(this.#call, "scannedKeys", scannedKeys);
     const mayContinue = sendWith(this.#call, writer);
     this.#nextRecord = to;
-    this.#recordsLeft -= copyingCost(to - from, writer.position);
     if (isLast) {
       this.#release();
       this.#call.end();
@@ -244,14 +243,15 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
    */
   #endOfChunk(records: RecordList, from: number): number {
     const stop = Math.min(records.length, from + this.#chunkLimit);
+    const enoughBytes = Math.min(2 * this.#chunkBytes, CHUNK_BYTES_MAX);
     let sizeBytes = 0;
     let to = from;
-    while (to < stop && sizeBytes < this.#chunkBytes * 2) sizeBytes += records.sizeBytes(to++);
+    while (to < stop && sizeBytes < enoughBytes) sizeBytes += records.sizeBytes(to++);
     const isFirst = from === 0 && this.#sentBefore === 0;
     return this.#call.connection.unsent?.admits(sizeBytes, isFirst) === false ? -1 : to;
   }
 
-  /** Adjusts the key limit so that the size of later chunks approaches `#chunkBytes`. */
+  /** Adjusts the key limit by etcd's rule, which aims at chunks of the maximum request size. */
   #adapt(sizeBytes: number): void {
     if (sizeBytes < this.#chunkBytes / 2) this.#chunkLimit = Math.min(this.#chunkLimit * 2, TURN_RECORDS);
     else if (sizeBytes > this.#chunkBytes * 2) this.#chunkLimit = Math.max(1, this.#chunkLimit >> 1);

@@ -67,6 +67,7 @@ test("a chunked response equals the merged small responses, for any chunk size",
       simulated.send(RANGE, RangeRequest, { ...ALL, limit }, call);
       assert.equal(call.messages.length, 0);
       call.pull(Number.POSITIVE_INFINITY, pieceBytes);
+      simulated.settle();
       const response = RangeResponse.decode(call.messages[0]!, 0, call.messages[0]!.length);
       assert.deepEqual(response.kvs, single.slice(0, limit || 40), `pieces of ${pieceBytes}`);
       assert.deepEqual([response.count, response.more], [40, limit > 0]);
@@ -89,6 +90,7 @@ test("a large response stays at its revision despite concurrent writes and compa
   compactAll(simulated);
   assert.equal(isCompacted(simulated), false, "the answer holds its revision");
   call.pull(Number.POSITIVE_INFINITY);
+  simulated.settle();
   const { kvs } = RangeResponse.decode(call.messages[0]!, 0, call.messages[0]!.length);
   assert.deepEqual(
     kvs.map((each) => each.value.length),
@@ -110,6 +112,7 @@ test("a keys-only response also stays at its revision", async () => {
   simulated.settle();
   compactAll(simulated);
   call.pull(Number.POSITIVE_INFINITY);
+  simulated.settle();
   const { kvs } = RangeResponse.decode(call.messages[0]!, 0, call.messages[0]!.length);
   assert.deepEqual(
     kvs.map((each) => [each.version, each.modRevision]),
@@ -142,6 +145,7 @@ test("a chunked response keeps its announced length if the term increases meanwh
   simulated.send(RANGE, RangeRequest, ALL, call);
   terms.shift();
   call.pull(Number.POSITIVE_INFINITY);
+  simulated.settle();
   const response = RangeResponse.decode(call.messages[0]!, 0, call.messages[0]!.length);
   assert.deepEqual([response.header!.raftTerm, response.kvs.length, response.count], [2, 40, 40]);
 });
@@ -183,7 +187,10 @@ test("the merged chunks of a RangeStream equal the Range response", async () => 
     const call = new FakeCall(RANGE_STREAM);
     call.isReading = random.below(2) === 0;
     simulated.send(RANGE_STREAM, RangeRequest, request, call);
-    while (call.status === null) call.take();
+    while (call.status === null) {
+      call.take();
+      simulated.settle();
+    }
     assert.equal(call.status.code, 0);
     const bytes = merged(call);
     assert.deepEqual(RangeResponse.decode(bytes, 0, bytes.length), whole, JSON.stringify(request));
@@ -226,6 +233,7 @@ async function withSlowStream(): Promise<{ simulated: SimulatedMember; call: Fak
   const call = new FakeCall(RANGE_STREAM);
   call.isReading = false;
   simulated.send(RANGE_STREAM, RangeRequest, ALL, call);
+  simulated.settle();
   const before = call.messages.length;
   assert.ok(before >= 1 && call.status === null);
   for (let i = 0; i < 120; i++) put(simulated, `k${1000 + i}`, 1);
@@ -236,7 +244,10 @@ async function withSlowStream(): Promise<{ simulated: SimulatedMember; call: Fak
 
 test("a RangeStream stays at one revision however slowly it is read", async () => {
   const { simulated, call } = await withSlowStream();
-  while (call.status === null) call.take();
+  while (call.status === null) {
+    call.take();
+    simulated.settle();
+  }
   const bytes = merged(call);
   const { kvs, header, count } = RangeResponse.decode(bytes, 0, bytes.length);
   assert.deepEqual([kvs.length, count, header!.revision], [120, 120, 121]);
@@ -249,7 +260,10 @@ test("a RangeStream completes despite a later compaction, then unpins its revisi
   const { simulated, call } = await withSlowStream();
   compactAll(simulated);
   assert.equal(isCompacted(simulated), false);
-  while (call.status === null) call.take();
+  while (call.status === null) {
+    call.take();
+    simulated.settle();
+  }
   const bytes = merged(call);
   const { kvs, count } = RangeResponse.decode(bytes, 0, bytes.length);
   assert.deepEqual([call.status.code, kvs.length, count], [0, 120, 120]);

@@ -88,6 +88,7 @@ test("a RangeStream fails with a retryable error", async () => {
   const { cluster, follower } = await behind();
   const call = slowly(STREAM);
   follower.send(STREAM, RangeRequest, all, call);
+  cluster.settle();
   const before = call.messages.length;
   assert.equal(call.status, null, "it waits for its client");
   install(cluster, follower);
