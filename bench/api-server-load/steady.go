@@ -57,7 +57,7 @@ type object struct {
 type updater struct {
 	resource
 	clients  [apiServers]*clientv3.Client
-	objects  map[string]*object
+	objects  []object // These hold no pointers, so that garbage collections are too short to count as latency.
 	expected sync.Map // The keys are of type eventID, and the values of type write.
 }
 
@@ -94,17 +94,21 @@ func steady() {
 }
 
 func newUpdater(of resource) *updater {
-	u := &updater{resource: of, objects: map[string]*object{}}
+	u := &updater{resource: of, objects: make([]object, of.count)}
+	revisions := map[string]int64{}
 	for i := range u.clients {
 		u.clients[i] = connect(i)
 	}
 	revision := eachPage(u.clients[0], u.prefix, func(page *clientv3.GetResponse) {
 		for _, kv := range page.Kvs {
-			u.objects[string(kv.Key)] = &object{revision: kv.ModRevision}
+			revisions[string(kv.Key)] = kv.ModRevision
 		}
 	}, clientv3.WithLimit(10_000), clientv3.WithKeysOnly())
-	if len(u.objects) != u.count {
-		log.Fatalf("%s has %d keys instead of %d", u.prefix, len(u.objects), u.count)
+	if len(revisions) != u.count {
+		log.Fatalf("%s has %d keys instead of %d", u.prefix, len(revisions), u.count)
+	}
+	for n := range u.objects {
+		u.objects[n].revision = revisions[u.key(n)]
 	}
 	for i, client := range u.clients {
 		go u.watch(i, client.Watch(ctx, u.prefix, clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithRev(revision+1)))
@@ -134,7 +138,7 @@ func (u *updater) run(perSecond float64, issue func(due time.Time) write) {
 // update repeats a failed attempt, so that a failure counts as latency.
 func (u *updater) update(n int, w write) {
 	key := u.key(n)
-	object := u.objects[key]
+	object := &u.objects[n]
 	object.Lock()
 	defer object.Unlock()
 	for i := range apiServers {
