@@ -136,7 +136,7 @@ export class Objects {
 }
 
 /** A reusable buffer whose placeholders are overwritten for each call. */
-class Template {
+export class Template {
   readonly #bytes: Buffer;
   readonly #places: { readonly blank: Blank; readonly first: number; readonly others: readonly number[] }[] = [];
 
