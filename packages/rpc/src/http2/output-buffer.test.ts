@@ -106,3 +106,11 @@ test("the slabs of a large write to a TLS socket are reused only once the write 
     assert.equal(spares.take(262_144) !== undefined, error === null);
   }
 });
+
+test("connections keep no large slab when the pool is full", () => {
+  const spares = new SlabPool();
+  const outputs = Array.from({ length: 100 }, () => new Output(spares));
+  for (const output of outputs) output.append(Buffer.alloc(140_000), 0, 140_000);
+  for (const output of outputs) output.flush(new Duplex({ write: (_chunk, _encoding, done) => done() }), true);
+  assert.ok(outputs.every(({ slab }) => slab.length === 0));
+});

@@ -47,10 +47,7 @@ export class Output {
   /** The filled write buffers (slabs) in `#parts` that are large enough for the pool. */
   readonly #sealed: Buffer[] = [];
 
-  /**
-   * `spares` is the pool of free slabs (write buffers). Without a pool, this object retains its last slab, whatever the
-   * slab's size.
-   */
+  /** `spares` is the pool of free slabs (write buffers). */
   constructor(spares: SlabPool | null = null) {
     this.#spares = spares;
   }
@@ -67,7 +64,8 @@ export class Output {
 
   /** Enlarges the slab for up to `bytes` more in one step, instead of by repeated doubling. */
   expect(bytes: number): void {
-    this.reserve(Math.min(bytes, LARGEST_SLAB_BYTES - this.used));
+    // Shared pieces seal the slab between frames, which would leave many large slabs nearly empty.
+    if (this.#parts.length === 0) this.reserve(Math.min(bytes, LARGEST_SLAB_BYTES - this.used));
   }
 
   /** Appends `bytes` without copying them. */
@@ -97,15 +95,13 @@ export class Output {
         const written = directWrite === null ? 0 : directWrite(this.slab, used);
         const mayContinue = written === used || socket.write(this.slab.subarray(written, used));
         if (socket.writableLength > 0) this.#giveSlab();
-        else if (this.#spares?.give(this.slab)) this.#giveSlab();
-        else this.used = 0;
+        else this.#emptySlab();
         return mayContinue;
       }
       if (used <= COPIED_FLUSH_BYTES) {
         const bytes = Buffer.allocUnsafe(used);
         this.slab.copy(bytes, 0, 0, used);
-        if (this.#spares?.give(this.slab)) this.#giveSlab();
-        else this.used = 0;
+        this.#emptySlab();
         return socket.write(bytes);
       }
     }
@@ -163,6 +159,12 @@ export class Output {
     this.#parts.push(this.#giveSlab());
   }
 
+  /** Call when nothing refers to the slab's bytes. A connection keeps no large slab, because it may now go idle. */
+  #emptySlab(): void {
+    if (this.#spares?.give(this.slab) || this.slab.length > POOLED_SLAB_BYTES_MIN) this.#giveSlab();
+    else this.used = 0;
+  }
+
   #giveSlab(): Buffer {
     const bytes = this.slab.subarray(0, this.used);
     let size: number = SMALLEST_SLAB_BYTES;
@@ -176,7 +178,7 @@ export class Output {
 
 const SMALLEST_SLAB_BYTES = 2048;
 const POOLED_SLAB_BYTES_MIN = 65_536;
-/** One slab holds a turn's part of a large response, because a TLS socket copies several buffers into a new one. */
+/** One slab holds a usual time slice of a large response, because a TLS socket copies several buffers into a new one. */
 const LARGEST_SLAB_BYTES = 262_144;
 const COPIED_FLUSH_BYTES = 8192;
 /**

@@ -83,6 +83,8 @@ export interface TransportOwner {
 const CLOSING_TIMEOUT_MS = 1000;
 /** The maximum time between the two GOAWAYs of a graceful shutdown, if the peer does not acknowledge the ping. */
 const DRAIN_PING_TIMEOUT_MS = 1000;
+/** A bandwidth probe that follows the previous acknowledgement within this time comes from a near, busy client. */
+const FREQUENT_PROBE_MS = 5;
 
 export abstract class Transport implements SchedulerOwner {
   readonly socket: Duplex;
@@ -142,6 +144,7 @@ export abstract class Transport implements SchedulerOwner {
   #pingSentMs = -1;
   /** See {@link holdProbeAck}. */
   #isProbeAckHeld = false;
+  #probeAckedMs = Number.NEGATIVE_INFINITY;
   /**
    * The stage of a graceful shutdown: 0 = not started; 1 = first GOAWAY sent, waiting for the ping's acknowledgement; 2
    * = final GOAWAY sent.
@@ -303,21 +306,24 @@ export abstract class Transport implements SchedulerOwner {
   }
 
   /**
-   * Returns true if the ping at `payload[start]` is acknowledged later. grpc-go sizes its receive window by probing the
+   * Returns true if the ping at `payload[start]` is acknowledged here. grpc-go sizes its receive window by probing the
    * bandwidth: it pings whenever it receives data and has no ping outstanding. Prompt acknowledgements would thus add a
    * socket read and a write to every response and watch event, on both sides (bench/control-plane.ts). The probe
    * matters only once the window runs short, so its acknowledgement waits until then, or until the next `sweep`.
+   * Over a longer link, probes are rare and a well-sized window is important, so they are not held.
    */
   protected holdProbeAck(payload: Buffer, start: number): boolean {
-    if (!this.isServer || this.#isProbeAckHeld) return false;
+    if (!this.isServer || this.#isProbeAckHeld || this.isBlocked) return false;
     if (compareBytes(payload, start, start + 8, probePing, 0, 8) !== 0) return false;
     this.#isProbeAckHeld = true;
-    if (this.scheduler.wasWindowShort && !this.isBlocked) this.#releaseProbeAck();
+    const isUrgent = this.scheduler.wasWindowShort || this.nowMs - this.#probeAckedMs > FREQUENT_PROBE_MS;
+    if (isUrgent) this.#releaseProbeAck();
     return true;
   }
 
   #releaseProbeAck(): void {
     this.#isProbeAckHeld = false;
+    this.#probeAckedMs = this.#owner.clock.monotonicMs();
     this.scheduler.wasWindowShort = false;
     putPing(this.output, FrameFlag.Ack, probePing, 0);
     this.touched();

@@ -21,10 +21,12 @@ function connected() {
     holding.calls[0]!.respond(Buffer.alloc(sizeBytes), 0, sizeBytes);
     platform.pass(1);
   };
+  peer.send(PROBE);
+  assert.equal(ackCount(), 1);
   return { platform, peer, ackCount, respond };
 }
 
-test("grpc-go's bandwidth probe is acknowledged within a second, and any other ping at once", () => {
+test("a near client's next bandwidth probe is acknowledged within a second, and any other ping at once", () => {
   const { platform, peer, ackCount, respond } = connected();
   peer.send(PROBE);
   respond(20_000);
@@ -46,3 +48,10 @@ for (const order of ["before", "after"]) {
     assert.equal(ackCount(), 1);
   });
 }
+
+test("the probes of a distant client are not held", () => {
+  const { platform, peer, ackCount } = connected();
+  platform.pass(20);
+  peer.send(PROBE);
+  assert.equal(ackCount(), 1);
+});
