@@ -173,5 +173,15 @@ test("a slice grows with the time that other work has taken since the previous o
     platform.runTurn();
     return reads.sliceRecords / SLICE_RECORDS;
   });
-  assert.deepEqual(factors, [1, 4, 16, 1]);
+  assert.deepEqual(factors, [1, 10, 16, 1]);
+});
+
+test("any number of responses that are being sent get no other read rejected", () => {
+  const { reads, heard } = withReads();
+  const stream = new CountedRead("stream", 1, heard);
+  reads.resume(stream);
+  for (let i = 0; i < 1001; i++) reads.resume(new CountedRead("sending", 1, heard));
+  reads.add(stream);
+  reads.add(new CountedRead("new", 1, heard));
+  assert.deepEqual(heard, []);
 });

@@ -43,8 +43,8 @@ export const SLICE_KEYS = 20_000;
  * takes two turns, and so waits for two slices.
  */
 export const SLICE_RECORDS = 200;
-/** A slice grows by SLICE_RECORDS for each such period of other work before it, up to this many times. */
-const OTHER_MS_PER_SLICE = 3;
+/** A slice may do SLICE_RECORDS for each such period of other work before it, up to this many times. */
+const OTHER_MS_PER_SLICE = 1;
 const SLICE_FACTOR_MAX = 16;
 
 /**
@@ -98,7 +98,7 @@ export class LongReads {
     this.#put(read);
     if (this.#reads.size <= READS_MAX) return;
     const others = [...this.#reads.items()].filter((each) => !this.#responding.has(each));
-    this.#reject(itemsOfHeaviestHolder(others, [holderOf, connectionOf]).at(-1)!);
+    if (others.length > READS_MAX) this.#reject(itemsOfHeaviestHolder(others, [holderOf, connectionOf]).at(-1)!);
   }
 
   /**
@@ -135,7 +135,7 @@ export class LongReads {
     for (; read?.isWanted === false; read = this.#reads.next()) this.#abandon(read, "gone");
     if (read === undefined) return false;
     const periods = Math.floor((this.#clock.monotonicMs() - this.#waitingSinceMs) / OTHER_MS_PER_SLICE);
-    this.sliceRecords = SLICE_RECORDS * Math.min(1 + periods, SLICE_FACTOR_MAX);
+    this.sliceRecords = SLICE_RECORDS * Math.min(Math.max(1, periods), SLICE_FACTOR_MAX);
     const heldBefore = read.heldBytes;
     const hasMore = read.step();
     this.#heldBytes += read.heldBytes - heldBefore;

@@ -20,6 +20,7 @@ export class SharedRecords {
   #responseCount = 0;
   #shared: { readonly store: Store; readonly ring: RecordRing } | null = null;
   #expiry: Timer | null = null;
+  #isStopped = false;
 
   /** @param cacheBytes the size of the member's cache of recent records. The ring takes half as much. */
   constructor(timers: Timers, cacheBytes: number = 64 * 1024 * 1024) {
@@ -30,13 +31,13 @@ export class SharedRecords {
   /** Call when a large response begins to read `store`. */
   enter(store: Store): void {
     if (++this.#responseCount < 2) return;
-    this.stop();
+    this.#expiry?.cancel();
     if (this.#shared?.store !== store) this.#shared = { store, ring: new RecordRing(this.#capacityBytes) };
   }
 
   /** Call once for each {@link enter}, when the response reads no more. */
   leave(): void {
-    if (--this.#responseCount !== 1) return;
+    if (--this.#responseCount !== 1 || this.#isStopped) return;
     this.#expiry = this.#timers.after(LINGER_MS, () => {
       this.#shared = null;
     });
@@ -48,6 +49,7 @@ export class SharedRecords {
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#expiry?.cancel();
   }
 }

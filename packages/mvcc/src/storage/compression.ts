@@ -28,7 +28,8 @@ export const DICTIONARY_BYTES_MAX: number = 128 * 1024;
  */
 const RECORD_BYTES_MIN = 24;
 const RECORD_BYTES_MAX = 2 * 1024 * 1024;
-const KEPT_RECORD_BYTES_MAX = 96 * 1024;
+/** A decompressor keeps a buffer for a record and its stored form up to this size. */
+const KEPT_RECORD_BYTES_MAX = 128 * 1024;
 
 /**
  * After this many consecutive incompressible records of one size class (encrypted values, for example), compression is

@@ -140,7 +140,8 @@ export class StorageWriter {
       if (request.kind !== "commit") return this.#database.report({ obstacle: serializeError(error) });
       const sizeBytes = keptBytesOf(request.batch);
       // One share stays free for the WAL. The other is an allowance for dictionaries and the manifest's new entry.
-      const neededBytes = sizeBytes + 2 * this.#setup.fileBytes * SMALL_COMMIT_SHARE;
+      const marginBytes = 2 * this.#setup.fileBytes * SMALL_COMMIT_SHARE;
+      const neededBytes = sizeBytes + request.batch.recordCount * FRAME_HEADER_BYTES + marginBytes;
       const problem = { ...serializeError(error), neededBytes };
       this.#rejected = { problem, sizeBytes, freeBytes: this.#freeBytes(), count: 0 };
       return this.#database.report({ obstacle: problem });

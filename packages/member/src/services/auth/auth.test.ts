@@ -583,7 +583,10 @@ test("a RangeStream fails if permissions change before the client has read all o
     simulated.settle();
     assert.equal(call.status, null, "it waits for its client");
     if (isChanged) users.add("other");
-    for (let i = 0; i < 100 && call.status === null; i++) call.take();
+    for (let i = 0; i < 100 && call.status === null; i++) {
+      call.take();
+      simulated.settle();
+    }
     assert.equal(call.status!.message, isChanged ? ERRORS.AuthOldRevision.message : "");
   }
 });

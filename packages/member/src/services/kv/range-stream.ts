@@ -222,6 +222,8 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     this.#member.options.traffic?.charge(this.#call, "scannedKeys", scannedKeys);
     const mayContinue = sendWith(this.#call, writer);
     this.#nextRecord = to;
+    // A client that keeps up never fills its queue, and so never drains it.
+    this.#pin.read();
     if (isLast) {
       this.#release();
       this.#call.end();

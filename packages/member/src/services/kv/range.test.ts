@@ -271,6 +271,21 @@ test("a RangeStream completes despite a later compaction, then unpins its revisi
   assert.equal(isCompacted(simulated), true);
 });
 
+test("a long RangeStream whose client keeps up does not count as stalled, although a compaction waits", async () => {
+  const simulated = await withMuch();
+  const { longReads, options } = simulated.member;
+  const resume = longReads.resume.bind(longReads);
+  longReads.resume = (read) => void options.timers.after(20_000, () => resume(read));
+  const call = simulated.send(RANGE_STREAM, RangeRequest, ALL);
+  put(simulated, "k100", 1);
+  simulated.settle();
+  compactAll(simulated);
+  simulated.advance(70_000);
+  assert.ok(call.isOpen);
+  simulated.advance(130_000);
+  assert.equal(call.status?.code, 0);
+});
+
 test("a RangeStream unpins its revision when the client disconnects", async () => {
   const { simulated, call } = await withSlowStream();
   compactAll(simulated);
