@@ -1,39 +1,26 @@
 /**
- * Measures failover time: how long no write is acknowledged after the leader is lost. Three members, default timings,
- * 200 puts per second on each remaining member.
- *
- * Killed (SIGKILL), which closes the leader's port, or silent (SIGSTOP), like a machine without power: from the signal
- * to the first response to a put sent after it. Stopped (SIGTERM): the leader may transfer leadership first, so the
- * result is the longest gap between responses, from the signal until half a second after the exit. Each round uses a
- * new cluster, whose leader is stopped five times, killed three times and silent three times; the old leader is
- * restarted after each failover.
+ * Measures failover time (load/failover.ts) with three members and default timings. Each round uses a new cluster, whose
+ * leader is stopped five times and killed three times. control-plane.ts measures a leader that goes silent.
  */
 
-import { sleep } from "./load/closed-loop.ts";
 import { interleaved, rowsOf } from "./load/compare.ts";
-import { OpenLoop } from "./load/open-loop.ts";
+import { failoverTimes } from "./load/failover.ts";
 import { median } from "./load/rows.ts";
 import { MeasuredCluster } from "./load/servers.ts";
 import { ROUNDS, setting } from "./load/settings.ts";
 
 const FAULTS = {
   SIGKILL: { what: "leader killed, until the next write", count: setting("BENCH_FAILOVERS", 3), least: 1 },
-  SIGSTOP: { what: "leader silent, until the next write", count: setting("BENCH_FAILOVERS", 3), least: 1 },
   SIGTERM: { what: "leader stopped, longest time without a write", count: setting("BENCH_FAILOVERS", 5), least: 0 },
 };
-const PUTS_PER_SECOND = 200;
-/** After this time all connections are open and every member knows the leader. */
-const SETTLE_MS = 1500;
-const AFTERMATH_MS = 500;
 
 type Signal = keyof typeof FAULTS;
 
 const row = rowsOf(
   await interleaved(ROUNDS, (kind) =>
     MeasuredCluster.with(kind, async (cluster) => ({
-      SIGTERM: await measure(cluster, "SIGTERM"),
-      SIGKILL: await measure(cluster, "SIGKILL"),
-      SIGSTOP: await measure(cluster, "SIGSTOP"),
+      SIGTERM: await failoverTimes(cluster, "SIGTERM", FAULTS.SIGTERM.count),
+      SIGKILL: await failoverTimes(cluster, "SIGKILL", FAULTS.SIGKILL.count),
     })),
   ),
 );
@@ -41,51 +28,4 @@ for (const signal of Object.keys(FAULTS) as Signal[]) {
   const { what, count, least } = FAULTS[signal];
   await row(`three members: ${what}`, least, (all) => median(all[signal]), " ms");
   await row(`three members: ${what}, worst of ${count}`, least, (all) => Math.max(...all[signal]), " ms");
-}
-
-/** Returns the duration of each failover, in milliseconds. */
-async function measure(cluster: MeasuredCluster, signal: Signal): Promise<number[]> {
-  const times: number[] = [];
-  for (let i = 0; i < FAULTS[signal].count; i++) times.push(await failover(cluster, signal));
-  return times;
-}
-
-async function failover(cluster: MeasuredCluster, signal: Signal): Promise<number> {
-  const leader = await cluster.leader();
-  const staying = cluster.members.filter((member) => member !== leader);
-  const load = new OpenLoop(
-    staying.map((member) => member.port),
-    PUTS_PER_SECOND * staying.length,
-  );
-  try {
-    await sleep(SETTLE_MS);
-    if (load.acknowledged.length === 0) throw new Error(`${cluster.kind} acknowledges nothing`);
-    load.forget();
-    const signalledMs = performance.now();
-    if (signal === "SIGSTOP") leader.pause();
-    const ended = signal === "SIGSTOP" ? null : leader.end(signal);
-    const tookMs =
-      signal === "SIGTERM" ? await longestGap(load, signalledMs, ended!) : await load.untilWritten(signalledMs);
-    await (ended ?? leader.end("SIGKILL"));
-    cluster.begin(leader);
-    await leader.untilReady();
-    return tookMs;
-  } finally {
-    load.stop();
-  }
-}
-
-async function longestGap(load: OpenLoop, signalledMs: number, ended: Promise<unknown>): Promise<number> {
-  await ended;
-  await sleep(AFTERMATH_MS);
-  const endedMs = performance.now();
-  // There may be no response at all until a new leader is elected.
-  await load.untilWritten(endedMs);
-  let lastMs = signalledMs;
-  let longestMs = 0;
-  for (const { atMs } of load.acknowledged) {
-    longestMs = Math.max(longestMs, atMs - lastMs);
-    lastMs = atMs;
-  }
-  return longestMs;
 }

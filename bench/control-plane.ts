@@ -1,7 +1,7 @@
 /**
  * Measures the store of a Kubernetes control plane with 5,000 nodes and 150,000 pods: a steady stream of updates, and
  * three API servers that list all pods at once. RESULTS.md has the method. The argument `one` or `three` selects the
- * number of members; the default is both.
+ * number of members, and `silent` the failover after a leader goes silent; the default is all.
  *
  * The steady load and the lists run in separate processes, so that the listers' garbage collector delays no write.
  */
@@ -10,7 +10,8 @@ import { once } from "node:events";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { sleep } from "./load/closed-loop.ts";
-import { interleavedOn, rowsOf } from "./load/compare.ts";
+import { interleaved, interleavedOn, rowsOf } from "./load/compare.ts";
+import { failoverTimes } from "./load/failover.ts";
 import { type ByServer, median } from "./load/rows.ts";
 import { MeasuredCluster } from "./load/servers.ts";
 import { ROUNDS, scaled } from "./load/settings.ts";
@@ -51,29 +52,38 @@ const LISTS: readonly List[] = [
   { name: "lists by RangeStream", pageSize: 0 },
 ];
 const SETUPS = [
-  { argument: "one", name: "one member", size: 1, lists: LISTS },
-  { argument: "three", name: "three members", size: 3, lists: LISTS.slice(0, 1) },
+  { argument: "one", name: "one member", size: 1, steadyMs: scaled(20_000), lists: LISTS },
+  { argument: "three", name: "three members", size: 3, steadyMs: scaled(10_000), lists: LISTS.slice(0, 1) },
 ].filter(({ argument }) => argument === (process.argv[2] ?? argument));
 const LATENCIES = { writeP50Ms: "write p50", writeP99Ms: "write p99", lagP99Ms: "watch lag p99" } as const;
 const WARMUP_MS = scaled(8000);
-const STEADY_MS = scaled(12_000);
+/** Each compaction covers this many more revisions than the previous one, however long a server's lists take. */
+const COMPACTED_REVISIONS = scaled(5000);
 const PAUSE_MS = 1000;
 const MEGABYTE = 1e6;
 const GENERATOR = join(import.meta.dirname, "out/api-server-load");
 
-if (SETUPS.length === 0) throw new Error(`the argument must be "one" or "three", not "${process.argv[2]}"`);
+const hasFailover = (process.argv[2] ?? "silent") === "silent";
+if (SETUPS.length === 0 && !hasFailover)
+  throw new Error(`the argument must be "one", "three" or "silent", not "${process.argv[2]}"`);
 execFileSync("go", ["build", "-buildvcs=false", "-o", GENERATOR, "."], {
   cwd: join(import.meta.dirname, "api-server-load"),
   stdio: "inherit",
 });
-for (const { name, size, lists } of SETUPS) {
+for (const { name, size, steadyMs, lists } of SETUPS) {
   const options = { size, isTls: true, requiresClientCertificate: true };
   const seen = await interleavedOn<MeasuredCluster, Round>(
     ROUNDS,
     (kind, use) => MeasuredCluster.with(kind, (cluster) => load(cluster).then(() => use(cluster)), options),
-    (cluster) => measureRound(cluster, lists),
+    (cluster) => measureRound(cluster, steadyMs, lists),
   );
   await report(name, lists, seen);
+}
+if (hasFailover) {
+  const seen = await interleaved(ROUNDS, (kind) =>
+    MeasuredCluster.with(kind, (cluster) => failoverTimes(cluster, "SIGSTOP", 1)),
+  );
+  await rowsOf(seen)("three empty members: leader silent, until the next write", 0.5, median, " ms");
 }
 
 async function load(cluster: MeasuredCluster): Promise<void> {
@@ -81,18 +91,18 @@ async function load(cluster: MeasuredCluster): Promise<void> {
   await stop(cluster, `loading pods of ${meanPodBytes} bytes on average`);
 }
 
-async function measureRound(cluster: MeasuredCluster, shapes: readonly List[]): Promise<Round> {
+async function measureRound(cluster: MeasuredCluster, steadyMs: number, shapes: readonly List[]): Promise<Round> {
   for (const member of cluster.members) cluster.begin(member);
   for (const member of cluster.members) await member.untilReady();
   const writer = startGenerator(cluster, "steady");
   try {
     await writer.next();
     await measurePhase(cluster, writer, () => sleep(WARMUP_MS));
-    const steady = await measurePhase(cluster, writer, () => sleep(STEADY_MS));
+    const steady = await measurePhase(cluster, writer, () => sleep(steadyMs));
     const lists: Round["lists"][number][] = [];
     for (const { pageSize } of shapes) {
       await sleep(PAUSE_MS);
-      const { revision } = lists.at(-1) ?? steady;
+      const revision = steady.revision - (shapes.length - 1 - lists.length) * COMPACTED_REVISIONS;
       const lister = startGenerator(cluster, "list", `-page=${pageSize}`, `-compact=${revision}`);
       const phase = await measurePhase(cluster, writer, lister.next);
       lists.push({ ...phase, ...(await lister.next<{ compactionSeconds: number }>()) });
@@ -162,7 +172,12 @@ async function report(setup: string, shapes: readonly List[], seen: ByServer<Rou
   const row = rowsOf(seen);
   const latencies = Object.keys(LATENCIES) as (keyof typeof LATENCIES)[];
   await row(`${setup}, steady: CPU`, 2, ({ steady }) => steady.cpuSeconds / steady.seconds, " cores");
-  await row(`${setup}, steady: event loop's CPU`, 2, ({ steady }) => steady.loopSeconds / steady.seconds, " cores");
+  await row(
+    `${setup}, steady: event loop's CPU, against all of an etcd member's`,
+    2,
+    ({ steady }) => steady.loopSeconds / steady.seconds,
+    " cores",
+  );
   for (const field of latencies) {
     const least = field === "writeP99Ms" ? 15 : 1;
     await row(`${setup}, steady: ${LATENCIES[field]}`, least, ({ steady }) => steady[field], " ms");
@@ -171,7 +186,12 @@ async function report(setup: string, shapes: readonly List[], seen: ByServer<Rou
     const what = `${setup}, ${name}`;
     await row(`${what}: wall time`, 1, ({ lists }) => lists[i]!.seconds, " s");
     await row(`${what}: CPU`, 3, ({ lists }) => lists[i]!.cpuSeconds, " s");
-    await row(`${what}: event loop's CPU`, 5, ({ lists }) => lists[i]!.loopSeconds, " s");
+    await row(
+      `${what}: event loop's CPU, against all of an etcd member's`,
+      5,
+      ({ lists }) => lists[i]!.loopSeconds,
+      " s",
+    );
     for (const field of latencies) {
       const bound = 2 * median(seen.quorate.map(({ steady }) => steady[field]));
       await row(`${what}: ${LATENCIES[field]}`, 1, ({ lists }) => lists[i]![field], " ms", { bound });

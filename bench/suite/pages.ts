@@ -6,9 +6,9 @@ import type { ServerKind } from "../load/servers.ts";
 export const HEADLINES: readonly (readonly [string, string])[] = [
   ["one member, steady: CPU", "Kubernetes with 5,000 nodes, one member: CPU"],
   ["one member, steady: write p99", "The same: p99 of writes"],
-  ["one member, lists in pages of 10,000: CPU", "Three lists of 150,000 pods at once: CPU"],
+  ["one member, lists in pages of 10,000: CPU", "Three lists of 150,000 pods at once, beside those writes: CPU"],
   ["one member, lists in pages of 10,000: write p99", "The same: p99 of writes meanwhile"],
-  ["one member: peak RSS", "The same: peak memory"],
+  ["one member: peak RSS", "The same: peak RSS, with etcd's mapped file"],
   ["put 256 B, 10 connections x 100", "Puts, one member, 1,000 in flight"],
   ["three members: put 256 B, 10 connections x 100", "Puts, three members, 1,000 in flight"],
   ["etcd's tool: put 256 B, 10 connections x 100", "Puts from etcd's `benchmark` tool, one member"],
