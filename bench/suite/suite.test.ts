@@ -108,13 +108,13 @@ test("the committed pages have a place for every table, and the chart is drawn f
 });
 
 test("names select a section only if they cover all of it, and nothing else", () => {
-  const both = ["control-plane:one", "control-plane:three"];
-  for (const names of [["control-plane"], both])
+  const all = ["control-plane:one", "control-plane:three", "control-plane:silent"];
+  for (const names of [["control-plane"], all])
     assert.deepEqual(
       sectionNamedBy(names)?.map(({ name }) => name),
-      both,
+      all,
     );
-  for (const names of [[], ["put"], ["control-plane:one", "put"], [...both, "put"], [...both, "auth"]]) {
+  for (const names of [[], ["put"], ["control-plane:one", "put"], [...all, "put"], [...all, "auth"]]) {
     assert.equal(sectionNamedBy(names), null);
   }
 });
