@@ -13,11 +13,13 @@ import { CACHED_RECORD_BYTES_MIN, CrcCache } from "./crc-cache.ts";
 import type { Catalog } from "./file-catalog.ts";
 import type { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
+import type { StorageDisk } from "./thread-protocol.ts";
 
 /** Apart from its bytes, a record takes as long to digest as this many bytes. */
 export const DIGEST_OVERHEAD_BYTES = 512;
 
 export class RecordDigester {
+  readonly #platform: StorageDisk;
   readonly #catalog: Catalog;
   readonly #reader: RecordReader;
   readonly #compressedCrc = new CompressedCrc();
@@ -28,7 +30,8 @@ export class RecordDigester {
   #crcs = new CrcCache();
   readonly #lastCached = { main: -1, sub: 0 };
 
-  constructor(catalog: Catalog, reader: RecordReader) {
+  constructor(platform: StorageDisk, catalog: Catalog, reader: RecordReader) {
+    this.#platform = platform;
     this.#catalog = catalog;
     this.#reader = reader;
   }
@@ -52,6 +55,7 @@ export class RecordDigester {
       const crc = needsCrcs ? this.#cachedCrcOf(file, record, decompressor) : 0;
       if (crc < 0) return false;
       digests.push(record.main, record.sub * 2 + (record.isTombstone ? 1 : 0), record.sizeBytes, crc);
+      this.#platform.worked?.(DIGEST_OVERHEAD_BYTES + record.end - record.start);
       leftBytes -= DIGEST_OVERHEAD_BYTES + record.sizeBytes;
       return leftBytes > 0;
     };

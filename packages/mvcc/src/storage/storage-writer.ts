@@ -309,7 +309,7 @@ class WritableDatabase {
   #digest(range: DigestRequest): Float64Array {
     const budgetBytes = Math.max(this.#fileBytes * DIGEST_SHARE, this.#undigestedBytes * DIGESTS_PER_WRITE);
     this.#undigestedBytes = 0;
-    this.#digester ??= new RecordDigester(this.#catalog, this.#reader);
+    this.#digester ??= new RecordDigester(this.#platform, this.#catalog, this.#reader);
     return this.#digester.digest(range, budgetBytes);
   }
 
@@ -329,6 +329,7 @@ class WritableDatabase {
         checkAtBytes = this.#committedBytes + Math.max(smallBytes, spareBytes) / 2;
       }
       this.#appender.add(frames.main(at), frames.sub(at), frames.isTombstone(at), frames.bytes, from, from + sizeBytes);
+      this.#platform.worked?.(FRAME_HEADER_BYTES + sizeBytes);
     });
     this.#appender.sync();
   }

@@ -22,6 +22,8 @@ export interface StorageDisk {
   readonly disk: Disk;
   /** Returns the free space for this directory in bytes, or Infinity if it is unknown. */
   freeBytes(directory: string): number;
+  /** Called by the writer after it has processed this many bytes. May block briefly, to let other threads run. */
+  worked?(sizeBytes: number): void;
 }
 
 export interface StoragePlatform extends StorageDisk {

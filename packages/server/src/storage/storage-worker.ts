@@ -13,6 +13,7 @@ import {
   type WriterSetup,
 } from "@quorate/mvcc/storage-thread";
 import type { PinnedDirectories } from "../system/disk.ts";
+import { CpuYielder } from "./cpu-yielder.ts";
 import type { ConversionMessage } from "./legacy-format/conversion.ts";
 import { RecentFiles } from "./recent-files.ts";
 import { storageDisk } from "./storage-disk.ts";
@@ -46,6 +47,8 @@ export interface WriterCall extends Pick<StorageWorkerData, "pinned"> {
  * limit, to leave CPU and disk to other work.
  */
 const PAUSE_MS_MAX = 20;
+/** Node has no sched_yield, so the thread yields its core by sleeping this long. */
+const YIELD_MS = 0.02;
 /**
  * A member starts a flush at 16 MiB (write-behind.ts), so a commit of this many bytes has waited for this thread. The
  * thread then does not sleep until it has caught up, because the member would soon hold back writes (bench/pods.ts).
@@ -75,7 +78,11 @@ if (work.kind === "task") {
 } else {
   const never = new Int32Array(new SharedArrayBuffer(4));
   let isBehind = false;
-  const writer = new StorageWriter(machine, work.setup);
+  const sleep = (ms: number): void => {
+    if (!isBehind) Atomics.wait(never, 0, 0, ms);
+  };
+  const yielder = new CpuYielder({ monotonicMs: () => performance.now(), yield: () => sleep(YIELD_MS) });
+  const writer = new StorageWriter({ ...machine, worked: (sizeBytes) => yielder.worked(sizeBytes) }, work.setup);
   port.on("message", (call: WriterCall) => {
     const { request } = call;
     pinned = call.pinned;
@@ -89,9 +96,10 @@ if (work.kind === "task") {
       isBehind = request.batch.regions.reduce((sum, { start, end }) => sum + end - start, 0) > BEHIND_BYTES;
     }
     const startedMs = performance.now();
+    yielder.begin();
     const answer = writer.handle(request);
     const isReclaiming = request.kind === "tidy" || request.kind === "defragment";
-    if (isReclaiming && !isBehind) Atomics.wait(never, 0, 0, Math.min(performance.now() - startedMs, PAUSE_MS_MAX));
+    if (isReclaiming) sleep(Math.min(performance.now() - startedMs, PAUSE_MS_MAX));
     port.postMessage({ answer, descriptors: recent.descriptors } satisfies WriterMessage);
   });
 }
