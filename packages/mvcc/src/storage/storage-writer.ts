@@ -140,8 +140,10 @@ export class StorageWriter {
       if (request.kind !== "commit") return this.#database.report({ obstacle: serializeError(error) });
       const sizeBytes = keptBytesOf(request.batch);
       // One share stays free for the WAL. The other is an allowance for dictionaries and the manifest's new entry.
-      const marginBytes = 2 * this.#setup.fileBytes * SMALL_COMMIT_SHARE;
-      const neededBytes = sizeBytes + request.batch.recordCount * FRAME_HEADER_BYTES + marginBytes;
+      let neededBytes = sizeBytes + 2 * this.#setup.fileBytes * SMALL_COMMIT_SHARE;
+      forKeptRecords(request.batch, () => {
+        neededBytes += FRAME_HEADER_BYTES;
+      });
       const problem = { ...serializeError(error), neededBytes };
       this.#rejected = { problem, sizeBytes, freeBytes: this.#freeBytes(), count: 0 };
       return this.#database.report({ obstacle: problem });
