@@ -107,7 +107,11 @@ async function measureRound(cluster: MeasuredCluster, steadyMs: number, shapes: 
       const phase = await measurePhase(cluster, writer, lister.next);
       lists.push({ ...phase, ...(await lister.next<{ compactionSeconds: number }>()) });
     }
-    return { steady, lists, peakBytes: Math.max(...cluster.members.map((member) => member.memory().peakBytes)) };
+    const peakBytes = Math.max(...cluster.members.map((member) => member.memory().peakBytes));
+    await writer.stop();
+    // The server with the longer lists would otherwise have more to compact in the next round.
+    await startGenerator(cluster, "compact").next();
+    return { steady, lists, peakBytes };
   } finally {
     await writer.stop();
     await stop(cluster, "a round");

@@ -3,6 +3,7 @@
 //	api-server-load load   [flags]   creates the pods and the node leases
 //	api-server-load steady [flags]   updates and watches them
 //	api-server-load list   [flags]   lists all pods, three times at once
+//	api-server-load compact [flags]  removes all history
 //
 // Each command prints its results as lines of JSON, and exits with status 1 if a check fails.
 package main
@@ -42,9 +43,9 @@ var (
 )
 
 func main() {
-	commands := map[string]func(){"load": load, "steady": steady, "list": list}
+	commands := map[string]func(){"load": load, "steady": steady, "list": list, "compact": compact}
 	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
-		log.Fatal("usage: api-server-load load|steady|list -endpoints URL [flags]")
+		log.Fatal("usage: api-server-load load|steady|list|compact -endpoints URL [flags]")
 	}
 	flag.CommandLine.Parse(os.Args[2:])
 	if *endpoints == "" {
@@ -77,6 +78,13 @@ func load() {
 	revision := must(client.Get(ctx, leases.key(0))).Header.Revision
 	must(client.Compact(ctx, revision, clientv3.WithCompactPhysical()))
 	report(map[string]any{"meanPodBytes": total.Load() / int64(pods.count)})
+}
+
+func compact() {
+	client := connect(0)
+	revision := must(client.Get(ctx, leasePrefix)).Header.Revision
+	must(client.Compact(ctx, revision, clientv3.WithCompactPhysical()))
+	report(map[string]any{"revision": revision})
 }
 
 // connect opens a new connection to the member of an API server.
