@@ -210,8 +210,10 @@ scenario(
     }
     for (const each of old) await each.kill();
     await survivor.run("cluster rescue --yes");
+    // The start would cancel the rescue if the old members had already elected a leader.
+    await survivor.serve().untilLogged(READY);
     for (const each of old) each.serve();
-    await untilStatus(survivor.serve(), /split brain.*stop the old cluster's members/);
+    await untilStatus(survivor, /split brain.*stop the old cluster's members/);
   },
 );
 
