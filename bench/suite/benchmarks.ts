@@ -13,7 +13,7 @@ export interface Entry {
 
 const LARGE_SECTION = "Large databases";
 const SECONDS_BY_SECTION: Readonly<Record<string, Readonly<Record<string, number>>>> = {
-  "Kubernetes control plane": { "control-plane:one": 1350, "control-plane:three": 1050, "control-plane:silent": 90 },
+  "Kubernetes control plane": { "control-plane:one": 1480, "control-plane:three": 1040, "control-plane:silent": 70 },
   "One member": {
     put: 310,
     range: 150,
