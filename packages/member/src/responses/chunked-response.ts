@@ -57,7 +57,7 @@ export function writeRecord(
   const at = writeVarint(writer.buffer, writer.position + 1, sizeBytes);
   const foundBefore = shared?.foundBytes;
   writer.position = records.copy(i, writer.buffer, at, shared);
-  return copyingCost(1, shared?.foundBytes === foundBefore ? sizeBytes : sizeBytes >> 1);
+  return copyingCost(shared?.foundBytes === foundBefore ? sizeBytes : sizeBytes >> 1);
 }
 
 /**
@@ -110,11 +110,11 @@ const CHUNK_BYTES = 64 * 1024;
 const SCATTER_CHECK_RECORDS = 1024;
 
 /**
- * Returns the cost of copying `count` records with a total size of `sizeBytes`. The unit is one small record. A
+ * Returns the cost of copying a record or piece of `sizeBytes`. The unit is one small record. A
  * response may spend `LongReads.sliceRecords` units per time slice.
  */
-export function copyingCost(count: number, sizeBytes: number): number {
-  return count + Math.floor(sizeBytes / BYTES_PER_RECORD);
+export function copyingCost(sizeBytes: number): number {
+  return 1 + Math.floor(sizeBytes / BYTES_PER_RECORD);
 }
 
 /** Sends the response in `writer` in chunks. All records of the response must currently be readable at `revision`. */
@@ -279,7 +279,7 @@ class ChunkedBody implements BodySource {
   /** Returns the next bytes of a complete batch, and begins the next batch after the last of them. */
   #takeFrom(batch: ScatteredRecords, maxBytes: number): Uint8Array {
     const bytes = batch.take(Math.min(maxBytes, CHUNK_BYTES));
-    this.#recordsLeft -= copyingCost(1, bytes.length);
+    this.#recordsLeft -= copyingCost(bytes.length);
     if (batch.isSent) {
       this.#nextRecord = batch.end;
       this.#beginBatch(this.#written.lists[this.#nextList]!, batch);

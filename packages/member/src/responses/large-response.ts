@@ -240,7 +240,7 @@ class VerifyStep extends ResponseStep {
       const records = lists[this.#nextList]!;
       while (this.#nextRecord < records.length) {
         if (left <= 0) return true;
-        left -= copyingCost(1, records.toBytes(this.#nextRecord++).length);
+        left -= copyingCost(records.toBytes(this.#nextRecord++).length);
       }
     }
     respondInChunks(this.member, this.call, this.#response);

@@ -39,7 +39,7 @@ export interface LongRead {
 export const SLICE_KEYS = 20_000;
 
 /**
- * The work of a large response per time slice, in small records: about 100 kB, or a third of a millisecond. A write
+ * The work of a large response per time slice, in small records: about 100 kB. A write
  * takes two turns, and so waits for two slices.
  */
 export const SLICE_RECORDS = 200;

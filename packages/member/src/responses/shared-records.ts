@@ -1,6 +1,6 @@
 /**
  * Lets concurrent large responses share the records that they read from disk. API servers that restart together list
- * the same objects together, and reading and decompressing a record costs ten times as much as copying it
+ * the same objects together, and reading and decompressing a record costs far more than copying it
  * (bench/control-plane.ts).
  *
  * The latest records are kept in a ring buffer, and found by their revision in a table without chaining. A list that

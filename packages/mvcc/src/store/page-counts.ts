@@ -3,7 +3,7 @@
  * without this a list of n pages would walk the range n / 2 times (bench/control-plane.ts, pages of 500).
  *
  * A page is recognized by its first record, its range end and its revision. Entries never become wrong: the keys at a
- * committed revision do not change, and a record's node is reused only when that revision can no longer be read.
+ * committed revision do not change, and the index reuses a record's node only after that revision is compacted.
  */
 import { compareKeys } from "./requests.ts";
 

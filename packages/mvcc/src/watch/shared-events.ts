@@ -119,8 +119,8 @@ function cut(parts: readonly Uint8Array[], start: number, end: number): Uint8Arr
 }
 
 /**
- * Large events stay out of Node's buffer pool, whose slabs of 64 KiB live as long as any buffer in them. Connections
- * retain large events until a slow client has read them, and the Raft log retains the entries that share the slabs.
+ * Gives a large event its own memory. Node frees a slab of its buffer pool only when all buffers in it are garbage. So a
+ * pooled event would keep 64 KiB alive until a slow client has read it, and a Raft entry in the slab would keep the event.
  */
 function allocate(sizeBytes: number): Buffer {
   return sizeBytes < OWN_MEMORY_BYTES ? Buffer.allocUnsafe(sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes);

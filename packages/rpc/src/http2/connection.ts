@@ -522,7 +522,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
       this.pingAnswered(buffer, start);
       return;
     }
-    if (!this.holdProbeAck(buffer, start)) {
+    if (!this.handleProbe(buffer, start)) {
       putPing(this.output, FrameFlag.Ack, buffer, start);
       this.#acknowledged();
     }

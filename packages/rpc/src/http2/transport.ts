@@ -142,7 +142,7 @@ export abstract class Transport implements SchedulerOwner {
   #closeReason: CloseReason = "peer";
   #closeAtMs = Number.POSITIVE_INFINITY;
   #pingSentMs = -1;
-  /** See {@link holdProbeAck}. */
+  /** See {@link handleProbe}. */
   #isProbeAckHeld = false;
   #probeAckedMs = Number.NEGATIVE_INFINITY;
   /**
@@ -312,7 +312,7 @@ export abstract class Transport implements SchedulerOwner {
    * matters only once the window runs short, so its acknowledgement waits until then, or until the next `sweep`.
    * Over a longer link, probes are rare and a well-sized window is important, so they are not held.
    */
-  protected holdProbeAck(payload: Buffer, start: number): boolean {
+  protected handleProbe(payload: Buffer, start: number): boolean {
     if (!this.isServer || this.#isProbeAckHeld || this.isBlocked) return false;
     if (compareBytes(payload, start, start + 8, probePing, 0, 8) !== 0) return false;
     this.#isProbeAckHeld = true;

@@ -54,7 +54,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
   #left: number;
   /** The maximum number of keys in the next chunk. */
   #chunkLimit = RANGE_STREAM_FIRST_LIMIT;
-  readonly #chunkBytes: number;
+  readonly #maxRequestBytes: number;
   /** The scan that reads the next part of the range, if it takes several event-loop turns; otherwise null. */
   #scan: RangeScan | null = null;
   /** The part of the range that is being sent. Its first `#nextRecord` records have been sent. */
@@ -92,7 +92,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     this.#authRevision = member.state.auth.isEnabled && this.#caller === null ? member.state.auth.revision : null;
     if (this.#caller !== null) member.permissionRecheck.add(this);
     this.#left = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
-    this.#chunkBytes = member.options.maxRequestBytes;
+    this.#maxRequestBytes = member.options.maxRequestBytes;
     this.#pin = new ReadPin(member, revision, () => this.#fail("Timeout"));
   }
 
@@ -245,7 +245,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
    */
   #endOfChunk(records: RecordList, from: number): number {
     const stop = Math.min(records.length, from + this.#chunkLimit);
-    const enoughBytes = Math.min(2 * this.#chunkBytes, CHUNK_BYTES_MAX);
+    const enoughBytes = Math.min(2 * this.#maxRequestBytes, CHUNK_BYTES_MAX);
     let sizeBytes = 0;
     let to = from;
     while (to < stop && sizeBytes < enoughBytes) sizeBytes += records.sizeBytes(to++);
@@ -255,8 +255,8 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
 
   /** Adjusts the key limit by etcd's rule, which aims at chunks of the maximum request size. */
   #adapt(sizeBytes: number): void {
-    if (sizeBytes < this.#chunkBytes / 2) this.#chunkLimit = Math.min(this.#chunkLimit * 2, TURN_RECORDS);
-    else if (sizeBytes > this.#chunkBytes * 2) this.#chunkLimit = Math.max(1, this.#chunkLimit >> 1);
+    if (sizeBytes < this.#maxRequestBytes / 2) this.#chunkLimit = Math.min(this.#chunkLimit * 2, TURN_RECORDS);
+    else if (sizeBytes > this.#maxRequestBytes * 2) this.#chunkLimit = Math.max(1, this.#chunkLimit >> 1);
   }
 
   /** Returns the error that stops the stream (a snapshot replaced the store, or permissions changed), or null. */
