@@ -1,6 +1,6 @@
 /**
  * Checks the results of control-plane.ts with a real kube-apiserver as the client: one member with TLS, and 30,000
- * pods. Each round starts the store and the API server anew, waits until the watch cache has listed the pods, and then
+ * pods. Each round restarts the store and the API server, waits until the watch cache has listed the pods, and then
  * updates leases and pods in an open loop. The API server shares the cores, so its own work is part of the wall time
  * and the latencies. This file is not part of the full run.
  */
