@@ -69,13 +69,8 @@ test("buffers that die young stay within a few megabytes, without a full collect
   assert.equal(heap.fullCollections, 0);
 });
 
-test("old buffers are collected while the event loop has time to spare, the sooner the less memory there is", () => {
-  assert.ok(new FakeHeap().run(0.25).peakGarbageBytes <= 54 * MIB);
-  assert.ok(new FakeHeap().run(0.25, 384 * MIB).peakGarbageBytes <= 20 * MIB);
-});
-
-test("a steady load with 4 MB of old garbage a second gets a full collection every ten seconds", () => {
-  assert.equal(new FakeHeap().run(0.08).fullCollections, 2);
+test("old buffers are collected while the event loop has time to spare", () => {
+  assert.ok(new FakeHeap().run(0.25).peakGarbageBytes <= 20 * MIB);
 });
 
 test("a busy event loop gets fewer young collections and, after the first three, a full one every ten seconds", () => {

@@ -6,8 +6,8 @@
  * - A young collection takes about a millisecond. It runs whenever a few megabytes have been allocated, so that the
  *   same pages are used again and again.
  * - A full collection also frees the buffers that outlived two young collections. It pauses the event loop for several
- *   milliseconds, so it is started at most every ten seconds, except at the beginning of a burst of load, when memory
- *   is short, or when a loop with time to spare has made much garbage.
+ *   milliseconds, so a busy loop gets one only every ten seconds, at the beginning of a burst of load, or when memory
+ *   is short.
  * - An incremental collection can fall behind a burst of large requests. Before that exhausts a small memory limit, a
  *   full collection blocks the event loop.
  * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
@@ -53,13 +53,8 @@ const BUSY_YOUNG_BYTES = 12 * MIB;
 const OLD_BYTES_MIN = 12 * MIB;
 /** A large key index consists of live buffers. It may grow by this share between two full collections. */
 const OLD_GROWTH_SHARE = 1 / 8;
-/**
- * A full collection slows requests for about 25 ms. One in this interval stays out of the 99th percentile, so steady
- * load postpones the next until then, unless the garbage exceeds this size or this share of the memory limit.
- */
+/** A full collection slows requests for about 25 ms. One in this interval stays out of the 99th percentile. */
 const FULL_INTERVAL_MS = 10_000;
-const POSTPONED_BYTES_MAX = 48 * MIB;
-const POSTPONED_SHARE_MAX = 1 / 32;
 /** The event loop has time to spare while it is busy for less than this share of the time. */
 const BUSY_SHARE_MAX = 0.5;
 /** The number of full collections at the beginning of a busy period. They keep a short burst from raising the peak. */
@@ -174,7 +169,6 @@ export class GarbagePacer {
     const worthBytes = Math.max(OLD_BYTES_MIN, this.#oldObjectBytes / 2, this.#liveBufferBytes * OLD_GROWTH_SHARE);
     if (grownBytes < worthBytes) return false;
     if (this.#sinceFullMs >= FULL_INTERVAL_MS) return true;
-    if (!this.#isBusy) return grownBytes >= Math.min(POSTPONED_BYTES_MAX, this.#limitBytes * POSTPONED_SHARE_MAX);
     return this.#busyFullCollections < BURST_COLLECTIONS || grownBytes >= this.#limitBytes * LIMIT_SHARE;
   }
 
