@@ -16,6 +16,8 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "control.json", // `quorate cluster up` writes it while it runs.
   "unmerged.json", // A member writes it into its data directory.
   "dismissed.json", // A member writes it into its data directory.
+  "rejoin.json", // A member writes it into its data directory.
+  "backup-to.json", // A member writes it into its data directory.
   "member/roster.json", // A member writes it into its data directory.
   "roster.json",
   "observer.json", // An observer writes it into its data directory.
