@@ -7,7 +7,7 @@ import type { SimNode } from "../cluster/node.ts";
 import type { Fault } from "./fault.ts";
 import { failOperation, type Scenario, type Script, scenarioFault } from "./witness-scenario.ts";
 
-/** The intervals of docs/guides/witness.md, in election timeouts, with a margin for slow clocks and latency. */
+/** The intervals of docs/reference/witness.md, in election timeouts, with a margin for slow clocks and latency. */
 const READ_TIMEOUTS = 7;
 const REFRESH_TIMEOUTS = 350;
 /** An idle leader replicates a new sequence number within this many election timeouts. */
