@@ -9,7 +9,7 @@ import { test } from "node:test";
 
 const ROOT = join(import.meta.dirname, "../../..");
 const textOf = (path: string): string => readFileSync(join(ROOT, path), "utf8");
-const SHOWN = ["packages/sim/README.md", "docs/concepts/how-it-is-tested.md"].flatMap(
+const SHOWN = ["packages/sim/README.md", "docs/internals/simulation.md"].flatMap(
   (page) => textOf(page).match(/^npm run sim.*?(?= {2}|$)/gm) ?? [],
 );
 

@@ -148,6 +148,6 @@ test("a run replays exactly, line by line, regardless of earlier runs and of tra
 });
 
 test("the documentation lists a guarantee for exactly the oracles that exist", () => {
-  const named = textOf("../../../docs/concepts/how-it-is-tested.md").match(/(?<=^\| `)[a-z-]+(?=` \|)/gm)!;
+  const named = textOf("../../../docs/internals/simulation.md").match(/(?<=^\| `)[a-z-]+(?=` \|)/gm)!;
   assert.deepEqual(named.sort(), [...ORACLES].sort());
 });

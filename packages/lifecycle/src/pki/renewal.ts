@@ -1,6 +1,6 @@
 /**
  * Decides when a certificate of the built-in CA is reissued, and when the new certificate expires. The machine's clock
- * may be ahead or behind, so these rules hold for any clock (docs/guides/security.md):
+ * may be ahead or behind, so these rules hold for any clock (docs/reference/certificates.md):
  *
  * - every certificate is valid from {@link ALWAYS_MS}, so a machine whose clock is ahead never issues a certificate
  *   that other machines reject as not yet valid. The server's built-in-ca.test.ts checks that;

@@ -106,8 +106,9 @@ test("a fenced caller reaches no handler", async (t) => {
   for (const [name, route] of ROWS) assert.equal(await call(route), 410, name);
 });
 
-test("docs/guides/security.md lists each route with its credential", () => {
-  const lines = readFileSync(new URL("../../../../docs/guides/security.md", import.meta.url), "utf8").split("\n");
+test("docs/reference/access-control.md lists each route with its credential", () => {
+  const page = new URL("../../../../docs/reference/access-control.md", import.meta.url);
+  const lines = readFileSync(page, "utf8").split("\n");
   for (const [name, { path, credential }] of ROWS) {
     const shown = name.startsWith("files") ? "/raft/snapshot/FORMAT" : path;
     assert.ok(

@@ -1,6 +1,6 @@
 /**
  * The table of all peer port routes. router.ts checks each request against its route before the handler runs, and the
- * clients take their paths from here. docs/guides/security.md lists the same routes for users.
+ * clients take their paths from here. docs/reference/access-control.md lists the same routes for users.
  */
 import { FORMAT } from "@quorate/mvcc";
 

@@ -1,6 +1,6 @@
 /**
  * The names of the simulator's oracles (checkers of guarantees), and the object in which they record violations.
- * docs/concepts/how-it-is-tested.md describes what each oracle guarantees.
+ * docs/internals/simulation.md describes what each oracle guarantees.
  */
 
 export const ORACLES = [
