@@ -9,9 +9,9 @@ import { VERSION } from "../packaging/publication.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 
-/** Returns the guide's code block that contains `text`. */
-function block(guide: string, text: string): string {
-  const blocks = readFileSync(join(ROOT, "docs/guides", guide), "utf8").matchAll(/^ *```\w*\n(.*?)^ *```$/gms);
+/** Returns the page's code block that contains `text`. */
+function block(page: string, text: string): string {
+  const blocks = readFileSync(join(ROOT, "docs", page), "utf8").matchAll(/^ *```\w*\n(.*?)^ *```$/gms);
   return [...blocks].find(([, each]) => each!.includes(text))![1]!;
 }
 
@@ -30,7 +30,7 @@ describe("an installation step", { skip: process.platform !== "linux" && "it nee
 
   it("keeps kubeadm's manifest if the swap is repeated while the member is stopped", () => {
     const steps = ["mv manifests/etcd.yaml", "image: registry.example.com"].map((text) =>
-      block("kubeadm.md", text).replace("/etc/kubernetes", "."),
+      block("guides/kubeadm.md", text).replace("/etc/kubernetes", "."),
     );
     const output = paste("mkdir manifests; echo pod >manifests/etcd.yaml", ...steps, "cat etcd.yaml; ls manifests");
     assert.equal(output, "pod\n");
@@ -40,8 +40,8 @@ describe("an installation step", { skip: process.platform !== "linux" && "it nee
     const output = paste(
       `${NO_DOWNLOAD}; dpkg() { echo amd64; }; sudo() { echo "$@"; }`,
       "touch quorate_1_amd64.deb quorate_2_amd64.deb; sha256sum quorate_1_amd64.deb >SHA256SUMS",
-      block("deploy.md", "dpkg --print-architecture"),
-      block("deploy.md", "--force-confold"),
+      block("guides/systemd.md", "dpkg --print-architecture"),
+      block("reference/deployment.md", "--force-confold"),
     );
     assert.deepEqual(output.match(/\.\/quorate_\S+/g), ["./quorate_1_amd64.deb", "./quorate_1_amd64.deb"]);
   });
@@ -52,7 +52,7 @@ describe("an installation step", { skip: process.platform !== "linux" && "it nee
       paste(
         `${NO_DOWNLOAD}; docker() { echo loaded-amd64; }`,
         `touch ${file}; sha256sum ${file} >SHA256SUMS; printf '${damage}' >>${file}`,
-        block("deploy.md", "docker load"),
+        block("guides/docker.md", "docker load"),
         'echo "$IMAGE"',
       );
     assert.match(load(""), /loaded/);
@@ -60,14 +60,16 @@ describe("an installation step", { skip: process.platform !== "linux" && "it nee
   });
 
   it("follows redirects, by which GitHub serves the files of a release", () => {
-    const downloads = readFileSync(join(ROOT, "docs/guides/deploy.md"), "utf8").match(/^curl .*\$RELEASE.*/gm)!;
-    for (const download of downloads) assert.match(download, /^curl -\w*L/);
+    for (const guide of ["deploy.md", "systemd.md", "docker.md"]) {
+      const downloads = readFileSync(join(ROOT, "docs/guides", guide), "utf8").match(/^curl .*\$RELEASE.*/gm)!;
+      for (const download of downloads) assert.match(download, /^curl -\w*L/);
+    }
   });
 
   it("names the unit's data directory in the example of a configuration file", () => {
     const unit = readFileSync(join(ROOT, "packaging/quorate.service"), "utf8");
     assert.equal(
-      /^data-dir: (.*)/m.exec(block("deploy.md", "# quorate.yaml"))![1],
+      /^data-dir: (.*)/m.exec(block("guides/deploy.md", "# quorate.yaml"))![1],
       /ETCD_DATA_DIR=(.*)/.exec(unit)![1],
     );
   });

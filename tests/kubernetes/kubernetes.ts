@@ -15,7 +15,8 @@ import type { StatefulSet } from "./objects.ts";
 const ROLLOUT_MS = 180_000;
 const LOG_CHARACTERS_SHOWN = 3000;
 
-const MANUAL = readFileSync(join(import.meta.dirname, "../../docs/guides/kubernetes.md"), "utf8");
+const PAGES = ["docs/guides/kubernetes.md", "docs/reference/helm-chart.md"] as const;
+const MANUAL = PAGES.map((page) => readFileSync(join(import.meta.dirname, "../..", page), "utf8")).join("\n");
 
 export const CHART = "packaging/helm/quorate";
 /** The chart requires an image. The kubelet runs this checkout under any name that it does not know. */
@@ -25,9 +26,9 @@ export const MANIFEST = `sed 's/image: ""/image: quorate/' packaging/kubernetes.
 /** Disables fsync, which is safe because only processes are killed. */
 export const QUICK = "--set env.ETCD_UNSAFE_NO_FSYNC=true";
 
-/** Asserts that the Kubernetes guide contains this command, and returns it. */
+/** Asserts that the Kubernetes guide or the chart's reference contains this command, and returns it. */
 export function shown(command: string): string {
-  assert.ok(MANUAL.includes(command), `docs/guides/kubernetes.md does not show: ${command}`);
+  assert.ok(MANUAL.includes(command), `${PAGES.join(" and ")} do not show: ${command}`);
   return command;
 }
 

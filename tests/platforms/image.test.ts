@@ -1,4 +1,4 @@
-/** The release's container image, under runc and as the deploy guide has a new user run it. */
+/** The release's container image, under runc and as the Docker guide has a new user run it. */
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import {
@@ -24,7 +24,7 @@ import { Container, type ContainerOptions, imageArchive, KUBEADM_TAG, unpackedIm
 
 const READY = /ready to serve client requests/;
 const MIB = 2 ** 20;
-const GUIDE = readFileSync(join(ROOT, "docs/guides/deploy.md"), "utf8");
+const GUIDE = readFileSync(join(ROOT, "docs/guides/docker.md"), "utf8");
 
 describe("the image", { skip: withoutRunc(), timeout: 1_200_000 }, () => {
   const scratch = mkdtempSync(join(tmpdir(), "quorate-image-test-"));
@@ -227,9 +227,8 @@ describe("the image", { skip: withoutRunc(), timeout: 1_200_000 }, () => {
     });
   });
 
-  describe("by the deploy guide", () => {
-    const section = /^## Docker and other containers$.*?^##/ms.exec(GUIDE)![0];
-    const blocks = [...section.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, text]) => text!);
+  describe("by the Docker guide", () => {
+    const blocks = [...GUIDE.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, text]) => text!);
     const [load, single, first, invite, joining, status, push, ...untested] = blocks;
     assert.deepEqual(untested, []);
 

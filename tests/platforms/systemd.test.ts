@@ -1,4 +1,4 @@
-/** The system packages and the unit under a real systemd, used as the section "systemd" of docs/guides/deploy.md says. */
+/** The system packages and the unit under a real systemd, used as docs/guides/systemd.md says. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import {
@@ -29,12 +29,10 @@ function blocksOf(guide: string, heading: string): string[] {
   return [...section.matchAll(/^```\w*\n(.*?)^```$/gms)].map(([, text]) => text!);
 }
 
-const [INSTALL, CLUSTER, WITHOUT_PACKAGE, SWITCH] = blocksOf("deploy.md", "systemd") as [
-  string,
-  string,
-  string,
-  string,
-];
+const [INSTALL] = blocksOf("systemd.md", "Install the package") as [string];
+const [CLUSTER] = blocksOf("systemd.md", "Start the cluster") as [string];
+const REFERENCE = "../reference/deployment.md";
+const [WITHOUT_PACKAGE, SWITCH] = blocksOf(REFERENCE, "systemd without a package") as [string, string];
 const [LOGROTATE] = blocksOf("audit-log.md", "Rotate with logrotate");
 const NEXT_VERSION = "99.0.0";
 const RPM = `quorate-${VERSION}-1.x86_64.rpm`;

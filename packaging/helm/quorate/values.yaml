@@ -1,4 +1,4 @@
-# Required: the image's name in your registry, with its tag (docs/guides/deploy.md).
+# Required: the image's name in your registry, with its tag (docs/guides/docker.md).
 image: ""
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -61,5 +61,5 @@ podSecurityContext: {}
 terminationGracePeriodSeconds: 2592000
 # An upgrade fails if it would cost the quorum by restarting a pod of an earlier chart, which does not wait. With true it goes ahead.
 skipQuorumCheck: false
-# Under Helm 4 a hook runs a short-lived pod that prevents a conflict with `kubectl scale` (docs/guides/kubernetes.md). With true there is no hook.
+# Under Helm 4 a hook runs a short-lived pod that prevents a conflict with `kubectl scale` (docs/reference/helm-chart.md). With true there is no hook.
 skipReplicasHook: false
