@@ -1,4 +1,4 @@
-/** The manual has the pages that messages point to, and its metrics reference is complete. */
+/** The manual has the pages that messages point to, its guides are short, and its metrics reference is complete. */
 import assert from "node:assert/strict";
 import { existsSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,6 +18,15 @@ test("every page that the commands or the server name exists, and so do those th
   assert.ok(named.length > 0);
   const missing = [...named, ...PRINTED_EARLIER].filter((page) => !existsSync(join(ROOT, page)));
   assert.deepEqual(missing, []);
+});
+
+test("the tutorial, concepts and guides have at most 1,000 words each, and 22,000 together", () => {
+  const pages = globSync("docs/{start,concepts,guides}/*.md", { cwd: ROOT });
+  const wordsOf = (page: string): number => textOf(page).match(/\S+/g)!.length;
+  const tooLong = pages.filter((page) => wordsOf(page) > 1000);
+  assert.deepEqual(tooLong, [], "move limits and formats to docs/reference, or split off a task");
+  const total = pages.map(wordsOf).reduce((sum, words) => sum + words);
+  assert.ok(total <= 22_000, `${total} words`);
 });
 
 test("the metrics reference lists every recorded metric of Quorate's own", () => {
