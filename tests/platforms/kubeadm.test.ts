@@ -269,6 +269,22 @@ describe("a new cluster", { skip, timeout: TIMEOUT_MS }, () => {
     assert.doesNotMatch(await cluster.untilHealthy(first!), /cp3/);
     await cluster.assertNothingLost([first!, second!]);
   });
+
+  const restore = `${block("cluster restore").trim()} --yes`;
+
+  test("a restore on one node returns all members to a snapshot", async () => {
+    await type(cluster.first, "quorate ctl put k old\nquorate ctl snapshot save /root/snapshot.db\nquorate ctl put k new");
+    assert.match(await type(cluster.first, restore), /Done: 2 of 2 voters/);
+    await cluster.untilHealthy(cluster.first);
+    assert.equal(await type(cluster.nodes[1]!, "quorate ctl get k"), "k\nold\n");
+  });
+
+  test("a rescue with the same flags recovers from quorum loss", async () => {
+    await cluster.nodes[1]!.stop();
+    assert.match(await type(cluster.first, restore.replace(/restore \S+/, "rescue")), /Done: 1 of 1 voter/);
+    await cluster.untilHealthy(cluster.first);
+    assert.equal(await type(cluster.first, "quorate ctl get k"), "k\nold\n");
+  });
 });
 
 describe("a running cluster of etcd", { skip, timeout: TIMEOUT_MS }, () => {
