@@ -10,7 +10,7 @@ const STAYS =
 const ENDS = /--(print-config|dry-run|help|version)\b/;
 
 /** Third-party programs that the pages run. Moving a member back to etcd needs 3.6 or newer. */
-const FOREIGN = ["curl", "dig", "etcd 3.6", "etcdctl", "openssl", "pgrep", "pkill"] as const;
+const FOREIGN = ["age", "curl", "dig", "etcd 3.6", "etcdctl", "etcdutl", "openssl", "pgrep", "pkill"] as const;
 
 /** For the option `skip` of a page's test: false if all that its commands start is here, else what is not. */
 export function withoutProgramsOf(steps: readonly Step[]): string | false {
