@@ -273,7 +273,10 @@ describe("a new cluster", { skip, timeout: TIMEOUT_MS }, () => {
   const restore = `${block("cluster restore").trim()} --yes`;
 
   test("a restore on one node returns all members to a snapshot", async () => {
-    await type(cluster.first, "quorate ctl put k old\nquorate ctl snapshot save /root/snapshot.db\nquorate ctl put k new");
+    await type(
+      cluster.first,
+      "quorate ctl put k old\nquorate ctl snapshot save /root/snapshot.db\nquorate ctl put k new",
+    );
     assert.match(await type(cluster.first, restore), /Done: 2 of 2 voters/);
     await cluster.untilHealthy(cluster.first);
     assert.equal(await type(cluster.nodes[1]!, "quorate ctl get k"), "k\nold\n");
