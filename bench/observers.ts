@@ -1,7 +1,7 @@
 /**
- * Measures the benefits and costs of observers (read replicas). Three members, their observers and the load generator
- * share this machine's cores. etcd has no observers, so its followers serve the watches and reads, and learners are
- * used where more processes are needed.
+ * Measures the benefits and costs of observers. Three members, their observers and the load generator share this
+ * machine's cores. etcd has no observers, so its followers serve the watches and reads, and learners are used where
+ * more processes are needed.
  *
  *   node bench/observers.ts [fan-out] [idle-watchers] [leader] [join] [reads]      default: all
  */

@@ -26,7 +26,7 @@ export function clusterDiagram(): string {
     text([430, 286], "A write commits when a quorum\n(2 of 3 voters) has it on disk.", { color: "blue" }),
     ...observer(170),
     ...observer(690),
-    text([430, 352], "Observers (read replicas) hold all keys and serve\nthe whole API, but no write waits for them.", {
+    text([430, 352], "Observers hold all keys and serve\nthe whole API, but no write waits for them.", {
       color: "green",
     }),
     box([430, 445], [680, 34], "gray", "Distant clients, or many watchers"),

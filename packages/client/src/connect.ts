@@ -27,9 +27,9 @@ export interface ConnectOptions {
   /** Discover further endpoints from the cluster's member list. Default: true. */
   readonly discover?: boolean | undefined;
   /**
-   * If true, the client uses the available member or observer (read replica) with the lowest latency, and measures
-   * again periodically. Reads then never see a revision older than one this client has read or written. Default: false,
-   * which uses any member until it fails.
+   * If true, the client uses the available member or observer with the lowest latency, and measures again periodically.
+   * Reads then never see a revision older than one this client has read or written. Default: false, which uses any
+   * member until it fails.
    */
   readonly near?: boolean | undefined;
   /**

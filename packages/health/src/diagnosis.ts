@@ -67,9 +67,9 @@ export interface DiagnosisOptions {
 const RANK = { down: 0, unknown: 1, degraded: 2, note: 3 } as const;
 
 export function diagnose(given: ClusterReport, nowMs: number, options: DiagnosisOptions = {}): Diagnosis {
-  // Suppose that an observer (read replica) collected the report and could not reach member A, while other members can
-  // reach A. That is the observer's problem, not the cluster's. So treat A like an etcd member (kind "foreign"):
-  // reachable, but without a health report.
+  // Suppose that an observer collected the report and could not reach member A, while other members can reach A. That
+  // is the observer's problem, not the cluster's. So treat A like an etcd member (kind "foreign"): reachable, but
+  // without a health report.
   const reachedByPeers = reachedOnlyByPeers(given);
   const members = withDisplaced(
     given.members.map((each): ReportedMember => (reachedByPeers.includes(each) ? { ...each, kind: "foreign" } : each)),

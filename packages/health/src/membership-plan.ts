@@ -16,7 +16,7 @@
  *
  * Invariants:
  * - A step is rejected unless a quorum of the voters is reachable after it. votes.ts decides whether a witness counts.
- * - A learner that reports being an observer (read replica) is never promoted.
+ * - A learner that reports being an observer is never promoted.
  * - A reachable voter is removed only after its replacement is a voter, unless the replacement needs its address.
  * - A reachable voter is not removed while it holds a CA key that all reachable remaining voters report lacking.
  */
@@ -36,7 +36,7 @@ export interface MemberState extends VoterState {
   readonly isLeader: boolean;
   /** True if the member has started and has nearly all of the leader's Raft log. */
   readonly isCaughtUp: boolean;
-  /** True if the member is an observer (read replica) that is in the member list as a learner. Default false. */
+  /** True if the member is an observer that is in the member list as a learner. Default false. */
   readonly isObserver?: boolean;
   /**
    * The fingerprints of the built-in CA's current keys that the member holds; a rotation has two such keys. Undefined

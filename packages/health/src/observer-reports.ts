@@ -1,6 +1,6 @@
 /**
- * The parts of health reports that describe observers (read replicas outside the Raft membership). An observer supplies
- * its own name, URLs and version, so these values are untrusted.
+ * The parts of health reports that describe observers. An observer supplies its own name, URLs and version, so these
+ * values are untrusted.
  */
 
 /** An observer's replication state, as reported by the observer itself. */

@@ -1,7 +1,7 @@
 /**
- * Determines the status of a cluster's observers (read replicas outside the Raft membership). Observers are in no
- * member list, and members never dial them. So each member reports the observers that are connected to it or recently
- * were. {@link observersOf} combines those reports with the reports of observers that were queried directly.
+ * Determines the status of a cluster's observers. Observers are in no member list, and members never dial them. So each
+ * member reports the observers that are connected to it or recently were. {@link observersOf} combines those reports
+ * with the reports of observers that were queried directly.
  */
 import type { ObserversReport, SeenObserver } from "./observer-reports.ts";
 import { type ClusterReport, leaderOf, type SelfReport } from "./report.ts";
@@ -12,11 +12,11 @@ export interface Observer extends Omit<SeenObserver, "line"> {
   readonly condition: ObserverCondition;
 }
 
-/** The states that an observer (read replica) can be in, the most severe first. Observers are sorted in this order. */
+/** The states that an observer can be in, the most severe first. Observers are sorted in this order. */
 const CONDITIONS: readonly ObserverCondition[] = ["gone", "silent", "sourceless", "behind", "fetching", "well"];
 /**
- * An observer (read replica) is reported as silent after it has sent no message for this long, or for three election
- * timeouts if that is longer. An observer sends four keepalives per election timeout.
+ * An observer is reported as silent after it has sent no message for this long, or for three election timeouts if that
+ * is longer. An observer sends four keepalives per election timeout.
  */
 const SILENT_LEAST_MS = 3000;
 const SILENT_ELECTIONS = 3;
@@ -31,8 +31,8 @@ const LAGGING_MS = 3000;
  */
 const SAME_MOMENT_MS = 1000;
 /**
- * The size limit, in bytes, for the list of observers (read replicas) in a health report that is sent to another
- * member. Members of every release reject a report over 64 KiB, and the report's other fields take a few KiB.
+ * The size limit, in bytes, for the list of observers in a health report that is sent to another member. Members of
+ * every release reject a report over 64 KiB, and the report's other fields take a few KiB.
  */
 const PEER_LIST_BYTES = 40 * 1024;
 
@@ -45,9 +45,9 @@ export function observersOf(report: ClusterReport): Observer[] {
   ];
   const limitMs = Math.max(SILENT_LEAST_MS, ...reports.map(silenceLimitOf));
   const committedIndex = leaderOf(report)?.report?.committedIndex ?? 0;
-  // Collect the members that can serve observers (read replicas): those whose health report has an `observers` section.
-  // An observer is reported as unable to reach a member only for these. The remaining members are down, or run etcd or
-  // an older Quorate release, which is not the observer's fault.
+  // Collect the members that can serve observers: those whose health report has an `observers` section. An observer is
+  // reported as unable to reach a member only for these. The remaining members are down, or run etcd or an older
+  // Quorate release, which is not the observer's fault.
   const feeding = new Set(reports.flatMap(({ id, observers }) => (observers === undefined ? [] : id)));
   const byId = new Map<string, SeenObserver[]>();
   for (const view of views) byId.set(view.id, [...(byId.get(view.id) ?? []), view]);
@@ -80,7 +80,7 @@ export function unlistedCount({ members }: ClusterReport, observers: readonly Ob
 }
 
 /**
- * Converts the health report of an observer (read replica outside the member list) to a `SeenObserver`, the form in
+ * Converts the health report of an observer outside the member list to a `SeenObserver`, the form in
  * which members report on observers. Returns a list with that one element, or an empty list if the report is a
  * member's.
  */
@@ -100,8 +100,8 @@ export function conditionOf(seen: SeenObserver, silenceLimitMs: number = SILENT_
 }
 
 /**
- * Truncates the list of observers (read replicas) in a health report to the size that peers accept. Unhealthy observers
- * have the highest priority to stay in the list, and observers that shut down cleanly have the lowest.
+ * Truncates the list of observers in a health report to the size that peers accept. Unhealthy observers have the
+ * highest priority to stay in the list, and observers that shut down cleanly have the lowest.
  */
 export function forPeerPort(report: SelfReport): SelfReport {
   const { observers } = report;
@@ -125,8 +125,8 @@ export function forPeerPort(report: SelfReport): SelfReport {
 }
 
 /**
- * Chooses which report to trust when several members report on the same observer (read replica). Returns null if the
- * observer's last message announced a clean shutdown.
+ * Chooses which report to trust when several members report on the same observer. Returns null if the observer's last
+ * message announced a clean shutdown.
  */
 function latestOf(views: readonly SeenObserver[], limitMs: number): SeenObserver | null {
   const byAge = [...views].sort((a, b) => a.silentMs - b.silentMs);

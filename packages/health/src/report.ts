@@ -140,17 +140,17 @@ export interface SelfReport {
   /** Present only while the certificate registry keeps this process from admitting client certificates. */
   readonly registryProblem?: RegistryProblem;
   /**
-   * True if the reporting process is an observer (read replica). An observer runs either outside the member list, or in
-   * it as a learner that must not be promoted.
+   * True if the reporting process is an observer. An observer runs either outside the member list, or in it as a
+   * learner that must not be promoted.
    */
   readonly isObserver?: boolean;
   /**
-   * The replication state of the reporting process, if it is an observer (read replica) outside the member list. Absent
-   * for every process in the member list, even an observer that runs there as a learner.
+   * The replication state of the reporting process, if it is an observer outside the member list. Absent for every
+   * process in the member list, even an observer that runs there as a learner.
    */
   readonly upstream?: UpstreamReport;
   /**
-   * The observers (read replicas outside the member list) that are connected to this member. Present for every member
+   * The observers outside the member list that are connected to this member. Present for every member
    * that observers can replicate from.
    */
   readonly observers?: ObserversReport;
@@ -445,8 +445,8 @@ export function nameOf({ id, name }: Pick<ReportedMember, "id" | "name">): strin
 }
 
 /**
- * True if the member is an observer (read replica) that is in the member list as a learner. The member list shows only
- * a learner, so this check needs the member's own health report.
+ * True if the member is an observer that is in the member list as a learner. The member list shows only a learner, so
+ * this check needs the member's own health report.
  */
 export function isObserverMember({ isLearner, report }: ReportedMember): boolean {
   return isLearner && report?.isObserver === true;

@@ -21,7 +21,7 @@ const START_LIMIT_MS = 60_000;
 export interface TestClusterOptions {
   /** The number of voting members, from 1 to 7. Default: 3. */
   readonly members?: number;
-  /** The number of observers (read replicas), from 0 to 16. Default: 0. */
+  /** The number of observers, from 0 to 16. Default: 0. */
   readonly observers?: number;
   /**
    * Flags of `quorate serve` for every member, such as `["--max-txn-ops=1000"]`. Flags for names, addresses,
@@ -48,8 +48,8 @@ export interface TestClusterOptions {
 export class TestCluster implements AsyncDisposable {
   readonly members: readonly TestMember[];
   /**
-   * The observers (non-voting read replicas), named `"o1"`, `"o2"` and so on. They can be paused, killed and
-   * partitioned like members, and are not in {@link endpoints}.
+   * The observers, named `"o1"`, `"o2"` and so on. They can be paused, killed and partitioned like members, and are not
+   * in {@link endpoints}.
    */
   readonly observers: readonly TestMember[];
   readonly #supervisor: SupervisorClient;

@@ -28,7 +28,7 @@ export interface TestClusterSpec {
 /** What a test can request. The docstrings of `TestCluster` and `TestMember` (library/src/testing.ts) describe each. */
 export interface Operations
   extends Record<"pause" | "resume" | "kill" | "stop" | "restart", (member: string) => Promise<void>> {
-  /** Resolves with the addresses of the members, then of the observers (read replicas). */
+  /** Resolves with the addresses of the members, then of the observers. */
   start(spec: TestClusterSpec): Promise<readonly MemberAddress[]>;
   /** Resolves with the leader's name. */
   leader(): Promise<string>;

@@ -8,7 +8,7 @@ import type { Launch, MemberProcess } from "./member-process.ts";
 
 export class Supervisor<Member extends MemberProcess> {
   protected members: Member[] = [];
-  /** The observers (read replicas). They exit and restart like members, but do not count toward the quorum. */
+  /** The observers. They exit and restart like members, but do not count toward the quorum. */
   protected observers: Member[] = [];
   readonly #command: readonly string[];
 

@@ -216,8 +216,8 @@ class TestClusterSupervisor extends Supervisor<Member> implements Operations {
   }
 
   /**
-   * Resolves with true if the observers (read replicas) know who the leader is. Only running observers that can reach
-   * one of `followers` are checked.
+   * Resolves with true if the observers know who the leader is. Only running observers that can reach one of
+   * `followers` are checked.
    */
   async #areObserving(leader: RaftStatus, followers: readonly RaftStatus[]): Promise<boolean> {
     const able = this.observers.filter(

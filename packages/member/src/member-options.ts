@@ -33,8 +33,8 @@ export interface MemberSettings {
   /** The member's failure domain, such as a site or a rack. It is only reported, for the diagnosis. */
   readonly zone?: string;
   /**
-   * True to run as an observer (a read replica): the first start creates an observer instead of a member, and an
-   * existing learner serves the whole API.
+   * True to run as an observer: the first start creates an observer instead of a member, and an existing learner serves
+   * the whole API.
    */
   readonly observes: boolean;
   /** The maximum number of learners in the cluster. Must be the same on all members. */
@@ -108,9 +108,9 @@ export interface WatchLimits {
  * The flow control limits of the replication streams between members and observers. Both ends must use the same values.
  */
 export interface ReplicationStreamLimits {
-  /** A member stops sending entries to an observer (a read replica) while this many bytes are unacknowledged. */
+  /** A member stops sending entries to an observer while this many bytes are unacknowledged. */
   readonly windowBytes: number;
-  /** An observer (a read replica) sends an acknowledgement after storing this many bytes of entries. */
+  /** An observer sends an acknowledgement after storing this many bytes of entries. */
   readonly confirmedBytes: number;
   /** The most bytes of entries in one frame. A frame always has at least one entry. */
   readonly frameBytes: number;
@@ -140,9 +140,9 @@ export interface MemberOptions extends MemberSettings {
    */
   readonly traffic?: Traffic;
   /**
-   * Two IDs that members and observers (read replicas) exchange when they connect (lifecycle/src/identity). `historyId`
-   * tells apart clusters that have the same cluster ID but different histories. `process` identifies this process. Both
-   * default to 0, which means unknown.
+   * Two IDs that members and observers exchange when they connect (lifecycle/src/identity). `historyId` tells apart
+   * clusters that have the same cluster ID but different histories. `process` identifies this process. Both default to
+   * 0, which means unknown.
    */
   readonly identity?: { readonly historyId: bigint; readonly process: bigint } | undefined;
   /** Called before an observer hears that its log is not this cluster's, which makes it put its data aside. */

@@ -43,7 +43,7 @@ export interface MemberView {
   readonly counters: MemberCounters;
   /** True if this member is a learner, which replicates the Raft log but does not vote. */
   readonly isLearner: boolean;
-  /** True for a read replica: either not a cluster member, or a learner that was started as an observer. */
+  /** True for an observer, whether it runs outside the member list or as a learner. */
   readonly isObserver: boolean;
   readonly isStopping: boolean;
 
@@ -127,9 +127,9 @@ export interface MemberView {
   readonly outgoingSnapshots: Pick<OutgoingSnapshots, "open">;
   readonly walWriter: Pick<WalWriter, "writtenBytes">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
-  /** The streams over which this member sends Raft log entries to observers (read replicas). */
+  /** The streams over which this member sends Raft log entries to observers. */
   readonly replicationSender: Pick<ReplicationSender, "accept" | "disconnected" | "canAccept" | "observers">;
-  /** If this process is an observer (a read replica), its connections to the cluster's members. Otherwise null. */
+  /** If this process is an observer, its connections to the cluster's members. Otherwise null. */
   readonly upstream: Pick<
     Upstream,
     "behindMs" | "entriesBehind" | "fetchedCount" | "isFetching" | "connections" | "sourceId"

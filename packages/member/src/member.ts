@@ -103,7 +103,7 @@ export interface PeerDeps {
   /** Creates the network, which must not call back before {@link Member.start}. */
   readonly network: (callbacks: PeerNetworkCallbacks) => PeerNetwork;
   readonly fetchVersions: FetchVersions;
-  /** The connections to the cluster's members, which an observer (a read replica) uses instead of `network`. */
+  /** The connections to the cluster's members, which an observer uses instead of `network`. */
   readonly upstream?: UpstreamLink | undefined;
   /** Opens the storage of a witness. By default, the member cannot reach one. */
   readonly openWitness?: OpenWitness | undefined;
@@ -292,8 +292,8 @@ export class Member implements MemberView {
       new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, limits, counters }, options),
     );
     this.proposals = proposals;
-    // Disable the storage limits on an observer (a read replica), which must not block the cluster's writes with a
-    // NOSPACE alarm. The observer's writes are checked by the member that relays them, against that member's limits.
+    // Disable the storage limits on an observer, which must not block the cluster's writes with a NOSPACE alarm. The
+    // observer's writes are checked by the member that relays them, against that member's limits.
     const quotas = resources.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
     this.spaceQuota = new SpaceQuota({ memberId, state, proposals, volumes, guard: this.#spaceGuard }, quotas);
     this.replicationSender = own(
@@ -383,8 +383,7 @@ export class Member implements MemberView {
 
   /**
    * Prepares a graceful shutdown. A leader transfers leadership to the voter with the highest priority, waiting
-   * at most `limitMs`. An observer (a read replica) tells the members that it is stopping. Always calls back; call
-   * {@link stop} next.
+   * at most `limitMs`. An observer tells the members that it is stopping. Always calls back; call {@link stop} next.
    */
   prepareStop(limitMs: number, done: () => void): void {
     this.upstream?.announceShutdown();
@@ -620,8 +619,8 @@ export class Member implements MemberView {
   }
 
   /**
-   * Publishes this member's name and client URLs to the cluster. An observer (a read replica) has nothing to publish,
-   * and instead uses a linearizable read to confirm that it has caught up.
+   * Publishes this member's name and client URLs to the cluster. An observer has nothing to publish, and instead uses a
+   * linearizable read to confirm that it has caught up.
    */
   #announce(): void {
     if (this.upstream === null) return this.#publisher.begin();

@@ -67,8 +67,8 @@ export interface RaftConfig {
    */
   readonly forwardInTerm: boolean;
   /**
-   * True for an observer (a read replica outside the Raft membership). Such a node accepts snapshots even though their
-   * configuration does not list it. Default false.
+   * True for an observer, a node outside the Raft membership. It accepts snapshots even though their configuration does
+   * not list it. Default false.
    */
   readonly isObserver?: boolean;
   /**

@@ -1,7 +1,7 @@
 /**
- * The messages between a member and an observer (a read replica outside the Raft membership). They are sent on the
- * replication stream (member/src/observer/replication-stream.ts), in addition to Raft's own messages, and are not part
- * of the client API. The two ends may run different releases, so fields may only be added.
+ * The messages between a member and an observer. They are sent on the replication stream
+ * (member/src/observer/replication-stream.ts), in addition to Raft's own messages, and are not part of the client API.
+ * The two ends may run different releases, so fields may only be added.
  */
 import {
   bool,
@@ -17,23 +17,20 @@ import {
 } from "./message-type.ts";
 
 /**
- * The position at which the Raft log of an observer (read replica) ends. It has enough detail for a member to detect
- * that the observer's log has diverged from its own.
+ * The position at which the Raft log of an observer ends. It has enough detail for a member to detect that the
+ * observer's log has diverged from its own.
  */
 export interface LogPosition {
-  /** The index of the last Raft entry on the observer (read replica); 0 if its log is empty. */
+  /** The index of the last Raft entry on the observer; 0 if its log is empty. */
   readonly index: number;
   readonly term: number;
-  /**
-   * The first bytes of the last Raft entry on the observer (read replica). Empty if a snapshot has replaced that entry.
-   */
+  /** The first bytes of the last Raft entry on the observer. Empty if a snapshot has replaced that entry. */
   readonly head: Uint8Array;
-  /** The last revision that the observer (read replica) has applied, and that revision's timestamp (0 if unknown). */
+  /** The last revision that the observer has applied, and that revision's timestamp (0 if unknown). */
   readonly revision: number;
   readonly revisionTimeMs: number;
   /**
-   * The Raft index that the observer (read replica) had applied when its store was at `revision`. 0 means that there is
-   * no such index.
+   * The Raft index that the observer had applied when its store was at `revision`. 0 means that there is no such index.
    */
   readonly appliedIndex: number;
 }
@@ -46,22 +43,22 @@ export const LogPosition: MessageType<LogPosition> = message("quorate.LogPositio
   appliedIndex: uint64(6, "applied_index"),
 });
 
-/** The first message that an observer (read replica) sends to a member after connecting. */
+/** The first message that an observer sends to a member after connecting. */
 export interface ObserverHello {
   readonly id: bigint;
   readonly name: string;
   readonly clientUrls: readonly string[];
   readonly position: LogPosition | undefined;
-  /** The Quorate version that the observer (read replica) runs. */
+  /** The Quorate version that the observer runs. */
   readonly version: string;
   /**
-   * The history ID of the data on the observer (read replica); 0 if unknown. A history ID is like a cluster ID, but
-   * changes with every restore or other disaster recovery.
+   * The history ID of the data on the observer; 0 if unknown. A history ID is like a cluster ID, but changes with every
+   * restore or other disaster recovery.
    */
   readonly historyId: bigint;
   /**
-   * A random ID that the observer (read replica) chooses at each start, so that a member can detect two running copies
-   * of one observer. Earlier releases send 0.
+   * A random ID that the observer chooses at each start, so that a member can detect two running copies of one
+   * observer. Earlier releases send 0.
    */
   readonly process: bigint;
   /** True if the observer can apply the entries of a cluster with a witness. Earlier releases send false. */
@@ -82,35 +79,34 @@ export const ObserverHello: MessageType<ObserverHello> = message("quorate.Observ
 });
 
 /**
- * The status message of an observer (read replica). The observer sends it to every member several times per election
- * timeout. It also sends it to the member that it replicates from, whenever it has persisted a large amount of entry
- * data.
+ * The status message of an observer. The observer sends it to every member several times per election timeout. It also
+ * sends it to the member that it replicates from, whenever it has persisted a large amount of entry data.
  */
 export interface ObserverProgress {
   /**
-   * The ID of the member that the observer (read replica) replicates from, or 0. Any other member that receives this
-   * message stops sending entries.
+   * The ID of the member that the observer replicates from, or 0. Any other member that receives this message stops
+   * sending entries.
    */
   readonly source: bigint;
-  /** The last Raft index that is durable on the observer (read replica). */
+  /** The last Raft index that is durable on the observer. */
   readonly storedIndex: number;
   /**
-   * The last Raft index covered by the database snapshot that the observer (read replica) is downloading from this
-   * member, or 0. The observer will request the entries after that index.
+   * The last Raft index covered by the database snapshot that the observer is downloading from this member, or 0. The
+   * observer will request the entries after that index.
    */
   readonly fetchedIndex: number;
   readonly appliedIndex: number;
   /**
-   * `entriesBehind`, `behindMs`, `isFetching` and `unreached` describe the replication lag and state of the observer
-   * (read replica), for diagnostics. See `ObserverState` in packages/health.
+   * `entriesBehind`, `behindMs`, `isFetching` and `unreached` describe the replication lag and state of the observer,
+   * for diagnostics. See `ObserverState` in packages/health.
    */
   readonly entriesBehind: number;
   readonly behindMs: number;
   readonly isFetching: boolean;
   readonly unreached: readonly bigint[];
   /**
-   * True if the observer (read replica) is shutting down gracefully. The member then does not treat the closing of this
-   * stream as a failure.
+   * True if the observer is shutting down gracefully. The member then does not treat the closing of this stream as a
+   * failure.
    */
   readonly isLeaving: boolean;
 }
@@ -127,16 +123,16 @@ export const ObserverProgress: MessageType<ObserverProgress> = message("quorate.
 });
 
 /**
- * A ReadIndex request from an observer (read replica). It asks which index the observer must apply before it can serve
- * its pending linearizable reads.
+ * A ReadIndex request from an observer. It asks which index the observer must apply before it can serve its pending
+ * linearizable reads.
  */
 export interface ObserverRead {
   /** Echoed in the response. */
   readonly context: Uint8Array;
-  /** The last Raft index of the observer (read replica), and the term of the newest leader that it knows of. */
+  /** The last Raft index of the observer, and the term of the newest leader that it knows of. */
   readonly index: number;
   readonly term: number;
-  /** The ID of the member that the observer (read replica) replicates from, or 0, as in {@link ObserverProgress}. */
+  /** The ID of the member that the observer replicates from, or 0, as in {@link ObserverProgress}. */
   readonly source: bigint;
 }
 export const ObserverRead: MessageType<ObserverRead> = message("quorate.ObserverRead", {
@@ -172,8 +168,8 @@ export const QuorumReadResponse: MessageType<QuorumReadResponse> = message("quor
 });
 
 /**
- * The status message that a member sends to each observer (read replica). It is sent several times per election
- * timeout, and immediately when the leader changes.
+ * The status message that a member sends to each observer. It is sent several times per election timeout, and
+ * immediately when the leader changes.
  */
 export interface MemberStanding {
   readonly id: bigint;
@@ -183,22 +179,22 @@ export interface MemberStanding {
   /** The member can send the entries from `firstIndex` to `appliedIndex`. */
   readonly firstIndex: number;
   readonly appliedIndex: number;
-  /** True if the member is replicating entries to the observer (read replica) that receives this message. */
+  /** True if the member is replicating entries to the observer that receives this message. */
   readonly isFeeding: boolean;
   /**
-   * True if many of the entries sent to the observer (read replica) are not yet persisted there. This message is queued
-   * behind those entries, so it might be stale when the observer reads it.
+   * True if many of the entries sent to the observer are not yet persisted there. This message is queued behind those
+   * entries, so it might be stale when the observer reads it.
    */
   readonly isQueued: boolean;
   /**
-   * True if the observer (read replica) has Raft entries that differ from this member's. The member then sends no
-   * further data on the stream.
+   * True if the observer has Raft entries that differ from this member's. The member then sends no further data on the
+   * stream.
    */
   readonly hasDiverged: boolean;
   readonly electionTimeoutMs: number;
   /**
    * The member's limit on the number of learners. The limit affects how membership changes are applied, so the observer
-   * (read replica) must use the same value.
+   * must use the same value.
    */
   readonly maxLearners: number;
   /**
@@ -207,8 +203,8 @@ export interface MemberStanding {
    */
   readonly historyId: bigint;
   /**
-   * True if the observer (read replica) is a duplicate: another process with the same observer ID connected earlier and
-   * is still running.
+   * True if the observer is a duplicate: another process with the same observer ID connected earlier and is still
+   * running.
    */
   readonly isDuplicate: boolean;
   /** True if the member responds to quorum reads. Earlier releases ignore them. */

@@ -94,8 +94,8 @@ export async function usageByPrefix(
 }
 
 /**
- * Adds a voter's space limits to a usage report that came from an observer (read replica). An observer has all keys,
- * but no quota of its own.
+ * Adds a voter's space limits to a usage report that came from an observer. An observer has all keys, but no quota of
+ * its own.
  */
 async function withVotersLimits(session: Session, report: SpaceByPrefixResponse): Promise<SpaceByPrefixResponse> {
   const [usage] = (await votersOf(session)).flatMap(({ state }) => state?.usage ?? []);

@@ -80,7 +80,7 @@ function sortOf(name: string): View["sort"] {
 
 /**
  * Fails the command if a member was unreachable, so that scripts notice that the totals are incomplete. Unreachable
- * observers (read replicas) are tolerated, because they may run on networks that this machine cannot reach.
+ * observers are tolerated, because they may run on networks that this machine cannot reach.
  */
 function checkComplete({ received, missing }: TrafficReports): void {
   const unreachable = missing

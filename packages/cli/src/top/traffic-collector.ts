@@ -1,6 +1,6 @@
 /**
- * Collects per-client traffic statistics from all members and observers (read replicas) of a cluster. Each server
- * counts only the calls that it received.
+ * Collects per-client traffic statistics from all members and observers of a cluster. Each server counts only the calls
+ * that it received.
  */
 import { type Member, TopRequest, TopResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
@@ -15,10 +15,10 @@ import { ownMethod, REPORT } from "../own-methods.ts";
 
 const TOP = ownMethod("Traffic/Top", TopRequest, TopResponse, { isLocal: true });
 
-/** A server to query: a member or an observer (read replica). */
+/** A server to query: a member or an observer. */
 type Target = Pick<Member, "ID" | "name" | "clientURLs">;
 
-/** The responses of all members and observers (read replicas). Their names are escaped for printing. */
+/** The responses of all members and observers. Their names are escaped for printing. */
 export interface TrafficReports {
   readonly received: readonly { readonly name: string; readonly top: TopResponse }[];
   /**
@@ -46,8 +46,8 @@ export class TrafficCollector {
   }
 
   /**
-   * Queries all members and observers (read replicas). Rejects with StoreError if the member list has never been
-   * fetched, and with CommandError if the user is not root.
+   * Queries all members and observers. Rejects with StoreError if the member list has never been fetched, and with
+   * CommandError if the user is not root.
    */
   async collect(lastMs: number, timeoutMs: number): Promise<TrafficReports> {
     const given = await this.#session.connect();
@@ -80,8 +80,8 @@ export class TrafficCollector {
   }
 
   /**
-   * Returns the cluster's observers (read replicas); etcd has none. Every member knows all observers, but an observer
-   * knows only itself. So if `given` is connected to an observer, the members are queried.
+   * Returns the cluster's observers; etcd has none. Every member knows all observers, but an observer knows only
+   * itself. So if `given` is connected to an observer, the members are queried.
    */
   async #observersKnownTo(given: Cluster, timeoutMs: number): Promise<Target[]> {
     const reportOf = async <Report>(ofCluster: boolean): Promise<Report> =>

@@ -1,6 +1,6 @@
 /**
- * The table of the cluster's observers (non-voting read replicas). It shows each observer's replication lag and the
- * member that it replicates from.
+ * The table of the cluster's observers. It shows each observer's replication lag and the member that it replicates
+ * from.
  */
 
 import {
@@ -16,8 +16,8 @@ import { Card, Table } from "../components/lists.tsx";
 import { countText } from "../components/number-format.ts";
 
 /**
- * The maximum number of observers (read replicas) in the table. Unhealthy observers are listed first, and observers
- * beyond the limit are only counted.
+ * The maximum number of observers in the table. Unhealthy observers are listed first, and observers beyond the limit
+ * are only counted.
  */
 const ROWS_MAX = 20;
 

@@ -30,8 +30,8 @@ export function clusterSetupFindings(members: readonly ReportedMember[], { voter
     const effect = "A power failure can lose acknowledged writes.";
     findings.push(finding("unsynced", title, { effect, clusterCommand: ROLL }));
   }
-  // Leave observers (read replicas) that run as learners out of the version comparison. If the voters run etcd, such an
-  // observer's version always differs from theirs.
+  // Leave observers that run as learners out of the version comparison. If the voters run etcd, such an observer's
+  // version always differs from theirs.
   const versions = members
     .filter((member) => !isObserverMember(member))
     .flatMap(({ id, name, report, etcdVersion }) => {

@@ -21,13 +21,13 @@ export interface Finding {
   /** Further sentences: the consequences, and what to do. */
   readonly advice?: string;
   /**
-   * The ID of the affected member or observer (read replica), if exactly one is affected. Log output uses this ID to
-   * avoid repetition: a problem is not logged again if one with the same `memberId` and `kind` was already logged.
+   * The ID of the affected member or observer, if exactly one is affected. Log output uses this ID to avoid repetition:
+   * a problem is not logged again if one with the same `memberId` and `kind` was already logged.
    */
   readonly memberId?: string;
   /**
-   * True if the problem affects only an observer (read replica). Such a problem does not make it less safe to restart
-   * or replace members.
+   * True if the problem affects only an observer. Such a problem does not make it less safe to restart or replace
+   * members.
    */
   readonly isAboutObserver?: boolean;
   /** Suggested `quorate` commands, in order, such as "top --since 5m". They accept the flags of `quorate ctl`. */

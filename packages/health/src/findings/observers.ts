@@ -1,7 +1,4 @@
-/**
- * Health checks for observers (read replicas outside the Raft membership). An observer's problems affect its clients,
- * but not the cluster's safety.
- */
+/** Health checks for observers. An observer's problems affect its clients, but not the cluster's safety. */
 import { durationText } from "@quorate/platform/formats";
 import type { FindingKind } from "../finding-table.ts";
 import { conditionOf, type Observer, type ObserverCondition, observersOf, selfViewOf } from "../observer-status.ts";
@@ -12,13 +9,13 @@ import { heavyHitterFindings } from "./heavy-hitters.ts";
 import { resourceFindings } from "./resource-limits.ts";
 
 /**
- * If more than this many observers (read replicas) have the same problem, they are reported in one combined message
- * instead of one message each. The combined message names this many observers, and counts the rest.
+ * If more than this many observers have the same problem, they are reported in one combined message instead of one
+ * message each. The combined message names this many observers, and counts the rest.
  */
 const LISTED_MAX = 3;
 /**
- * If an observer (read replica) has been disconnected for this long, the severity of the warning about it is lowered to
- * "note". The operator may have stopped the observer on purpose, and has no way to tell the members so.
+ * If an observer has been disconnected for this long, the severity of the warning about it is lowered to "note". The
+ * operator may have stopped the observer on purpose, and has no way to tell the members so.
  */
 const MISSED_MS = 600_000;
 const NAME_LENGTH_MAX = 80;
@@ -27,9 +24,8 @@ interface ObserverProblem extends Details<FindingKind> {
   readonly kind: FindingKind;
   readonly has: (observer: Observer) => boolean;
   /**
-   * Returns the text that describes this problem for one observer (read replica). `unreached` lists the names of the
-   * members that the observer cannot reach. When many observers have the problem, the text in `several` is used
-   * instead.
+   * Returns the text that describes this problem for one observer. `unreached` lists the names of the members that the
+   * observer cannot reach. When many observers have the problem, the text in `several` is used instead.
    */
   readonly one: (observer: Observer, unreached: string) => string;
   readonly several: string;
@@ -93,8 +89,8 @@ export function observerFindings(report: ClusterReport, nowMs: number): Finding[
 }
 
 /**
- * Returns the problems that an observer (read replica) finds in its own health report. Problems of the cluster are
- * reported by the members instead.
+ * Returns the problems that an observer finds in its own health report. Problems of the cluster are reported by the
+ * members instead.
  */
 export function ownObserverFindings(own: SelfReport, nowMs: number): Finding[] {
   const itself = selfViewOf(own).map((seen) => ({ ...seen, condition: conditionOf(seen) }));
@@ -102,8 +98,8 @@ export function ownObserverFindings(own: SelfReport, nowMs: number): Finding[] {
 }
 
 /**
- * Returns the problems of these observers (read replicas). `asked` holds the health reports of the observers that were
- * queried directly.
+ * Returns the problems of these observers. `asked` holds the health reports of the observers that were queried
+ * directly.
  */
 function findingsFor(
   observers: readonly Observer[],
@@ -153,7 +149,7 @@ export function shortened(text: string): string {
 }
 
 /**
- * Wraps the health report of an observer (read replica outside the member list) in a `ReportedMember`, so that the
+ * Wraps the health report of an observer outside the member list in a `ReportedMember`, so that the
  * members' checks for resource limits, client load and certificates can run on the observer too.
  */
 function asMember(report: SelfReport): ReportedMember {

@@ -10,9 +10,8 @@ import { LONE_CLUSTER_THERE } from "./split-brain.ts";
 import { rejectedBecauseOf } from "./witness.ts";
 
 /**
- * Returns the members that are running, but unreachable for the observer (read replica) that collected this report. A
- * member counts as running if it responded to another member's last probe. Empty if the report was not collected by an
- * observer.
+ * Returns the members that are running, but unreachable for the observer that collected this report. A member counts as
+ * running if it responded to another member's last probe. Empty if the report was not collected by an observer.
  */
 export function reachedOnlyByPeers({ members, isSeenByObserver = false }: ClusterReport): ReportedMember[] {
   if (!isSeenByObserver) return [];
@@ -192,8 +191,8 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
 
 export function leaderFindings(members: readonly ReportedMember[], quorum: Quorum): Finding[] {
   const { needed, reachable } = quorum;
-  // Find out which leader the members report. Observers (read replicas) that are in the member list as learners are
-  // normally ignored here. Their reports are used only if no other member has sent one, as when all voters run etcd.
+  // Find out which leader the members report. Observers that are in the member list as learners are normally ignored
+  // here. Their reports are used only if no other member has sent one, as when all voters run etcd.
   const counted = namedReportsOf(members.filter((member) => !isObserverMember(member)));
   const reported = counted.length > 0 ? counted : namedReportsOf(members);
   const leaders = [...new Set(reported.map(({ leader }) => leader))].filter((leader) => leader !== null);

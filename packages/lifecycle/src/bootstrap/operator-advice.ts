@@ -109,10 +109,9 @@ export function returnAdvice(
 }
 
 /**
- * Returns the commands with which an operator adds the observer (read replica) `own` to the member list as a learner.
- * They are needed if no member can replicate to an observer outside the member list, and the observer lacks permission
- * to add itself. If the observer was a learner before and has lost its data, `former` is its old entry, which must be
- * removed first.
+ * Returns the commands with which an operator adds the observer `own` to the member list as a learner. They are needed
+ * if no member can replicate to an observer outside the member list, and the observer lacks permission to add itself.
+ * If the observer was a learner before and has lost its data, `former` is its old entry, which must be removed first.
  */
 export function learnerAdvice(own: ClusterMember, others: readonly Member[], former: Member | undefined): string {
   const removal = former === undefined ? "" : `${ctl(others)} member remove ${idText(former.id)} && `;

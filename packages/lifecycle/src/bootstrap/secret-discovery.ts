@@ -172,7 +172,7 @@ export async function wasRemoved(
 
 /**
  * Asks each machine with the same --join-secret once for a join token, and never bootstraps a cluster. Used by an
- * observer (read replica) and by a member that rejoins. Resolves with the token, or with the reason to wait.
+ * observer and by a member that rejoins. Resolves with the token, or with the reason to wait.
  */
 export async function askForJoinToken(
   endpoints: readonly Endpoint[],

@@ -32,7 +32,7 @@ export interface CopyContents {
   /** The member list stored in the data directory; null for a snapshot, which does not identify its member. */
   readonly roster: CachedMemberList | null;
   /**
-   * True if the data belongs to an observer: a read replica that runs outside the member list. An observer's WAL has
+   * True if the data belongs to an observer that runs outside the member list. An observer's WAL has
    * only committed entries. Default: false.
    */
   readonly isObservers?: boolean;

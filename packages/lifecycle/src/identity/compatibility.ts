@@ -28,9 +28,9 @@ export interface LocalIdentity {
 export type Incompatibility = "incompatible version" | "cluster ID mismatch";
 
 /**
- * The string by which an observer (read replica) identifies itself in the first bytes of each connection: as its user
- * agent, or as a protocol offered in the TLS handshake. A machine without data watches for connections from members, to
- * learn whether a cluster exists. This string lets that machine ignore observers, even before it has a certificate.
+ * The string by which an observer identifies itself in the first bytes of each connection: as its user agent, or as a
+ * protocol offered in the TLS handshake. A machine without data watches for connections from members, to learn whether
+ * a cluster exists. This string lets that machine ignore observers, even before it has a certificate.
  */
 export const OBSERVER_MARK = "quorate-observer";
 

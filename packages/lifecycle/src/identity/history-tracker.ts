@@ -11,7 +11,7 @@
  * - A follower copies its leader's record, because its Raft log derives from the leader's.
  * - A leader assumes an ordinary bootstrap, once every other member has reported that it has no different history. So a
  *   cluster that began with etcd or an older Quorate release gets a history ID when all its members run this release.
- * - An observer (read replica) takes the history ID of the member that it replicates from.
+ * - An observer takes the history ID of the member that it replicates from.
  */
 import type { Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
@@ -136,8 +136,8 @@ export class HistoryTracker {
 }
 
 /**
- * Returns a history record (history.ts) for an observer (read replica), with the history ID of the member that it
- * replicates from. The other fields are placeholders, because an observer needs only the ID.
+ * Returns a history record (history.ts) for an observer, with the history ID of the member that it replicates from. The
+ * other fields are placeholders, because an observer needs only the ID.
  */
 function ofSource({ upstream }: Member): History | null {
   const id =

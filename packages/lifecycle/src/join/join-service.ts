@@ -15,7 +15,7 @@
  * The cluster does not change until step 2, so every problem with the joining machine is reported before the learner is
  * added.
  *
- * An observer (read replica) stays outside the member list, and requests only a certificate (observer-admission.ts).
+ * An observer stays outside the member list, and requests only a certificate (observer-admission.ts).
  */
 import { createPublicKey, type KeyObject } from "node:crypto";
 import { isIP } from "node:net";

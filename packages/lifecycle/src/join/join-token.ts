@@ -15,10 +15,10 @@
  * The cluster does not store tokens. Any voter can verify a token's proof. Each token has a new member ID, so a token
  * has been used if that ID is among the current or removed members.
  *
- * Observers (read replicas) that use a token stay outside the member list, and so do not use it up. A token admits any
- * number of observers, until it expires or a member uses it. An observer-only token has the member ID 0, and its proof
- * is made with a different key. A Quorate release that predates observers therefore rejects such a token as forged,
- * instead of adding a member with ID 0.
+ * Observers that use a token stay outside the member list, and so do not use it up. A token admits any number of
+ * observers, until it expires or a member uses it. An observer-only token has the member ID 0, and its proof is made
+ * with a different key. A Quorate release that predates observers therefore rejects such a token as forged, instead of
+ * adding a member with ID 0.
  */
 import { createHash, createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
 import { isoTimeText } from "@quorate/platform/formats";

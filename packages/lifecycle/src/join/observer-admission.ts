@@ -1,5 +1,5 @@
 /**
- * Issues and renews the certificates of observers (read replicas outside the member list), as part of the join service
+ * Issues and renews the certificates of observers outside the member list, as part of the join service
  * (join-service.ts). The membership does not change. An observer authenticates its request in one of two ways:
  *
  * - With a join token, for members or for observers. The token must not have expired or been used by a member.

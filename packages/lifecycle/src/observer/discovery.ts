@@ -1,7 +1,7 @@
 /**
- * Makes one attempt to find the cluster of an observer (a read replica) that has no WAL yet, and decides how the
- * observer receives its data. An observer normally runs outside the member list. But etcd and older Quorate releases
- * replicate only to members, so with them the observer must be in the member list, as a learner (learner.ts).
+ * Makes one attempt to find the cluster of an observer that has no WAL yet, and decides how the observer receives its
+ * data. An observer normally runs outside the member list. But etcd and older Quorate releases replicate only to
+ * members, so with them the observer must be in the member list, as a learner (learner.ts).
  *
  * The observer fetches the member list from its configured peer URLs (the seeds), and asks each member whether it can
  * replicate to observers outside the list. The first case that applies is used:
@@ -31,9 +31,8 @@ export interface ObserverQueries extends PeerQueries {
 export interface Search {
   readonly config: ObserverAddress & { readonly electionTicks: number; readonly heartbeatMs: number };
   /**
-   * True if the observer (read replica) may enter the member list as a Raft learner, instead of running outside the
-   * list. False in a cluster with the built-in CA, because an observer's certificate does not allow it to send Raft
-   * messages.
+   * True if the observer may enter the member list as a Raft learner, instead of running outside the list. False in a
+   * cluster with the built-in CA, because an observer's certificate does not allow it to send Raft messages.
    */
   readonly mayBeLearner: boolean;
   /** Returns a random member ID. */

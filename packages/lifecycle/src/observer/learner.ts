@@ -1,7 +1,7 @@
 /**
- * Attaches an observer (a read replica) to a cluster of etcd servers. An observer normally runs outside the member
- * list, but etcd replicates only to members. So here the observer enters the member list as a learner, which serves the
- * whole API and never requests promotion.
+ * Attaches an observer to a cluster of etcd servers. An observer normally runs outside the member list, but etcd
+ * replicates only to members. So here the observer enters the member list as a learner, which serves the whole API and
+ * never requests promotion.
  *
  * - If an unused learner entry has already been added for the observer's peer URL, the observer uses that entry.
  * - If there is no entry, the observer adds one through the members' client API.
@@ -83,9 +83,9 @@ export async function joinAsLearner(
 }
 
 /**
- * Returns true if the given member list entry belongs to `own`, an observer (read replica) that runs as a learner. The
- * entry must be a learner with one of the observer's peer URLs. Its name is empty if it was added for the observer and
- * never used, and is the observer's name if the observer ran under it before losing its data.
+ * Returns true if the given member list entry belongs to `own`, an observer that runs as a learner. The entry must be a
+ * learner with one of the observer's peer URLs. Its name is empty if it was added for the observer and never used, and
+ * is the observer's name if the observer ran under it before losing its data.
  */
 export function isOwnLearner(own: ObserverAddress, { isLearner, name, peerUrls }: Member): boolean {
   return isLearner && ["", own.name].includes(name) && peerUrls.some((url) => own.advertisePeerUrls.includes(url));

@@ -1,7 +1,7 @@
 /**
- * The rules for a resync, in which an observer (a read replica) moves its files aside into a quarantine directory, and
- * starts over with empty data and a new ID. An observer holds only data replicated from the members, so it resyncs
- * without an operator. There are two causes:
+ * The rules for a resync, in which an observer moves its files aside into a quarantine directory, and starts over with
+ * empty data and a new ID. An observer holds only data replicated from the members, so it resyncs without an operator.
+ * There are two causes:
  *
  * - Its files are corrupt.
  * - Its files are intact but no longer match the cluster, for example because the cluster was restored from a backup.
@@ -36,8 +36,8 @@ export interface Quarantined {
 }
 
 /**
- * Each time an observer (read replica) starts over with empty data, it moves its old data directory aside. This many of
- * the most recent uncorrupted directories are kept, counting the one being moved aside now.
+ * Each time an observer starts over with empty data, it moves its old data directory aside. This many of the most
+ * recent uncorrupted directories are kept, counting the one being moved aside now.
  */
 const INTACT_KEPT = 3;
 /** Corruption that recurs within this time suggests a failing disk. */
@@ -45,9 +45,9 @@ const REPEATED_WITHIN_MS = 5 * 60_000;
 const PAUSE_MS_MAX = 60_000;
 
 /**
- * Limits the old data directories that an observer (read replica) keeps. Each time the observer starts over with empty
- * data, it moves its current directory aside, and this function returns the older directories to delete. `cause` is why
- * the observer starts over. `earlier` lists the directories that were moved aside before, oldest first.
+ * Limits the old data directories that an observer keeps. Each time the observer starts over with empty data, it moves
+ * its current directory aside, and this function returns the older directories to delete. `cause` is why the observer
+ * starts over. `earlier` lists the directories that were moved aside before, oldest first.
  */
 export function displacedBy<T extends Quarantined>(cause: ResyncCause, earlier: readonly T[]): T[] {
   const intact = cause === "damaged" ? [] : earlier.filter(({ isCorrupt }) => !isCorrupt);
@@ -63,9 +63,9 @@ export function displacedBy<T extends Quarantined>(cause: ResyncCause, earlier: 
 }
 
 /**
- * Returns how long an observer (read replica) waits before it starts over with empty data, in milliseconds; null for no
- * delay. `sinceMs` is the time since it last did so. The delay grows with repeated corruption, to limit the load on the
- * disk and the members.
+ * Returns how long an observer waits before it starts over with empty data, in milliseconds; null for no delay.
+ * `sinceMs` is the time since it last did so. The delay grows with repeated corruption, to limit the load on the disk
+ * and the members.
  */
 export function resyncPauseMs(cause: ResyncCause, sinceMs: number): number | null {
   return cause === "damaged" && sinceMs < REPEATED_WITHIN_MS ? Math.min(Math.max(0, 2 * sinceMs), PAUSE_MS_MAX) : null;
@@ -101,9 +101,9 @@ export interface ReplacementSearch {
 }
 
 /**
- * Called when an observer (read replica) has no leader. Checks whether the reason is that its cluster has been
- * replaced: restored from a backup, recovered after quorum loss, or created again from scratch. Resolves with the
- * replacement cluster, including its ID if known, or with null if there is none.
+ * Called when an observer has no leader. Checks whether the reason is that its cluster has been replaced: restored from
+ * a backup, recovered after quorum loss, or created again from scratch. Resolves with the replacement cluster,
+ * including its ID if known, or with null if there is none.
  */
 export async function findReplacement(
   search: ReplacementSearch,

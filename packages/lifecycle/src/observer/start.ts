@@ -10,7 +10,7 @@ export interface ObserverCertificateFacts {
   /** The role named by the valid certificate in the data directory; null if the directory has no valid certificate. */
   readonly holder: "observer" | "member" | null;
   readonly hasWal: boolean;
-  /** True if the data directory has the file that marks it as belonging to an observer (read replica). */
+  /** True if the data directory has the file that marks it as belonging to an observer. */
   readonly isMarked: boolean;
   /**
    * Whether --join has a join token, and from which CA: "own" is the CA that issued the observer's certificate, and
@@ -56,14 +56,14 @@ export interface OpenedObserverFacts {
    */
   readonly isLearner: boolean | undefined;
   /**
-   * True if the data directory has the file that marks it as belonging to an observer (read replica), or this process
-   * has just joined as an observer.
+   * True if the data directory has the file that marks it as belonging to an observer, or this process has just joined
+   * as an observer.
    */
   readonly isMarked: boolean;
 }
 
 /**
- * Returns true if an opened data directory belongs to an observer (read replica).
+ * Returns true if an opened data directory belongs to an observer.
  *
  * A WAL that was created for an observer outside the member list settles the question. But an observer may also run in
  * the member list, as a learner, and may have been promoted to voter since its directory was marked as an observer's.

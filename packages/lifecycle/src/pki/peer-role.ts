@@ -15,8 +15,8 @@ export interface PeerCertificate {
 /**
  * Returns the role that a peer's certificate proves:
  *
- * - "observer": the certificate has the common name reserved for observers (read replicas). The address is not used for
- *   this, because an observer may run at the same address as a voter.
+ * - "observer": the certificate has the common name reserved for observers. The address is not used for this, because
+ *   an observer may run at the same address as a voter.
  * - "voter": a member certificate that is valid for the host of a current voter.
  * - "member": any other member certificate. Its holder need not be in the cluster, because a joining machine receives
  *   its certificate before it is added, and the join may have been rejected since.

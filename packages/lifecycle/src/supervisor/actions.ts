@@ -18,8 +18,8 @@ import type { Supersession } from "../disaster-recovery/lineage.ts";
  */
 export type RejoinCause = "cloned" | "damaged" | "superseded" | "removed";
 /**
- * Why an observer (read replica) must start over with empty data. "diverged" means that its Raft log no longer matches
- * its cluster's, as after a restore.
+ * Why an observer must start over with empty data. "diverged" means that its Raft log no longer matches its cluster's,
+ * as after a restore.
  */
 export type ResyncCause = RejoinCause | "diverged";
 
@@ -89,7 +89,7 @@ export type Action =
    * for.
    */
   | { readonly kind: "wait"; readonly delayMs: number; readonly why: string }
-  /** Move the files of an observer (read replica) aside, so that it starts empty and replicates everything again. */
+  /** Move the files of an observer aside, so that it starts empty and replicates everything again. */
   | ({ readonly kind: "resync" } & Resync)
   /** Delete the data directory, which this process has created and which has no member. */
   | { readonly kind: "discard" }

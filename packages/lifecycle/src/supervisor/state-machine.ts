@@ -4,7 +4,7 @@
  *
  * In the diagram, a "staged" directory is a prepared replacement for the member's files, and "adopt" switches to it.
  * "Superseded" means that disaster recovery has replaced the member's cluster, and "follow" prepares to join the new
- * cluster. "Mark" writes a marker file, which records a fact for the next start. An observer is a read replica.
+ * cluster. "Mark" writes a marker file, which records a fact for the next start.
  *
  *           ┌───────────────────────────────────────────────────────────────────────────────┐
  *           ▼                                                                               │

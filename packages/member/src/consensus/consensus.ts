@@ -392,8 +392,8 @@ export class Consensus {
   }
 
   /**
-   * Proposes entries on behalf of an observer (a read replica). If `term` is not 0, the entries can enter the Raft log
-   * only during that term. The caller is not notified if Raft drops them.
+   * Proposes entries on behalf of an observer. If `term` is not 0, the entries can enter the Raft log only during that
+   * term. The caller is not notified if Raft drops them.
    */
   relay(entries: readonly Entry[], term: Term): void {
     const raft = this.#raft;

@@ -24,10 +24,10 @@ export class RequestIds {
   }
 
   /**
-   * Creates the ID generator of an observer (a read replica), with a random initial counter. The observer's ID alone
-   * does not make request IDs unique: among hundreds of observers two will share its low 16 bits, and observers started
-   * from copies of one disk share the whole ID. If two such observers had overlapping counters, each would mistake the
-   * other's entries for its own.
+   * Creates the ID generator of an observer, with a random initial counter. The observer's ID alone does not make
+   * request IDs unique: among hundreds of observers two will share its low 16 bits, and observers started from copies
+   * of one disk share the whole ID. If two such observers had overlapping counters, each would mistake the other's
+   * entries for its own.
    */
   static ofObserver(observerId: bigint, wallMs: number, random: Random): RequestIds {
     return new RequestIds(observerId, wallMs + random.below(2 ** 32) * (START_MS_LIMIT / 2 ** 32));

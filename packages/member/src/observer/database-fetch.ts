@@ -1,6 +1,6 @@
 /**
- * Downloads a member's whole database for an observer (a read replica), when no member still has the Raft entries that
- * the observer needs next. The member that provides the database is called the donor. Only one download runs at a time.
+ * Downloads a member's whole database for an observer, when no member still has the Raft entries that the observer
+ * needs next. The member that provides the database is called the donor. Only one download runs at a time.
  *
  * 1. The observer downloads the database file from the donor.
  * 2. The file is passed to the observer's Raft instance as a snapshot, and is installed as on a follower.
@@ -87,9 +87,9 @@ export class DatabaseFetch {
   }
 
   /**
-   * Returns the members from which the observer (a read replica) may download a database now: those with the fewest
-   * failed downloads. Past failures are the only guide, because a member's status does not show that its database is
-   * corrupt or that its disk has no space for a copy.
+   * Returns the members from which the observer may download a database now: those with the fewest failed downloads.
+   * Past failures are the only guide, because a member's status does not show that its database is corrupt or that its
+   * disk has no space for a copy.
    *
    * A download overwrites the observer's data, which may be the last copy of another history's writes, and a member
    * with a short Raft log cannot notice that. So a donor must have the observer's history ID. An ID may stay unknown,

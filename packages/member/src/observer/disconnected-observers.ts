@@ -1,6 +1,6 @@
 /**
- * Remembers the observers (read replicas) that have disconnected from this member. These observers are not in the
- * cluster's member list, so nothing else would show that one is missing.
+ * Remembers the observers that have disconnected from this member. These observers are not in the cluster's member
+ * list, so nothing else would show that one is missing.
  *
  * Clean shutdowns are remembered too. If another member missed an observer's shutdown notice and reports the observer
  * as lost, this member's record corrects that report.
@@ -8,8 +8,7 @@
 import type { ObserverHello, ObserverProgress } from "@quorate/api/messages";
 
 /**
- * The last information that an observer (a read replica) sent on one replication stream: its Hello message and its
- * replication progress.
+ * The last information that an observer sent on one replication stream: its Hello message and its replication progress.
  */
 export interface LastObserverStatus {
   readonly hello: ObserverHello;
@@ -22,7 +21,7 @@ const REMEMBERED_MS = 3_600_000;
 
 export class DisconnectedObservers {
   readonly #countMax: number;
-  /** The disconnected observers (read replicas) by ID, in order of disconnection. */
+  /** The disconnected observers by ID, in order of disconnection. */
   readonly #disconnected = new Map<bigint, Omit<LastObserverStatus, "silentMs"> & { readonly heardMs: number }>();
 
   /** Beyond `countMax` observers, the oldest records are dropped. */
@@ -31,8 +30,8 @@ export class DisconnectedObservers {
   }
 
   /**
-   * Returns the disconnected observers (read replicas) that were last seen within the past hour. `nowMs` must come from
-   * the same clock in all calls.
+   * Returns the disconnected observers that were last seen within the past hour. `nowMs` must come from the same clock
+   * in all calls.
    */
   list(nowMs: number): LastObserverStatus[] {
     return [...this.#disconnected.values()]
@@ -51,8 +50,8 @@ export class DisconnectedObservers {
   }
 
   /**
-   * Removes the record of a disconnected observer (a read replica) that has reconnected. An observer that lost its data
-   * returns with a new ID, so records are also matched by name and client URLs.
+   * Removes the record of a disconnected observer that has reconnected. An observer that lost its data returns with a
+   * new ID, so records are also matched by name and client URLs.
    */
   reconnected({ id, name, clientUrls }: ObserverHello): void {
     for (const { hello } of this.#disconnected.values()) {

@@ -1,6 +1,5 @@
 /**
- * Checks that an observer (a read replica) can safely replicate from a member: the observer's Raft log must be a prefix
- * of the member's.
+ * Checks that an observer can safely replicate from a member: the observer's Raft log must be a prefix of the member's.
  *
  * Normally it is. But suppose that the cluster is restarted with --force-new-cluster, or wiped and bootstrapped again,
  * while the observer keeps its data. The cluster keeps its ID, but may write different entries at indexes and terms
@@ -21,15 +20,15 @@ export interface History {
 }
 
 /**
- * To detect diverged logs, this many leading bytes of an observer's (read replica's) last entry are compared with the
+ * To detect diverged logs, this many leading bytes of an observer's last entry are compared with the
  * member's entry at the same index. That is enough to distinguish the configuration changes of --force-new-cluster from
  * any other entry.
  */
 const HEAD_BYTES = 32;
 
 /**
- * Returns the log position that an observer (a read replica) sends to members, which check it for divergence. `last` is
- * the last entry of the observer's Raft log, whether or not it is durable.
+ * Returns the log position that an observer sends to members, which check it for divergence. `last` is the last entry
+ * of the observer's Raft log, whether or not it is durable.
  */
 export function positionOf(history: History, last: { readonly index: number; readonly term: number }): LogPosition {
   const { revision } = history.state.store;
@@ -46,8 +45,8 @@ export function positionOf(history: History, last: { readonly index: number; rea
 }
 
 /**
- * Returns false if an observer (a read replica) provably has data that this member never had. `position` is the end of
- * the observer's Raft log, as the observer reported it. This member must have applied `position.index`.
+ * Returns false if an observer provably has data that this member never had. `position` is the end of the observer's
+ * Raft log, as the observer reported it. This member must have applied `position.index`.
  */
 export function containsPosition(history: History, position: LogPosition): boolean {
   const at = index(position.index);

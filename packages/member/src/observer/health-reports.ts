@@ -1,6 +1,6 @@
 /**
- * Builds the parts of a health report (packages/health) that concern observers (read replicas). A member reports on its
- * observers, and an observer on its connections to the members.
+ * Builds the parts of a health report (packages/health) that concern observers. A member reports on its observers, and
+ * an observer on its connections to the members.
  */
 import type { SeenObserver, SelfReport, UpstreamReport } from "@quorate/health";
 import { idText } from "@quorate/membership";
@@ -9,9 +9,8 @@ import type { MemberView } from "../member-view.ts";
 import type { ConnectedObserver } from "./replication-sender.ts";
 
 /**
- * The maximum number of members that the health report lists as unreachable from one observer (a read replica). The
- * limit is needed because the observer supplies that list, and the list is not validated. A real cluster has fewer
- * members than this.
+ * The maximum number of members that the health report lists as unreachable from one observer. The limit is needed
+ * because the observer supplies that list, and the list is not validated. A real cluster has fewer members than this.
  */
 const UNREACHED_MAX = 16;
 

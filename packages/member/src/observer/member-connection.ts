@@ -1,6 +1,6 @@
 /**
- * The connection from an observer (a read replica) to one member. It redials when the replication stream closes, and
- * keeps the last status that the member sent.
+ * The connection from an observer to one member. It redials when the replication stream closes, and keeps the last
+ * status that the member sent.
  */
 
 import type { MemberStanding } from "@quorate/api/messages";
@@ -26,7 +26,7 @@ type MemberConnectionOptions = Pick<MemberOptions, "clock" | "electionTicks" | "
 
 /**
  * The maximum delay between attempts to reconnect to a member, in election timeouts. Attempts may fail forever, because
- * the member may be an etcd server, which does not support observers (read replicas).
+ * the member may be an etcd server, which does not support observers.
  */
 const BACKOFF_ELECTIONS_MAX = 2;
 
@@ -78,8 +78,8 @@ export class MemberConnection {
   }
 
   /**
-   * True if this observer (a read replica) must be lagging: the member has been sending entries for a long time, and
-   * its periodic status message is still stuck behind them.
+   * True if this observer must be lagging: the member has been sending entries for a long time, and its periodic status
+   * message is still stuck behind them.
    */
   get isBackedUp(): boolean {
     return this.isBusy && this.#ticksSinceStatus > 2 * this.#electionTicks;

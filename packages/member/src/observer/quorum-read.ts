@@ -1,6 +1,6 @@
 /**
- * Quorum reads: an observer (a read replica) gets a read index in one round trip. With ReadIndex it takes two, because
- * the leader first exchanges heartbeats with its followers. In a quorum read, the observer asks all voters at once:
+ * Quorum reads: an observer gets a read index in one round trip. With ReadIndex it takes two, because the leader first
+ * exchanges heartbeats with its followers. In a quorum read, the observer asks all voters at once:
  *
  *   observer ─┬─▶ leader   ──▶ its term, its commit index and its voters ─┐
  *             ├─▶ follower ──▶ its term                                   ├─▶ a quorum is in the leader's term:

@@ -1,6 +1,6 @@
 /**
- * Runs on a member, and serves the observers (read replicas) that connect to it (replication-stream.ts). These
- * observers are outside the Raft membership, and the member never waits for one.
+ * Runs on a member, and serves the observers that connect to it (replication-stream.ts). These observers are outside
+ * the Raft membership, and the member never waits for one.
  *
  * - Every observer is sent the member's status.
  * - An observer that replicates from this member is sent the newly applied entries at the end of each event-loop turn,
@@ -70,10 +70,7 @@ export interface ReplicationSenderDeps extends History {
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
 }
 
-/**
- * An observer (a read replica) with a replication stream to this member. The observer itself supplies all fields except
- * `silentMs`.
- */
+/** An observer with a replication stream to this member. The observer itself supplies all fields except `silentMs`. */
 export interface ConnectedObserver
   extends Omit<ObserverHello, "historyId" | "position" | "process" | "revision">,
     ObserverProgress {
@@ -82,13 +79,13 @@ export interface ConnectedObserver
 }
 
 /**
- * The maximum number of observers (read replicas) per member. Every observer connects to every member, so this is also
- * the limit for the cluster.
+ * The maximum number of observers per member. Every observer connects to every member, so this is also the limit for
+ * the cluster.
  */
 export const OBSERVERS_MAX = 512;
 /**
- * The maximum number of pending ReadIndex requests per observer (read replica). An observer normally has one request in
- * flight, and retries it twice a second.
+ * The maximum number of pending ReadIndex requests per observer. An observer normally has one request in flight, and
+ * retries it twice a second.
  */
 const READS_MAX = 64;
 const HELLO_BYTES_MAX = 4096;
@@ -100,8 +97,8 @@ export class ReplicationSender {
   readonly #limits: ReplicationStreamLimits;
   #sessions: readonly ObserverSession[] = [];
   /**
-   * The last frame of entries encoded in this event-loop turn. It is cached because all observers (read replicas) that
-   * are caught up need the same frame.
+   * The last frame of entries encoded in this event-loop turn. It is cached because all observers that are caught up
+   * need the same frame.
    */
   #shared: { readonly from: Index; readonly last: Index; readonly frame: Uint8Array } | null = null;
   #ticks = 0;
@@ -138,9 +135,9 @@ export class ReplicationSender {
   }
 
   /**
-   * The index after which this member must keep its Raft log entries, because an observer (a read replica) still needs
-   * them. An observer needs entries if it replicates from this member, or is loading a database that it downloaded from
-   * this member. Infinity if no observer needs any.
+   * The index after which this member must keep its Raft log entries, because an observer still needs them. An observer
+   * needs entries if it replicates from this member, or is loading a database that it downloaded from this member.
+   * Infinity if no observer needs any.
    */
   get neededIndex(): number {
     let least = Number.POSITIVE_INFINITY;
@@ -255,10 +252,7 @@ export class ReplicationSender {
     }
   }
 
-  /**
-   * Sends an observer (a read replica) the entries that it lacks, as far as flow control allows. Returns true if
-   * anything was sent.
-   */
+  /** Sends an observer the entries that it lacks, as far as flow control allows. Returns true if anything was sent. */
   #replicate(session: ObserverSession): boolean {
     const { consensus, logStorage } = this.#deps;
     if (this.#lacksWitnessSupport(session)) return false;
@@ -293,8 +287,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Returns false if the log of an observer (a read replica) is known to have diverged from this member's log. The logs
-   * are compared only once this member has applied the observer's last index.
+   * Returns false if the log of an observer is known to have diverged from this member's log. The logs are compared
+   * only once this member has applied the observer's last index.
    */
   #check(session: ObserverSession): boolean {
     const position = session.unchecked;
@@ -306,7 +300,7 @@ export class ReplicationSender {
   }
 
   /**
-   * Checks the Hello message of an observer (a read replica) for two problems:
+   * Checks the Hello message of an observer for two problems:
    *
    * - Its history ID differs from this member's, for example because the cluster has since been restored from a backup.
    * - It is a clone: another process has already connected with the same observer ID. That counts only if the earlier
@@ -366,9 +360,9 @@ export class ReplicationSender {
       readReady: () => {
         session.readCount--;
         if (!this.#sessions.includes(session)) return;
-        // Check whether the observer (a read replica) has entries that are not from this cluster. A quorum has just
-        // confirmed that nothing is committed beyond this member's index, and that no later term has a leader. An
-        // observer stores only committed entries, so it cannot legitimately have a higher index or term.
+        // Check whether the observer has entries that are not from this cluster. A quorum has just confirmed that
+        // nothing is committed beyond this member's index, and that no later term has a leader. An observer stores only
+        // committed entries, so it cannot legitimately have a higher index or term.
         if (lastIndex > consensus.appliedIndex || term > consensus.term) this.#markDiverged(session);
         const answer = { context, index: consensus.appliedIndex };
         if (this.#check(session)) session.stream.send(frameOf(FrameKind.ReadIndex, ObserverReadIndex, answer));
@@ -384,8 +378,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Proposes the writes that an observer (a read replica) has sent. `message.from` is not the observer, but the member
-   * that the observer replicates from.
+   * Proposes the writes that an observer has sent. `message.from` is not the observer, but the member that the observer
+   * replicates from.
    */
   #relay(message: Message): void {
     const { consensus, space } = this.#deps;
@@ -400,9 +394,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Speeds up a request from an observer (a read replica) that replicates from the follower `source`. The follower
-   * passes entries on only once it knows that they are committed, so this makes the leader send it new commit indexes
-   * without delay.
+   * Speeds up a request from an observer that replicates from the follower `source`. The follower passes entries on
+   * only once it knows that they are committed, so this makes the leader send it new commit indexes without delay.
    */
   #hurry(source: NodeId): void {
     const { consensus, state } = this.#deps;
@@ -454,8 +447,8 @@ class ObserverSession {
   /** The index of the last entry sent to the observer; null while it does not replicate from this member. */
   sentIndex: Index | null = null;
   /**
-   * The log position that the observer (a read replica) has reported, if it still has to be checked for divergence from
-   * this member's log. The check waits until this member has applied that index.
+   * The log position that the observer has reported, if it still has to be checked for divergence from this member's
+   * log. The check waits until this member has applied that index.
    */
   unchecked: LogPosition | null = null;
   hasDiverged = false;

@@ -46,10 +46,7 @@ export interface ReplicationStreamListener {
 
 /** The transport through which an observer connects to members. */
 export interface UpstreamLink {
-  /**
-   * Fallback peer URLs, one per member. An observer (a read replica) tries them while none of the members that it knows
-   * responds.
-   */
+  /** Fallback peer URLs, one per member. An observer tries them while none of the members that it knows responds. */
   readonly seeds: readonly string[];
   /** Opens a replication stream to the member at one of these peer URLs. Frames may be sent immediately. */
   dial(urls: readonly string[], listener: ReplicationStreamListener): ReplicationStream;

@@ -1,6 +1,6 @@
 /**
- * Decides, for an observer (a read replica), who the leader is and which member to replicate from. The input is the
- * status that each member sends periodically.
+ * Decides, for an observer, who the leader is and which member to replicate from. The input is the status that each
+ * member sends periodically.
  */
 import type { MemberStanding } from "@quorate/api/messages";
 import { NO_NODE, type NodeId } from "@quorate/raft";

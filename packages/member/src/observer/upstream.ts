@@ -1,7 +1,7 @@
 /**
- * Connects the Raft instance of an observer (a read replica) to the cluster, in place of a member's peer network. The
- * observer runs Raft as a follower that is not in the member list, so it never votes or campaigns. Its log, state
- * machine and services are the same as a member's.
+ * Connects the Raft instance of an observer to the cluster, in place of a member's peer network. The observer runs Raft
+ * as a follower that is not in the member list, so it never votes or campaigns. Its log, state machine and services are
+ * the same as a member's.
  *
  * The real leader's Raft does not know the observer, so this class acts as the leader towards the observer's Raft. It
  * keeps a replication stream to every member (replication-stream.ts), and translates in both directions:
@@ -72,16 +72,16 @@ export interface UpstreamDeps extends History, DatabaseFetchDeps {
 }
 
 /**
- * The Raft log of this observer (a read replica) has diverged from the cluster's history. The observer must discard its
- * data and replicate from scratch.
+ * The Raft log of this observer has diverged from the cluster's history. The observer must discard its data and
+ * replicate from scratch.
  */
 export class ObserverDiverged extends Error {
   readonly kind = "ObserverDiverged";
 }
 
 /**
- * Another process has the same ID as this observer (a read replica), for example because a machine was cloned. The
- * clone must discard its data and start over with a new ID.
+ * Another process has the same ID as this observer, for example because a machine was cloned. The clone must discard
+ * its data and start over with a new ID.
  */
 export class ObserverCloned extends Error {
   readonly kind = "ObserverCloned";
@@ -178,9 +178,9 @@ export class Upstream implements PeerNetwork {
       ended: () => this.#reevaluate(),
     };
     this.#fetch = new DatabaseFetch(deps, options, {
-      // The observer (a read replica) has downloaded a member's database, and will need the Raft entries that follow
-      // it. Ask that member to keep them. By default it keeps them only briefly after the transfer, and loading the
-      // database can take longer.
+      // The observer has downloaded a member's database, and will need the Raft entries that follow it. Ask that member
+      // to keep them. By default it keeps them only briefly after the transfer, and loading the database can take
+      // longer.
       arrived: (donor) => {
         this.#sendProgress(donor);
         donor.flush();
@@ -325,9 +325,9 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Returns the connections to the responsive members that this observer (a read replica) may use. A member that
-   * reports that the observer's log has diverged from its own is excluded. If that member is the leader, so are its
-   * followers, which may lag too much to notice the divergence themselves.
+   * Returns the connections to the responsive members that this observer may use. A member that reports that the
+   * observer's log has diverged from its own is excluded. If that member is the leader, so are its followers, which may
+   * lag too much to notice the divergence themselves.
    */
   #usable(): MemberConnection[] {
     const responsive = this.#responsive();
@@ -360,10 +360,10 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Has each new leader check that the log of this observer (a read replica) has not diverged from the cluster's, by
-   * sending it one ReadIndex request. Comparing indexes with a member is not enough: if the observer is ahead, the
-   * member may simply be lagging. ReadIndex yields a commit index that a quorum has confirmed, and only a diverged
-   * observer can be ahead of that. If the leader is not connected, the request goes through one of its followers.
+   * Has each new leader check that the log of this observer has not diverged from the cluster's, by sending it one
+   * ReadIndex request. Comparing indexes with a member is not enough: if the observer is ahead, the member may simply
+   * be lagging. ReadIndex yields a commit index that a quorum has confirmed, and only a diverged observer can be ahead
+   * of that. If the leader is not connected, the request goes through one of its followers.
    */
   #verifyLeader(connection: MemberConnection): void {
     const { status } = connection;
@@ -505,7 +505,7 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Shuts this observer (a read replica) down if the members reject it, which happens in two cases:
+   * Shuts this observer down if the members reject it, which happens in two cases:
    *
    * - Another running observer has the same ID.
    * - In two consecutive checks, no member that has a leader is usable, because the observer's log has diverged or its

@@ -40,11 +40,11 @@ export interface PeerRequests {
   /** Reports whether a downgrade is in progress, using a linearizable read. */
   downgradeEnabled(done: (outcome: DowngradeOutcome) => void): void;
   /**
-   * Provides a snapshot of the database to an observer (a read replica), or to a member whose own database is corrupt.
-   * Works without a leader.
+   * Provides a snapshot of the database to an observer, or to a member whose own database is corrupt. Works without a
+   * leader.
    */
   database(request: DatabaseRequest, done: (outcome: DatabaseOutcome) => void): void;
-  /** Accepts the streams over which observers (read replicas) replicate from this member. */
+  /** Accepts the streams over which observers replicate from this member. */
   readonly replicationSender: Pick<ReplicationSender, "accept" | "canAccept">;
 }
 

@@ -180,10 +180,10 @@ export class SpaceQuota {
   }
 
   /**
-   * Checks the quota for entries relayed from an observer (a read replica), which has no storage limits of its own. The
-   * entries enter the Raft log even if they exceed the quota, and the NOSPACE alarm then rejects them when they are
-   * applied. Returns false if the entries exceed the quota and the alarm has only just been proposed. The caller must
-   * then relay the entries in the next event-loop turn, so that the alarm enters the Raft log first.
+   * Checks the quota for entries relayed from an observer, which has no storage limits of its own. The entries enter
+   * the Raft log even if they exceed the quota, and the NOSPACE alarm then rejects them when they are applied. Returns
+   * false if the entries exceed the quota and the alarm has only just been proposed. The caller must then relay the
+   * entries in the next event-loop turn, so that the alarm enters the Raft log first.
    */
   admitsRelayed(entries: readonly Entry[]): boolean {
     const costBytes = entries.reduce((sum, { data }) => sum + data.length, 0);

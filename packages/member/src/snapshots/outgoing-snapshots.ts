@@ -250,8 +250,8 @@ function memberStops(): Error {
 
 /**
  * True if the snapshot file is recent enough and its Raft configuration includes the receiver. The receiver's Raft
- * would ignore any other snapshot, but only after the whole file was transferred and loaded. An observer (a read
- * replica) need not be in the configuration; its messages are addressed to NO_NODE.
+ * would ignore any other snapshot, but only after the whole file was transferred and loaded. An observer need not be in
+ * the configuration; its messages are addressed to NO_NODE.
  */
 function fits(cut: SnapshotInfo, { snapshot, to }: Message): boolean {
   const { voters, learners } = confStateOf(cut);

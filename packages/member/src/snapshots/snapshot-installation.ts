@@ -73,8 +73,8 @@ export interface SnapshotInstallationCallbacks {
   /** Called when the new state is installed. `old` is the previous membership. */
   stateReplaced(old: Membership): void;
   /**
-   * Called when the snapshot is rejected because it lacks writes that are committed here. Null for an observer (a read
-   * replica), which accepts any snapshot.
+   * Called when the snapshot is rejected because it lacks writes that are committed here. Null for an observer, which
+   * accepts any snapshot.
    */
   readonly diverged: ((error: HistoryDiverged) => void) | null;
 }

@@ -21,7 +21,7 @@ export interface Bootstrap {
    * - "new": the configuration. The list includes this member.
    * - "join": the running cluster. The list includes this member, and lets it respond to its peers before its Raft log
    *   names them.
-   * - "observer": the running cluster. The list does not include the observer, a read replica, itself.
+   * - "observer": the running cluster. The list does not include the observer itself.
    */
   readonly members: readonly Member[];
   readonly token: string;

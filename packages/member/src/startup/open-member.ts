@@ -84,7 +84,7 @@ export type RaftLimits = Pick<
 /** The opened resources from which a Member is constructed. */
 export interface MemberResources {
   readonly id: bigint;
-  /** True if the WAL belongs to an observer (a read replica) instead of a cluster member. */
+  /** True if the WAL belongs to an observer instead of a cluster member. */
   readonly isObserver: boolean;
   readonly raft: RawNode;
   readonly logStorage: RaftLogStorage;
@@ -142,7 +142,7 @@ const SMALL_SEGMENT_BYTES = 4 * 1024 * 1024;
 const IDENTITY_BYTES = 16;
 /**
  * The byte that follows the IDs in the WAL metadata, and records that the WAL belongs to a member that joined an
- * existing cluster or to an observer (a read replica). An initial member of a cluster has no such byte.
+ * existing cluster or to an observer. An initial member of a cluster has no such byte.
  */
 const KIND_BYTES = { join: 1, observer: 2 } as const;
 

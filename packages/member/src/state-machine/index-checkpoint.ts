@@ -163,8 +163,7 @@ export class IndexCheckpointWriter {
 
   /**
    * Saves the key index early if the member is nearly idle. Call about twice a second. A recent copy speeds up the
-   * member's own crash recovery, and the startup of an observer (a read replica) that downloads the copy
-   * (bench/observers.ts, join).
+   * member's own crash recovery, and the startup of an observer that downloads the copy (bench/observers.ts, join).
    */
   saveIfQuiet(): void {
     const { quietRevisions = QUIET_REVISIONS } = this.#options;

@@ -39,16 +39,13 @@ export class ClusterMachine extends SimulatedMachine {
   serverVersion = "3.7.1";
   /** The time since which this machine has been reachable by its peers. */
   connectedSinceMs = 0;
-  /** If this machine is an observer (a read replica): the members that it cannot reach. */
+  /** If this machine is an observer: the members that it cannot reach. */
   readonly unreached: Set<ClusterMachine> = new Set();
-  /**
-   * If this machine is an observer (a read replica): the bandwidth limit of each replication stream that it opens from
-   * now on.
-   */
+  /** If this machine is an observer: the bandwidth limit of each replication stream that it opens from now on. */
   streamBytesPerSecond: number = Number.POSITIVE_INFINITY;
   /** See {@link UpstreamLink.seeds}. */
   seeds: readonly string[] = [];
-  /** If this machine is an observer (a read replica): the number of databases that it has downloaded from members. */
+  /** If this machine is an observer: the number of databases that it has downloaded from members. */
   fetchCount = 0;
   /** Replaces this machine's link to witnesses, which responds in the next turn unless the machine is partitioned. */
   witnessLink: WitnessLink | null = null;
@@ -67,8 +64,7 @@ export class SimulatedCluster {
    */
   latencyMs = 0;
   /**
-   * The simulated time that an observer (a read replica) takes to load a downloaded database. Applies to observers
-   * started from now on.
+   * The simulated time that an observer takes to load a downloaded database. Applies to observers started from now on.
    */
   readingMs = 0;
   /** Selects the Raft messages to drop. Their sender is notified, as when a connection breaks. */
@@ -299,8 +295,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * Creates the simulated network between an observer (a read replica) and the members. Once a stream has lost a frame,
-   * it delivers nothing more, and neither end is notified.
+   * Creates the simulated network between an observer and the members. Once a stream has lost a frame, it delivers
+   * nothing more, and neither end is notified.
    */
   #upstreamOf(observer: ClusterMachine): UpstreamLink {
     const reachedAt = (urls: readonly string[]): ClusterMachine | null => {

@@ -18,9 +18,9 @@ const HANDSHAKE = 0x16;
 
 /**
  * Listens at a peer URL for two seconds, to detect former peers that still dial this machine. Resolves with the address
- * of a caller that connects twice, unless it is an observer (a read replica outside the Raft membership). Resolves with
- * null if there is no such caller, or if the port cannot be bound. The member's own listener reports a bind error
- * later. `onObserver` takes over the connections of observers, with their first bytes unread; by default they are closed.
+ * of a caller that connects twice, unless it is an observer. Resolves with null if there is no such caller, or if the
+ * port cannot be bound. The member's own listener reports a bind error later. `onObserver` takes over the connections
+ * of observers, with their first bytes unread; by default they are closed.
  */
 export function callerAt(
   { host, port, scheme }: ServiceUrl,

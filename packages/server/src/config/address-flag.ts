@@ -32,8 +32,8 @@ export interface BuiltInCaConfig {
   /** Additional names for which the certificate is valid. */
   readonly names: readonly string[];
   /**
-   * The subset of `names` that comes from --certificate-names. The certificate of an observer (a read replica outside
-   * the Raft membership) gets only this subset, because the other names resolve to members.
+   * The subset of `names` that comes from --certificate-names. The certificate of an observer gets only this subset,
+   * because the other names resolve to members.
    */
   readonly givenNames: readonly string[];
   /** The join token from --join, or null if there is none. */
@@ -52,8 +52,8 @@ export interface BuiltInCaConfig {
 /** The common name in members' certificates, which the peer port requires. */
 export const MEMBER_NAME = "quorate-member";
 /**
- * The common name in the certificates of observers (read replicas outside the Raft membership). No client certificate
- * can have it, because `quorate cluster client` rejects names with a space.
+ * The common name in the certificates of observers. No client certificate can have it, because `quorate cluster client`
+ * rejects names with a space.
  */
 export const OBSERVER_NAME = "quorate observer";
 /** The common name in the certificate of a host that is waiting to join a cluster. */

@@ -1,8 +1,7 @@
 /**
- * Reads and writes `<data-dir>/observer.json`. This file marks the data directory as that of an observer (a read
- * replica outside the Raft membership), even if --observer is omitted or the WAL is unreadable. It also caches the
- * members' last known URLs. The file is outside of `member/`, so it survives when that directory is moved into
- * quarantine.
+ * Reads and writes `<data-dir>/observer.json`. This file marks the data directory as that of an observer, even if
+ * --observer is omitted or the WAL is unreadable. It also caches the members' last known URLs. The file is outside of
+ * `member/`, so it survives when that directory is moved into quarantine.
  */
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { observerFilePath } from "@quorate/lifecycle";

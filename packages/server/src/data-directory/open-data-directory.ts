@@ -3,7 +3,7 @@
  * at any point. member/src/startup/open-member.ts opens the member's components.
  *
  *   <data-dir>/authority/     the built-in CA and certificates, with --address or --join (pki/built-in-ca.ts)
- *   <data-dir>/observer.json  marks the directory as that of an observer, a read replica (observer-state-file.ts)
+ *   <data-dir>/observer.json  marks the directory as that of an observer (observer-state-file.ts)
  *   <data-dir>/unmerged.json  after recovery from quorum loss: the former members that hold writes which the recovered
  *                             cluster lacks (recovery/unmerged-writes-file.ts)
  *   <data-dir>/dismissed.json former members whose extra writes an operator has copied into the cluster or discarded

@@ -1,6 +1,6 @@
 /**
- * Collects a status report on the whole cluster by querying the members at their peer ports. Members and observers
- * (read replicas) use the report for their periodic health diagnosis, and serve it to clients.
+ * Collects a status report on the whole cluster by querying the members at their peer ports. Members and observers use
+ * the report for their periodic health diagnosis, and serve it to clients.
  */
 import { AlarmType } from "@quorate/api";
 import type { ClusterReport, ReportedMember, SelfReport } from "@quorate/health";

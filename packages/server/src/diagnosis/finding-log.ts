@@ -6,8 +6,8 @@
  *                 └──── different ── 5 s ──▶ check again ── changes seen in both checks are logged
  *
  * The second check keeps brief problems, such as an election or a restart, out of the log output. A check is one
- * request to each peer. An observer (a read replica) checks only its own status: it cannot distinguish failed members
- * from its own network problems, and hundreds of observers would overload the members.
+ * request to each peer. An observer checks only its own status: it cannot distinguish failed members from its own
+ * network problems, and hundreds of observers would overload the members.
  */
 import { type ClusterReport, diagnose, type Finding, ownObserverFindings, type SelfReport } from "@quorate/health";
 import { type Clock, type Log, type LogFields, type Timer, type Timers, throwIfBroken } from "@quorate/platform";

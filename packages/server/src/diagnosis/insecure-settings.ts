@@ -17,7 +17,7 @@ import type { TlsConfig } from "../config/tls.ts";
 /** What the checks need to know beyond the configuration. */
 export interface SecurityState {
   readonly isAuthEnabled: boolean;
-  /** True for an observer (a read replica). */
+  /** True for an observer. */
   readonly isObserver: boolean;
   /** False for an observer outside the member list, which ignores --listen-peer-urls. */
   readonly hasPeerPort: boolean;

@@ -19,8 +19,8 @@ export interface PeerHandlers {
   isMember?(request: IncomingMessage): boolean;
   /**
    * Returns the connection limiter that a long-lived request counts against instead of the peer port's limiter, or
-   * null. The replication streams of observers (read replicas) count as client connections, so that they can never use
-   * up the connections reserved for members.
+   * null. The replication streams of observers count as client connections, so that they can never use up the
+   * connections reserved for members.
    */
   otherLimiter?(request: IncomingMessage): ConnectionLimiter | null;
 }

@@ -1,6 +1,6 @@
 /**
- * Signs and verifies requests to renew the certificate of an observer (a read replica outside the Raft membership).
- * lifecycle/src/join/observer-admission.ts handles the requests.
+ * Signs and verifies requests to renew the certificate of an observer. lifecycle/src/join/observer-admission.ts handles
+ * the requests.
  */
 import { type KeyObject, sign, verify, X509Certificate } from "node:crypto";
 import { certificatesIn } from "@quorate/certificates";
@@ -8,7 +8,7 @@ import type { Subject } from "@quorate/lifecycle/join/observer-admission";
 import { isObserverCertificate, validityOf } from "../pki/built-in-ca.ts";
 
 /**
- * Verifies a request to renew the certificate of an observer (a read replica). Returns null unless both hold: one of the CAs in `caPem`
+ * Verifies a request to renew the certificate of an observer. Returns null unless both hold: one of the CAs in `caPem`
  * issued the current certificate to an observer, and `hosts` is signed with that certificate's key. Throws if the
  * certificate is malformed.
  */

@@ -1,8 +1,7 @@
 /**
- * Manages the certificate of an observer (a read replica outside the Raft membership) that runs with --address or
- * --join. An observer has no CA key, so it requests certificates from a voter (observer-admission.ts). It authenticates
- * with a join token the first time, and with its current certificate for renewals, which are due after half of the
- * lifetime.
+ * Manages the certificate of an observer that runs with --address or --join. An observer has no CA key, so it requests
+ * certificates from a voter (observer-admission.ts). It authenticates with a join token the first time, and with its
+ * current certificate for renewals, which are due after half of the lifetime.
  */
 import { createPublicKey, X509Certificate } from "node:crypto";
 import type { JoinClientDeps } from "@quorate/lifecycle/join/join-client";
@@ -37,8 +36,8 @@ export class ObserverCertificate {
   }
 
   /**
-   * Whether the stored certificate was issued to a member or to an observer (a read replica). Null if it is missing,
-   * unreadable, or not signed by a stored CA.
+   * Whether the stored certificate was issued to a member or to an observer. Null if it is missing, unreadable, or not
+   * signed by a stored CA.
    */
   get holder(): "observer" | "member" | null {
     if (this.#files.hasKey) return "member";

@@ -30,7 +30,7 @@ export function consensusMetrics(member: MemberView, versions: Set<string>): Met
       ],
       etcd_server_is_leader: ["Whether or not this member is a leader. 1 if is, 0 otherwise.", consensus.isLeader],
       etcd_server_is_learner: ["Whether or not this member is a learner. 1 if is, 0 otherwise.", member.isLearner],
-      quorate_is_observer: ["1 if this process is an observer (a non-voting read replica).", member.isObserver],
+      quorate_is_observer: ["1 if this process is an observer.", member.isObserver],
       etcd_server_proposals_committed_total: [
         "The total number of consensus proposals committed.",
         consensus.commitIndex,

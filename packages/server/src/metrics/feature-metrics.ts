@@ -4,7 +4,7 @@ import type { MemberView } from "@quorate/member";
 import { NO_NODE } from "@quorate/raft";
 import type { MetricTable } from "./exposition.ts";
 
-/** A member reports how many observers (read replicas) are connected, and an observer reports its replication lag. */
+/** A member reports how many observers are connected, and an observer reports its replication lag. */
 export function observerMetrics(member: MemberView): MetricTable {
   const { upstream } = member;
   if (upstream === null) {
@@ -12,7 +12,7 @@ export function observerMetrics(member: MemberView): MetricTable {
     const fed = observers.filter(({ source }) => source === member.id);
     return {
       gauge: {
-        quorate_observers_connected: ["Observers (read replicas) connected to this member.", observers.length],
+        quorate_observers_connected: ["Observers connected to this member.", observers.length],
         quorate_observers_fed: ["Observers that replicate from this member.", fed.length],
       },
     };

@@ -103,7 +103,7 @@ export function diskMetrics(member: MemberView): MetricTable {
   const { usage } = member.spaceQuota;
   const byVolume = (figure: "totalBytes" | "freeBytes" | "roomBytes"): LabeledValues =>
     member.volumes.reports.map((volume) => [{ volume: volume.holds }, volume[figure]]);
-  // An observer (a read replica) has no quota, and alerts would compare its database size with the default quota.
+  // An observer has no quota, and alerts would compare its database size with the default quota.
   const quotaBytes = member.upstream === null ? member.options.quotaBytes : [];
   return {
     gauge: {

@@ -1,6 +1,6 @@
 /**
- * A client for etcd's Cluster API, with which an observer (a read replica) adds or removes itself as a learner. It
- * tries the voters' client URLs, and uses the first that responds with the right cluster ID.
+ * A client for etcd's Cluster API, with which an observer adds or removes itself as a learner. It tries the voters'
+ * client URLs, and uses the first that responds with the right cluster ID.
  */
 import {
   MemberAddRequest,
@@ -27,8 +27,8 @@ type ApiDeps = Pick<Platform, "clock" | "timers">;
 const RESPONSE_TIMEOUT_MS = 10_000;
 
 /**
- * Creates the client with which an observer (a read replica) calls etcd's Cluster API. For TLS it uses the certificate
- * and CAs of the observer's client port, or else those of its peer port. The client does not log in with a password.
+ * Creates the client with which an observer calls etcd's Cluster API. For TLS it uses the certificate and CAs of the
+ * observer's client port, or else those of its peer port. The client does not log in with a password.
  */
 export function membersApiOf(list: MemberList, config: TlsConfigs, deps: ApiDeps): MembersApi {
   return {

@@ -1,6 +1,6 @@
 /**
- * The process-level tasks that are specific to an observer (a read replica outside the Raft membership). The
- * replication logic is in member/src/observer. The methods, in the order of startup:
+ * The process-level tasks that are specific to an observer. The replication logic is in member/src/observer. The
+ * methods, in the order of startup:
  *
  *   begin   before ports are bound: obtains a certificate, by --join TOKEN or --join-secret (join/observer-certificate.ts)
  *   enter   without a WAL: finds the cluster, and picks an ID or joins as a learner (lifecycle/src/observer)
@@ -161,9 +161,9 @@ export class ObserverController {
   }
 
   /**
-   * Resolves with the member and cluster IDs for an observer (a read replica) that has no Raft entries yet. Waits
-   * indefinitely for a reachable member. `bindPeerPort` is called if the observer has to join as a learner. Rejects
-   * with BootstrapError, or with the error of `bindPeerPort`.
+   * Resolves with the member and cluster IDs for an observer that has no Raft entries yet. Waits indefinitely for a
+   * reachable member. `bindPeerPort` is called if the observer has to join as a learner. Rejects with BootstrapError,
+   * or with the error of `bindPeerPort`.
    */
   async enter(stored: WalIdentity | null, client: PeerClient, bindPeerPort: () => Promise<Config>): Promise<Bootstrap> {
     const platform = this.#platform;
@@ -195,9 +195,9 @@ export class ObserverController {
   }
 
   /**
-   * Updates observer.json, which marks the data directory as that of an observer (a read replica). Call this method
-   * after the directory is opened. Throws BootstrapError if --observer was given but the directory belongs to a voter.
-   * Also throws file system errors.
+   * Updates observer.json, which marks the data directory as that of an observer. Call this method after the directory
+   * is opened. Throws BootstrapError if --observer was given but the directory belongs to a voter. Also throws file
+   * system errors.
    */
   adopt({ id, isObserver, state: { membership }, initialPeers: firstPeers }: MemberResources): void {
     const { dataDirectory, observes } = this.#config;
@@ -213,7 +213,7 @@ export class ObserverController {
 
   /**
    * Starts the observer's periodic tasks. Call this method when the member has started. `obsolete` is called, possibly
-   * more than once, if the cluster that this observer (a read replica) follows has been replaced by another cluster.
+   * more than once, if the cluster that this observer follows has been replaced by another cluster.
    */
   start(member: Member, client: PeerClient, intervals: Intervals, obsolete: (news: Resync) => void): void {
     intervals.every(RENEW_EVERY_MS, () => void this.renewCertificate());
@@ -235,8 +235,8 @@ export class ObserverController {
   #saveMembersOf({ id, state: { membership } }: Member): void {
     const members = membership.members();
     try {
-      // This observer (a read replica) ran as a learner and was promoted to voter. Remove the file that marks its
-      // directory as an observer's, because an observer's data may be discarded and a voter's must not be.
+      // This observer ran as a learner and was promoted to voter. Remove the file that marks its directory as an
+      // observer's, because an observer's data may be discarded and a voter's must not be.
       if (membership.member(id)?.isLearner === false) removeObserverState(this.#config.dataDirectory);
       else if (members.length > 0 && !this.#isReplaced) {
         this.#saveState({
@@ -251,8 +251,8 @@ export class ObserverController {
   }
 
   /**
-   * Checks whether the cluster that this observer (a read replica) follows has been replaced by another one. Resolves
-   * with the reason to resync, or with null if none is known.
+   * Checks whether the cluster that this observer follows has been replaced by another one. Resolves with the reason to
+   * resync, or with null if none is known.
    */
   async #replacementOf(member: Member, client: PeerClient): Promise<Resync | null> {
     const { id, state, upstream, options } = member;

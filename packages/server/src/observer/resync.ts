@@ -1,6 +1,6 @@
 /**
- * Moves the files of an observer (a read replica) into quarantine on the real disk, so that it downloads the cluster's
- * data again from scratch. lifecycle/src/observer/resync.ts decides which older quarantined files are deleted.
+ * Moves the files of an observer into quarantine on the real disk, so that it downloads the cluster's data again from
+ * scratch. lifecycle/src/observer/resync.ts decides which older quarantined files are deleted.
  */
 
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
@@ -17,8 +17,8 @@ import { bytesOf, filesBelow, quarantine, quarantineDirectoryOf } from "../data-
 const SUFFIX = /-observer-(?!superseded)[a-z]+$/;
 
 /**
- * Moves the files of an observer (a read replica) into quarantine, which leaves the data directory without a member.
- * Rejects with DataDirectoryError, DirectoryLockError or a file system error.
+ * Moves the files of an observer into quarantine, which leaves the data directory without a member. Rejects with
+ * DataDirectoryError, DirectoryLockError or a file system error.
  */
 export async function quarantineForResync(
   paths: MemberPaths,
@@ -48,8 +48,8 @@ export async function quarantineForResync(
 }
 
 /**
- * Throws {@link DataDirectoryError} if --wal-dir holds a WAL that this observer (a read replica) has never opened,
- * because that WAL may belong to a cluster member.
+ * Throws {@link DataDirectoryError} if --wal-dir holds a WAL that this observer has never opened, because that WAL may
+ * belong to a cluster member.
  */
 function rejectUnknownWal(paths: MemberPaths, { disk, log }: Pick<Platform, "disk" | "log">): void {
   const { dataDirectory, walDirectory } = paths;

@@ -1,6 +1,4 @@
-/**
- * Computes the seed URLs: the peer URLs that an observer (a read replica) contacts while it knows no reachable member.
- */
+/** Computes the seed URLs: the peer URLs that an observer contacts while it knows no reachable member. */
 import { isIPv6 } from "node:net";
 import { isWrittenTheSame } from "@quorate/lifecycle/bootstrap/configured-cluster";
 import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-deps";
@@ -16,8 +14,8 @@ export type SeedConfig = Pick<
 >;
 
 /**
- * Returns the peer URLs from --join or --initial-cluster at which an observer (a read replica) first contacts the
- * cluster. The observer's own entry is excluded. By default that is the only entry in --initial-cluster.
+ * Returns the peer URLs from --join or --initial-cluster at which an observer first contacts the cluster. The
+ * observer's own entry is excluded. By default that is the only entry in --initial-cluster.
  */
 export function givenSeeds({ builtInCa, initialCluster, name, advertisePeerUrls }: SeedConfig): string[] {
   if (builtInCa === null) {
@@ -33,8 +31,8 @@ export function givenSeeds({ builtInCa, initialCluster, name, advertisePeerUrls 
 }
 
 /**
- * Returns the peer URLs in the SRV records of --discovery-srv, or none without that flag. The caller is an observer (a
- * read replica), so the records need not list this host.
+ * Returns the peer URLs in the SRV records of --discovery-srv, or none without that flag. The caller is an observer, so
+ * the records need not list this host.
  */
 export async function seedsInDns(
   { discoverySrv: domain, discoverySrvName: serviceName, name }: SeedConfig,

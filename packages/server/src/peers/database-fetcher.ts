@@ -1,6 +1,6 @@
 /**
  * Downloads another member's database, and the saved copy of its in-memory key index. Used to repair a corrupt
- * database, and by observers (read replicas). database-transfer.ts describes the protocol.
+ * database, and by observers. database-transfer.ts describes the protocol.
  */
 import type { IncomingMessage, OutgoingHttpHeaders } from "node:http";
 import { headerOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
@@ -27,7 +27,7 @@ export interface SavedDatabase {
   readonly index: number;
   /**
    * The Raft snapshot metadata of the database. Null if the sending member runs an earlier release, which does not
-   * support observers (read replicas).
+   * support observers.
    */
   readonly metadata: SnapshotMetadata | null;
 }

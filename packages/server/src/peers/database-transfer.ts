@@ -1,7 +1,7 @@
 /**
  * Serves this member's database to two kinds of callers:
  * - a member whose own database is corrupt (recovery/database-repair.ts);
- * - an observer (a read replica, with member ID 0) that lags too far to catch up from the Raft log
+ * - an observer (with member ID 0) that lags too far to catch up from the Raft log
  *   (observer-streams.ts).
  *
  *   GET  /members/database   is a database available?   200: yes; 409: not yet; anything else: no, with the reason in the body

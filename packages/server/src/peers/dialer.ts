@@ -32,7 +32,7 @@ export interface DialerOptions {
   readonly followed?: RequestTracker;
   /** The source address of the connections. Default: null, which lets the operating system choose. */
   readonly localAddress?: string | null;
-  /** If true, the connections carry {@link OBSERVER_MARK}, as those of an observer (a read replica). Default: false. */
+  /** If true, the connections carry {@link OBSERVER_MARK}, as those of an observer. Default: false. */
   readonly isObserver?: boolean;
   /** The negotiation that a member's dialers share. Default: a separate one. */
   readonly features?: FeatureNegotiation;

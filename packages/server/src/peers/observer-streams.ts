@@ -1,7 +1,7 @@
 /**
- * Carries the replication streams from members to observers (read replicas outside the Raft membership) over the peer
- * port. member/src/observer/replication-stream.ts defines the contents. A stream is one long-lived request and its
- * response, with the same headers and checks as Raft requests:
+ * Carries the replication streams from members to observers over the peer port.
+ * member/src/observer/replication-stream.ts defines the contents. A stream is one long-lived request and its response,
+ * with the same headers and checks as Raft requests:
  *
  *   POST /members/observe   ──▶  u64be length | frame, repeated
  *   200                     ◀──  the same                          404: the member is etcd or an earlier release
@@ -32,8 +32,8 @@ const REJECTION_TIMEOUT_MS = 5_000;
 const NULL_STREAM: ReplicationStream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
 
 /**
- * Accepts the HTTP request of an observer (a read replica), and hands it to the member as a replication stream. The
- * caller has checked the cluster ID, the version and the limit on the number of observers.
+ * Accepts the HTTP request of an observer, and hands it to the member as a replication stream. The caller has checked
+ * the cluster ID, the version and the limit on the number of observers.
  */
 export function acceptObserverStream(
   request: IncomingMessage,
@@ -47,7 +47,7 @@ export function acceptObserverStream(
 }
 
 export interface UpstreamLinkOptions {
-  /** The identity of this observer (a read replica). Its `memberId` is the observer's own ID. */
+  /** The identity of this observer. Its `memberId` is the observer's own ID. */
   readonly local: LocalIdentity;
   /**
    * Returns the peer URLs to contact while no member is known to be reachable ({@link UpstreamLink.seeds}). They may
@@ -93,10 +93,10 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
     fetchDatabase: (urls, leastIndex, done) => {
       const path = `${snapshotDirectory}/tmp${process.pid}-${fetchCount++}`;
       const cancel = new AbortController();
-      // Send the member ID 0, by which members recognize a request from an observer (a read replica).
+      // Send the member ID 0, by which members recognize a request from an observer.
       const requester = { ...local, memberId: 0n };
-      // Download the member's saved key index only if this observer (a read replica) has no data yet. Parsing the index
-      // blocks the event loop, and an observer with data may be serving clients.
+      // Download the member's saved key index only if this observer has no data yet. Parsing the index blocks the event
+      // loop, and an observer with data may be serving clients.
       const url = leastIndex === 1 ? urlsOf(urls)?.[0] : undefined;
       const checkpoint = url === undefined ? null : fetchCheckpoint(http, url, requester, cancel.signal);
       const failed = (error: Error): void => {

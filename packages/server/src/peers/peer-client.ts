@@ -115,8 +115,8 @@ export class PeerClient {
   }
 
   /**
-   * Checks whether a member can replicate to observers (read replicas). The check is a GET on the route for observers,
-   * which accepts only POST. A member that has the route responds with 405; etcd and earlier releases respond with 404.
+   * Checks whether a member can replicate to observers. The check is a GET on the route for observers, which accepts
+   * only POST. A member that has the route responds with 405; etcd and earlier releases respond with 404.
    */
   feedsObservers(
     urls: readonly string[],

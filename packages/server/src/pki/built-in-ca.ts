@@ -144,7 +144,7 @@ export class BuiltInCa extends CaFiles {
     return encodeJoinToken(joinToken, this.joinTokenSecret);
   }
 
-  /** Creates a join token that admits any number of observers (read replicas), but no member. */
+  /** Creates a join token that admits any number of observers, but no member. */
   inviteObservers(peerUrls: readonly string[], untilMs: number): string {
     const seeds = { authority: this.fingerprint, peers: peerUrls.map(peerOf) };
     return encodeJoinToken({ memberId: FOR_OBSERVERS, replaces: 0n, untilMs, ...seeds }, this.joinTokenSecret);
@@ -181,8 +181,8 @@ export class BuiltInCa extends CaFiles {
   }
 
   /**
-   * Like {@link certify}, but issues the certificate of an observer (a read replica) with these hosts. `previous` is
-   * the validity period of the certificate being replaced, and `issuedAfter` are the revocations of its address.
+   * Like {@link certify}, but issues the certificate of an observer with these hosts. `previous` is the validity period
+   * of the certificate being replaced, and `issuedAfter` are the revocations of its address.
    */
   certifyObserver(
     publicKey: KeyObject,
@@ -316,7 +316,7 @@ export function isValidForHost(certificate: X509Certificate, host: string): bool
   return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
 }
 
-/** True if the certificate has the common name of observers (read replicas). The signature is not verified. */
+/** True if the certificate has the common name of observers. The signature is not verified. */
 export function isObserverCertificate(certificate: X509Certificate): boolean {
   return commonNameOf(certificate.raw) === OBSERVER_NAME;
 }

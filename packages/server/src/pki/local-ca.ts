@@ -44,7 +44,7 @@ export function directoryWithCa(given: string | undefined, workingDirectory: str
   const running =
     found.length > 0 ? [] : here.filter((directory) => lockedFiles(lockPathsIn(`${directory}/member`))?.length);
   if (running.length === 1) return running[0]!;
-  // Prefer a member's directory to that of an observer (a read replica), because only a member can sign certificates.
+  // Prefer a member's directory to that of an observer, because only a member can sign certificates.
   return found.find((directory) => !hasObserverState(directory)) ?? found[0] ?? null;
 }
 

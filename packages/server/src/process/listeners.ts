@@ -251,7 +251,7 @@ interface RequestHandlers {
   readonly monitoring: HttpHandler;
   /** Handles a request from another member. */
   readonly peers: (request: IncomingMessage, response: ServerResponse) => void;
-  /** The connection limiter that the replication streams of observers (read replicas) count against. */
+  /** The connection limiter that the replication streams of observers count against. */
   readonly observersLimiter: ConnectionLimiter;
 }
 

@@ -97,8 +97,8 @@ interface Host extends ProcessResources {
   /** Manages joins and certificates. Null unless this is a member of a cluster with a built-in CA. */
   readonly joinController: JoinController | null;
   /**
-   * Manages the tasks that are specific to an observer (a read replica). Null unless this process is an observer, in
-   * which case it has no `joinController`.
+   * Manages the tasks that are specific to an observer. Null unless this process is an observer, in which case it has
+   * no `joinController`.
    */
   readonly observerController: ObserverController | null;
   /** Keeps and enforces the certificate registry. Null without the built-in CA. */
@@ -150,7 +150,7 @@ export interface OpenedServer extends Components, Services {
 export interface OpenedServerListener {
   ready(): void;
   failed(error: Error): void;
-  /** Called when this process is an observer (a read replica) and its database is corrupt. */
+  /** Called when this process is an observer and its database is corrupt. */
   corrupted(text: string): void;
   removed(): void;
   /** Called when the member must stop taking part in the cluster; see IdentityMonitorOptions.interrupt. */
@@ -177,7 +177,7 @@ export async function openServer(
   const host = await openHost(wanted, log, hooks, audit);
   let locks: readonly DirectoryLock[] = [];
   try {
-    // An observer (a read replica) needs no peer port, unless it turns out that it must run as a learner.
+    // An observer needs no peer port, unless it turns out that it must run as a learner.
     const early = await bind(host, host.observerController === null);
     const tokens = await tokensOf(early, { ...host.platform, log: log.for("auth/tokens") });
     const directory = await openDirectory(host, early, mustExist);
@@ -299,8 +299,7 @@ async function openComponents(
     });
 
   restoreCorruptionState(member, config, log);
-  // An observer (a read replica) never takes backups, and must not delete backups based on its own view of the
-  // cluster.
+  // An observer never takes backups, and must not delete backups based on its own view of the cluster.
   const backups = isObserver ? null : await backupControllerOf(config, core, log.for("backups"));
   if (backups !== null) metrics.registry.collect(() => backupMetrics(backups.report(), backups.failureCount));
   if (audit !== null) metrics.registry.collect(() => auditMetrics(audit.counts, audit.report()));

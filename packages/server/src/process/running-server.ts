@@ -129,7 +129,7 @@ export class RunningServer {
     this.#recovery.repairs.backOff(delayMs);
   }
 
-  /** The advertised peer URLs. Empty for an observer (a read replica), unless it runs as a learner. */
+  /** The advertised peer URLs. Empty for an observer, unless it runs as a learner. */
   get peerUrls(): readonly string[] {
     const { member, config } = this.#opened;
     return member.upstream === null ? config.advertisePeerUrls : [];
@@ -300,8 +300,8 @@ export class RunningServer {
   }
 
   /**
-   * Runs the initial corruption check. Rejects if this member's keys differ from its peers' keys. An observer (a read
-   * replica) whose keys differ downloads the cluster's data again instead.
+   * Runs the initial corruption check. Rejects if this member's keys differ from its peers' keys. An observer whose
+   * keys differ downloads the cluster's data again instead.
    */
   #checkBeforeServing(): Promise<void> {
     const { member, askHash, log } = this.#opened;
@@ -316,8 +316,7 @@ export class RunningServer {
 
   /**
    * Warms up the JIT compiler while the member waits for a leader. This is skipped in two cases:
-   * - in a single-member cluster or on an observer (a read replica), where there is no such wait and it would only
-   *   delay the start;
+   * - in a single-member cluster or on an observer, where there is no such wait and it would only delay the start;
    * - without fsync, which indicates a test that wants a fast start and sends little load.
    */
   async #warmUp(): Promise<void> {
@@ -381,9 +380,7 @@ export class RunningServer {
     this.#callbacks?.onFailure(error);
   }
 
-  /**
-   * Stops an observer (a read replica) whose data differs from its cluster's, and disconnects its clients immediately.
-   */
+  /** Stops an observer whose data differs from its cluster's, and disconnects its clients immediately. */
   #obsolete(cause: ResyncCause, why: string): void {
     this.#opened.listeners.abandon();
     this.#interrupt({ kind: "obsolete", cause, why });

@@ -21,8 +21,7 @@ export interface StartedMember {
   readonly state: { readonly membership: Pick<Membership, "voters"> };
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
   /**
-   * The connections over which an observer (a read replica) replicates from members. Null or absent unless this process
-   * is an observer.
+   * The connections over which an observer replicates from members. Null or absent unless this process is an observer.
    */
   readonly upstream?: { readonly connections: readonly UpstreamConnection[]; readonly isFetching: boolean } | null;
 }

@@ -72,12 +72,12 @@ export class Cluster extends ClusterView implements SimNodeListener {
     return this.nodes.filter((node) => node.state === "up");
   }
 
-  /** Returns the observers (read replicas outside the Raft membership) whose machines have not been decommissioned. */
+  /** Returns the observers whose machines have not been decommissioned. */
   liveObservers(): SimNode[] {
     return this.observers.filter((node) => node.state !== "retired");
   }
 
-  /** Returns the members and observers (read replicas) that are up and accept calls. Clients choose among these. */
+  /** Returns the members and observers that are up and accept calls. Clients choose among these. */
   runningNodes(): SimNode[] {
     return this.machines.filter((node) => node.state === "up");
   }

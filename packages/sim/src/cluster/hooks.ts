@@ -43,7 +43,7 @@ export abstract class ClusterView {
   readonly sim: SimRun;
   /** All member machines, including retired ones, in creation order. */
   readonly nodes: SimNode[] = [];
-  /** The machines of all observers (read replicas outside the Raft membership), including retired ones. */
+  /** The machines of all observers, including retired ones. */
   readonly observers: SimNode[] = [];
   readonly on: Listeners = {
     opening: [],

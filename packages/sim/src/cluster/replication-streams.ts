@@ -1,7 +1,7 @@
 /**
- * Simulates the replication streams between observers (read replicas outside the Raft membership) and members, and the
- * database transfers to observers. A stream behaves like a TCP connection over the links of network.ts: lost or blocked
- * data arrives late and in order, until the connection breaks.
+ * Simulates the replication streams between observers and members, and the database transfers to observers. A stream
+ * behaves like a TCP connection over the links of network.ts: lost or blocked data arrives late and in order, until the
+ * connection breaks.
  *
  *   flush ─▶ send queue ─▶ delay; while the link is blocked, wait or break ─▶ the receiver's process
  *
@@ -59,8 +59,8 @@ const UNKNOWN_HOST: ReplicationStream = { send: () => {}, flush: () => {}, waiti
 
 export class SimReplicationStreams {
   /**
-   * For each observer (read replica), the peer URLs in its command-line flags. These are the members' URLs at the time
-   * the observer last started.
+   * For each observer, the peer URLs in its command-line flags. These are the members' URLs at the time the observer
+   * last started.
    */
   readonly #seeds = new Map<SimNode, readonly string[]>();
   readonly #memberUrls: () => readonly string[];
@@ -81,7 +81,7 @@ export class SimReplicationStreams {
     cluster.listen(this);
   }
 
-  /** Creates the link through which the current process of an observer (read replica) connects to the members. */
+  /** Creates the link through which the current process of an observer connects to the members. */
   linkOf(node: SimNode): UpstreamLink {
     const observer = { node, process: node.process };
     const seeds = this.#memberUrls();
@@ -94,8 +94,8 @@ export class SimReplicationStreams {
   }
 
   /**
-   * True if the running observer (a read replica) knows no address of any current member. Members never dial observers,
-   * so such an observer must be restarted with updated flags.
+   * True if the running observer knows no address of any current member. Members never dial observers, so such an
+   * observer must be restarted with updated flags.
    */
   isStranded(node: SimNode): boolean {
     const known = [...this.#seeds.get(node)!, ...node.member.upstream!.connections.flatMap(({ urls }) => urls)];

@@ -86,8 +86,8 @@ export interface RunConfig {
   readonly snapshotHoldMs: number;
   readonly watchLimits: WatchLimits;
   /**
-   * The flow control limits of the replication streams from members to observers (read replicas). Undefined selects the
-   * production limits.
+   * The flow control limits of the replication streams from members to observers. Undefined selects the production
+   * limits.
    */
   readonly streamLimits: ReplicationStreamLimits | undefined;
   readonly network: Readonly<NetworkConditions>;
@@ -97,8 +97,7 @@ export interface RunConfig {
 }
 
 /**
- * Tiny flow control limits for the replication streams to observers (read replicas). The flow control window holds only
- * eight frames.
+ * Tiny flow control limits for the replication streams to observers. The flow control window holds only eight frames.
  */
 const TINY_STREAMS: ReplicationStreamLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
 

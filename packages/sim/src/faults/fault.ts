@@ -31,8 +31,7 @@ export interface FaultContext {
   readonly cluster: Cluster;
   /**
    * The node that the fault hits. It is running or starting up. It is the leader, a random member, or the member at
-   * which an awaited event (such as an election) happened. For the faults of observer-faults.ts it is an observer (a
-   * read replica).
+   * which an awaited event (such as an election) happened. For the faults of observer-faults.ts it is an observer.
    */
   readonly victim: SimNode;
   readonly rng: Prng;

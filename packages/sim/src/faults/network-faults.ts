@@ -148,8 +148,8 @@ export const NETWORK_FAULTS: readonly Fault[] = [
 ];
 
 /**
- * Returns all members except the fault's target, plus a random subset of the observers (read replicas). The observers
- * that are left out can still reach a partitioned member.
+ * Returns all members except the fault's target, plus a random subset of the observers. The observers that are left out
+ * can still reach a partitioned member.
  */
 function othersOf({ cluster, victim, rng }: FaultContext): SimNode[] {
   const observers = cluster.liveObservers().filter(() => rng.oneIn(2));

@@ -1,6 +1,6 @@
 /**
- * Faults for observers (read replicas outside the Raft membership). These are the member faults that do not depend on
- * voting or membership, plus four faults that are specific to observers.
+ * Faults for observers. These are the member faults that do not depend on voting or membership, plus four faults that
+ * are specific to observers.
  */
 import { probe, probeRead } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";

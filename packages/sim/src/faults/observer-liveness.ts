@@ -1,7 +1,7 @@
 /**
- * Checks that an observer (a read replica outside the Raft membership) keeps serving despite one persistent fault. All
- * other faults are undone. The persistent fault stays until the observer has served a write and a linearizable read. A
- * check after all faults have healed would miss an observer that keeps waiting for the one faulty member.
+ * Checks that an observer keeps serving despite one persistent fault. All other faults are undone. The persistent fault
+ * stays until the observer has served a write and a linearizable read. A check after all faults have healed would miss
+ * an observer that keeps waiting for the one faulty member.
  */
 
 import { systemError } from "@quorate/wal/testing";
@@ -12,18 +12,17 @@ import type { Fault, FaultContext } from "./fault.ts";
 import { cutOff } from "./network-faults.ts";
 
 /**
- * The time within which an observer (a read replica) must serve despite a fault, in election timeouts. The time elapses
- * only while a member that the observer can reach accepts writes. The limit allows for two delays: the observer needs
- * ten timeouts to detect a silently broken stream, and it waits up to 30 timeouts between two downloads of the
- * database.
+ * The time within which an observer must serve despite a fault, in election timeouts. The time elapses only while a
+ * member that the observer can reach accepts writes. The limit allows for two delays: the observer needs ten timeouts
+ * to detect a silently broken stream, and it waits up to 30 timeouts between two downloads of the database.
  */
 const SERVES_WITHIN_TIMEOUTS = 45;
 /** Time added to the observer's deadline, in case its request to download the database never gets a response. */
 const SLACK_MS = 20_000;
 /**
- * The possible durations for which the observer (a read replica) is partitioned at first, in election timeouts. After
- * ten timeouts, the member that feeds the observer stops retaining Raft entries for it. The observer may then need a
- * full database transfer.
+ * The possible durations for which the observer is partitioned at first, in election timeouts. After ten timeouts, the
+ * member that feeds the observer stops retaining Raft entries for it. The observer may then need a full database
+ * transfer.
  */
 const PARTITIONED_TIMEOUTS = [0, 3, 14, 14];
 

@@ -1,7 +1,7 @@
 /**
- * A simulated operator that keeps one to four observers (read replicas outside the Raft membership) running. The first
- * observer may start together with the cluster. The others start later, when the members' logs may already be
- * compacted. So do the replacements for wiped observers.
+ * A simulated operator that keeps one to four observers running. The first observer may start together with the
+ * cluster. The others start later, when the members' logs may already be compacted. So do the replacements for wiped
+ * observers.
  */
 
 import { BootstrapError } from "@quorate/member";
@@ -31,8 +31,8 @@ export class ObserverProvisioning extends ClusterActor<Cluster> implements Actor
   }
 
   /**
-   * Restarts each observer (read replica) that no longer knows any current member, and gives it updated flags. This
-   * happens if all members that it knew were replaced while it was disconnected.
+   * Restarts each observer that no longer knows any current member, and gives it updated flags. This happens if all
+   * members that it knew were replaced while it was disconnected.
    */
   pendingForService(): null {
     const { streams: lines, serviceManager, sim, observers } = this.cluster;

@@ -89,7 +89,7 @@ export class FlushAndSnapshotBounds extends Checker<ClusterView> implements Acto
     });
     const open = outgoingSnapshots.open.bind(outgoingSnapshots);
     outgoingSnapshots.open = (message, done, form) => {
-      // Skip database transfers to observers (read replicas), because an observer requests each transfer itself.
+      // Skip database transfers to observers, because an observer requests each transfer itself.
       if (message.to === NO_NODE) return open(message, done, form);
       const requests = (unanswered.get(message.to) ?? new Set<Message>()).add(message);
       unanswered.set(message.to, requests);

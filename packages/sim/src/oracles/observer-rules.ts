@@ -1,7 +1,7 @@
 /**
- * Checks the rules that are specific to observers (read replicas outside the Raft membership). An observer's responses,
- * state and disk are checked in the same way as a member's, elsewhere. The simulated service manager treats any exit of
- * an observer, including ObserverDiverged, as a failure.
+ * Checks the rules that are specific to observers. An observer's responses, state and disk are checked in the same way
+ * as a member's, elsewhere. The simulated service manager treats any exit of an observer, including ObserverDiverged,
+ * as a failure.
  */
 
 import { type Entry, MessageType, NO_NODE, Role } from "@quorate/raft";

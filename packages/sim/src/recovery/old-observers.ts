@@ -1,6 +1,6 @@
 /**
- * Simulates observers (read replicas outside the Raft membership) that outlive their cluster. A disaster recovery has
- * replaced that cluster with a new one that has the same cluster ID, and the observers connect to the new cluster.
+ * Simulates observers that outlive their cluster. A disaster recovery has replaced that cluster with a new one that has
+ * the same cluster ID, and the observers connect to the new cluster.
  *
  * An observer's log may contain entries that the new cluster never had, and the observer must not mix the two
  * histories. It must either continue with exactly the new cluster's keys, or fail with ObserverDiverged, discard its
@@ -18,9 +18,9 @@ import { differenceOfKeys, keysOf } from "./snapshot-file.ts";
 
 const COUNT_MAX = 3;
 /**
- * The choices for the longest delay, in election timeouts, before an observer (read replica) of the old cluster
- * restarts. With different delays, the new cluster's Raft log is sometimes shorter and sometimes longer than the
- * observer's log at that restart.
+ * The choices for the longest delay, in election timeouts, before an observer of the old cluster restarts. With
+ * different delays, the new cluster's Raft log is sometimes shorter and sometimes longer than the observer's log at
+ * that restart.
  */
 const RETURN_TIMEOUTS = [0, 2, 10];
 

@@ -22,15 +22,15 @@ export async function restore(recovery: Recovery, backups: readonly Backup[]): P
   sim.coverage.reach(`a restore ${bumpRevision === 0 ? "without" : "with"} a bump`);
   if (backup.revision < backups.at(-1)!.revision) sim.count("restoresOfOlderBackups");
 
-  // Observers (read replicas) of the old cluster can connect to the restored cluster only if the cluster ID stays the
-  // same. So if there are observers, restore with the old cluster token and the old addresses. That yields the old
-  // member IDs, and therefore the old cluster ID.
+  // Observers of the old cluster can connect to the restored cluster only if the cluster ID stays the same. So if there
+  // are observers, restore with the old cluster token and the old addresses. That yields the old member IDs, and
+  // therefore the old cluster ID.
   const initialMembers = sim.hasObservers
     ? initialMembersOf(sim.config.memberCount)
     : initialMembersOf(rng.pick([1, 3, 3]), rng.pick(["etcd-cluster", "restored"]));
-  // An observer (read replica) can detect a restore in two ways: by a changed history ID, or, if it has no history ID,
-  // from log positions alone. Test both: change the history ID in restores without a revision bump, and keep it in
-  // restores with one.
+  // An observer can detect a restore in two ways: by a changed history ID, or, if it has no history ID, from log
+  // positions alone. Test both: change the history ID in restores without a revision bump, and keep it in restores with
+  // one.
   if (bumpRevision === 0) sim.historyId++;
   const next = new Cluster(sim, initialMembers);
   for (const { name, disk } of next.nodes) {

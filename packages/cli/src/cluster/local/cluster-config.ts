@@ -7,7 +7,7 @@
  *     cluster.json      this configuration
  *     control.json      the port and secret of the running `cluster up` process (control-api.ts)
  *     m1/ m2/ m3/       the members' data directories
- *     o1.observer/      the data directory of an observer (read replica); no member can have such a name
+ *     o1.observer/      the data directory of an observer; no member can have such a name
  *     aside/            the data directories of removed members (member-slots.ts)
  *
  * Guarantees, once the cluster has formed (all members have been ready at the same time), which
@@ -40,14 +40,14 @@ export interface ClusterConfig {
   readonly hasFormed: boolean;
   /** The reserved names and ports of members that were removed or are about to be added. Default: none. */
   readonly vacancies?: readonly MemberConfig[];
-  /** The cluster's observers (read replicas outside the Raft membership). Default: none. */
+  /** The cluster's observers. Default: none. */
   readonly observers?: readonly MemberConfig[];
 }
 
 export const MEMBERS_MAX = 7;
 /**
- * The maximum number of observers (read replicas) in a cluster of `quorate cluster up`. Each observer is a process with
- * a full copy of the data.
+ * The maximum number of observers in a cluster of `quorate cluster up`. Each observer is a process with a full copy of
+ * the data.
  */
 export const OBSERVERS_MAX = 16;
 export const MEMBERS_DEFAULT = 3;
@@ -203,7 +203,7 @@ export function flagsOf(
   return [...flags, `--initial-cluster-token=${config.token}`];
 }
 
-/** Returns the flags of `quorate serve --observer` for a read replica that replicates from the cluster's members. */
+/** Returns the flags of `quorate serve --observer` for an observer that replicates from the cluster's members. */
 export function observerFlagsOf(config: ClusterConfig, observer: MemberConfig, directory: string): string[] {
   const { name } = observer;
   const dataDirectory = join(directory, `${name}.observer`);

@@ -12,7 +12,7 @@
  * If a member exits after startup, the exit is reported. The member is restarted only with --restart or by `quorate
  * cluster start`, because a user who kills a member wants to see how the others react.
  *
- * Observers (read replicas) are started when the members are ready.
+ * Observers are started when the members are ready.
  *
  * Other commands add and remove members through the cluster's API. The supervisor fetches the member list whenever it
  * may have changed, and updates its processes and `cluster.json` to match (member-slots.ts). It is therefore safe to

@@ -74,10 +74,7 @@ export async function freeSlot(config: ClusterConfig, name: string): Promise<Mem
   return firstFree(config, name, earlier, DEFAULT_CLIENT_PORTS);
 }
 
-/**
- * Returns the configuration with `count` observers (read replicas), named o1, o2 and so on. Existing observers keep
- * their ports.
- */
+/** Returns the configuration with `count` observers, named o1, o2 and so on. Existing observers keep their ports. */
 export async function withObservers(config: ClusterConfig, count: number): Promise<ClusterConfig> {
   const observers = (config.observers ?? []).slice(0, count);
   while (observers.length < count) {

@@ -41,7 +41,7 @@ export const UP_COMMAND: Subcommand = {
     observers: {
       type: "string",
       value: "0",
-      help: `How many observers (read replicas), 0 to ${OBSERVERS_MAX}. Their number is kept, and may be changed at any start.`,
+      help: `How many observers, 0 to ${OBSERVERS_MAX}. Their number is kept, and may be changed at any start.`,
     },
     "base-port": {
       type: "string",

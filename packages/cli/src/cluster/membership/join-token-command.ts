@@ -1,6 +1,6 @@
 /**
  * `quorate cluster invite`: creates a join token for the cluster of this machine's member, and prints the command that
- * uses the token. A token admits either one new member, or any number of observers (read replicas).
+ * uses the token. A token admits either one new member, or any number of observers.
  */
 import { backupFlags, backupSettingsOf } from "@quorate/health";
 import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
@@ -24,10 +24,10 @@ export const INVITE_COMMAND: Subcommand = {
     --address or --join.
 
   quorate cluster invite --observer [flags]
-    Create a join token for any number of observers (read replicas). It admits no voting member, and may be valid for up to a year.`,
+    Create a join token for any number of observers. It admits no voting member, and may be valid for up to a year.`,
   options: {
     for: { type: "string", value: "1h", help: "How long the join token is valid." },
-    observer: { type: "boolean", help: "Create a token for observers (read replicas) instead of one voting member." },
+    observer: { type: "boolean", help: "Create a token for observers instead of one voting member." },
     ...HOST_MEMBER_OPTIONS,
   },
   epilog: "Exit codes: 0 the command was printed; 1 this machine cannot create join tokens; 2 invalid arguments.",
@@ -39,8 +39,8 @@ const MINUTE_MS = 60_000;
 const HOUR_MS: number = 60 * MINUTE_MS;
 const LONGEST_HOURS: number = 7 * 24;
 /**
- * The maximum lifetime of a join token for observers (read replicas). It is long because an autoscaled fleet of
- * observers keeps the token in its machine template.
+ * The maximum lifetime of a join token for observers. It is long because an autoscaled fleet of observers keeps the
+ * token in its machine template.
  */
 const OBSERVERS_LONGEST_HOURS: number = 365 * 24;
 

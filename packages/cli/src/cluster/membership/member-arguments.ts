@@ -51,7 +51,7 @@ export function replaceChange(
 
 /**
  * Returns the membership change for `cluster resize`. `words` name all desired members, as separate arguments or
- * separated by commas. Observers (read replicas) are never removed. Throws {@link UsageError}.
+ * separated by commas. Observers are never removed. Throws {@link UsageError}.
  */
 export function resizeChange(memberStates: readonly MemberState[], words: readonly string[]): Change {
   const named = words.flatMap((word) => word.split(",")).filter((word) => word.trim() !== "");

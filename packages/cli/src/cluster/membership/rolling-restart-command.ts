@@ -143,8 +143,8 @@ interface Rolling {
   readonly connection: ConnectionOptions;
   readonly waitMs: number;
   /**
-   * The learners that were acting as observers (read replicas) when the rolling restart began. They may be down at any
-   * time without blocking the restart.
+   * The learners that were acting as observers when the rolling restart began. They may be down at any time without
+   * blocking the restart.
    */
   readonly observers: readonly MemberStatus[];
   /** The kinds of finding that block the next restart. */
@@ -159,9 +159,7 @@ function isWitnessFailing({ members }: StatusReport): boolean {
   return witnessFindings(members).some(({ kind }) => kind === "witness-unavailable");
 }
 
-/**
- * Returns the members to restart. Observers (read replicas) are excluded, even if the member list has them as learners.
- */
+/** Returns the members to restart. Observers are excluded, even if the member list has them as learners. */
 function rolledIn({ members }: StatusReport): MemberStatus[] {
   return members.filter((member) => !isObserverMember(member));
 }
@@ -281,7 +279,7 @@ function fetchStatus({ addresses, credentials }: ConnectionOptions): Promise<Col
 
 /**
  * Returns the titles of the health problems that block a restart. The members in `excused` are allowed to be down: they
- * are observers (read replicas), or have not been restarted yet.
+ * are observers, or have not been restarted yet.
  */
 function problemsOf(
   seen: CollectedStatus,

@@ -15,7 +15,7 @@ export const QUORATE_0_1_API_VERSION = "3.7.1";
 
 /**
  * Returns a member's release, such as "Quorate 1.0.0". It comes from the member's own status report, or from the etcd
- * version that an observer (read replica) has relayed. Returns "" if neither is available.
+ * version that an observer has relayed. Returns "" if neither is available.
  */
 export function reportedRelease({ report, etcdVersion }: Pick<ReportedMember, "report" | "etcdVersion">): string {
   if (report !== null) return `Quorate ${report.version}`;

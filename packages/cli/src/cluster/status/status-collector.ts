@@ -6,9 +6,8 @@
  * The calls are Status, a serializable MemberList, and Quorate's own Report RPC. A member answers them locally, so they
  * also work without a quorum. Alarms are taken from Status, because listing alarms is a write in etcd.
  *
- * Information about observers (read replicas) comes from the members. An observer is queried directly only if it is
- * among the given endpoints. One such observer is then also asked for the status of members that this command cannot
- * reach.
+ * Information about observers comes from the members. An observer is queried directly only if it is among the given
+ * endpoints. One such observer is then also asked for the status of members that this command cannot reach.
  */
 import type { Member, MemberListResponse, StatusResponse } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
@@ -70,9 +69,8 @@ export interface CollectOptions {
    */
   readonly session?: Metadata | undefined;
   /**
-   * If true, the status of unreachable members is fetched through an observer (read replica), provided that an observer
-   * is among the endpoints. This option is useless for commands that must then call those members directly. Default:
-   * false.
+   * If true, the status of unreachable members is fetched through an observer, provided that an observer is among the
+   * endpoints. This option is useless for commands that must then call those members directly. Default: false.
    */
   readonly relays?: boolean;
 }
@@ -192,8 +190,8 @@ async function withReport(result: MemberResult): Promise<MemberResult> {
 }
 
 /**
- * Returns the observers (read replicas) among the given endpoints. An endpoint that responds but is not in the member
- * list is an observer or a removed member.
+ * Returns the observers among the given endpoints. An endpoint that responds but is not in the member list is an
+ * observer or a removed member.
  */
 async function observersAmong(
   results: readonly EndpointResult[],

@@ -1,6 +1,6 @@
 /**
  * Renders the tables of `quorate cluster status`: one for the members, and one each for the witness and the observers
- * (read replicas) if there are any.
+ * if there are any.
  */
 
 import {
@@ -46,8 +46,7 @@ const PLACEMENT_COLUMNS = [
 const WITNESS_COLUMNS = ["WITNESS", "ID", "STATE", "ACCESS"] as const;
 const OBSERVER_COLUMNS = ["OBSERVER", "ID", "ENDPOINT", "VERSION", "FOLLOWS", "APPLIED", "LAG", "STATE"] as const;
 /**
- * The maximum number of rows in the table of observers (read replicas). If there are more observers, only unhealthy
- * ones are listed.
+ * The maximum number of rows in the table of observers. If there are more observers, only unhealthy ones are listed.
  */
 const OBSERVER_ROWS_MAX = 10;
 

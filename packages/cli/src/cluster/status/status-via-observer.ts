@@ -1,7 +1,7 @@
 /**
- * Fetches the status of unreachable members through an observer (read replica), for status-collector.ts. An observer's
- * clients often cannot reach the members' client ports. But the observer can reach the members' peer ports, which serve
- * the same status reports.
+ * Fetches the status of unreachable members through an observer, for status-collector.ts. An observer's clients often
+ * cannot reach the members' client ports. But the observer can reach the members' peer ports, which serve the same
+ * status reports.
  */
 import {
   type ClusterReport,
@@ -32,8 +32,8 @@ export async function reportAt<Report>(endpoint: Endpoint, ofCluster: boolean): 
 }
 
 /**
- * Adds information from observers (read replicas) to the status report. If `relay` is given, that observer is asked for
- * the status of the members that returned no report.
+ * Adds information from observers to the status report. If `relay` is given, that observer is asked for the status of
+ * the members that returned no report.
  */
 export async function withObservers(
   direct: StatusReport,
@@ -58,7 +58,7 @@ export async function withObservers(
     revision: Math.max(direct.revision, relayed?.revision ?? 0),
   };
   // `later` is a second status report, which confirms replication lag. If any member's status was fetched through an
-  // observer (read replica), `later` reuses `members`, so lag is not confirmed.
+  // observer, `later` reuses `members`, so lag is not confirmed.
   const isRelayed = members.some(({ relayedFor }) => relayedFor !== undefined);
   const later = { ...direct.later, ...more, members: isRelayed ? members : direct.later.members };
   return { ...direct, ...more, members, later };

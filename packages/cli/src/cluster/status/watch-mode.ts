@@ -8,8 +8,8 @@ export interface RenderedStatus {
   /** The output, as complete lines. */
   readonly text: string;
   /**
-   * A summary of the status, for detecting changes. It changes with the leader, the observers (read replicas) and the
-   * diagnosed problems. It does not change with numbers such as Raft indexes.
+   * A summary of the status, for detecting changes. It changes with the leader, the observers and the diagnosed
+   * problems. It does not change with numbers such as Raft indexes.
    */
   readonly fingerprint: string;
 }

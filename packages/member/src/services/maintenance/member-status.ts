@@ -14,7 +14,7 @@ export interface MemberStatus {
   storageVersion(): string | null;
   /** Calls `done` with whether a leader is known, after waiting for an election in progress. */
   hasLeader(done: (isKnown: boolean) => void): void;
-  /** True if the member is a learner, and therefore rejects most requests. False for an observer (a read replica). */
+  /** True if the member is a learner, and therefore rejects most requests. False for an observer. */
   isLearner(): boolean;
   /** Returns the types of all active alarms in the cluster. */
   alarms(): readonly ("NOSPACE" | "CORRUPT")[];
@@ -35,8 +35,8 @@ export function memberStatusOf(
    * The /metrics text, cached for one event-loop turn, because an HTTP/2 client can send a thousand requests at once.
    */
   let metricsText: string | null = null;
-  // An observer (a read replica) with no member to replicate from fails its health checks immediately, so that a load
-  // balancer does not have to wait.
+  // An observer with no member to replicate from fails its health checks immediately, so that a load balancer does not
+  // have to wait.
   const isPartitioned = (): boolean => member.upstream?.sourceId === NO_NODE;
   return {
     ...versionsOf(member),
