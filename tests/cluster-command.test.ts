@@ -89,7 +89,7 @@ test("a command restarts killed members, and the cluster is not started twice", 
   const up = new ClusterUpProcess(directory, ["--base-port=0"]);
   await up.untilReady();
   assert.doesNotMatch(up.output, /failed to find remote peer/, "members that start together know each other");
-  assert.match((await inDirectory("up")).stderr, /runs already, in another terminal\. Ctrl-C there stops it/);
+  assert.match((await inDirectory("up")).stderr, /is already running in another terminal\. Ctrl-C there stops it/);
   for (const name of ["m1", "m3"]) process.kill(up.pids(name)[0]!, "SIGKILL");
   await up.prints(/1 of 3 run/);
   await up.prints(/^m1 +\| to bring it back, in another terminal: node .* cluster start m1 --data-dir=/m);
@@ -97,7 +97,7 @@ test("a command restarts killed members, and the cluster is not started twice", 
   const end = await inDirectory("start");
   assert.equal(end.code, 0, end.stderr);
   assert.match(end.stdout, /^m1 is ready on http:.*, pid \d+\nm3 is ready on .*\n$/);
-  assert.equal((await inDirectory("start", "m1")).stdout, `m1 runs already, pid ${up.pids("m1")[1]}\n`);
+  assert.equal((await inDirectory("start", "m1")).stdout, `m1 is already running, pid ${up.pids("m1")[1]}\n`);
   const stranger = await inDirectory("start", "m4");
   assert.deepEqual([stranger.code, /no member "m4"; its members are m1, m2, m3/.test(stranger.stderr)], [2, true]);
   assert.equal((await up.stop("SIGTERM")).code, 0);

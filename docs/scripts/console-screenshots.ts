@@ -39,7 +39,7 @@ export function writeConsoleScreenshots(directory: string): Promise<void> {
           await sleep(100);
         }
         await page.click("Cluster", "link");
-        await page.untilText("Everything is well");
+        await page.untilText("The cluster is healthy");
         await page.screenshot(join(directory, "console-cluster.png"));
       },
       { width: 1280, height: 680 },

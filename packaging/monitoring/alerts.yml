@@ -114,7 +114,7 @@ groups:
         for: 3m
         labels: { severity: warning }
         annotations:
-          summary: "The observer {{ $labels.instance }} is behind, cut off or down."
+          summary: "The observer {{ $labels.instance }} is lagging, partitioned or down."
           description: quorate cluster status
 
   - name: quorate-members
@@ -124,7 +124,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Writes to the log of {{ $labels.instance }} take up to {{ $value | humanizeDuration }}."
+          summary: "Writes to the WAL of {{ $labels.instance }} take up to {{ $value | humanizeDuration }}."
           description: quorate cluster status
       - alert: QuorateDatabaseSlow
         expr: histogram_quantile(0.99, rate(etcd_disk_backend_commit_duration_seconds_bucket[5m])) > 5
@@ -144,19 +144,19 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "The database of {{ $labels.instance }} is damaged, and has not mended itself."
+          summary: "The database of {{ $labels.instance }} is corrupt, and has not been repaired."
           description: quorate cluster status
       - alert: QuorateCertificateEndsSoon
         expr: min by (cluster, namespace, job) (quorate_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "A certificate of {{ $labels.job }} ends in {{ $value | humanizeDuration }}."
+          summary: "A certificate of {{ $labels.job }} expires in {{ $value | humanizeDuration }}."
           description: quorate cluster certificates
       - alert: QuorateCertificateEnds
         expr: min by (cluster, namespace, job) (quorate_certificate_expiry_timestamp_seconds) - time() < 3 * 86400
         labels: { severity: critical }
         annotations:
-          summary: "A certificate of {{ $labels.job }} ends within three days, or has ended."
+          summary: "A certificate of {{ $labels.job }} expires within three days, or has expired."
           description: quorate cluster certificates
       - alert: QuorateRevocationsUnknown
         expr: quorate_certificate_registry_synced == 0

@@ -59,7 +59,7 @@ describe("the console", { skip: without("chromium") }, () => {
     await withPage(async (page) => {
       await page.open(url);
       assert.equal(await page.run("location.pathname"), "/store/ui/");
-      await page.untilText("Everything is well");
+      await page.untilText("The cluster is healthy");
       await page.click("Keys", "link");
       await page.untilText(`curl -T FILE ${url}kv/NAME`);
       await page.click("proxied", "link");

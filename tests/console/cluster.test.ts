@@ -26,7 +26,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
         await page.untilText(`${next.name} leads 3 voting members; the cluster survives no failure.`);
         await leader.start();
         await cluster.untilHealthy();
-        await page.untilText("Everything is well");
+        await page.untilText("The cluster is healthy");
       });
     }));
 
@@ -93,7 +93,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
       await withPage(async (page) => {
         page.expectError(/Failed to load resource/);
         await page.open(`${asked.clientUrl}/ui/`);
-        await page.untilText("Everything is well");
+        await page.untilText("The cluster is healthy");
         await Promise.all(others.map((each) => each.end("SIGKILL")));
         await page.untilText("quorate cluster rescue");
         await page.untilNoText("quorate cluster replace");
@@ -112,7 +112,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
       await withPage(async (page) => {
         page.expectError(/Failed to load resource/);
         await page.open(`${asked.clientUrl}/ui/`);
-        await page.untilText("Everything is well");
+        await page.untilText("The cluster is healthy");
         await asked.end("SIGKILL");
         await page.untilText("Lost the connection to this member");
         await page.click(other.name, "link");

@@ -53,7 +53,7 @@ class Scene {
     storage.heal();
     if (cluster.network instanceof NamespacedNetwork) cluster.network.heal();
     for (const member of cluster.members) {
-      assert.notEqual(member.state, "fallen", `${member.name} has exited by itself`);
+      assert.notEqual(member.state, "crashed", `${member.name} has exited by itself`);
       await (member.hasExited ? member.start() : member.resume());
     }
     return until("the witness is released", async () => {

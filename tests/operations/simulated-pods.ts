@@ -104,8 +104,8 @@ export class Pods {
   async untilLogged(ordinal: number, text: RegExp): Promise<void> {
     const { name, process } = this.at(ordinal);
     await until(`${name} logs ${text}`, () => {
-      const fallen = [...this.#pods.values()].find((pod) => pod.process.state === "fallen");
-      if (fallen !== undefined) throw new Error(`${fallen.name} has ended by itself`);
+      const crashed = [...this.#pods.values()].find((pod) => pod.process.state === "crashed");
+      if (crashed !== undefined) throw new Error(`${crashed.name} has exited by itself`);
       return text.test(process.log);
     });
   }

@@ -156,7 +156,7 @@ describe("a reinstalled machine that has started a second cluster", {
         await a.kill();
         await a.serve().untilLogged(READY);
         assert.equal(await a.run("ctl get s t"), "side\nmany\n");
-        assert.match(await a.run(`${rejoin} --yes`, 1), /has rejoined already/);
+        assert.match(await a.run(`${rejoin} --yes`, 1), /has already rejoined/);
         await a.run(`${await mergeAdvisedAt(a)} --yes`);
         assert.deepEqual((await untilHealthy(a)).voters, addressesOf(all));
         assert.equal(await b.run("ctl get s t"), "side\nmany\nstray\n1\n");

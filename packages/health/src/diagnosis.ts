@@ -77,7 +77,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
   const report = members.every((each, i) => each === given.members[i]) ? given : { ...given, members };
   const { earlier = report, others = [] } = options;
   const quorum = quorumOf(members);
-  const observing: readonly (string | undefined)[] = members.filter(isObserverMember).map(({ id }) => id);
+  const observerIds: readonly (string | undefined)[] = members.filter(isObserverMember).map(({ id }) => id);
   const found = [
     // What a rescue would lose comes before the advice to run one.
     ...witnessFindings(members),
@@ -111,7 +111,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...zoneFindings(members, quorum),
     ...observerPartitionFindings(reachedByPeers),
     ...observerFindings(report, nowMs),
-  ].map((each) => (observing.includes(each.memberId) ? { ...each, isAboutObserver: true } : each));
+  ].map((each) => (observerIds.includes(each.memberId) ? { ...each, isAboutObserver: true } : each));
   const explained = withDivergence(report, withSplits(report, quorum.reachable >= quorum.needed, found));
   const findings = [...explained, ...faultToleranceFindings(members, quorum, found)].sort(
     (a, b) => RANK[a.severity] - RANK[b.severity],

@@ -2,7 +2,7 @@
  * Manages the child process of one member, across restarts. The process has these states:
  *
  *   killed ──launch─▶ running ◀──pause, resume──▶ paused
- *      ▲                │ └─ unexpected exit ─▶ fallen   │
+ *      ▲                │ └─ unexpected exit ─▶ crashed  │
  *      └──── end ───────┴────────────────────────────────┘
  *
  * The child's standard input is a pipe from this process, which never writes to it. When this process exits, even by
@@ -57,7 +57,7 @@ export class MemberProcess {
   readonly name: string;
   readonly #options: MemberProcessOptions;
   #child: ChildProcess | null = null;
-  #state: "running" | "paused" | "ending" | "killed" | "fallen" = "killed";
+  #state: "running" | "paused" | "stopping" | "killed" | "crashed" = "killed";
   #ended: Promise<MemberExit> = Promise.resolve({ code: 0, reason: "it was never started" });
   #log = "";
   /** The member's output since its last start. */
@@ -68,12 +68,12 @@ export class MemberProcess {
     this.#options = options;
   }
 
-  get state(): "running" | "paused" | "ending" | "killed" | "fallen" {
+  get state(): "running" | "paused" | "stopping" | "killed" | "crashed" {
     return this.#state;
   }
 
   get hasExited(): boolean {
-    return this.#state === "killed" || this.#state === "fallen";
+    return this.#state === "killed" || this.#state === "crashed";
   }
 
   /** The process ID. Undefined while the member is not running, or if it could not be spawned. */
@@ -111,7 +111,7 @@ export class MemberProcess {
       const ended = (end: MemberExit): void => {
         // Report the exit only once, because a "close" event may follow a spawn error.
         if (this.hasExited) return;
-        this.#state = this.#state === "ending" ? "killed" : "fallen";
+        this.#state = this.#state === "stopping" ? "killed" : "crashed";
         onExit?.(end);
         resolve(end);
       };
@@ -149,7 +149,7 @@ export class MemberProcess {
   end(signal: NodeJS.Signals): Promise<MemberExit> {
     // A child that could not be spawned briefly has PID 0, and a signal to PID 0 would reach our whole process group.
     if (this.pid !== undefined) {
-      this.#state = "ending";
+      this.#state = "stopping";
       this.#child!.kill(signal);
       // SIGKILL terminates a suspended process, but other signals are delivered only after it continues.
       if (signal !== "SIGKILL") this.#child!.kill("SIGCONT");

@@ -200,7 +200,7 @@ class TestClusterSupervisor extends Supervisor<Member> implements Operations {
   async #untilServing(timeoutMs: number, launched: readonly Member[] = []): Promise<void> {
     const deadline = performance.now() + timeoutMs;
     for (;;) {
-      const crashed = launched.find((member) => member.state === "fallen");
+      const crashed = launched.find((member) => member.state === "crashed");
       if (crashed !== undefined) throw new Error(`${crashed.name} exited: ${crashed.exitReason}\n${logOf(crashed)}`);
       const electors = this.#electors();
       if (electors.length === 0 || this.#closed !== null) return;
@@ -208,7 +208,7 @@ class TestClusterSupervisor extends Supervisor<Member> implements Operations {
       const leader = leaderOf(seen, this.#majority, this.#connects);
       const followers = leader === undefined ? [] : seen.filter((each) => follows(each, leader));
       if (leader !== undefined && electors.every(({ name }) => followers.some((each) => each.name === name))) {
-        if (await this.#areObserving(leader, followers)) return;
+        if (await this.#areObserversReady(leader, followers)) return;
       }
       if (performance.now() > deadline) throw new Error(this.#timeoutText("the test cluster was not ready", timeoutMs));
       await sleep(POLL_INTERVAL_MS);
@@ -219,7 +219,7 @@ class TestClusterSupervisor extends Supervisor<Member> implements Operations {
    * Resolves with true if the observers know who the leader is. Only running observers that can reach one of
    * `followers` are checked.
    */
-  async #areObserving(leader: RaftStatus, followers: readonly RaftStatus[]): Promise<boolean> {
+  async #areObserversReady(leader: RaftStatus, followers: readonly RaftStatus[]): Promise<boolean> {
     const able = this.observers.filter(
       ({ name, state }) => state === "running" && followers.some((each) => this.#connects(name, each.name)),
     );
@@ -229,7 +229,7 @@ class TestClusterSupervisor extends Supervisor<Member> implements Operations {
   #requireQuorum(): void {
     if (this.#electors().length > 0) return;
     const states = this.members.map(
-      ({ name, state }) => `${name} ${state === "fallen" ? "exited unexpectedly" : state}`,
+      ({ name, state }) => `${name} ${state === "crashed" ? "exited unexpectedly" : state}`,
     );
     const isCut = this.#proxy!.isPartitioned ? ", and there is a partition" : "";
     throw new Error(

@@ -49,7 +49,7 @@ export class WalExistsError extends Error {
   readonly kind = "WalExists";
 
   constructor(directory: string) {
-    super(`a log exists already in ${directory}`);
+    super(`a WAL already exists in ${directory}`);
     this.name = "WalExistsError";
   }
 }

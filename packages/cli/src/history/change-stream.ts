@@ -38,7 +38,7 @@ export async function* changesOf(reader: HistoryReader, revisions: RevisionRange
   let count = 0;
   for (let failures = 1; revision <= lastRevision; failures++) {
     let repeated = count;
-    let reason = "the member has ended it";
+    let reason = "the member closed it";
     for await (const response of responsesOf(reader, { ...revisions, firstRevision: revision })) {
       if (response instanceof Error) {
         reason = response.message;

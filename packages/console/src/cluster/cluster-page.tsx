@@ -113,7 +113,7 @@ export function ClusterPage(_: PageProps) {
 }
 
 const HEADLINES: Readonly<Record<Health, string>> = {
-  healthy: "Everything is well",
+  healthy: "The cluster is healthy",
   degraded: "The cluster works, but needs your attention",
   unknown: "The cluster's health is unknown",
   down: "Nothing can be written",

@@ -134,7 +134,7 @@ function NewKey({ prefix, onClose, onNamed }: NewKeyProps) {
     const key = keyOfText(name);
     const text = textOfKey(key);
     const { record } = await readKey(member, key);
-    if (record !== null) throw new Error(`there is a key ${text} already`);
+    if (record !== null) throw new Error(`the key ${text} already exists`);
     return text;
   };
   return (

@@ -69,7 +69,7 @@ function answerTo(
       members.push(member);
       done(null);
     },
-    reshape: (_change, done) => done({ kind: "done" }),
+    changeMembership: (_change, done) => done({ kind: "done" }),
   };
   const client = {
     members: async () => reached ?? { kind: "unreachable" as const, message: "", isOtherService: true },
@@ -154,26 +154,31 @@ test("no member is added that the cluster cannot reach, or that already exists",
     `the cluster cannot reach this machine at ${URL}: connect ETIMEDOUT`,
   );
   const known = [{ ...NEW, id: 9n, clientUrls: ["https://10.0.0.2:2379"] }];
-  const reshape = (): void => assert.fail("it runs");
+  const changeMembership = (): void => assert.fail("it runs");
   assert.match(
     JSON.stringify(await answerTo("certificate", { known, isConnected: () => true })),
     /still runs: stop it/,
   );
   const running: MembersOutcome = { kind: "answered", clusterId: 7n, members: known };
-  assert.match(await refusal("place", { known, reached: running, add, reshape }), /already, which runs/);
+  assert.match(
+    await refusal("place", { known, reached: running, add, changeMembership }),
+    /already has a running member/,
+  );
 });
 
 test("a joining member replaces the member that had its address, or that its join token names", async () => {
   const changes: unknown[] = [];
-  const reshape: JoinHost["reshape"] = (change, done) => {
+  const changeMembership: JoinHost["changeMembership"] = (change, done) => {
     changes.push(change);
     done({ kind: "done" });
   };
   const lost = { ...NEW, id: 9n, clientUrls: ["https://10.0.0.2:2379"] };
   const members = (): Member[] => [FIRST, changes.length === 0 ? lost : NEW];
-  assert.equal((await answerTo("place", { members, reshape })).kind, "place");
+  assert.equal((await answerTo("place", { members, changeMembership })).kind, "place");
   const replacing = encodeJoinToken({ ...invitation, replaces: 0xbn }, authority.joinTokenSecret);
-  assert.deepEqual(await answerTo("vote", { known: [NEW], asked: { code: replacing }, reshape }), { kind: "vote" });
+  assert.deepEqual(await answerTo("vote", { known: [NEW], asked: { code: replacing }, changeMembership }), {
+    kind: "vote",
+  });
   assert.deepEqual(changes, [
     { toAdd: [], toRemove: ["9"] },
     { toAdd: [URL], toRemove: ["b"] },
@@ -197,11 +202,14 @@ test("of two machines that use one join token concurrently, one is rejected", as
 });
 
 test("a member that cannot handle a request redirects it, or asks for a retry", async () => {
-  const behind: JoinHost["reshape"] = (_change, done) => done({ kind: "not yet", why: "wait" });
-  assert.deepEqual(await answerTo("vote", { known: [NEW], reshape: behind }), { kind: "later", why: "wait" });
-  const reshape: JoinHost["reshape"] = (_change, done) => done({ kind: "not leader" });
-  assert.deepEqual(await answerTo("vote", { known: [NEW], reshape }), { kind: "elsewhere", peers: ["10.0.0.1:2380"] });
-  assert.equal((await answerTo("vote", { known: [NEW], reshape, leader: () => 0n })).kind, "later");
+  const behind: JoinHost["changeMembership"] = (_change, done) => done({ kind: "not yet", why: "wait" });
+  assert.deepEqual(await answerTo("vote", { known: [NEW], changeMembership: behind }), { kind: "later", why: "wait" });
+  const changeMembership: JoinHost["changeMembership"] = (_change, done) => done({ kind: "not leader" });
+  assert.deepEqual(await answerTo("vote", { known: [NEW], changeMembership }), {
+    kind: "elsewhere",
+    peers: ["10.0.0.1:2380"],
+  });
+  assert.equal((await answerTo("vote", { known: [NEW], changeMembership, leader: () => 0n })).kind, "later");
   assert.equal((await answerTo("place", { add: (_member, done) => done("TooManyLearners") })).kind, "later");
   const unhealthy = await answerTo("place", { add: (_member, done) => done("UnhealthyCluster") });
   assert.match((unhealthy as { readonly why: string }).why, /permanently lost, "quorate cluster rescue"/);

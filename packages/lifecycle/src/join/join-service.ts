@@ -115,7 +115,7 @@ export interface JoinHost {
   requiresWitnessSupport(): boolean;
   hasWitness(): boolean;
   add(member: Member, done: (error: ErrorKind | null) => void): void;
-  reshape(change: Change, done: (outcome: MembershipChangeOutcome) => void): void;
+  changeMembership(change: Change, done: (outcome: MembershipChangeOutcome) => void): void;
 }
 
 export function hostOf(member: RunningMember): JoinHost {
@@ -133,7 +133,7 @@ export function hostOf(member: RunningMember): JoinHost {
       reconfiguration.add(added, null, (_members, error) => done(error));
       member.flush();
     },
-    reshape: (change, done) => advanceMembershipChange(member, change, done),
+    changeMembership: (change, done) => advanceMembershipChange(member, change, done),
   };
 }
 
@@ -340,7 +340,7 @@ export class JoinService {
         // The member list has an old member at the joining machine's address. Remove the old member only if it is
         // really gone. The GET /members request above shows what runs at that address: a joining machine responds with
         // "has not started", while a running member responds with a member list.
-        if (reached.kind === "answered") return refused(`the cluster has a member at ${peerUrl} already, which runs`);
+        if (reached.kind === "answered") return refused(`the cluster already has a running member at ${peerUrl}`);
         const waiting = await this.#changeMembership({ toAdd: [], toRemove: [idText(there.id)] });
         if (waiting !== null) return waiting;
       }
@@ -370,7 +370,7 @@ export class JoinService {
    */
   async #changeMembership(change: Change): Promise<JoinAnswer | null> {
     const { host } = this.#options;
-    const outcome = await new Promise<MembershipChangeOutcome>((resolve) => host.reshape(change, resolve));
+    const outcome = await new Promise<MembershipChangeOutcome>((resolve) => host.changeMembership(change, resolve));
     if (outcome.kind === "not leader") return this.#elsewhere((member) => member.id === host.leader());
     return outcome.kind === "done" ? null : { kind: "later", why: outcome.why };
   }

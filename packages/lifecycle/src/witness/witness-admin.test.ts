@@ -132,7 +132,7 @@ test("a relative path, slow storage and another cluster's location are rejected"
 
 test("three voters, an older member and an older observer are rejected before anything is stored", async () => {
   const three = await setUp(3);
-  await assert.rejects(three.run(three.admin.set("/share")), /has 3; beside an odd number/);
+  await assert.rejects(three.run(three.admin.set("/share")), /has 3; with an odd number/);
   const { cluster, b, admin, faults, run } = await setUp();
   faults.outcome = { kind: "unsupported" };
   await assert.rejects(run(admin.set("/share")), /m. runs etcd or a release without witnesses/);

@@ -349,7 +349,7 @@ export class WitnessAdmin implements WitnessOperations {
 
 function checkVoterCount(count: number): void {
   if (count === 2 || count === 4) return;
-  const reason = count % 2 === 1 ? "; beside an odd number, a witness adds no fault tolerance" : "";
+  const reason = count % 2 === 1 ? "; with an odd number, a witness adds no fault tolerance" : "";
   throw new Error(`a witness needs 2 or 4 voting members, and this cluster has ${count}${reason}`);
 }
 

@@ -33,7 +33,7 @@ const PUT = "/etcdserverpb.KV/Put";
 const RANGE = "/etcdserverpb.KV/Range";
 const KEY = Buffer.from("k");
 /** Options that compact the Raft log quickly, so that a lagging observer needs a database transfer. */
-const FORGETFUL = { snapshotCatchupEntries: 2, snapshotCount: 2 };
+const SHORT_RAFT_LOG = { snapshotCatchupEntries: 2, snapshotCount: 2 };
 
 async function observed(settings = {}, memberCount = 3) {
   const cluster = await SimulatedCluster.serving(memberCount, settings, { snapshotHoldMs: 0 });
@@ -181,7 +181,7 @@ test("a write lost in a leader failure is applied exactly once under the next le
 });
 
 test("a partitioned observer serves its local data, rejects other requests, and catches up by a database transfer", async () => {
-  const { cluster, observer } = await observed(FORGETFUL);
+  const { cluster, observer } = await observed(SHORT_RAFT_LOG);
   const events = watch(cluster, observer);
   put(cluster, observer, "0");
   const fetchCount = observer.fetchCount;
@@ -202,7 +202,7 @@ test("a partitioned observer serves its local data, rejects other requests, and 
 });
 
 test("an observer tries each member in turn as a database donor, including the leader", async () => {
-  const cluster = await SimulatedCluster.serving(3, FORGETFUL, { snapshotHoldMs: 0 });
+  const cluster = await SimulatedCluster.serving(3, SHORT_RAFT_LOG, { snapshotHoldMs: 0 });
   for (let i = 0; i < 20; i++) put(cluster, cluster.leader, `${i}`);
   cluster.advance(1000);
   for (const { requests } of cluster.followers) {
@@ -220,7 +220,7 @@ for (const [name, snapshotHoldMs, observerCount] of [
 ] as const) {
   // covers: SN-05
   test(`an observer that loads a database ${name} needs no second transfer`, async () => {
-    const cluster = await SimulatedCluster.serving(1, FORGETFUL, { snapshotHoldMs });
+    const cluster = await SimulatedCluster.serving(1, SHORT_RAFT_LOG, { snapshotHoldMs });
     const write = (ms: number): void => {
       for (let i = 0; i < ms / 100; i++) {
         put(cluster, cluster.leader, "v");

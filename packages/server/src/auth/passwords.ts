@@ -342,7 +342,7 @@ const startPasswordThread: StartPasswordThread = (owner) => {
     if (!isOver) owner.answered(answer);
   });
   worker.on("error", lost);
-  worker.on("exit", (code) => lost(new Error(`the passwords' thread ended with code ${code}`)));
+  worker.on("exit", (code) => lost(new Error(`the passwords' thread exited with code ${code}`)));
   // The thread must not keep the process alive.
   worker.unref();
   return {

@@ -28,7 +28,7 @@ const ORIGIN = {
  */
 export async function enableAuthentication(member: Member, password: string, log: Log): Promise<void> {
   if (member.state.auth.isEnabled)
-    return log.info("authentication is on already, so ETCD_ROOT_PASSWORD changes nothing");
+    return log.info("authentication is already enabled, so ETCD_ROOT_PASSWORD changes nothing");
   const methods = localAuthMethods(member);
   /** Resolves with the error message, or null. */
   const call = <Request extends object>(

@@ -150,7 +150,7 @@ export class JoinController {
         if (plan.hasFallback) return;
         // The token is probably the used one, still in the unit file, so its error is not the cause.
         if (ca.hasRun && !error.message.startsWith(UNREACHABLE_JOINER)) {
-          error.message = `${dataGone}. If all members have lost theirs, run "quorate cluster restore" with a backup. It cannot join anew: ${error.message}`;
+          error.message = `${dataGone}. If all members have lost theirs, run "quorate cluster restore" with a backup. It cannot rejoin: ${error.message}`;
         }
         throw error;
       });

@@ -103,7 +103,7 @@ export class SnapshotReceiver {
       this.#warn("failed to save incoming database snapshot", message, problem);
       return text(500, `failed to save KV snapshot (${problem})\n`);
     };
-    if (this.#indexes.has(index)) return notSaved("it is being received already");
+    if (this.#indexes.has(index)) return notSaved("it is already being received");
     this.#indexes.add(index);
     assert(this.#indexes.size <= INCOMING_SNAPSHOTS, "the number of incoming snapshots is limited");
     try {

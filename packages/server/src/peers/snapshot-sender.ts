@@ -35,7 +35,7 @@ export class SnapshotSender {
     const { id: to, deps, series } = link;
     const { events, log } = deps;
     const fields = { "remote-peer-id": idText(to) };
-    if (this.#slots.has(to)) return log.debug("snapshot is being sent already", fields);
+    if (this.#slots.has(to)) return log.debug("snapshot is already being sent", fields);
     const slot = new AbortController();
     const ended = (isSent: boolean): void => {
       if (this.#slots.get(to) === slot) this.#slots.delete(to);

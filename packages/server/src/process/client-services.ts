@@ -82,9 +82,9 @@ export function servicesOf(deps: ServiceDeps): Services {
     rollout,
     () => deps.registry !== null && deps.registry.service.loss !== null,
   );
-  const observingHooks = tracing?.observing(metrics.hooks) ?? metrics.hooks;
-  const audit = deps.audit?.clientsOf(member, observingHooks);
-  const callHooks = audit?.hooks ?? observingHooks;
+  const instrumentedHooks = tracing?.instrument(metrics.hooks) ?? metrics.hooks;
+  const audit = deps.audit?.clientsOf(member, instrumentedHooks);
+  const callHooks = audit?.hooks ?? instrumentedHooks;
   const guarded = (all: [string, Method][]): [string, Method][] => audit?.guard(all) ?? all;
   const audited = (handler: HttpHandler): HttpHandler => audit?.http(handler) ?? handler;
   const maxMessageBytes = config.maxRequestBytes + MESSAGE_EXTRA_BYTES;

@@ -66,7 +66,7 @@ export class MemberThread {
       MemberThread.#running.delete(this);
       if (MemberThread.#running.size === 0) process.off("exit", MemberThread.#onProcessExit);
       if (this.#failure === null && !this.#isStopRequested) {
-        const reason = `the member's thread ended with code ${code}`;
+        const reason = `the member's thread exited with code ${code}`;
         this.#failure = failureOf(reason, new Error(reason));
       }
       listener.ended(this.#failure);

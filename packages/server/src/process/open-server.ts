@@ -295,7 +295,7 @@ async function openComponents(
       registry,
       tls,
       clock: platform.clock,
-      log: log.for("authority"),
+      log: log.for("pki"),
     });
 
   restoreCorruptionState(member, config, log);
@@ -305,7 +305,7 @@ async function openComponents(
   if (audit !== null) metrics.registry.collect(() => auditMetrics(audit.counts, audit.report()));
   if (registry !== null) metrics.registry.collect(() => registryMetrics(registry));
 
-  const guard = isObserver ? null : await guardOf(config, core, { ...platform, log: log.for("gathering") });
+  const guard = isObserver ? null : await guardOf(config, core, { ...platform, log: log.for("bootstrap") });
 
   const askHash = hashFetcherOf(client, member.requestTimeoutMs);
   const corruption = new CorruptionMonitor(member, { ...config, fetchHash: askHash, log: log.for("corruption") });
@@ -507,7 +507,7 @@ async function joinControllerOf(
   const { builtInCa } = config;
   if (builtInCa === null) return null;
   const { JoinController } = await import("../join/join-controller.ts");
-  const deps = { ...platform, log: log.for("authority"), waiting };
+  const deps = { ...platform, log: log.for("pki"), waiting };
   return JoinController.begin({ ...config, builtInCa }, (directory) => makePrivate(directory, platform), deps);
 }
 
@@ -515,7 +515,7 @@ async function joinControllerOf(
 async function registryOf({ builtInCa }: Config, platform: Platform, log: ZapLog): Promise<RegistryController | null> {
   if (builtInCa === null) return null;
   const { RegistryController } = await import("../pki/registry-controller.ts");
-  return new RegistryController(builtInCa.directory, { ...platform, log: log.for("authority") });
+  return new RegistryController(builtInCa.directory, { ...platform, log: log.for("pki") });
 }
 
 async function observerControllerOf(
@@ -525,7 +525,7 @@ async function observerControllerOf(
   hooks: ServerHooks,
 ): Promise<ObserverController> {
   const { ObserverController } = await import("../observer/observer-controller.ts");
-  return ObserverController.begin(config, { ...platform, log: log.for("observing") }, (text) => hooks.waiting?.(text));
+  return ObserverController.begin(config, { ...platform, log: log.for("observer") }, (text) => hooks.waiting?.(text));
 }
 
 /** Creates the backup controller. Returns null, without loading its code, unless --backup-to is set. */

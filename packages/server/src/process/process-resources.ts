@@ -38,7 +38,12 @@ export interface ProcessResources {
 export function processResourcesOf(config: Config, log: ZapLog): ProcessResources {
   const { isSynced } = config;
   const clock = new MachineClock();
-  const limiters = createLimiters(descriptorLimit(), config.maxClientConnections, clock, log.for("http/door"));
+  const limiters = createLimiters(
+    descriptorLimit(),
+    config.maxClientConnections,
+    clock,
+    log.for("http/connection-limiter"),
+  );
   const memoryBytes = usableMemoryBytes();
   const openFile = openingWith(() => limiters.client.evictOne());
   const held = new HeldFiles(config, openFile, log.for("recovery"));

@@ -188,7 +188,7 @@ class ProcessLifecycle implements ServerListener {
   #exited(exit: ServerExit): void {
     if (this.#phase === "stopping" || exit.kind === "stopped") return;
     if (exit.kind === "removed") this.#logRemoval();
-    else this.#options.log.warn(`this member ends: ${exit.text}`);
+    else this.#options.log.warn(`this member exits: ${exit.text}`);
     this.#stop(() => this.#options.exit(0));
   }
 

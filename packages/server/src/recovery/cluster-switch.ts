@@ -203,7 +203,7 @@ async function admissionByFlags(
   if (identity === null) {
     const place = config.advertisePeerUrls.join();
     throw new BootstrapError(
-      `no other cluster awaits a new member at ${place}: run "quorate cluster replace" there first`,
+      `no other cluster is waiting for a new member at ${place}: run "quorate cluster replace" there first`,
     );
   }
   return async () => {

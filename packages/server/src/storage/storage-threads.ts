@@ -164,6 +164,6 @@ export function startThread(
     if (error.name === "BrokenInvariant") throw error;
     crash = `the thread crashed: ${error.message}`;
   });
-  thread.on("exit", (code) => ended({ detail: crash || `the thread ended with code ${code}`, code: "" }));
+  thread.on("exit", (code) => ended({ detail: crash || `the thread exited with code ${code}`, code: "" }));
   return thread;
 }

@@ -53,7 +53,7 @@ test("during a durable write, a second write and closing the file are rejected",
   const file = new NodeDisk().open(`${newDirectory()}/file`, "create");
   const bytes = Buffer.alloc(100);
   const ended = new Promise((resolve) => file.writeDurably(bytes, 0, 100, 0, resolve));
-  assert.throws(() => file.writeDurably(bytes, 0, 100, 100, () => {}), /under way already/);
+  assert.throws(() => file.writeDurably(bytes, 0, 100, 100, () => {}), /already in progress/);
   assert.throws(() => file.close(), /under way/);
   assert.equal(await ended, null);
   file.close();

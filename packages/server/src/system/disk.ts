@@ -289,7 +289,7 @@ class NodeDiskFile implements DiskFile {
     position: number,
     done: (error: Error | null) => void,
   ): void {
-    if (this.#done !== null) throw new Error(`a durable write to ${this.path} is under way already`);
+    if (this.#done !== null) throw new Error(`a durable write to ${this.path} is already in progress`);
     if (this.#method === "dsync" && this.#syncedDescriptor < 0) {
       this.#syncedDescriptor = reopen(this.#descriptor, this.path, O_RDWR | fs.constants.O_DSYNC, this.#openFile);
     }
@@ -306,7 +306,7 @@ class NodeDiskFile implements DiskFile {
   }
 
   truncateDurably(sizeBytes: number, done: (error: Error | null) => void): void {
-    if (this.#done !== null) throw new Error(`a durable write to ${this.path} is under way already`);
+    if (this.#done !== null) throw new Error(`a durable write to ${this.path} is already in progress`);
     this.#done = done;
     fs.ftruncate(this.#descriptor, sizeBytes, (error) => {
       if (error !== null || this.#method === "none") this.#finish(error);

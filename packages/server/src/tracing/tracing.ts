@@ -14,7 +14,7 @@ const LAST_SPANS_MS = 1000;
 
 export interface Tracing {
   /** Returns RPC hooks that call `hooks`, and then trace the call. */
-  observing(hooks: RpcHooks): RpcHooks;
+  instrument(hooks: RpcHooks): RpcHooks;
   /** Flushes the remaining spans. Resolves when that is done, or after one second. */
   stop(): Promise<void>;
 }
@@ -25,7 +25,7 @@ export function startTracing(config: TracingConfig, deps: ExporterDeps & { reado
   const exporter = new SpanExporter(config.collector, resource, deps);
   deps.log.info("distributed tracing setup enabled");
   return {
-    observing: (hooks) => new CallTracer(hooks, { ...deps, samplesPerMillion, exporter }),
+    instrument: (hooks) => new CallTracer(hooks, { ...deps, samplesPerMillion, exporter }),
     stop: () => exporter.stop(LAST_SPANS_MS),
   };
 }

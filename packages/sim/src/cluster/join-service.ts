@@ -38,7 +38,7 @@ export function joinServiceAt(
     host: {
       ...host,
       add: (added, done) => host.add(added, thenContinue(done)),
-      reshape: (change, done) => host.reshape(change, thenContinue(done)),
+      changeMembership: (change, done) => host.changeMembership(change, thenContinue(done)),
     },
     client: client ?? {
       members: () =>

@@ -141,9 +141,10 @@ export class AdviceOracle {
 
   /** True if every observer serves this member's cluster. One that knows no current member gets new flags. */
   #observersFollow({ server }: Machine): boolean {
-    const { observing, streams, serviceManager } = this.#deployment;
-    for (const { running, node } of observing) if (running && streams.isStranded(node)) serviceManager.stop(node, 0);
-    return observing.every(
+    const { observerMachines, streams, serviceManager } = this.#deployment;
+    for (const { running, node } of observerMachines)
+      if (running && streams.isStranded(node)) serviceManager.stop(node, 0);
+    return observerMachines.every(
       ({ serving }) => serving?.cluster === server!.cluster && serving.member.consensus.leader !== 0n,
     );
   }

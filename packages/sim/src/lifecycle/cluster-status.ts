@@ -66,7 +66,7 @@ export async function unmergedCopiesOf(deployment: Deployment, findings: readonl
   for (const finding of findings.filter(({ kind }) => kind === "unmerged-writes")) {
     const isNamed = ({ url, server }: Machine): boolean =>
       finding.title.includes(url) || (server !== null && finding.memberId === idText(server.memberId));
-    for (const machine of [...deployment.all, ...deployment.observing].filter(isNamed)) {
+    for (const machine of [...deployment.all, ...deployment.observerMachines].filter(isNamed)) {
       for (const copy of await readAllCopies(deployment, machine)) unmergedCopies.push({ ...copy, machine, finding });
     }
   }

@@ -67,7 +67,7 @@ function createLifecycleActors(cluster: PkiCluster): Actor[] {
   const raft = new RaftOracles(deployment);
   if (sim.hasObservers) new ObserverProvisioning(deployment);
   deployment.every("observerCrashes", sim.hasObservers ? [0, 4000] : [0], (rng) => {
-    const machine = rng.pickIfAny(deployment.observing);
+    const machine = rng.pickIfAny(deployment.observerMachines);
     if (machine === null) return;
     machine.crashesLeft = rng.below(2);
     deployment.serviceManager.end(machine.node, "crash", rng.between(0, sim.config.electionMs));

@@ -26,7 +26,7 @@ export interface Addressed {
 export class Fleet<Machine extends Addressed> extends Cluster {
   /** The members' machines that have not been decommissioned. */
   readonly all: Machine[] = [];
-  readonly #observing: Machine[] = [];
+  readonly #observerMachines: Machine[] = [];
   /**
    * How machines are admitted to the cluster. With "secret" they discover each other through --join-secret. With
    * "token" they start as one cluster, and rejoin with join tokens.
@@ -61,13 +61,13 @@ export class Fleet<Machine extends Addressed> extends Cluster {
   }
 
   /** The observers' machines that have not been decommissioned. */
-  get observing(): Machine[] {
-    return this.#observing.filter(({ node }) => node.state !== "retired");
+  get observerMachines(): Machine[] {
+    return this.#observerMachines.filter(({ node }) => node.state !== "retired");
   }
 
   add(machine: Machine): void {
     const { node } = machine;
-    (node.isObserver ? this.#observing : this.all).push(machine);
+    (node.isObserver ? this.#observerMachines : this.all).push(machine);
     (node.isObserver ? this.observers : this.nodes).push(node);
     if (!node.isObserver) this.onAdded();
   }
@@ -85,12 +85,12 @@ export class Fleet<Machine extends Addressed> extends Cluster {
   }
 
   machineAt(urls: readonly string[]): Machine | undefined {
-    return [...this.all, ...this.observing].find(({ url }) => urls.includes(url));
+    return [...this.all, ...this.observerMachines].find(({ url }) => urls.includes(url));
   }
 
   /** Returns a one-line summary of the state of every machine. */
   override describe(): string {
-    return [...this.all, ...this.observing].map((machine) => machine.describe()).join("; ");
+    return [...this.all, ...this.observerMachines].map((machine) => machine.describe()).join("; ");
   }
 
   reachesWitness(node: SimNode): boolean {
@@ -106,7 +106,7 @@ export class Fleet<Machine extends Addressed> extends Cluster {
     sim.trace.line("", () => `${side.map(({ name }) => name).join(" ")} PARTITIONED`);
     const others = this.all.filter((each) => !side.includes(each));
     const [near, far] = [[...side], others];
-    for (const each of this.observing) sim.prngs.get("sides of observers").pick([near, far, [], []]).push(each);
+    for (const each of this.observerMachines) sim.prngs.get("sides of observers").pick([near, far, [], []]).push(each);
     const cuts = near.flatMap(({ node: a }) =>
       far.flatMap(({ node: b }) => [network.cut(a.id, b.id), network.cut(b.id, a.id)]),
     );

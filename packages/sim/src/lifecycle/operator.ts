@@ -175,7 +175,7 @@ export class Operator {
       ids.includes(idText(server.memberId)) &&
       deployment.network.isConnected(node.id, at.node.id) &&
       compareLogEnds(server.member.consensus.lastEntry, best.lastEntry) > 0;
-    const [observer] = deployment.observing
+    const [observer] = deployment.observerMachines
       .filter(isAhead)
       .sort((a, b) => b.node.raft.lastIndex - a.node.raft.lastIndex);
     if (observer === undefined) return null;

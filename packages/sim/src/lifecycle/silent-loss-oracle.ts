@@ -61,7 +61,7 @@ export class SilentLossOracle {
     let lost = missing.filter(({ key }) => !unmergedCopies.some(({ keys }) => keys.has(key)));
     if (missing.length > lost.length) sim.count("writesHeldElsewhere", missing.length - lost.length);
     if (lost.length > 0 && this.#isLossAnnounced) {
-      const machines = [...deployment.all, ...deployment.observing];
+      const machines = [...deployment.all, ...deployment.observerMachines];
       const copies = (await Promise.all(machines.map((each) => readAllCopies(deployment, each)))).flat();
       for (const write of lost) if (!copies.some(({ keys }) => keys.has(write.key))) this.#discarded.add(write);
       lost = lost.filter((write) => !this.#discarded.has(write));

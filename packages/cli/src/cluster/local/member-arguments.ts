@@ -18,7 +18,7 @@ export function localAddChange(view: LocalView, word: string | undefined): Local
   const name = word === undefined ? (unfinished?.name ?? nextName(view.config)) : view.nameFor(word);
   if (view.isLost(name) && !view.memberStateOf(name)!.isLearner) {
     throw new CommandFailure(
-      `${name} is a member already: "cluster start ${name}" starts it, and "cluster replace ${name}" gives it new data`,
+      `${name} is already a member: "cluster start ${name}" starts it, and "cluster replace ${name}" gives it new data`,
     );
   }
   return ensureMember(view, name);
@@ -37,7 +37,7 @@ export function localReplaceChange(view: LocalView, word: string, replacement: s
   const next = replacement === undefined ? name : view.nameFor(replacement);
   if (next === name) return ensureMember(view, name);
   if (view.memberStateOf(name) !== undefined && view.memberStateOf(next)?.isLearner === false) {
-    throw new CommandFailure(`${next} votes already; "cluster remove ${name}" removes ${name}`);
+    throw new CommandFailure(`${next} is already a voter; "cluster remove ${name}" removes ${name}`);
   }
   return { comes: [next], goes: membersNamed(view, name) };
 }

@@ -160,7 +160,9 @@ async function rejectIfRunning(directory: string): Promise<void> {
     ended.length === 0
       ? "Ctrl-C there stops it"
       : `${ended.join(" and ")} ${ended.length === 1 ? "has" : "have"} exited; to restart the missing members: ${command}`;
-  throw new CommandFailure(`the cluster in ${shownDirectory(directory)} runs already, in another terminal. ${advice}`);
+  throw new CommandFailure(
+    `the cluster in ${shownDirectory(directory)} is already running in another terminal. ${advice}`,
+  );
 }
 
 async function rejectPortsInUse(config: ClusterConfig, why: string): Promise<void> {

@@ -24,7 +24,7 @@ test("a member is identified by name, ID, address or URL, and a new machine gets
 test("a member cannot be replaced by an existing voter", () => {
   assert.throws(
     () => replaceChange([memberState(1), memberState(2, DOWN), memberState(3)], "b", "c", []),
-    /c votes already/,
+    /c is already a voter/,
   );
 });
 

@@ -38,7 +38,7 @@ export function replaceChange(
   }
   if (there !== undefined && there !== memberState && !there.isLearner) {
     throw new CommandFailure(
-      `${nameOf(there)} votes already; "cluster remove ${nameOf(memberState)}" removes ${nameOf(memberState)}`,
+      `${nameOf(there)} is already a voter; "cluster remove ${nameOf(memberState)}" removes ${nameOf(memberState)}`,
     );
   }
   if (peerUrl !== undefined && there !== memberState) return { toAdd: [peerUrl], toRemove: [memberState.id] };

@@ -85,7 +85,7 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
   }
   if (cachedMembers.members.length > 1 && switchOutcomeIn(directory)?.isDone === true) {
     throw new CommandFailure(
-      `the member of ${directory} has rejoined already: "${ownCommand()} cluster status" on a voter's machine names what is left to do`,
+      `the member of ${directory} has already rejoined: "${ownCommand()} cluster status" on a voter's machine names what is left to do`,
     );
   }
   // Reject an impossible request early. The member's process repeats this check, because only that process knows

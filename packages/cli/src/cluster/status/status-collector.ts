@@ -119,10 +119,10 @@ async function collectOnce(options: CollectOptions): Promise<CollectedStatus> {
       observersAmong(own, best.members!.members),
     ]);
     const direct = await reportOf(best, memberResults, options.recheckDelayMs);
-    const observing = memberResults.flatMap(({ response, own }) =>
+    const observerEndpoints = memberResults.flatMap(({ response, own }) =>
       own?.isObserver && "at" in response ? response.at : [],
     );
-    const relay = options.relays ? (observers[0]?.endpoint ?? observing[0]) : undefined;
+    const relay = options.relays ? (observers[0]?.endpoint ?? observerEndpoints[0]) : undefined;
     const askedObservers = observers.map(({ report }) => report);
     const differs = (result: EndpointResult): boolean =>
       result.members !== null &&
