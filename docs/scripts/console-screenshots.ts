@@ -40,6 +40,8 @@ export function writeConsoleScreenshots(directory: string): Promise<void> {
         }
         await page.click("Cluster", "link");
         await page.untilText("The cluster is healthy");
+        // The round-trip times appear after three peer probes.
+        await page.untilNoText("Responds in");
         await page.screenshot(join(directory, "console-cluster.png"));
       },
       { width: 1280, height: 680 },

@@ -30,6 +30,32 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
       });
     }));
 
+  it("shows the probes' round-trip time, and never calls the duration of a status request a round trip", () =>
+    shared.with(async (cluster) => {
+      const { clientUrl } = await cluster.leader();
+      await withPage(async (page) => {
+        await page.open(`${clientUrl}/ui/`);
+        // Every status request took 777 ms. The serving member has probed one of its two peers, in 333 ms.
+        await page.run(`{
+          const realFetch = fetch;
+          window.fetch = async (path, options) => {
+            const response = await realFetch(path, options);
+            if (path !== "cluster.json") return response;
+            const report = await response.json();
+            const peers = report.members.filter(({ id }) => id !== report.askedId);
+            for (const peer of peers) peer.roundTripMs = 777;
+            const asked = report.members.find(({ id }) => id === report.askedId);
+            asked.report.links = [{ id: peers[0].id, isCut: false, roundTripMs: 333 }];
+            return Response.json(report);
+          };
+        }`);
+        await page.untilText("777 ms");
+        assert.doesNotMatch(await page.text(), /Round trip\s+777 ms/);
+        await page.untilText("Round trip 333 ms");
+        await page.untilText("Responds in 777 ms");
+      });
+    }));
+
   it("transfers leadership after explaining the effect, and shows a command where it cannot", () =>
     shared.with(async (cluster) => {
       const [leader, follower] = [await cluster.leader(), await cluster.follower()];

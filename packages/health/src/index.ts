@@ -15,6 +15,7 @@ export {
 } from "./findings/finding.ts";
 export { ROUNDED_FROM_REVISION } from "./findings/large-revision.ts";
 export { conditionText, observersText, ownObserverFindings, shortened } from "./findings/observers.ts";
+export { linkOf } from "./findings/peer-network.ts";
 export { peerUrlFindings } from "./findings/peer-urls.ts";
 export { CLIENT_PORT_CLOSED, inconclusiveAdvice, isQuorumKnownLost, withClosedClientPorts } from "./findings/quorum.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";

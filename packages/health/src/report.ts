@@ -42,7 +42,10 @@ export interface ReportedMember {
   readonly report: SelfReport | null;
   /** The etcd version of a member that is not Quorate (kind "foreign"). */
   readonly etcdVersion: string | null;
-  /** The response time of the query; null if it was not measured. */
+  /**
+   * The response time of the query, which includes connecting and building the report; null if it was not measured.
+   * {@link Link.roundTripMs} has the network's round-trip time.
+   */
   readonly roundTripMs: number | null;
   /**
    * The error that explains why a member has no report, if the member is unreachable ("silent") or denies access

@@ -91,7 +91,7 @@ export function ClusterPage(_: PageProps) {
             key={member.id}
             member={member}
             isLeader={member === leader && member.kind !== "silent"}
-            isAsked={member.id === report.askedId}
+            asked={members.find(({ id }) => id === report.askedId)}
             behind={entriesBehind(member, report, earlier)}
             onAction={action.ask}
           />

@@ -3,6 +3,7 @@
 import {
   fullnessOf,
   isObserverMember,
+  linkOf,
   medianOf,
   NEARLY_FULL,
   nameOf,
@@ -19,15 +20,15 @@ import { usageText } from "./usage.ts";
 interface MemberCardProps {
   readonly member: ReportedMember;
   readonly isLeader: boolean;
-  /** True if the browser loaded this console page from this member. */
-  readonly isAsked: boolean;
+  /** The member that serves this page; undefined if an observer outside the member list does. */
+  readonly asked: ReportedMember | undefined;
   /** The number of Raft log entries that the member has yet to apply; null if unknown. */
   readonly behind: number | null;
   readonly onAction: (action: Action) => void;
 }
 
-export function MemberCard({ member, isLeader, isAsked, behind, onAction }: MemberCardProps) {
-  const { report, clientUrls, kind, roundTripMs } = member;
+export function MemberCard({ member, isLeader, asked, behind, onAction }: MemberCardProps) {
+  const { report, clientUrls, kind } = member;
   const isSilent = kind === "silent";
   const isVoting = kind === "reported" && !member.isLearner;
   return (
@@ -42,7 +43,7 @@ export function MemberCard({ member, isLeader, isAsked, behind, onAction }: Memb
         {!isSilent && (
           <>
             <Fact name="Raft log">{behind === null ? "unknown" : <Progress behind={behind} />}</Fact>
-            <Fact name="Round trip">{isAsked ? "serves this page" : durationText(roundTripMs ?? 0)}</Fact>
+            <Latency member={member} asked={asked} />
           </>
         )}
         {report !== null && <Writes report={report} />}
@@ -91,6 +92,18 @@ function Role({ member, isLeader }: { member: ReportedMember; isLeader: boolean 
 function Progress({ behind }: { behind: number }) {
   if (behind === 0) return <>up to date</>;
   return <span class="badge warning">{countText(behind)} entries behind</span>;
+}
+
+/**
+ * Shows the round-trip time that the peer probes measured. An observer sends no probes, and a member needs three for a
+ * result. Without one, the card shows how long the status request took, which includes connecting and building the
+ * report.
+ */
+function Latency({ member, asked }: Pick<MemberCardProps, "member" | "asked">) {
+  if (member === asked) return <Fact name="Round trip">serves this page</Fact>;
+  const probedMs = asked && linkOf(asked, member)?.roundTripMs;
+  if (probedMs !== undefined) return <Fact name="Round trip">{durationText(probedMs)}</Fact>;
+  return member.roundTripMs === null ? null : <Fact name="Responds in">{durationText(member.roundTripMs)}</Fact>;
 }
 
 function Writes({ report: { writes } }: { report: SelfReport }) {

@@ -3,7 +3,8 @@ import { durationText } from "@quorate/platform/formats";
 import { type ClusterReport, type Link, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { type Finding, finding, isReachable, medianOf, namedReportsOf, ROLL } from "./finding.ts";
 
-function linkOf({ report }: ReportedMember, to: ReportedMember): Link | undefined {
+/** Returns the result of one member's probes of the member `to`. */
+export function linkOf({ report }: ReportedMember, to: ReportedMember): Link | undefined {
   return report?.links?.find(({ id }) => id === to.id);
 }
 
