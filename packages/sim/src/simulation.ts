@@ -16,6 +16,7 @@ import { ProcessEnded } from "./cluster/process.ts";
 import { createActors } from "./cluster-actors.ts";
 import { describeRunConfig } from "./engine/run-config.ts";
 import { formatRunSpec, type RunSpec } from "./engine/run-spec.ts";
+import { OPENING_MICROTASKS } from "./engine/simulated-time.ts";
 import { SimRun, type Step } from "./engine/simulation-run.ts";
 import type { TraceListener } from "./engine/trace.ts";
 import { Deployment } from "./lifecycle/deployment.ts";
@@ -41,11 +42,6 @@ const SERVES_WITHIN_MS = 60_000;
 const QUIESCES_WITHIN_MS = 60_000;
 /** The interval at which the actors are polled for pending conditions. */
 const POLL_EVERY_MS = 50;
-/**
- * The number of microtask rounds to run after a simulated event. Opening a member is asynchronous. This many rounds are
- * more than enough for that code to reach the point where it waits for the next event.
- */
-const OPENING_MICROTASKS = 50;
 /** This many events within one simulated millisecond are reported as an infinite loop. */
 const EVENTS_PER_MS_MAX = 20_000;
 

@@ -4,6 +4,12 @@
  */
 import { assert } from "@quorate/platform";
 
+/**
+ * The number of microtask rounds to run after a simulated event. Opening a member is asynchronous. This many rounds are
+ * more than enough for that code to reach the point where it waits for the next event.
+ */
+export const OPENING_MICROTASKS = 50;
+
 export interface SimEvent {
   readonly atMs: number;
   readonly number: number;
@@ -54,7 +60,7 @@ export class SimTime {
   /** Advances the clock to the next event and runs it. Returns false if the queue is empty. */
   step(): boolean {
     for (let event = this.#pop(); event !== undefined; event = this.#pop()) {
-      if (event.isCancelled || event.process?.isEnded === true) continue;
+      if (isDead(event)) continue;
       this.#nowMs = event.atMs;
       if (event.process?.isSuspended === true) {
         event.process.hold(event);
@@ -66,6 +72,11 @@ export class SimTime {
       return true;
     }
     return false;
+  }
+
+  /** Frees the events that will never run. Until they are due, they keep their whole process in memory. */
+  dropDeadEvents(): void {
+    for (const event of this.#events.splice(0)) if (!isDead(event)) this.#push(event);
   }
 
   /** Requests that microtasks run before the next event, so that promises can settle. */
@@ -108,6 +119,10 @@ export class SimTime {
     events[at] = last;
     return first;
   }
+}
+
+function isDead(event: SimEvent): boolean {
+  return event.isCancelled || event.process?.isEnded === true;
 }
 
 function isBefore(a: SimEvent, b: SimEvent): boolean {

@@ -59,9 +59,9 @@ export class SimRun {
 
   /**
    * Creates the shared state of a simulation run. After a simulated disaster, `before` is the state that belonged to
-   * the destroyed cluster; see {@link forNextCluster}.
+   * the destroyed cluster; see {@link forNextCluster}. By default the seed determines `config`.
    */
-  constructor(spec: RunSpec, listener: TraceListener | null, before: SimRun | null = null) {
+  constructor(spec: RunSpec, listener: TraceListener | null, before: SimRun | null = null, config?: RunConfig) {
     this.spec = spec;
     this.time = before?.time ?? new SimTime();
     this.verdict = before?.verdict ?? new Verdict();
@@ -70,7 +70,7 @@ export class SimRun {
     this.steps = before?.steps ?? [];
     this.#numbers = before === null ? new Map() : before.#numbers;
     this.prngs = before?.prngs ?? new PrngRegistry(spec.seed);
-    this.config = runConfigOf(this.prngs, spec.profile);
+    this.config = config ?? runConfigOf(this.prngs, spec.profile);
     this.trace = before?.trace ?? new Trace(this.time, listener);
     this.#only = spec.only && new Map([...spec.only].map(([actor, numbers]) => [actor, new Set(numbers)]));
     for (const { atMs, seed } of before === null ? spec.branches : [])

@@ -255,14 +255,7 @@ export class EqualState extends Checker<ClusterView> implements Actor {
   #compareHistory(node: SimNode): void {
     const { store } = node.member.state;
     const first = Math.max(FIRST_REVISION, store.compactRevision);
-    const own = new Map<number, KeyEvent[]>();
-    store.changesFrom(first, {
-      visit: (main, _sub, isTombstone, bytes, start, end) => {
-        if (!own.has(main)) own.set(main, []);
-        own.get(main)!.push(eventOf(isTombstone, bytes, start, end));
-        return true;
-      },
-    });
+    const own = historyOf(store, first);
     for (const { revision, events } of this.#ledger.changes()) {
       if (revision < first || revision > store.revision) continue;
       const found = own.get(revision) ?? [];
@@ -283,6 +276,19 @@ export const ALL_KEYS: Omit<Parameters<Store["range"]>[0], "revision"> = {
   rangeEnd: Uint8Array.of(0),
   serializable: true,
 };
+
+/** Reads the events of every revision from `first` on. */
+export function historyOf(store: Store, first: number): Map<number, KeyEvent[]> {
+  const history = new Map<number, KeyEvent[]>();
+  store.changesFrom(first, {
+    visit: (main, _sub, isTombstone, bytes, start, end) => {
+      if (!history.has(main)) history.set(main, []);
+      history.get(main)!.push(eventOf(isTombstone, bytes, start, end));
+      return true;
+    },
+  });
+  return history;
+}
 
 export function eventOf(isTombstone: boolean, bytes: Uint8Array, start: number, end: number): KeyEvent {
   const state = keyStateOf(KeyValue.decode(bytes, start, end));
