@@ -1,0 +1,1 @@
+export function notices(root: string, folders: Iterable<string>): string;

@@ -1,0 +1,9 @@
+/** Replaces node:fs for the commands, whose machine has no files. Members use the simulator's disks. */
+function missing(path: string): never {
+  throw Object.assign(new Error(`ENOENT: no such file or directory, open '${path}'`), {
+    code: "ENOENT",
+    syscall: "open",
+  });
+}
+
+export { missing as readdirSync, missing as readFileSync, missing as readlinkSync, missing as statSync };

@@ -1,0 +1,128 @@
+/** One run of the real `quorate ctl`, as a simulated process with its own client, timers and stdin. */
+import { Readable } from "node:stream";
+import type { ClientPlatform } from "@quorate/client/cluster";
+import { losslessText, type Timer } from "@quorate/platform";
+import { EXIT, runCommand } from "../../../packages/cli/src/command-line/command-tree.ts";
+import { flagUsages } from "../../../packages/cli/src/command-line/flags.ts";
+import { type CtlCommand, inSession } from "../../../packages/cli/src/ctl/command.ts";
+import { del, get, put } from "../../../packages/cli/src/ctl/commands/key-value.ts";
+import { lease } from "../../../packages/cli/src/ctl/commands/lease.ts";
+import { lock } from "../../../packages/cli/src/ctl/commands/lock-and-elect.ts";
+import { txn } from "../../../packages/cli/src/ctl/commands/txn.ts";
+import { watch } from "../../../packages/cli/src/ctl/commands/watch.ts";
+import { SHARED_FLAGS } from "../../../packages/cli/src/ctl/global-flags.ts";
+import { ctlFormatter } from "../../../packages/cli/src/ctl/help-and-errors.ts";
+import { latin1Bytes, wordsOf } from "../../../packages/cli/src/ctl/input-parsing.ts";
+import { type CommandIo, outputOf } from "../../../packages/cli/src/ctl/session.ts";
+import type { Cluster } from "../../../packages/sim/src/cluster/cluster.ts";
+import { SimProcess } from "../../../packages/sim/src/cluster/process.ts";
+import type { CommandContext } from "../node/current-command.ts";
+import type { Output } from "../protocol.ts";
+import type { ClientPorts } from "./client-ports.ts";
+import { endpointOf } from "./cluster-setup.ts";
+
+const PROGRAM = "quorate ctl";
+/** A pasted command may begin with the name of the program. */
+const PROGRAM_PREFIX = /^(etcdctl|quorate(\s+ctl)?)(\s+|$)/;
+
+const options: CtlCommand = {
+  name: "options",
+  summary: "Show the global command-line flags",
+  run: async (session) => session.printLine(flagUsages(SHARED_FLAGS)),
+};
+
+export type Print = (kind: Output["kind"], text: string) => void;
+
+export class CommandProcess extends SimProcess implements CommandContext {
+  readonly platform: ClientPlatform;
+  onInterrupt: (() => void) | null = null;
+  exitCode: number | null = null;
+  readonly #ports: ClientPorts;
+  readonly #print: Print;
+  /** Receives the next line of stdin, or null at its end. Null unless the command waits for input. */
+  #reader: ((line: string | null) => void) | null = null;
+
+  constructor({ sim, nodes }: Cluster, ports: ClientPorts, line: string, print: Print) {
+    const random = sim.prngs.get("commands");
+    const machine = { timing: sim.config.machine, clock: { rate: 1, wallAheadMs: 0 } };
+    super(sim.time, random, machine, () => sim.time.wantMicrotasks());
+    this.#ports = ports;
+    this.#print = print;
+    this.platform = { clock: this, timers: this, random, dial: (endpoint) => ports.dial(this, endpoint).asDuplex() };
+    const io = this.#ioOf(nodes.map(({ name }) => endpointOf(name)));
+    this.deliver(() =>
+      runLine(line, io).then(
+        (code) => this.exit(code),
+        (error) => this.fail(error),
+      ),
+    );
+  }
+
+  get isReading(): boolean {
+    return this.#reader !== null;
+  }
+
+  /** As in Node, a timer takes at least a millisecond, even if a flag has given a negative timeout. */
+  override after(delayMs: number, fire: () => void): Timer {
+    return super.after(Math.max(1, delayMs), fire);
+  }
+
+  /** Passes a line to stdin, or closes it. */
+  input(line: string | null): void {
+    const reader = this.#reader;
+    this.#reader = null;
+    if (line !== null) this.#print("stdin", line);
+    this.deliver(() => reader?.(line));
+  }
+
+  /** Sends SIGINT. A second one ends a command that handles the first. */
+  interrupt(): void {
+    this.#print("stdin", "^C");
+    this.deliver(this.onInterrupt ?? (() => this.exit(EXIT.interrupted)));
+    this.onInterrupt = null;
+  }
+
+  fail(error: unknown): void {
+    this.#print("stderr", `${error}\n`);
+    this.exit(EXIT.error);
+  }
+
+  exit(code: number): void {
+    this.exitCode ??= code;
+    this.end();
+    this.#ports.closeAllOf(this);
+  }
+
+  #ioOf(endpoints: readonly string[]): CommandIo {
+    return {
+      environment: {},
+      stdin: Object.assign(new Readable(), { [Symbol.asyncIterator]: () => this.#lines() }),
+      showsHints: true,
+      isInteractive: true,
+      progress: { columns: null, write() {} },
+      out: (bytes) => this.#print("stdout", new TextDecoder().decode(bytes)),
+      err: (text) => this.#print("stderr", text),
+      askPassword: async () => "",
+      localClusterFlags: async () => [`--endpoints=${endpoints.join()}`],
+    };
+  }
+
+  async *#lines(): AsyncGenerator<Buffer> {
+    for (;;) {
+      const line = await new Promise<string | null>((resolve) => {
+        this.#reader = resolve;
+      });
+      if (line === null) return;
+      yield Buffer.from(`${line}\n`);
+    }
+  }
+}
+
+async function runLine(line: string, io: CommandIo): Promise<number> {
+  const words = wordsOf(Buffer.from(line.replace(PROGRAM_PREFIX, "")).toString("latin1"));
+  const args = words.map((word) => losslessText(latin1Bytes(word)));
+  const commands = [put, get, del, watch, txn, lease, lock, options].map((each) => inSession(each, io));
+  const root = { name: "ctl", summary: "These commands have the syntax of etcdctl.", commands };
+  const formatter = ctlFormatter([{ title: "Commands", commands }], PROGRAM, SHARED_FLAGS, true);
+  return runCommand({ root, path: PROGRAM, globalFlags: SHARED_FLAGS, formatter }, args, outputOf(io));
+}

@@ -1,0 +1,62 @@
+/** Gives the members' own reports to the diagnosis of `quorate cluster status`. The faults stand in for its probes. */
+import { type Diagnosis, diagnose, type Link, type ReportedMember } from "@quorate/health";
+import { peerRequestsOf } from "@quorate/member/testing";
+import { idText, type Member } from "@quorate/membership";
+import { diagnoseStatus } from "../../../packages/cli/src/cluster/status/status-collector.ts";
+import { reportedMemberOf } from "../../../packages/server/src/diagnosis/cluster-report.ts";
+import type { Cluster } from "../../../packages/sim/src/cluster/cluster.ts";
+import type { SimNode } from "../../../packages/sim/src/cluster/node.ts";
+import type { MachineView, StatusView } from "../protocol.ts";
+import { endpointOf } from "./cluster-setup.ts";
+import type { Faults } from "./faults.ts";
+
+const PROBLEMS: Readonly<Record<MachineView["state"], string>> = {
+  running: "",
+  starting: "connection refused",
+  killed: "connection refused",
+  "no power": "EHOSTUNREACH",
+  paused: "no answer within the timeout",
+};
+
+export function statusOf(cluster: Cluster, faults: Faults): StatusView {
+  const { health, leadership, findings } = diagnosisOf(cluster, faults);
+  return {
+    health,
+    leadership,
+    findings: findings.map(({ severity, title, advice = "", clusterCommand }) => ({
+      severity,
+      title,
+      advice,
+      command: clusterCommand === undefined ? "" : `quorate cluster ${clusterCommand}`,
+    })),
+  };
+}
+
+function diagnosisOf(cluster: Cluster, faults: Faults): Diagnosis {
+  const { nodes } = cluster;
+  const nowMs = nodes[0]!.process.wallMs();
+  const problemOf = ({ name }: SimNode): string => PROBLEMS[faults.stateOf(name)];
+  const asked = nodes.find((node) => problemOf(node) === "");
+  if (asked === undefined) {
+    const unreachable = nodes.map((node) => ({ endpoint: endpointOf(node.name), problem: problemOf(node) }));
+    return diagnoseStatus({ report: null, unreachable, foreign: [], differing: [] }, nowMs);
+  }
+  const ask = (member: Member): ReportedMember => {
+    const node = nodes.find(({ id }) => id === member.id)!;
+    const message = problemOf(node);
+    if (message !== "") return reportedMemberOf(member, { kind: "unreachable", message }, null);
+    const report = peerRequestsOf(node.member, () => ({ links: linksOf(cluster, node) })).selfReport();
+    return reportedMemberOf(member, { kind: "reported", report }, null);
+  };
+  const { membership, store } = asked.member.state;
+  const members = membership
+    .members()
+    .map(ask)
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+  return diagnose({ askedId: idText(asked.id), revision: store.revision, members, alarms: [] }, nowMs);
+}
+
+function linksOf({ nodes, network }: Cluster, node: SimNode): Link[] {
+  const peers = nodes.filter((peer) => peer !== node);
+  return peers.map(({ id }) => ({ id: idText(id), isCut: !network.isConnected(node.id, id) }));
+}
