@@ -13,6 +13,8 @@ interface Manifest {
 
 export function* dependencies(repository: Repository): Generator<Finding> {
   for (const path of repository.endingIn("/package.json")) {
+    // The site is no workspace, so npm would fetch a `@quorate/` package that it declared.
+    if (path === "site/package.json") continue;
     const directory = path.slice(0, -"package.json".length);
     const text = repository.text(path) ?? "";
     const { dependencies, devDependencies, optionalDependencies }: Manifest = JSON.parse(text);

@@ -79,8 +79,17 @@ export function* names(repository: Repository): Generator<Finding> {
           yield findingAt(path, text, index, `add a row for the directory ${name} of ${directory}`);
       }
     }
+  }
+  yield* links(repository);
+}
+
+/** Checks only the links and their anchors. The site's build runs this too. */
+export function* links(repository: Repository): Generator<Finding> {
+  const pathIndex = new PathIndex(repository.paths);
+  for (const path of repository.endingIn(".md")) {
+    const text = repository.text(path) ?? "";
     for (const { index, 1: link = "", 2: heading } of text.matchAll(LINK)) {
-      const target = link === "" ? path : resolve(link);
+      const target = link === "" ? path : posix.join(posix.dirname(path), link);
       if (!pathIndex.has(target)) {
         yield findingAt(path, text, index, `there is no ${target}: correct the link`);
       } else if (heading !== undefined && target.endsWith(".md") && !anchorsOf(repository.text(target)).has(heading)) {

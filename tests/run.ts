@@ -2,8 +2,9 @@
  * `npm test`: runs the test files in parallel, and reports them as one run of Node's test runner.
  *
  *   node tests/run.ts             the unit tests, and end-to-end tests of the main features (selection.ts)
- *   node tests/run.ts --all       every test but those of --platforms
+ *   node tests/run.ts --all       every test but those of --platforms and --site
  *   node tests/run.ts --platforms the tests of a release's files (platforms/), one file at a time
+ *   node tests/run.ts --site      the tests of the site, which need its dependencies
  *   node tests/run.ts --rest      only the tests that --all adds
  *   node tests/run.ts --quick     only tests that start no other process
  *   node tests/run.ts FILE…       these files, by their paths from the repository root
@@ -74,10 +75,10 @@ const SKIP_WARM_UP = `
 
 const FLAG = { type: "boolean", default: false } as const;
 const { values: flags, positionals: named } = parseArgs({
-  options: { all: FLAG, rest: FLAG, platforms: FLAG, quick: FLAG, times: FLAG },
+  options: { all: FLAG, rest: FLAG, platforms: FLAG, site: FLAG, quick: FLAG, times: FLAG },
   allowPositionals: true,
 });
-const selection = (["platforms", "rest", "all"] as const).find((name) => flags[name]) ?? "main";
+const selection = (["platforms", "site", "rest", "all"] as const).find((name) => flags[name]) ?? "main";
 const paths = named.length > 0 ? named : testFiles(selection);
 const isOnPlatforms = paths.some((path) => matchesGlob(path, ON_PLATFORMS));
 const foregroundSlowdown = isOnPlatforms ? PLATFORMS_SLOWDOWN : 1;

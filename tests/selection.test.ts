@@ -3,9 +3,9 @@ import { existsSync, globSync } from "node:fs";
 import { test } from "node:test";
 import { MAIN_FEATURES, testFiles } from "./selection.ts";
 
-test("every test file of the repository is run by `npm test`, among the rest or on the platforms, and none twice", () => {
+test("every test file of the repository is run by `npm test`, among the rest, on the platforms or with the site, and none twice", () => {
   const files = globSync("**/*.test.ts", { exclude: ["**/node_modules/**"] });
-  assert.deepEqual([...testFiles("main"), ...testFiles("rest"), ...testFiles("platforms")].sort(), files.sort());
+  assert.deepEqual((["main", "rest", "platforms", "site"] as const).flatMap(testFiles).sort(), files.sort());
 });
 
 test("the files that stand for the main features exist", () => {

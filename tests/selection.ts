@@ -1,7 +1,8 @@
 /**
  * Selects the test files that `npm test` runs: the unit tests, and end-to-end tests of each main feature. They should
  * take five minutes on two cores. `npm run test:all` adds the rest, which includes any file in tests/ that is not
- * listed here. Those in tests/platforms/ are left to `npm run test:platforms`.
+ * listed here. Those in tests/platforms/ are left to `npm run test:platforms`, and the site's to
+ * `npm run test:site`.
  */
 import { globSync } from "node:fs";
 
@@ -41,7 +42,7 @@ export const MAIN_FEATURE_FILES: readonly string[] = Object.values(MAIN_FEATURES
 );
 
 /** "main": what `npm test` runs. "rest": what `npm run test:all` adds. "all": both. */
-export type Selection = "main" | "rest" | "all" | "platforms";
+export type Selection = "main" | "rest" | "all" | "platforms" | "site";
 
 /** Paths from the working directory, which is the repository's root. */
 export function testFiles(selection: Selection): string[] {
@@ -52,5 +53,6 @@ export function testFiles(selection: Selection): string[] {
   const platforms = globSync(ON_PLATFORMS);
   const elsewhere = [...MAIN_FEATURE_FILES, ...platforms];
   const rest = [...globSync(WITH_REAL_PROCESSES).filter((path) => !elsewhere.includes(path)), ...long];
-  return { main, rest, all: [...main, ...rest], platforms }[selection];
+  const site = globSync("site/**/*.test.ts", { exclude: ["site/node_modules"] });
+  return { main, rest, all: [...main, ...rest], platforms, site }[selection];
 }

@@ -1,0 +1,193 @@
+/** Builds the whole site once, with a sample page added, and reads it in a real browser under a path prefix. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { globSync, readFileSync, rmSync } from "node:fs";
+import { createServer, type Server } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import sirv from "sirv";
+import { Repository } from "../checks/repository.ts";
+import { type Page, withPage } from "../tests/console/browser.ts";
+import { without } from "../tests/harness/programs.ts";
+import { buildSite, OUTPUT } from "./build.ts";
+
+const BASE = "/some/prefix/";
+/** With this policy, the browser blocks a request to another host and reports it, which fails the test. */
+const POLICY = "default-src 'self' 'unsafe-inline' 'unsafe-eval' data: blob:";
+const HIDDEN_WORD = "xylophone";
+const SAMPLE = `# Sample
+
+## 1. etcd's \`--flag\`
+
+[This heading](#1-etcds---flag) has \`{{ .Values }}\` and {{ braces }} {.too}
+
+> [!WARNING]
+> This loses data.
+
+<!--
+~~~console
+$ echo ${HIDDEN_WORD}
+~~~
+-->
+
+~~~console
+$ first \\
+    --flag <file
+output
+$ second '$ {{ a }}'
+^C
+machine-2$ third
+OK
+~~~
+`;
+/** Searches in an emergency, and the guides that may answer them first. */
+const EMERGENCIES: Readonly<Record<string, RegExp>> = {
+  "quorum lost": /disaster-recovery/,
+  NOSPACE: /disk-space/,
+  restore: /backup-and-restore/,
+  "certificate expired": /expir/,
+};
+
+function repositoryWith(sample: string): Repository {
+  const repository = Repository.read(join(import.meta.dirname, ".."));
+  const texts = new Map(repository.paths.map((path) => [path, repository.text(path)!]));
+  texts.set("docs/sample.md", sample);
+  texts.set("docs/README.md", `${texts.get("docs/README.md")}\n[Sample](sample.md)\n`);
+  return new Repository(texts);
+}
+
+it("a broken link or anchor fails the build", async () => {
+  await assert.rejects(buildSite(repositoryWith("[a](gone.md)"), BASE), /sample.md:1: there is no docs\/gone.md/);
+  await assert.rejects(buildSite(repositoryWith("[a](README.md#gone)"), BASE), /sample.md:1: .* no heading #gone/);
+});
+
+describe("the site", () => {
+  const inBrowser = { skip: without("chromium") };
+  let server: Server | undefined;
+  let url: string;
+  before(async () => {
+    await buildSite(repositoryWith(SAMPLE), BASE);
+    const serve = sirv(OUTPUT);
+    server = createServer((request, response) => {
+      if (!request.url!.startsWith(BASE)) return void response.writeHead(404).end();
+      request.url = request.url!.slice(BASE.length - 1);
+      serve(request, response.setHeader("Content-Security-Policy", POLICY));
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${BASE}`;
+  });
+  after(() => {
+    server?.close();
+    // Nobody must deploy the sample page.
+    rmSync(OUTPUT, { recursive: true, force: true });
+  });
+
+  const until = (page: Page, condition: string): Promise<void> =>
+    page.until(condition, () => page.run(`!!(${condition})`));
+  async function open(page: Page, path: string): Promise<void> {
+    await page.open(url + path);
+    await until(page, "document.querySelector('#app').__vue_app__");
+  }
+
+  it("has no hidden comment in a page, the search index or the Markdown", () => {
+    for (const path of globSync("**/*.{html,js,md,txt}", { cwd: OUTPUT, exclude: ["source"] })) {
+      assert.ok(!readFileSync(join(OUTPUT, path), "utf8").includes(HIDDEN_WORD), path);
+    }
+  });
+
+  it("lists the Markdown of every page in llms.txt", async () => {
+    const index = await (await fetch(`${url}llms.txt`)).text();
+    const listed = new Set(index.match(/(?<=\]\()[^)]+/g));
+    const pages = globSync("**/*.md", { cwd: OUTPUT }).filter((path) => path !== "index.md");
+    assert.deepEqual(listed, new Set(pages.map((path) => BASE + path)));
+    for (const path of ["CHANGELOG.md", "bench/RESULTS.md", "docs/sample.md"]) assert.ok(listed.has(BASE + path), path);
+  });
+
+  it("leads from the front page through the sidebar to a guide, and to the client's types", inBrowser, () =>
+    withPage(async (page) => {
+      await open(page, "");
+      await page.click("Get started", "link");
+      await page.click("When something goes wrong", "button");
+      await page.click("Disaster recovery", "link");
+      await until(page, "document.title.startsWith('Disaster recovery')");
+      await page.click("Client API", "link");
+      await page.click("connect", "link");
+      await page.untilText(/connect\(.*\): Store/s);
+    }),
+  );
+
+  it("loads the playground from the front page and from the top navigation", inBrowser, () =>
+    withPage(async (page) => {
+      for (const link of ["Try it in your browser", "Playground"]) {
+        await open(page, "");
+        await page.click(link, "link");
+        await until(page, `location.pathname === "${BASE}playground/" && /playground/i.test(document.title)`);
+      }
+    }),
+  );
+
+  for (const [query, guide] of Object.entries(EMERGENCIES)) {
+    it(`finds a guide first for "${query}"`, inBrowser, () =>
+      withPage(async (page) => {
+        await open(page, "");
+        await page.click("Search", "button");
+        await page.type("Search", query);
+        await until(page, "document.querySelector('.result.selected')");
+        await page.press("Enter");
+        await until(page, "document.querySelector('.VPDoc')");
+        const found = await page.run<string>("location.href");
+        assert.ok(found.startsWith(`${url}docs/guides/`), found);
+        assert.match(found, guide);
+      }),
+    );
+  }
+
+  it("copies the commands of one machine, without prompts or output", inBrowser, () =>
+    withPage(async (page) => {
+      await open(page, "docs/sample.html");
+      await page.run("globalThis.copied = []; navigator.clipboard.writeText = async (text) => copied.push(text)");
+      await page.click("Copy the commands", "button");
+      await page.run("document.querySelectorAll('button.copy')[1].click()");
+      assert.deepEqual(await page.run("copied"), ["first \\\n    --flag <file\nsecond '$ {{ a }}'", "third"]);
+      await page.untilText("^C machine-2$ third OK");
+    }),
+  );
+
+  it("shows alerts and braces as GitHub does", inBrowser, () =>
+    withPage(async (page) => {
+      await open(page, "docs/sample.html");
+      await page.untilText("has {{ .Values }} and {{ braces }} {.too}");
+      assert.match(await page.run("document.querySelector('.warning').innerText"), /^WARNING\s+This loses data.$/);
+    }),
+  );
+
+  it("follows a dark system, with its diagrams, and can be switched to light", inBrowser, () =>
+    withPage(
+      async (page) => {
+        const filter = "getComputedStyle(document.querySelector('.vp-doc img')).filter";
+        await open(page, "bench/RESULTS.html");
+        await until(page, `${filter}.includes("invert")`);
+        await page.click("Switch to light theme", "button");
+        await until(page, `${filter} === "none"`);
+      },
+      { isDark: true },
+    ),
+  );
+
+  it("fits the manual's pages into the width of a phone", inBrowser, () =>
+    withPage(
+      async (page) => {
+        // The pages are rendered at build time, and load several times faster without their scripts.
+        await page.send("Emulation.setScriptExecutionDisabled", { value: true });
+        const tooWide: string[] = [];
+        for (const path of globSync(["*.html", "{docs,bench}/**/*.html", "api/**/Store.html"], { cwd: OUTPUT })) {
+          await page.open(url + path);
+          if (await page.run("document.documentElement.scrollWidth > 360")) tooWide.push(path);
+        }
+        assert.deepEqual(tooWide, []);
+      },
+      { width: 360, height: 740 },
+    ),
+  );
+});
