@@ -9,6 +9,10 @@ const STAYS =
 /** Matches flags that make such a command exit immediately. */
 const ENDS = /--(print-config|dry-run|help|version)\b/;
 
+/** Matches commands that ask for confirmation. Pages show them without `--yes`, so that a reader who pastes one is asked. */
+const ASKS =
+  /^(?!.*--(yes|dry-run))quorate (undelete|space free|cluster (rescue|restore|resize|replace|remove|certificates --(renew|rotate|drop)))/;
+
 /** Third-party programs that the pages run. Moving a member back to etcd needs 3.6 or newer. */
 const FOREIGN = ["age", "curl", "dig", "etcd 3.6", "etcdctl", "etcdutl", "openssl", "pgrep", "pkill"] as const;
 
@@ -20,9 +24,11 @@ export function withoutProgramsOf(steps: readonly Step[]): string | false {
 
 export async function take(step: Step, terminal: Terminal): Promise<void> {
   switch (step.kind) {
-    case "command":
-      if (STAYS.test(step.text) && !ENDS.test(step.text)) return terminal.start(step.text, step.output, step.machine);
-      return terminal.run(step.text, step.output, step.machine);
+    case "command": {
+      const text = ASKS.test(step.text) ? `${step.text} --yes` : step.text;
+      if (STAYS.test(text) && !ENDS.test(text)) return terminal.start(text, step.output, step.machine);
+      return terminal.run(text, step.output, step.machine);
+    }
     case "interrupt":
       return terminal.interrupt();
     case "program":
