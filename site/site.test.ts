@@ -47,6 +47,14 @@ const EMERGENCIES: Readonly<Record<string, RegExp>> = {
   NOSPACE: /disk-space/,
   restore: /backup-and-restore/,
   "certificate expired": /expir/,
+  "mvcc: database space exceeded": /disk-space/,
+  "etcdserver: no leader": /#no-leader/,
+  "etcdserver: request timed out": /#context-deadline-exceeded/,
+  "no space left on device": /#no-space-left/,
+  "cluster ID mismatch": /#cluster-id-mismatch/,
+  "apply request took too long": /#apply-request/,
+  "member has already been bootstrapped": /#member-has-already/,
+  "walpb: crc mismatch": /repair-corruption/,
 };
 
 function repositoryWith(sample: string): Repository {
