@@ -45,6 +45,16 @@ export async function buildSite(repository: Repository, base: string): Promise<v
   failOn(brokenLinksIn(OUTPUT, base));
 }
 
+/** Returns `--base` with a slash at each end. VitePress writes it into URLs as it is, so it must need no escaping. */
+export function baseOf(prefix: string): string {
+  if (/[^\w./~-]|(^|\/)\.\.?(\/|$)/.test(prefix)) {
+    throw new Error(
+      `--base is "${prefix}": give a path from the host's root in ASCII letters, digits and -._~, such as /quorate/`,
+    );
+  }
+  return posix.join("/", prefix, "/");
+}
+
 function sourceUrl(): string | null {
   if (PUBLICATION.repository === null) return null;
   const commit = execFileSync("git", ["rev-parse", "HEAD"], { cwd: ROOT, encoding: "utf8" }).trim();
@@ -65,6 +75,6 @@ function failOn(problems: readonly string[]): void {
 
 if (import.meta.main) {
   const { values } = parseArgs({ options: { base: { type: "string", default: "/" } } });
-  await buildSite(Repository.read(ROOT), posix.join("/", values.base, "/"));
+  await buildSite(Repository.read(ROOT), baseOf(values.base));
   console.log(`The site is in ${OUTPUT}. To view it: npm --prefix site run preview`);
 }

@@ -10,7 +10,7 @@ import sirv from "sirv";
 import { Repository } from "../checks/repository.ts";
 import { type Page, withPage } from "../tests/console/browser.ts";
 import { without } from "../tests/harness/programs.ts";
-import { buildSite, OUTPUT } from "./build.ts";
+import { baseOf, buildSite, OUTPUT } from "./build.ts";
 
 const BASE = "/some/prefix/";
 /** With this policy, the browser blocks a request to another host and reports it, which fails the test. */
@@ -68,6 +68,13 @@ function repositoryWith(sample: string): Repository {
 it("a broken link or anchor fails the build", async () => {
   await assert.rejects(buildSite(repositoryWith("[a](gone.md)"), BASE), /sample.md:1: there is no docs\/gone.md/);
   await assert.rejects(buildSite(repositoryWith("[a](README.md#gone)"), BASE), /sample.md:1: .* no heading #gone/);
+});
+
+it("the prefix gets its slashes, and must be a plain path from the host's root", () => {
+  assert.deepEqual(["", "/", "docs", "/a-b/v1.1//"].map(baseOf), ["/", "/", "/docs/", "/a-b/v1.1/"]);
+  for (const prefix of ["https://example.com/docs/", "./", "../docs", "my docs", "dócs", "a#b"]) {
+    assert.throws(() => baseOf(prefix), /give a path from the host's root/, prefix);
+  }
 });
 
 describe("the site", () => {
