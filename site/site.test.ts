@@ -169,6 +169,17 @@ describe("the site", () => {
     }),
   );
 
+  it("copies no prompt from a transcript that is not marked as one", inBrowser, () =>
+    withPage(async (page) => {
+      await open(page, "docs/guides/systemd.html");
+      await page.run("globalThis.copied = []; navigator.clipboard.writeText = async (text) => copied.push(text)");
+      await page.run("document.querySelectorAll('button.copy').forEach((button) => button.click())");
+      const copied = (await page.run<string[]>("copied")).join("\n");
+      assert.match(copied, /^sudo systemctl enable/m);
+      assert.doesNotMatch(copied, /machine-\d\$/);
+    }),
+  );
+
   it("shows alerts and braces as GitHub does", inBrowser, () =>
     withPage(async (page) => {
       await open(page, "docs/sample.html");

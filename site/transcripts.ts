@@ -1,4 +1,4 @@
-/** Renders `console` blocks so that a copy button copies only commands, without prompts or output. */
+/** Renders shell transcripts so that a copy button copies only commands, without prompts or output. */
 import type { MarkdownRenderer } from "vitepress";
 
 /** A prompt may name a machine: `machine-2$ `. */
@@ -27,7 +27,9 @@ export function transcripts(md: MarkdownRenderer): void {
   const fence = md.renderer.rules.fence!;
   md.renderer.rules.fence = (tokens, index, ...rest) => {
     const { info, content } = tokens[index]!;
-    return info.trim() === "console" ? byMachine(content).map(blockOf).join("") : fence(tokens, index, ...rest);
+    // A transcript has no language if tests/manual.test.ts cannot run it, as under systemd.
+    const isTranscript = info.trim() === "console" || PROMPT.test(content);
+    return isTranscript ? byMachine(content).map(blockOf).join("") : fence(tokens, index, ...rest);
   };
 }
 
