@@ -1,6 +1,7 @@
 /** Tests the worker's bundle in a real browser, in simulated time alone. */
 import assert from "node:assert/strict";
 import { before, describe, it } from "node:test";
+import type { Edit } from "../../packages/sim/mutants/mutant.ts";
 import { without } from "../../tests/harness/programs.ts";
 import { HISTORY_MAX, LINE_LENGTH_MAX, PAUSE_MS_MAX, RUNNING_COMMANDS_MAX } from "./limits.ts";
 import type { Frame, MachineAction, Request } from "./protocol.ts";
@@ -9,6 +10,13 @@ import { withWorker } from "./testing/worker-driver.ts";
 
 const IDLE_MINUTES = Number(process.env.PLAYGROUND_IDLE_MINUTES ?? 10);
 const RESTORE: Request = { kind: "restore all" };
+
+/** All members have this bug, so they agree with each other and with the revision ledger. */
+const TRUNCATES_VALUES: Edit = {
+  file: "mvcc/src/store/write-txn.ts",
+  find: "this.#put(key, keyStart, keyEnd, value, valueStart, valueEnd, lease, null);",
+  put: "this.#put(key, keyStart, keyEnd, value, valueStart, Math.min(valueEnd, valueStart + 3), lease, null);",
+};
 
 const fault = (action: MachineAction, name: string): Request => ({ kind: "machine", name, action });
 const findingsOf = ({ status }: Frame): string => status.findings.map(({ title }) => title).join("\n");
@@ -32,6 +40,30 @@ describe("the playground's worker", { skip: without("chromium") }, () => {
       assert.equal(await worker.enter("del b"), "1\n");
       assert.equal(await worker.enter("del b"), "0\n");
       assert.deepEqual(verdictOf(await worker.after(0)), [null, 4, 0]);
+    }));
+
+  it("counts a write that no member stores as it was requested", async () => {
+    const faulty = await servePlayground([TRUNCATES_VALUES]);
+    for (const lines of [["put b long"], ["txn", "", "put b long", "", ""]]) {
+      await withWorker(faulty.url, "members", async (worker) => {
+        await worker.enter("put a ok");
+        await worker.enter(...lines);
+        const { haltReason, acknowledgedCount, lostCount } = await worker.after(5000, { kind: "guide", step: 2 });
+        assert.deepEqual([acknowledgedCount, lostCount], [2, 1]);
+        assert.match(haltReason!, /nothing-lost/);
+      });
+    }
+  });
+
+  it("counts no loss for keys that were overwritten, deleted or expired", () =>
+    withWorker(url, "witness", async (worker) => {
+      const [, id] = /lease (\w+) granted/.exec(await worker.enter("lease grant 5"))!;
+      await worker.enter(`put ü 1 --lease ${id}`, "put b 1", "put c 1");
+      await worker.enter("put ü 2 --ignore-lease", "put b --ignore-value");
+      await worker.enter("txn", 'value("b") = "2"', "", "put x 1", "", "put e 1", "del b --prefix", "del c", "");
+      assert.equal(await worker.enter({ kind: "advance", byMs: 5000 }, 'del "" --from-key --prev-kv'), "1\ne\n1\n");
+      const frame = await worker.after(15_000, { kind: "guide", step: 3 });
+      assert.deepEqual([frame.guide.state, ...verdictOf(frame)], ["done", null, 8, 0]);
     }));
 
   it("runs watch, lease and lock side by side", () =>
