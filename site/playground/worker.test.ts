@@ -97,6 +97,24 @@ describe("the playground's worker", { skip: without("chromium") }, () => {
       assert.match((await worker.after(0, ...Array(HISTORY_MAX).fill(""))).haltReason!, /limit of/);
     }));
 
+  it("reads lines as people paste them", () =>
+    withWorker(url, "members", async (worker) => {
+      await worker.enter("put a “two words”", "put\u00a0b ‘it’s so’", 'put c "“kept” —too"', 'put d {"n":1}');
+      assert.equal(
+        await worker.enter("get “” —prefix --print-value-only"),
+        'two words\nit’s so\n“kept” —too\n{"n":1}\n',
+      );
+      assert.equal(JSON.parse(await worker.enter('$ ETCDCTL_API=3 etcdctl get a --write-out="json"')).count, 1);
+      assert.match(await worker.enter('put a "two words'), /quote is not closed/);
+    }));
+
+  it("suggests only the commands that it has", () =>
+    withWorker(url, "members", async (worker) => {
+      for (const line of ["member list", "quorate cluster status", "compact 2"]) {
+        assert.match(await worker.enter(line), /^Error: .*\nThe playground has only these commands: put, get, .*\n$/);
+      }
+    }));
+
   it("diagnoses each fault, ends a long pause, and catches up by a snapshot", () =>
     withWorker(url, "members", async (worker) => {
       assert.match(

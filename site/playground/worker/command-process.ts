@@ -1,7 +1,7 @@
 /** One run of the real `quorate ctl`, as a simulated process with its own client, timers and stdin. */
 import { Readable } from "node:stream";
 import type { ClientPlatform } from "@quorate/client/cluster";
-import { losslessText, type Timer } from "@quorate/platform";
+import type { Timer } from "@quorate/platform";
 import { EXIT, runCommand } from "../../../packages/cli/src/command-line/command-tree.ts";
 import { flagUsages } from "../../../packages/cli/src/command-line/flags.ts";
 import { type CtlCommand, inSession } from "../../../packages/cli/src/ctl/command.ts";
@@ -12,7 +12,6 @@ import { txn } from "../../../packages/cli/src/ctl/commands/txn.ts";
 import { watch } from "../../../packages/cli/src/ctl/commands/watch.ts";
 import { SHARED_FLAGS } from "../../../packages/cli/src/ctl/global-flags.ts";
 import { ctlFormatter } from "../../../packages/cli/src/ctl/help-and-errors.ts";
-import { latin1Bytes, wordsOf } from "../../../packages/cli/src/ctl/input-parsing.ts";
 import { type CommandIo, outputOf } from "../../../packages/cli/src/ctl/session.ts";
 import type { Cluster } from "../../../packages/sim/src/cluster/cluster.ts";
 import { SimProcess } from "../../../packages/sim/src/cluster/process.ts";
@@ -20,10 +19,9 @@ import type { CommandContext } from "../node/current-command.ts";
 import type { Output } from "../protocol.ts";
 import type { ClientPorts } from "./client-ports.ts";
 import { endpointOf } from "./cluster-setup.ts";
+import { argumentsOf } from "./typed-line.ts";
 
 const PROGRAM = "quorate ctl";
-/** A pasted command may begin with the name of the program. */
-const PROGRAM_PREFIX = /^(etcdctl|quorate(\s+ctl)?)(\s+|$)/;
 
 const options: CtlCommand = {
   name: "options",
@@ -119,10 +117,14 @@ export class CommandProcess extends SimProcess implements CommandContext {
 }
 
 async function runLine(line: string, io: CommandIo): Promise<number> {
-  const words = wordsOf(Buffer.from(line.replace(PROGRAM_PREFIX, "")).toString("latin1"));
-  const args = words.map((word) => losslessText(latin1Bytes(word)));
   const commands = [put, get, del, watch, txn, lease, lock, options].map((each) => inSession(each, io));
   const root = { name: "ctl", summary: "These commands have the syntax of etcdctl.", commands };
-  const formatter = ctlFormatter([{ title: "Commands", commands }], PROGRAM, SHARED_FLAGS, true);
-  return runCommand({ root, path: PROGRAM, globalFlags: SHARED_FLAGS, formatter }, args, outputOf(io));
+  const names = commands.map(({ name }) => name).join(", ");
+  const formatter = {
+    ...ctlFormatter([{ title: "Commands", commands }], PROGRAM, SHARED_FLAGS, true),
+    // The usual message suggests commands that the playground lacks.
+    unknownCommand: (word: string) =>
+      `Error: unknown command ${JSON.stringify(word)}\nThe playground has only these commands: ${names}, help.\n`,
+  };
+  return runCommand({ root, path: PROGRAM, globalFlags: SHARED_FLAGS, formatter }, argumentsOf(line), outputOf(io));
 }
