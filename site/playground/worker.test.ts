@@ -87,6 +87,8 @@ describe("the playground's worker", { skip: without("chromium") }, () => {
     withWorker(url, "members", async (worker) => {
       assert.match(await worker.enter("gte a"), /unknown command/);
       assert.match(await worker.enter('put a "\\q"'), /invalid syntax/);
+      assert.match(await worker.enter("lock a --ttl 99999999999999"), /too large lease TTL/);
+      assert.match(await worker.enter("put a b --lease 1"), /lease not found/);
       assert.match(await worker.enter("lock a echo"), /cannot run programs/);
       assert.match(await worker.enter("get a --cacert ca.pem"), /no such file/);
       assert.match(await worker.enter("get a --command-timeout=-1s"), /deadline exceeded/);

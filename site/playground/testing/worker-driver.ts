@@ -12,6 +12,8 @@ export function withWorker(
 ): Promise<void> {
   return withPage(async (page) => {
     await page.open(`${url}THIRD-PARTY-NOTICES.txt`);
+    // Not every browser has this function.
+    await page.run("delete Error.captureStackTrace");
     await page.run(`import("${url}worker.js").then(() => null)`);
     const worker = new WorkerDriver(page);
     await worker.send({ kind: "start", topology });

@@ -17,4 +17,6 @@ function serve(): void {
   });
 }
 
+// The client calls this function of V8, which older versions of Firefox and Safari lack.
+Error.captureStackTrace ??= () => {};
 serve();
