@@ -117,6 +117,17 @@ describe("the playground's page", { skip: without("chromium") }, () => {
       assert.equal(await page.run("getComputedStyle(document.body).colorScheme"), "dark");
     }));
 
+  it("returns the focus to the prompt when the input ends", () =>
+    withPage(async (page) => {
+      await open(page, served);
+      await page.type("Command", "put a");
+      await page.press("Enter");
+      await page.untilText("Stop put a");
+      await pressOn(page, "Ctrl-D");
+      await page.untilNoText("Stop put a");
+      assert.equal(await page.run("document.activeElement.id"), "line");
+    }));
+
   it("counts the write that an injected bug loses", () =>
     withPage(async (page) => {
       await open(page, await servePlayground([SKIPS_REPLAY]));

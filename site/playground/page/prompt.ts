@@ -56,7 +56,10 @@ function bindInput(input: HTMLInputElement, send: Send, running: () => readonly 
   let position = 0;
   // One character more lets the worker refuse a long line. Otherwise a truncated one would run.
   input.maxLength = LINE_LENGTH_MAX + 1;
-  byId("end-input").onclick = () => send({ kind: "end input" });
+  byId("end-input").onclick = () => {
+    send({ kind: "end input" });
+    input.focus();
+  };
   byId("form").onsubmit = (event) => {
     event.preventDefault();
     send({ kind: "line", text: input.value });
