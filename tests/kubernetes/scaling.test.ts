@@ -218,6 +218,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
       });
       const logOf = (name: string): string => kubernetes.kubelet.pod(name).container.process.log;
       await until("the new pods wait", () => lost.every((name) => logOf(name).includes("waits to become a member")));
+      await type(shown("kubectl exec quorate-2 -- quorate cluster rescue --dry-run"));
       await type(shown("kubectl exec quorate-2 -- quorate cluster rescue --yes"));
       assert.equal(await type(keys), before);
     }),
