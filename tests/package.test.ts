@@ -135,7 +135,8 @@ it("neither the package nor its dependencies have install scripts, over which pn
 it("every script that runs sources or a developer's tool installs them first, also on a fresh clone", () => {
   for (const [name, script] of Object.entries<string>(SETTINGS.scripts)) {
     if (!/^(node .*\.ts|biome|tsc)\b/.test(script)) continue;
-    assert.match(SETTINGS.scripts[`pre${name}`], /^node build\/install\.js( && node build\/build\.js)?$/, name);
+    const install = `node build/install.js${name.endsWith("site") ? " --site" : ""}`;
+    assert.ok([install, `${install} && node build/build.js`].includes(SETTINGS.scripts[`pre${name}`]), name);
   }
 });
 
