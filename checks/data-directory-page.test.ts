@@ -30,7 +30,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "size",
   "memory.stat", // In a cgroup.
   "quorate-dump-", // In the system's temporary directory.
-  "token", // Of a Kubernetes service account.
+  "token", // Kubernetes mounts this file for a service account.
 ]);
 
 function textOf(path: string): string {

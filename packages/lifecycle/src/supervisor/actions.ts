@@ -18,7 +18,7 @@ import type { Supersession } from "../disaster-recovery/lineage.ts";
  */
 export type RejoinCause = "cloned" | "damaged" | "superseded" | "removed";
 /**
- * Why an observer must start over with empty data. "diverged" means that its Raft log no longer matches its cluster's,
+ * The reason for an observer's resync. "diverged" means that its Raft log no longer matches its cluster's,
  * as after a restore.
  */
 export type ResyncCause = RejoinCause | "diverged";
