@@ -97,7 +97,7 @@ test("a command restarts killed members, and the cluster is not started twice", 
   const end = await inDirectory("start");
   assert.equal(end.code, 0, end.stderr);
   assert.match(end.stdout, /^m1 is ready on http:.*, pid \d+\nm3 is ready on .*\n$/);
-  assert.equal((await inDirectory("start", "m1")).stdout, `m1 is already running, pid ${up.pids("m1")[1]}\n`);
+  assert.equal((await inDirectory("start", "m1")).stdout, `m1 runs already, pid ${up.pids("m1")[1]}\n`);
   const stranger = await inDirectory("start", "m4");
   assert.deepEqual([stranger.code, /no member "m4"; its members are m1, m2, m3/.test(stranger.stderr)], [2, true]);
   assert.equal((await up.stop("SIGTERM")).code, 0);

@@ -216,7 +216,7 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
       const slot = slotsOf(this.#config).find((each) => each.name === name);
       const memberState = listed === null || slot === undefined ? undefined : listedAt(listed, slot);
       let member = this.members.find(({ config }) => config.name === name);
-      if (member?.hasExited === false) return { name, isDone: true, text: "is already running" };
+      if (member?.hasExited === false) return { name, isDone: true, text: "runs already" };
       const isFull = member === undefined && this.members.length === MEMBERS_MAX;
       if (!this.#isRunning() || memberState?.name !== "" || isFull) {
         return { name, isDone: false, text: "cannot start: the cluster is not waiting for it to join" };
@@ -348,7 +348,7 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
     const { name, pid } = member;
     if (this.#state !== "running") return { name, isDone: false, text: "cannot start: the cluster is stopping" };
     if (start === null && member.hasExited) return { name, isDone: false, text: this.#lostText(member) };
-    if (start === null) return { name, isDone: true, text: `is already running, pid ${pid}` };
+    if (start === null) return { name, isDone: true, text: `runs already, pid ${pid}` };
     const { running, needed, all, hasWitness } = this.#counts();
     if (running < needed) {
       const text = `is started, pid ${pid}, and waits for others: ${running} of ${all} run, ${needed} are needed`;

@@ -61,7 +61,7 @@ async function start(values: OptionValues, names: readonly string[]): Promise<nu
   const control = await requireSupervisor(directory);
   const asked = names.length > 0 ? names : await control.exitedMembers();
   if (asked.length > 0) return printOutcomes(await control.restartMembers(asked));
-  printLine("all members are already running");
+  printLine("all members run already");
   return 0;
 }
 
