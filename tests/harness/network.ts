@@ -216,6 +216,11 @@ export class NamespacedNetwork implements Network {
     );
   }
 
+  /** Makes connections from `from` to `to` fail at once with "no route to host", until {@link heal}. */
+  removeRoute(from: Host, to: Host): void {
+    ip("-n", namespaceOf(from), "route", "replace", "unreachable", to.address);
+  }
+
   /** Undoes one {@link cut}. */
   reconnect(from: Host, to: Host): void {
     ip("-n", namespaceOf(from), "neigh", "flush", "to", to.address, "dev", "eth0", "nud", "permanent");
@@ -247,6 +252,7 @@ export class NamespacedNetwork implements Network {
   heal(): void {
     for (const { namespace } of this.#hosts) {
       ip("-n", namespace, "neigh", "flush", "dev", "eth0", "nud", "permanent");
+      ip("-n", namespace, "route", "flush", "type", "unreachable");
       try {
         run("tc", ["-n", namespace, "qdisc", "del", "dev", "eth0", "root"]);
       } catch {

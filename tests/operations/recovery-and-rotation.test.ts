@@ -81,8 +81,10 @@ for (const recovery of ["rescue", "restore backup.db"]) {
     for (const each of old) machines.network.cutBothWays(survivor.host, each.host);
     await oldSide.untilWritten();
     await Promise.all(old.map((each) => each.kill()));
-    machines.network.heal();
+    for (const each of old) machines.network.removeRoute(survivor.host, each.host);
     const said = await survivor.run(`cluster ${recovery} --yes`);
+    // Healed any sooner, the network would deliver those writes, which the killed leader's kernel retransmits.
+    machines.network.heal();
     const [advice] = /cluster certificates --rotate-ca/.exec(said) ?? assert.fail(said);
     await survivor.run(`${advice} --yes`);
     // This precedes the return of the old members, so that no write which they acknowledge then counts as given up.

@@ -66,6 +66,12 @@ test("a rescue is refused while a running member has newer data, may have newer 
   for (const report of [null, { leader: null }]) assert.throws(planWith(report), /does not report its last log entry/);
 });
 
+test("a rescue asks to be repeated if the member here has received entries since its files were read", () => {
+  const running = [peer(1, { ...IDLE, lastEntry: { term: 4, index: 61 } })];
+  assert.throws(() => plan({ running }), /a at .* is the member here, .*: run the command again/);
+  assert.equal(plan({ running, copies: [copy(1n, 4, 61)] }).copy.lastEntry.index, 61);
+});
+
 test("a named backup is taken although newer data runs, and the plan says what it discards", () => {
   const backup = copy(9n, 1, 5, { roster: null });
   const planned = plan({ backup, running: [peer(2, { ...IDLE, leader: "2", revision: 70 })] });

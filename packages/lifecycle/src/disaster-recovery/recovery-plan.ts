@@ -68,7 +68,7 @@ export const NO_REPORT_ADVICE: string =
 export function planRecovery<Copy extends Candidate>(gathered: Gathered<Copy>): RecoveryPlan<Copy> {
   const { backup, copies, own, running, local = [] } = gathered;
   const copy = backup ?? rankCopies(copies)[0]!;
-  if (backup === null) rejectBetterMember(running, copy);
+  if (backup === null) rejectBetterMember(running, copy, own);
   // An observer in the member list rejects promotion to voter, so the new cluster would wait for it forever.
   const observerIds = running.flatMap(({ member, report }) => (report?.isObserver === true ? member.id : []));
   const isMember = ({ id }: OldMember): boolean => !observerIds.includes(id);
@@ -122,8 +122,11 @@ export function foreignCopyError(path: string, ownPath: string): RefusedError {
   );
 }
 
-/** Throws RefusedError if a running member follows a leader, or has or may have better data than `best`. */
-export function rejectBetterMember(running: readonly RunningPeer[], best: Candidate): void {
+/**
+ * Throws RefusedError if a running member follows a leader, or has or may have better data than `best`. `own` is the
+ * member on this machine.
+ */
+export function rejectBetterMember(running: readonly RunningPeer[], best: Candidate, own: OldMember): void {
   for (const peer of running) {
     const { member, url, report } = peer;
     const refusal = (text: string): RefusedError => new RefusedError(`${memberName(member)} at ${url} ${text}`);
@@ -132,6 +135,12 @@ export function rejectBetterMember(running: readonly RunningPeer[], best: Candid
     if (report.leader !== null)
       throw refusal("still follows a leader: if the others have failed just now, try again in a moment");
     const order = compareLogEnds(report.lastEntry, best.lastEntry);
+    // Entries can arrive even after their leader has exited, because its kernel retransmits them.
+    if (order > 0 && member.id === own.id) {
+      throw refusal(
+        "is the member here, and has newer data than this command has read: run the command again, and if that does not help, stop the member first",
+      );
+    }
     const advice = report.isObserver === true ? "give a copy of its data directory" : "run this command on its machine";
     if (order > 0) throw refusal(`runs, and has newer data than ${best.path}: ${advice}`);
     if (!best.loss || !hasIntactDatabase(peer)) continue;

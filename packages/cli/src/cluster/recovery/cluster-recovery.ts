@@ -127,7 +127,7 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
     if (now.length > 0 && hasMajority(voterStatesOf(old!, now)))
       throw new CommandFailure("most members run again, so nothing was changed");
     await rejectSecondRecovery(target, old);
-    rejectBetterMember(now, copy);
+    rejectBetterMember(now, copy, own);
     if (reading !== null && wasUsedBetween(reading, await witness!.read()))
       throw new CommandFailure(
         "a member has led the cluster with the witness since the plan was made, so nothing was changed",
