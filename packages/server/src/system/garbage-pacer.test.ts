@@ -105,6 +105,25 @@ test("the heap may triple only under sustained load, and with ample memory", () 
   assert.ok(!heap.mayGrow);
 });
 
+test("a modest load counts as sustained although V8's own collections preempt the pacer's", () => {
+  const heap = new FakeHeap();
+  const pacer = new GarbagePacer(heap, 16_384 * MIB);
+  const load = (durationMs: number): boolean => {
+    for (let ms = 0; ms < durationMs; ms += pacer.check()) {
+      heap.youngBytes += MIB / 4;
+      if (heap.youngBytes > 3 * MIB) heap.collectAll();
+    }
+    return heap.mayGrow;
+  };
+  assert.deepEqual([load(1000), load(2000), heap.youngCollections], [false, true, 0]);
+  for (let i = 0; i < 20; i++) pacer.check();
+  assert.ok(!load(1000));
+});
+
+test("a full collection waits until it frees 12 MiB of buffers", () => {
+  assert.ok(new FakeHeap().run(0.25).fullCollections <= 250 / 12);
+});
+
 test("ten seconds after a busy period, its garbage is collected and trimmed once, although a few writes continue", () => {
   const heap = heapWith({ busy: 0.9 });
   const pacer = new GarbagePacer(heap, 16_384 * MIB);

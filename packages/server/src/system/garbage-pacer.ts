@@ -59,8 +59,12 @@ const FULL_INTERVAL_MS = 10_000;
 const BUSY_SHARE_MAX = 0.5;
 /** The number of full collections at the beginning of a busy period. They keep a short burst from raising the peak. */
 const BURST_COLLECTIONS = 3;
-/** Load has outlasted a burst after this many young collections without a quiet period. */
+/**
+ * Load has outlasted a burst after this many young collections, or this long, without a quiet period. Under a modest
+ * load, V8's own full collections can be so frequent that no young one becomes due.
+ */
 const SUSTAINED_COLLECTIONS = 16;
+const SUSTAINED_MS = 2000;
 /** Free pages are trimmed after this many young collections in a row with time to spare. */
 const TRIM_EVERY_COLLECTIONS = 3;
 /** Memory is short when old buffers have grown by this share of the memory limit. A heap of that size may not triple. */
@@ -95,8 +99,9 @@ export class GarbagePacer {
   #isGrowthAllowed = false;
   /** The number of young collections in a row before which the event loop had time to spare. */
   #spareCollections = 0;
-  /** The number of young collections since the heap was last quiet. */
+  /** The number of young collections, and the time, since the heap was last quiet. */
   #activeCollections = 0;
+  #activeMs = 0;
   /** The number of full collections since the event loop last had time to spare. */
   #busyFullCollections = 0;
   /** The time since the last young collection of a busy event loop; null if its garbage has been released. */
@@ -130,7 +135,9 @@ export class GarbagePacer {
     this.#lastTotalBytes = totalBytes;
     const isActive = this.#quietChecks < QUIET_CHECKS;
     if (!isActive) this.#activeCollections = 0;
-    const mayGrow = this.#activeCollections >= SUSTAINED_COLLECTIONS && totalBytes < this.#limitBytes * LIMIT_SHARE;
+    this.#activeMs = isActive ? this.#activeMs + ACTIVE_INTERVAL_MS : 0;
+    const isSustained = this.#activeCollections >= SUSTAINED_COLLECTIONS || this.#activeMs >= SUSTAINED_MS;
+    const mayGrow = isSustained && totalBytes < this.#limitBytes * LIMIT_SHARE;
     if (mayGrow !== this.#isGrowthAllowed) this.#heap.allowGrowth(mayGrow);
     this.#isGrowthAllowed = mayGrow;
     const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
