@@ -101,11 +101,6 @@ const MEMBERS = 2;
 const SEGMENT_BYTES = 1024 * 1024;
 const KEYS = 100;
 const ROUNDS_PER_HEARTBEAT = 50;
-/**
- * Leadership changes hands after this many rounds. V8 discards a function's optimized code when the function takes a
- * path for the first time, which would otherwise happen during the first real election (bench/cluster-failover.ts).
- */
-const ROUNDS_PER_TERM = 10;
 const HEARTBEAT_MS = 100;
 /** The maximum number of in-memory event-loop turns to wait for a warm-up member to open, far above what is needed. */
 const OPENING_STEPS_MAX = 1000;
@@ -130,17 +125,15 @@ const Path = {
  *   MemoryClient ──▶ RpcServer ──▶ services ──▶ Member ──┬─▶ Wal ──▶ MemoryDisk
  *                                                │  ▲    └─▶ Backend ──▶ MemoryStorage
  *                                                ▼  │
- *                                          the other Member
+ *                                          a follower Member
  *
- * The two members take turns as leader. The cluster has its own clock, random numbers, metrics and logger, and shares
- * only code with the real member.
+ * It has its own clock, random numbers, metrics and logger, and shares only code with the real member.
  */
 class WarmUpCluster {
   /** The number of calls made so far. */
   calls = 0;
   readonly #platform: MemoryPlatform;
   readonly #client: MemoryClient;
-  readonly #members: readonly Member[];
   readonly #rpc: RpcServer;
   #rounds = 0;
 
@@ -154,12 +147,11 @@ class WarmUpCluster {
     const leader = (): MemoryMember | undefined => actors.find(({ member }) => member.consensus.isLeader);
     for (let i = 0; i < ELECTION_HEARTBEATS_MAX && leader() === undefined; i++) platform.pass(HEARTBEAT_MS);
     const { rpc } = leader()!;
-    return new WarmUpCluster(platform, actors, rpc, await MemoryClient.connect(rpc));
+    return new WarmUpCluster(platform, rpc, await MemoryClient.connect(rpc));
   }
 
-  private constructor(platform: MemoryPlatform, actors: readonly MemoryMember[], rpc: RpcServer, client: MemoryClient) {
+  private constructor(platform: MemoryPlatform, rpc: RpcServer, client: MemoryClient) {
     this.#platform = platform;
-    this.#members = actors.map(({ member }) => member);
     this.#rpc = rpc;
     this.#client = client;
     client.open(Path.watch, WatchRequest.encode({ createRequest: { key: key(0), rangeEnd: key(KEYS) } }));
@@ -175,15 +167,6 @@ class WarmUpCluster {
     this.#call(Path.txn, createOf(name));
     this.#call(Path.txn, createOf(Buffer.from(`new/${n}`)));
     if (n % ROUNDS_PER_HEARTBEAT === 0) this.#platform.pass(HEARTBEAT_MS);
-    if (n % ROUNDS_PER_TERM === 0) this.#transferLeadership();
-  }
-
-  #transferLeadership(): void {
-    const leader = this.#members.find(({ consensus }) => consensus.isLeader)!;
-    const follower = this.#members.find((member) => member !== leader)!;
-    leader.consensus.transferLeadership(follower.id);
-    this.#platform.turn();
-    assert(follower.consensus.isLeader, "a leadership transfer in memory completes at once");
   }
 
   end(): void {
