@@ -160,18 +160,3 @@ test("revision metadata is read back, and a decoder that does not know the field
   view.decode(plain, 0, plain.length);
   assert.deepEqual([view.timeMs, view.addressEnd - view.addressStart], [0, 0]);
 });
-
-test("entries of any size stay intact, and keep no memory of Node's buffer pool allocated", () => {
-  const operations = Array.from({ length: 200 }, (_, i) => Buffer.alloc((i * i * 7) % 70_000, i));
-  const pooled = new Set();
-  const entries = operations.map((operation) => {
-    pooled.add(Buffer.allocUnsafe(100).buffer);
-    return encodeRaftRequest(1, 1, Buffer.alloc(0), 0, RaftOp.Put, operation, 0, operation.length);
-  });
-  const view = new RaftRequestView();
-  for (const [i, entry] of entries.entries()) {
-    assert.ok(!pooled.has(entry.buffer));
-    view.decode(entry, 0, entry.length);
-    assert.deepEqual(view.buffer.subarray(view.start, view.end), operations[i]);
-  }
-});

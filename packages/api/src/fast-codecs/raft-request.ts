@@ -109,29 +109,10 @@ export function raftRequestSize(
   );
 }
 
-const SLAB_BYTES = 64 * 1024;
-let slab: Buffer = NO_BYTES;
-let slabUsedBytes = 0;
-
-/**
- * Like `Buffer.allocUnsafe`, but from slabs that hold nothing but entries. An entry stays in the Raft log for seconds. In
- * Node's pool it would keep its short-lived neighbors allocated until a full garbage collection, which would then be due
- * almost twice as often (bench/control-plane.ts).
- */
-function allocateEntry(sizeBytes: number): Buffer {
-  if (sizeBytes >= SLAB_BYTES / 2) return Buffer.allocUnsafeSlow(sizeBytes);
-  if (slabUsedBytes + sizeBytes > slab.length) {
-    slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
-    slabUsedBytes = 0;
-  }
-  slabUsedBytes += sizeBytes;
-  return slab.subarray(slabUsedBytes - sizeBytes, slabUsedBytes);
-}
-
 /**
  * Encodes a Raft entry's data into a new buffer of exactly the required size, copying `operation[start, end)`.
  * `username` is UTF-8, and empty for an anonymous caller. If `timeMs` (an integer) is above 0, the entry also records
- * that time and the client's `address`, of at most {@link ADDRESS_BYTES_MAX} bytes.
+ * that time and the client's `address`, of at most {@link ADDRESS_BYTES_MAX} bytes. `memory` provides the buffer.
  *
  * Hot path: see "encode InternalRaftRequest" in bench/codec.ts.
  */
@@ -146,12 +127,13 @@ export function encodeRaftRequest(
   end: number,
   timeMs = 0,
   address: Uint8Array = NO_BYTES,
+  memory: { allocUnsafe(sizeBytes: number): Buffer } = Buffer,
 ): Uint8Array {
   assert(idHigh > 0 || idLow > 0, "a request has an id");
   const stampBytes = timeMs > 0 ? varintSize(HEADER_STAMP) + 1 + TIME_BYTES + address.length : 0;
   const header = headerSize(idHigh, idLow, username.length, authRevision) + stampBytes;
   const length = end - start;
-  const out = allocateEntry(
+  const out = memory.allocUnsafe(
     varintSize(HEADER) + varintSize(header) + header + varintSize(op << 3) + varintSize(length) + length,
   );
   let at = 0;

@@ -42,6 +42,7 @@ import type { MemberOptions } from "../member-options.ts";
 import type { QueueLimits } from "../queue-limits.ts";
 import type { ApplyResult } from "../state-machine/apply-result.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
+import { EntrySlabs } from "./entry-slabs.ts";
 import { PendingProposal, PendingProposals, type ProposalHandler, ProposalLimiter } from "./pending-proposals.ts";
 
 export interface ProposalsDeps {
@@ -80,6 +81,7 @@ export class Proposals {
    */
   readonly #limitBytes: number;
   readonly #pending = new PendingProposals();
+  readonly #slabs = new EntrySlabs();
   readonly #limiter: ProposalLimiter;
   /** Pending membership changes by request ID. They stay pending for as long as their callers wait. */
   readonly #changes = new Map<number, PendingProposal>();
@@ -151,7 +153,19 @@ export class Proposals {
     const isStamped = mayMakeRevision(op) && entryBytes + STAMP_BYTES_MAX <= ENTRY_BYTES;
     const timeMs = isStamped ? Math.floor(this.#options.clock.wallMs()) : 0;
     const address = isStamped && call !== null ? addressOf(call).bytes : NO_BYTES;
-    pending.data = encodeRaftRequest(ids.high, idLow, username, authRevision, op, bytes, start, end, timeMs, address);
+    pending.data = encodeRaftRequest(
+      ids.high,
+      idLow,
+      username,
+      authRevision,
+      op,
+      bytes,
+      start,
+      end,
+      timeMs,
+      address,
+      this.#slabs,
+    );
     if (op > RaftOp.Authenticate) pending.data = this.#readableByEtcd34(pending.data, op, bytes.subarray(start, end));
     this.#pending.add(pending);
     consensus.propose(pending);

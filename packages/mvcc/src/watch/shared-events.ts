@@ -120,7 +120,7 @@ function cut(parts: readonly Uint8Array[], start: number, end: number): Uint8Arr
 
 /**
  * Gives a large event its own memory. Node frees a slab of its buffer pool only when all buffers in it are garbage. So a
- * pooled event would keep 64 KiB alive until a slow client has read it, and a Raft entry in the slab would keep the event.
+ * pooled event would keep 64 KiB alive until a slow client has read it.
  */
 function allocate(sizeBytes: number): Buffer {
   return sizeBytes < OWN_MEMORY_BYTES ? Buffer.allocUnsafe(sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes);
