@@ -137,9 +137,7 @@ export function rejectBetterMember(running: readonly RunningPeer[], best: Candid
     const order = compareLogEnds(report.lastEntry, best.lastEntry);
     // Entries can arrive even after their leader has exited, because its kernel retransmits them.
     if (order > 0 && member.id === own.id) {
-      throw refusal(
-        "is the member here, and has newer data than this command has read: run the command again, and if that does not help, stop the member first",
-      );
+      throw refusal("is the member here, and has newer data than this command has read: run the command again");
     }
     const advice = report.isObserver === true ? "give a copy of its data directory" : "run this command on its machine";
     if (order > 0) throw refusal(`runs, and has newer data than ${best.path}: ${advice}`);

@@ -55,7 +55,12 @@ export async function readCopies(context: RecoveryContext, named: readonly strin
       }
       printLine(`${path ?? dataDirectory} is left out, because it cannot be read: ${(cause as Error).message}`);
       if (path !== undefined) unreadPaths.push(path);
-      else if (isRunning) printLine("To salvage it, stop its member and run this command again.");
+      else if (isRunning) {
+        printLine("To salvage it, stop its member and run this command again.");
+        printLine(
+          "Before you stop it, save its keys with a serializable read: it may hold data that its files have lost.",
+        );
+      }
     }
   }
   const copies = [...intact, ...(await salvageAndReport(context, corrupt, intact, unreadPaths))];
