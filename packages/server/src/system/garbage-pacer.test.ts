@@ -121,7 +121,8 @@ test("a modest load counts as sustained although V8's own collections preempt th
 });
 
 test("a full collection waits until it frees 12 MiB of buffers", () => {
-  assert.ok(heapWith({ objectBytes: MIB, liveBytes: 40 * MIB }).run(0.25).fullCollections <= 250 / 12);
+  const { fullCollections } = heapWith({ objectBytes: MIB, liveBytes: 40 * MIB }).run(0.25);
+  assert.ok(fullCollections >= 250 / 16 && fullCollections <= 250 / 12);
 });
 
 test("ten seconds after a busy period, its garbage is collected and trimmed once, although a few writes continue", () => {
