@@ -263,6 +263,9 @@ test("nothing starts from the remains of a member that has not written its files
     whilePaused([member!], `${limitFiles("1000000")} && rm data/member/wal/*.wal`);
     await untilWaiting(1);
     assert.ok(await DirectoryLock.isHeld(join(member!.directory, "data/member")));
+    const rescue = await runQuorate(["cluster", "rescue", `--data-dir=${join(member!.directory, "data")}`, "--yes"]);
+    assert.equal(rescue.code, 1);
+    assert.match(rescue.stdout, /Before you stop it, .* keep it running\.\nTo salvage it/);
     await untilWrittenBack([member!], () => shell(member!, limitFiles("unlimited")));
     await member!.untilHealthy();
 

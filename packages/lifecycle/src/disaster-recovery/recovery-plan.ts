@@ -60,8 +60,14 @@ export interface RecoveryPlan<Copy extends Candidate> extends NewClusterOptions 
   readonly losses: readonly string[];
 }
 
+/** Accompanies the advice to stop a member whose files may be corrupt or deleted. */
+export const BEFORE_STOP_WARNING: string =
+  "A running member may hold data that its files have lost. Before you stop it, save the keys that a serializable read " +
+  "still returns, and check that its log does not ask you to keep it running";
+
 export const NO_REPORT_ADVICE: string =
-  "stop it, and give a copy of its data directory. If it is a member of this release with certificates of your own, " +
+  "stop it, and give a copy of its data directory, unless its log asks you to keep it running. " +
+  "If it is a member of this release with certificates of your own, " +
   "--cacert, --cert and --key with a member's credentials let this command query it";
 
 /** Throws RefusedError if the copies are of different clusters, or a running member may have better data. */

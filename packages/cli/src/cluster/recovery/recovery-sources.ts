@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { type CallingObserver, compareLogEnds, type SeenObserver, type SelfReport, shortened } from "@quorate/health";
+import { BEFORE_STOP_WARNING } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { backupOf } from "@quorate/server/backups";
 import type { CachedMemberList, Copy, CorruptDirectory } from "@quorate/server/recovery";
 import { saveSnapshot } from "../../ctl/commands/snapshot.ts";
@@ -56,10 +57,8 @@ export async function readCopies(context: RecoveryContext, named: readonly strin
       printLine(`${path ?? dataDirectory} is left out, because it cannot be read: ${(cause as Error).message}`);
       if (path !== undefined) unreadPaths.push(path);
       else if (isRunning) {
+        printLine(`${BEFORE_STOP_WARNING}.`);
         printLine("To salvage it, stop its member and run this command again.");
-        printLine(
-          "Before you stop it, save its keys with a serializable read: it may hold data that its files have lost.",
-        );
       }
     }
   }

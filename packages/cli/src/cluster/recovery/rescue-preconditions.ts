@@ -1,7 +1,7 @@
 /** Checks that a rescue is needed at all: it changes nothing if the old cluster works, or only has to be started. */
 import { resolve } from "node:path";
 import { hasMajority, quorumText, UNCHECKED_WITNESS, type VoterState } from "@quorate/health";
-import { memberName, removedIdsOf } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
+import { BEFORE_STOP_WARNING, memberName, removedIdsOf } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { isElectableWithWitness, type WitnessReading } from "@quorate/lifecycle/disaster-recovery/witness-loss";
 import type { Member } from "@quorate/membership";
 import type { CachedMemberList, Copy, OldWitnessAccess, RunningPeer } from "@quorate/server/recovery";
@@ -71,7 +71,7 @@ export async function hasLeaderStill(
       if (running.every(({ report }) => report?.damage !== undefined)) {
         const stop = running.length === 1 ? "stop the member" : "stop the members";
         throw new CommandFailure(
-          `the cluster runs, but has no intact database: to salvage the one here, ${stop} and run this command again`,
+          `the cluster runs, but has no intact database: to salvage the one here, ${stop} and run this command again. ${BEFORE_STOP_WARNING}`,
         );
       }
       // A machine that was reinstalled with etcd's flags has its old IDs, but leads a cluster without this member.
