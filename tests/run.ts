@@ -42,8 +42,8 @@ const LONG =
 const COMPUTING: readonly string[] = ["sim", "member", "mvcc", "wal", "raft"];
 /** A test file that runs in the background although it starts processes. */
 const COMPUTING_APART = "packages/sim/mutants/commands.test.ts";
-/** How many times longer the time limits are in the background. */
-const BACKGROUND_SLOWDOWN = 3;
+/** How many times longer the time limits are in the background, where a file may have to wait for all the others. */
+const BACKGROUND_SLOWDOWN = 4;
 /** The same for the platform tests, which build releases and start virtual machines. */
 const PLATFORMS_SLOWDOWN = 6;
 
