@@ -56,3 +56,6 @@ export function testFiles(selection: Selection): string[] {
   const site = globSync("site/**/*.test.ts", { exclude: ["site/node_modules"] });
   return { main, rest, all: [...main, ...rest], platforms, site }[selection];
 }
+
+/** The tests whose members run the JIT warm-up, as they do by default. */
+export const WITH_WARM_UP: readonly string[] = ["packages/**", "tests/platforms/**", "tests/{etcd3,embedding}.test.ts"];
