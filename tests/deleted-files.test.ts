@@ -10,7 +10,7 @@ import { DirectoryLock } from "../packages/server/src/system/directory-lock.ts";
 import { type Cluster, type ClusterMember, SharedCluster, withCluster, withoutMounts } from "./harness/cluster.ts";
 import { MAIN, NODE, runQuorate, sleep, until } from "./harness/processes.ts";
 import { throughElections } from "./harness/rpc.ts";
-import { LAST_RELEASE, release, withoutReleases } from "./upgrades/release-builder.ts";
+import { RELEASE_1_0_0, release, withoutReleases } from "./upgrades/release-builder.ts";
 
 const NOTICED = /a file in use was deleted, moved or replaced/g;
 const WRITTEN_BACK = /the member's files are written back/g;
@@ -279,7 +279,7 @@ test("nothing starts from the remains of a member that has not written its files
 test(
   "deleted lock files let in neither a second member nor a tool, of this or the last release",
   {
-    skip: withoutReleases(LAST_RELEASE),
+    skip: withoutReleases(RELEASE_1_0_0),
   },
   () =>
     single.with(async ({ members: [member] }) => {
@@ -301,7 +301,7 @@ test(
       );
       member!.resume();
       await until("the lock files are back", () => existsSync(`${data}/member/wal/lock.999999999999999`));
-      assertRefused(release(LAST_RELEASE));
+      assertRefused(release(RELEASE_1_0_0));
       await member!.calls.put("still", "served");
     }),
 );

@@ -132,7 +132,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     3,
     [0, 1, 2],
     async () => {
-      await type(`${shown(`helm install quorate ${CHART} --set image=registry.example.com/quorate:1.1.0`)} ${QUICK}`);
+      await type(`${shown(`helm install quorate ${CHART} --set image=registry.example.com/quorate:1.2.0`)} ${QUICK}`);
       await kubernetes.untilSettled("quorate");
       assert.match(await type(shown("kubectl exec quorate-0 -- quorate cluster status")), /3 voting members/);
       await type(shown("kubectl exec quorate-0 -- quorate cluster client app --out - > app.pem"));

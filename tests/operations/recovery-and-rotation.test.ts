@@ -8,7 +8,7 @@ import { CROSS_CERTIFICATES_MAX } from "../../packages/lifecycle/src/pki/ca-trus
 import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { NODE, until } from "../harness/processes.ts";
-import { LAST_RELEASE, release } from "../upgrades/release-builder.ts";
+import { RELEASE_1_0_0, release } from "../upgrades/release-builder.ts";
 import { type Machine, Machines, untilHealthy, type Writer } from "./simulated-machines.ts";
 
 const READY = /ready to serve client requests/;
@@ -114,7 +114,7 @@ scenario(
     const newSide = await writerAt(machines, [survivor], file);
     for (let count = 0; count < 2; count++) await survivor.run("cluster certificates --rotate-ca --yes");
 
-    old[0].server = [NODE, release(LAST_RELEASE), "serve"];
+    old[0].server = [NODE, release(RELEASE_1_0_0), "serve"];
     for (const each of old) each.serve();
     for (const each of old) assert.match(await each.untilExited(), /the cluster was rescued at/);
     for (const path of ["/members", "/members/report", "/members/database", "/members/authority"])

@@ -13,14 +13,14 @@ import { without } from "../harness/programs.ts";
 import { stepsOf } from "../manual/page.ts";
 import { take, withoutProgramsOf } from "../manual/steps.ts";
 import { Checkout, Terminal, withoutOwnMachines } from "../manual/terminal.ts";
-import { extract, FIRST_RELEASE, LAST_RELEASE, withoutReleases } from "./release-builder.ts";
+import { extract, FIRST_RELEASE, LAST_RELEASE, RELEASE_1_0_0, withoutReleases } from "./release-builder.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 /** The earlier build of 0.1.0 whose `LeaseState` has no "closed". */
 const FIRST_CLIENT = "3edacfa7";
 /** The earlier build of 1.0.0. */
 const FIRST_OF_1_0 = "f942494b";
-const RELEASES = [LAST_RELEASE, FIRST_OF_1_0, FIRST_RELEASE, FIRST_CLIENT];
+const RELEASES = [LAST_RELEASE, RELEASE_1_0_0, FIRST_OF_1_0, FIRST_RELEASE, FIRST_CLIENT];
 
 /** Type tests: a file of the client's own, and a program that a test has as a constant. */
 const TXN_TYPES = "packages/client/src/txn/txn.test.ts";

@@ -7,9 +7,8 @@ import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { NODE, until } from "../harness/processes.ts";
 import { type Machine, Machines, untilHealthy, Writer } from "../operations/simulated-machines.ts";
-import { release, withoutReleases } from "./release-builder.ts";
+import { RELEASE_1_0_0, release, withoutReleases } from "./release-builder.ts";
 
-const RELEASE_1_0_0 = "c7e63da5";
 const READY = /ready to serve client requests/;
 const WARNING = /CA rotation that only they had stored/;
 /** The survivor takes part in the rotation, under the ID that it keeps. */

@@ -20,7 +20,7 @@ import { sameHash, verify } from "../faults/verify.ts";
 import { type Cluster, type ClusterMember, type Program, SharedCluster, THIS_PROGRAM } from "../harness/cluster.ts";
 import { MAIN, NODE, RunningCommand, runQuorate, until } from "../harness/processes.ts";
 import { send } from "../harness/rpc.ts";
-import { FIRST_RELEASE, LAST_RELEASE, release, withoutReleases } from "./release-builder.ts";
+import { FIRST_RELEASE, LAST_RELEASE, RELEASE_1_0_0, release, withoutReleases } from "./release-builder.ts";
 
 const LEASE = { ID: 7n, TTL: 600 };
 const KEY = "leased";
@@ -28,6 +28,7 @@ const KEY = "leased";
 /** The releases to upgrade from. With `readsOurFormat`, the rollback is a plain restart. */
 const RELEASES = [
   { title: "the last release", name: LAST_RELEASE, readsOurFormat: true, shownAs: /^Quorate \d+\.\d+\.\d+$/ },
+  { title: "1.0.0", name: RELEASE_1_0_0, readsOurFormat: true, shownAs: /^Quorate 1\.0\.0$/ },
   { title: "0.1.0", name: FIRST_RELEASE, readsOurFormat: false, shownAs: /^etcd 3\.7\.1 \(or Quorate 0\.1\)$/ },
 ] as const;
 
