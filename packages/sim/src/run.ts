@@ -10,7 +10,7 @@ import {
   parseRunSpec,
   type RunKind,
   type RunSpec,
-  runSpecOf,
+  runSpecsOfSeeds,
 } from "./engine/run-spec.ts";
 import { Search } from "./search/search.ts";
 import { shrink } from "./search/shrink.ts";
@@ -42,13 +42,6 @@ const REGRESSION_SEEDS = new URL("../regression-seeds.txt", import.meta.url);
 const SHRINK_SECONDS = 30;
 /** The trace of a shrunk run is limited to this many final lines. */
 const TRACE_LINES = 150;
-/** The kinds of run that the seeds of a range get, by the seed's remainder modulo 4. */
-const KINDS: readonly (readonly RunKind[])[] = [
-  ["", "o"],
-  ["", "l", "w"],
-  ["", "p"],
-  ["", "l"],
-];
 /** For each command-line option, the modes in which the option is allowed. In other modes it would have no effect. */
 const ONLY_WITH: Readonly<Record<string, readonly string[]>> = {
   seconds: ["--seeds"],
@@ -96,7 +89,8 @@ async function runSeeds(text: string): Promise<void> {
   const total = { runs: 0, failed: 0, events: 0, simulatedMs: 0, servedAfterMs: 0 };
   const lifecycleCounts: Outcome["counts"][] = [];
   let first: Outcome | null = null;
-  for (const spec of runSpecsOf(Number(from), Number(to), seconds)) {
+  const kind = values.observers ? "o" : EXTRA_PROFILES.find((each) => each === values.theme)?.[0];
+  for (const spec of runSpecsOfSeeds(Number(from), Number(to), seconds, kind as RunKind | undefined)) {
     if (!profiles.includes(runConfigOf(new PrngRegistry(spec.seed), spec.profile).profile)) continue;
     const outcome = await simulate(spec);
     total.runs++;
@@ -126,14 +120,6 @@ async function runSeeds(text: string): Promise<void> {
       `${(total.simulatedMs / 1000 / used).toFixed(0)} per CPU second; the slowest cluster served ${(total.servedAfterMs / 1000).toFixed(1)} s after its last fault`,
   );
   if (first !== null) await followUp(first);
-}
-
-function* runSpecsOf(from: number, to: number, seconds: number): Generator<RunSpec> {
-  const only = values.observers
-    ? "o"
-    : (EXTRA_PROFILES.find((each) => each === values.theme)?.[0] as RunKind | undefined);
-  for (let seed = from; seed <= to; seed++)
-    for (const kind of only === undefined ? KINDS[seed % KINDS.length]! : [only]) yield runSpecOf(seed, seconds, kind);
 }
 
 async function runSearch(seconds: number): Promise<void> {

@@ -49,6 +49,20 @@ export function runSpecOf(seed: number, seconds: number = DEFAULT_SECONDS, kind:
   return { seed, hasObservers: kind === "o", profile, seconds, branches: [], only: null };
 }
 
+/** The kinds of run that the seeds of a range get, by the seed's remainder modulo 4. */
+const KINDS: readonly (readonly RunKind[])[] = [
+  ["", "o"],
+  ["", "l", "w"],
+  ["", "p"],
+  ["", "l"],
+];
+
+/** Returns the runs of a range of seeds: a mix of all kinds, or one run of the kind `only` for each seed. */
+export function* runSpecsOfSeeds(from: number, to: number, seconds: number, only?: RunKind): Generator<RunSpec> {
+  for (let seed = from; seed <= to; seed++)
+    for (const kind of only === undefined ? KINDS[seed % KINDS.length]! : [only]) yield runSpecOf(seed, seconds, kind);
+}
+
 /** Parses a run spec. Returns null if the text is invalid. */
 export function parseRunSpec(text: string): RunSpec | null {
   const [, mark, seed, seconds = DEFAULT_SECONDS, branchesText = "", onlyText] = RUN_SPEC.exec(text) ?? [];
