@@ -1,16 +1,18 @@
-/** Finds the programs that build a release and that try it: on PATH, or where tests/platforms/install-tools.sh puts them. */
+/** Finds the programs of the release and of the tests: where `npm run programs` puts them, or on PATH. */
 import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { delimiter, join } from "node:path";
 
-/** Holds what is slow to download or to build, by version. .ci/run uses the same directory. */
+/** Holds what is slow to download or to build, by version. */
 export const CACHE: string = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "quorate-ci");
 
-export const HOW_TO_INSTALL = "tests/platforms/install-tools.sh installs it";
+export const HOW_TO_INSTALL = "`npm run programs -- platforms` installs it";
 
 /** Puts the pinned tools first on this process's PATH, because another version may write other bytes. */
 export function usePinnedTools(): void {
-  process.env.PATH = [join(CACHE, "bin"), process.env.PATH].join(delimiter);
+  const pinned = join(CACHE, "bin");
+  const directories = (process.env.PATH ?? "").split(delimiter);
+  if (!directories.includes(pinned)) process.env.PATH = [pinned, ...directories].join(delimiter);
 }
 
 /** Returns the first of these programs that is not on PATH, or undefined. */

@@ -33,7 +33,7 @@ import {
   until,
   WAIT_TIMEOUT_MS,
 } from "./harness/processes.ts";
-import { olderNodes, pathOf, without } from "./harness/programs.ts";
+import { otherNodes, pathOf, without } from "./harness/programs.ts";
 
 /** Has no repetitions, so that the database's compression leaves it as it is. */
 const PLANTED = "Zq8xW3vK7mJ2hY9pL4nB6tR1cF5dG0sA";
@@ -204,8 +204,8 @@ describe("an encrypted backup", () => {
     assert.deepEqual(filesWith(ca.keyPem.split("\n")[2]!, "new"), ["new/authority/authority.key"]);
   });
 
-  it("is decrypted by older versions of Node without a warning", {
-    skip: (MAIN.endsWith(".ts") || olderNodes().length === 0) && "it needs the compiled command and an older Node",
+  it("is decrypted by other versions of Node without a warning", {
+    skip: (MAIN.endsWith(".ts") || otherNodes().length === 0) && "it needs the compiled command and another Node",
   }, () => {
     const words = [
       "cluster",
@@ -216,7 +216,7 @@ describe("an encrypted backup", () => {
       "--data-dir=dry",
       `--peer-url=${peerUrlOf("old")}`,
     ];
-    for (const node of olderNodes()) {
+    for (const node of otherNodes()) {
       const { stdout, stderr } = spawnSync(node, [MAIN, ...words], { cwd: root, encoding: "utf8" });
       assert.equal(stderr, "");
       assert.match(stdout, /up to revision 4/);

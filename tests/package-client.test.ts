@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { buildSync } from "esbuild";
 import { ServerProcess } from "./harness/processes.ts";
-import { olderNodes, withoutOlderNodes } from "./harness/programs.ts";
+import { otherNodes, withoutOtherNodes } from "./harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 /** The size limit of the tarball. Exceeding it suggests that unneeded files were packed. */
@@ -49,7 +49,7 @@ describe("the client's package", { timeout: 300_000 }, () => {
       const hello = (node: string): void =>
         assert.equal(run(node, ["program.mjs", server.endpoint], project), "hello\n", node);
       hello(process.execPath);
-      await t.test("older ones too", { skip: withoutOlderNodes() }, () => olderNodes().forEach(hello));
+      await t.test("other ones too", { skip: withoutOtherNodes() }, () => otherNodes().forEach(hello));
     } finally {
       await server.dispose();
     }

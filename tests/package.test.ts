@@ -11,7 +11,7 @@ import { after, describe, it } from "node:test";
 import { Etcd3 } from "etcd3";
 import { copyCheckout, gitUrlOfCopy } from "./harness/checkout-copy.ts";
 import { ServerProcess } from "./harness/processes.ts";
-import { olderNodes, without, withoutOlderNodes } from "./harness/programs.ts";
+import { otherNodes, without, withoutOtherNodes } from "./harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
@@ -59,10 +59,10 @@ describe("the package", { timeout: 300_000 }, () => {
     const folder = installed("from-tarball", join(scratch, packed.filename));
     await tryCommand(folder);
     await t.test(
-      "which shares data directories with older versions of Node",
-      { skip: withoutOlderNodes() },
+      "which shares data directories with other versions of Node",
+      { skip: withoutOtherNodes() },
       async () => {
-        for (const node of olderNodes()) await shareDirectory(node, join(folder, "node_modules/.bin/quorate"));
+        for (const node of otherNodes()) await shareDirectory(node, join(folder, "node_modules/.bin/quorate"));
       },
     );
     tryModule(folder);

@@ -20,7 +20,7 @@ import {
   ServerProcess,
   until,
 } from "./harness/processes.ts";
-import { olderNodes, without, withoutOlderNodes } from "./harness/programs.ts";
+import { otherNodes, without, withoutOtherNodes } from "./harness/programs.ts";
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -177,9 +177,9 @@ test("the compiled command bundles the SDK in one file with its license, and lis
   assert.ok((await listOf("s3://vault")).stderr.includes(file!));
 });
 
-test("older versions of Node use S3 without a warning", { skip: withoutBuild || withoutOlderNodes() }, async (t) => {
+test("other versions of Node use S3 without a warning", { skip: withoutBuild || withoutOtherNodes() }, async (t) => {
   const env = { ...process.env, ...MINIO_KEYS, AWS_ENDPOINT_URL: (await FakeS3.start(t)).endpoint };
-  for (const node of olderNodes()) {
+  for (const node of otherNodes()) {
     const end = await new RunningCommand(node, [MAIN, "backup", "list", "s3://vault"], { env }).end();
     assert.deepEqual(end, { code: 0, stdout: "No backups in s3://vault.\n", stderr: "" });
   }

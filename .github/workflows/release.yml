@@ -33,8 +33,8 @@ jobs:
           post-cleanup: none
       - name: Trust the checkout, which belongs to the runner's user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: tests/platforms/install-tools.sh release
       - run: npm ci --no-audit --no-fund
+      - run: npm run programs -- release
       - run: npm run release -- --tag "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v7
         with:

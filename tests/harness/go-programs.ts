@@ -2,11 +2,10 @@
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from "node:fs";
-import { homedir } from "node:os";
 import { dirname, join } from "node:path";
+import { CACHE } from "../../packaging/tools.ts";
 import { unless, without } from "./programs.ts";
 
-const CACHE = process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache");
 const DOWNLOAD_TIMEOUT_MS = 60_000;
 
 /**
@@ -25,7 +24,7 @@ export function withoutGoProgram(name: string, sources: string): string | false 
 function goCachePath(name: string, sources: string): string {
   const hash = createHash("sha256");
   for (const file of readdirSync(sources).sort()) hash.update(readFileSync(join(sources, file)));
-  return join(CACHE, "quorate-ci", `${name}-${hash.digest("hex").slice(0, 12)}`);
+  return join(CACHE, `${name}-${hash.digest("hex").slice(0, 12)}`);
 }
 
 /** Compiles the program unless it is in the cache, and returns its path. */

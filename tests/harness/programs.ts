@@ -4,11 +4,14 @@
  *
  *   test("etcd reads our files", { skip: without("etcd 3.6", "openssl") }, () => execFileSync(pathOf("etcd"), …));
  *
- * A shell and what POSIX puts beside it, such as `cat`, are taken for granted.
+ * Importing this module puts those of `npm run programs` on PATH. A shell and what POSIX puts beside it, such as `cat`, are taken for granted.
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
+import { usePinnedTools } from "../../packaging/tools.ts";
+
+usePinnedTools();
 
 interface Search {
   /** The environment variable that overrides the program's path. */
@@ -144,7 +147,9 @@ function search(name: string, { variable, places = [name], ask = ["--version"] }
     const { status, stdout } = spawnSync(path, ask, { encoding: "utf8", stdio: ["ignore", "pipe", "ignore"] });
     // The openssl of macOS is LibreSSL, which lacks options that the tests use.
     if (status !== 0 || stdout.startsWith("LibreSSL")) continue;
-    const [, major, minor] = /(\d+)\.(\d+)/.exec(stdout) ?? [];
+    const [version, major, minor] = /(\d+)\.(\d+)/.exec(stdout) ?? [];
+    // Debian's etcd is linked as etcd-3.4, and is of another version in another release of Debian.
+    if (name.endsWith("-3.4") && version !== "3.4") continue;
     return { path, version: major === undefined ? null : [Number(major), Number(minor)] };
   }
   return null;
@@ -161,19 +166,20 @@ export const SNAPSHOT_TOOL: ProgramName =
     ? "etcdctl"
     : "etcdutl";
 
-/** Programs of Node that are older than the tests' own, one for each major version, from PATH and QUORATE_TEST_NODE. */
-export function olderNodes(): string[] {
-  const places = (process.env.PATH ?? "").split(delimiter).map((directory) => join(directory, "node"));
+/** The programs of Node's other major versions, one for each: `node`, `node-20` and `node-26` on PATH, and QUORATE_TEST_NODE. */
+export function otherNodes(): string[] {
+  const places = (process.env.PATH ?? "")
+    .split(delimiter)
+    .flatMap((directory) => ["node", "node-20", "node-26"].map((name) => join(directory, name)));
   const programs = new Map<number, string>();
   for (const program of [process.env.QUORATE_TEST_NODE ?? "", ...places].filter(existsSync)) {
-    const version = execFileSync(program, ["-p", "process.versions.node"], { encoding: "utf8" });
-    const major = Number.parseInt(version, 10);
-    if (major < Number.parseInt(process.versions.node, 10) && !programs.has(major)) programs.set(major, program);
+    const major = Number.parseInt(execFileSync(program, ["--version"], { encoding: "utf8" }).slice(1), 10);
+    if (major !== Number.parseInt(process.versions.node, 10) && !programs.has(major)) programs.set(major, program);
   }
   return [...programs.values()];
 }
 
 /** For the option `skip`: false if there are such versions, else that there are none. */
-export function withoutOlderNodes(): string | false {
-  return olderNodes().length === 0 && "no older version of Node is installed";
+export function withoutOtherNodes(): string | false {
+  return otherNodes().length === 0 && "no other version of Node is installed";
 }

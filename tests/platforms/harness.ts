@@ -1,6 +1,6 @@
 /**
  * What the tests of `npm run test:platforms` share. They run the files of a release as its users do, so they are slow, and
- * most need root and the programs of install-tools.sh. Importing this module puts those programs on PATH.
+ * most need root and `npm run programs -- platforms`. Importing this module puts those programs on PATH.
  */
 import { execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";

@@ -21,12 +21,12 @@ import { line } from "../kubernetes/container.ts";
 import { CACHE } from "./harness.ts";
 import { Container, unpackedImage } from "./runc.ts";
 
-/** The programs of a node, where install-tools.sh puts them. */
+/** The programs of a node, where `npm run programs` puts them. */
 export const PROGRAMS: Readonly<Record<string, string>> = {
-  kubeadm: join(CACHE, "kubernetes-1.34/bin/kubeadm"),
-  kubectl: join(CACHE, "kubernetes-1.34/bin/kubectl"),
-  "kube-apiserver": join(CACHE, "kubernetes-1.34/bin/kube-apiserver"),
-  etcd: join(CACHE, "older-etcd/etcd-3.6.17"),
+  kubeadm: join(CACHE, "bin/kubeadm"),
+  kubectl: join(CACHE, "bin/kubectl"),
+  "kube-apiserver": join(CACHE, "bin/kube-apiserver"),
+  etcd: join(CACHE, "bin/etcd-3.6.17"),
 };
 const PODS = "/api/v1/namespaces/kube-system/pods";
 const COMMAND_TIMEOUT_MS = 300_000;

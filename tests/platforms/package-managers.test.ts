@@ -29,7 +29,7 @@ import { Registry, TEST_SCOPE } from "./registry.ts";
 interface Manager {
   /** Its row in the page's tables. */
   readonly name: string;
-  /** The name under which install-tools.sh installs it. */
+  /** The name under which `npm run programs` installs it. */
   readonly program: string;
   /** How a project runs its dependency's command, and a program of its own. */
   readonly quorate: string;

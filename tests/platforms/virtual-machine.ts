@@ -13,8 +13,8 @@ import type { Host } from "../harness/network.ts";
 import { RunningCommand, until } from "../harness/processes.ts";
 import { CACHE, ROOT, withoutTools } from "./harness.ts";
 
-/** install-tools.sh unpacks Debian's linux-image and busybox-static here. */
-const KERNEL = join(CACHE, "guest-kernel");
+/** `npm run programs` unpacks Debian's linux-image and busybox-static here. */
+const KERNEL = join(CACHE, "programs/guest-kernel");
 const BUSYBOX = join(KERNEL, "bin/busybox");
 const SHARED = ["/usr", ROOT];
 const BOOT_MODULES = ["virtio_pci", "virtio_net", "9pnet_virtio", "9p"];

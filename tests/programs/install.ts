@@ -1,0 +1,143 @@
+/**
+ * `npm run programs [-- PURPOSE…]` installs the programs of table.ts on Debian, for "tests" (the default), "platforms" or "release".
+ * It needs root for Debian's packages, and Go and micromamba for theirs. It installs all that it can, and exits with 1 if
+ * anything is still missing.
+ *
+ * Whatever is not installed on the system is kept in the cache by version, and linked into the cache's bin/, where the tests and the
+ * release look first (packaging/tools.ts). Nothing is downloaded twice.
+ */
+import { execFileSync, spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { CACHE } from "../../packaging/tools.ts";
+import { goProgram } from "../harness/go-programs.ts";
+import { type Links, PROGRAMS, type Source } from "./table.ts";
+
+/** An emulated CPU takes seconds to decompress the kernel, so qemu gets the ELF file inside it. */
+const EXTRACT_KERNEL = String.raw`offset=$(LC_ALL=C grep -aobP -m1 '\xfd7zXZ\x00' boot/vmlinuz-* | cut -d: -f1 | sed -n 1p)
+  xz -dc --single-stream <(tail -c +$((offset + 1)) boot/vmlinuz-*) >vmlinux`;
+const STEP_TIMEOUT_MS = 20 * 60_000;
+
+const purposes = process.argv.length > 2 ? process.argv.slice(2) : ["tests"];
+const known = new Set<string>(PROGRAMS.flatMap(([each]) => each));
+if (!purposes.every((purpose) => known.has(purpose))) {
+  process.stderr.write(`usage: npm run programs -- [${[...known].join("] [")}]\n`);
+  process.exit(2);
+}
+const sources = PROGRAMS.filter(([own]) => own.some((each) => purposes.includes(each))).map(([, source]) => source);
+let hasPackageLists = false;
+mkdirSync(join(CACHE, "bin"), { recursive: true });
+for (const source of sources) {
+  try {
+    install(source);
+  } catch (error) {
+    const reason = (error as Error).message.trim().split("\n").slice(-20).join("\n  ");
+    process.stderr.write(`could not install ${titleOf(source)}:\n  ${reason}\n`);
+    process.exitCode = 1;
+  }
+}
+
+function install(source: Source): void {
+  const cached = (links: Links, fill: (directory: string) => void): void => inCache(titleOf(source), links, fill);
+  switch (source.kind) {
+    case "debian": {
+      const missing = source.packages.filter((name) => !isInstalled(name));
+      if (missing.length === 0) return;
+      process.stdout.write(`installing ${missing.join(" ")}\n`);
+      apt(CACHE, "install", "-y", "--no-install-recommends", ...missing);
+      return;
+    }
+    case "unpacked":
+      cached(source.links, (directory) => unpack(directory, source.package));
+      return;
+    case "guest-kernel":
+      if (process.arch !== "x64") return;
+      cached({}, (directory) => {
+        apt(directory, "check");
+        const [, kernel] = /Depends: (\S+)/.exec(run(directory, "apt-cache", "depends", "linux-image-amd64"))!;
+        unpack(directory, "busybox-static", kernel!);
+        run(directory, "bash", "-ec", EXTRACT_KERNEL);
+      });
+      return;
+    case "conda":
+      cached(below("env", source.links), (directory) => {
+        const channel = ["-c", "conda-forge", "--override-channels"];
+        run(directory, "micromamba", "create", "-q", "-y", "-p", join(directory, "env"), ...channel, source.package);
+      });
+      return;
+    case "go":
+      // A module of our own is needed: etcd's go.mod replaces modules, which `go install` of a version refuses.
+      cached({ [source.name]: source.name }, (directory) => {
+        run(directory, "go", "mod", "init", "program");
+        run(directory, "go", "get", source.package);
+        run(directory, "go", "build", "-o", source.name, withoutVersion(source.package));
+      });
+      return;
+    case "own-go":
+      goProgram(source.name, source.sources);
+      return;
+    case "npm":
+      cached(below(`node_modules/${withoutVersion(source.package)}`, source.links), (directory) => {
+        const flags = ["--prefix", directory, "--ignore-scripts", "--no-audit", "--no-fund"];
+        run(directory, "npm", "install", ...flags, source.package);
+      });
+  }
+}
+
+/** Fills a directory of the cache, unless an earlier call has finished doing so, and links its programs. */
+function inCache(title: string, links: Links, fill: (directory: string) => void): void {
+  const directory = join(CACHE, "programs", title.replaceAll(/[^\w.]+/g, "-").replace(/^-/, ""));
+  const marker = join(directory, "installed");
+  if (!existsSync(marker)) {
+    process.stdout.write(`installing ${title}\n`);
+    rmSync(directory, { recursive: true, force: true });
+    mkdirSync(directory, { recursive: true });
+    fill(directory);
+  }
+  for (const [name, path] of Object.entries(links)) {
+    if (!existsSync(join(directory, path))) throw new Error(`it has no ${path}`);
+    rmSync(join(CACHE, "bin", name), { force: true });
+    symlinkSync(join(directory, path), join(CACHE, "bin", name));
+  }
+  writeFileSync(marker, "");
+}
+
+function unpack(directory: string, ...packages: readonly string[]): void {
+  apt(directory, "download", ...packages);
+  for (const name of readdirSync(directory)) {
+    run(directory, "dpkg-deb", "--extract", name, ".");
+    rmSync(join(directory, name));
+  }
+}
+
+function isInstalled(name: string): boolean {
+  return /^Status: install ok installed$/m.test(
+    spawnSync("dpkg-query", ["-s", name], { encoding: "utf8" }).stdout ?? "",
+  );
+}
+
+function apt(directory: string, ...args: readonly string[]): void {
+  if (!hasPackageLists) run(directory, "apt-get", "update", "-qq");
+  hasPackageLists = true;
+  run(directory, "apt-get", "-qq", ...args);
+}
+
+/** Returns what the program printed. The error of a failure has its messages. */
+function run(cwd: string, program: string, ...args: readonly string[]): string {
+  const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" };
+  return execFileSync(program, args, { cwd, env, encoding: "utf8", stdio: "pipe", timeout: STEP_TIMEOUT_MS });
+}
+
+function titleOf(source: Source): string {
+  if ("package" in source) return source.package;
+  if ("packages" in source) return source.packages.join(" ");
+  return "name" in source ? source.name : source.kind;
+}
+
+function below(directory: string, links: Links): Links {
+  return Object.fromEntries(Object.entries(links).map(([name, path]) => [name, join(directory, path)]));
+}
+
+function withoutVersion(specifier: string): string {
+  return specifier.slice(0, specifier.lastIndexOf("@"));
+}

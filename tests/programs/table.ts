@@ -1,0 +1,104 @@
+/** The outside programs that the tests and the release need, and where each comes from. `npm run programs` installs them. */
+import { join } from "node:path";
+
+/** "tests" is `npm run test:all`, "platforms" is `npm run test:platforms`, and "release" is `npm run release`. */
+export type Purpose = "tests" | "platforms" | "release";
+
+/** From the name under which a program is found on PATH to its name or path in the package. */
+export type Links = Readonly<Record<string, string>>;
+
+export type Source =
+  /** Debian's packages, installed on the system. */
+  | { readonly kind: "debian"; readonly packages: readonly string[] }
+  /** A Debian package that is only unpacked, because installing it would start a service. */
+  | { readonly kind: "unpacked"; readonly package: string; readonly links: Links }
+  /** Debian's current kernel and busybox, unpacked for virtual machines. */
+  | { readonly kind: "guest-kernel" }
+  /** A package of conda-forge, with a version constraint. */
+  | { readonly kind: "conda"; readonly package: string; readonly links: Links }
+  /** A Go package, with its version. */
+  | { readonly kind: "go"; readonly package: string; readonly name: string }
+  /** A Go module of this repository. */
+  | { readonly kind: "own-go"; readonly name: string; readonly sources: string }
+  /** An npm package, with its version. */
+  | { readonly kind: "npm"; readonly package: string; readonly links: Links };
+
+const debian = (packages: string): Source => ({ kind: "debian", packages: packages.split(" ") });
+const conda = (constraint: string, ...names: string[]): Source => ({
+  kind: "conda",
+  package: constraint,
+  links: Object.fromEntries(names.map((name) => [name, `bin/${name}`])),
+});
+const go = (name: string, path: string): Source => ({ kind: "go", package: path, name });
+const ownGo = (name: string, path: string): Source => ({
+  kind: "own-go",
+  name,
+  sources: join(import.meta.dirname, "..", path),
+});
+const npm = (name: string, specifier: string, path: string): Source => ({
+  kind: "npm",
+  package: specifier,
+  links: { [name]: path },
+});
+
+const TESTS: readonly Purpose[] = ["tests"];
+const PLATFORMS: readonly Purpose[] = ["platforms"];
+const BOTH: readonly Purpose[] = ["tests", "platforms"];
+const ALL: readonly Purpose[] = ["tests", "platforms", "release"];
+const { arch } = process;
+
+export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
+  [ALL, debian("git tar")],
+  [BOTH, debian("curl openssl iproute2 procps python3 e2fsprogs")],
+  [TESTS, debian("age bind9-dnsutils haproxy logrotate nghttp2-client strace systemd")],
+  [TESTS, debian("chromium chromium-headless-shell")],
+  // Other people's clients of the JSON API.
+  [TESTS, debian("lua5.1 lua-cjson python3-etcd3gw patroni")],
+  // The model checker of the witness protocol.
+  [TESTS, debian("spin gcc libc6-dev")],
+  [TESTS, { kind: "unpacked", package: "prometheus", links: { promtool: "usr/bin/promtool" } }],
+
+  // Comparisons are with the version of etcd whose API we implement.
+  [TESTS, go("etcd", "go.etcd.io/etcd/server/v3@v3.7.4")],
+  [TESTS, go("etcdctl", "go.etcd.io/etcd/etcdctl/v3@v3.7.4")],
+  [TESTS, go("etcdutl", "go.etcd.io/etcd/etcdutl/v3@v3.7.4")],
+  // Migrations are tried from every supported version. 3.5.16 stores no promotion in its members table, and 3.5.36 does.
+  [BOTH, go("etcd-3.6.17", "go.etcd.io/etcd/server/v3@v3.6.17")],
+  [TESTS, go("etcd-3.5.36", "go.etcd.io/etcd/server/v3@v3.5.36")],
+  [TESTS, go("etcd-3.5.16", "go.etcd.io/etcd/server/v3@v3.5.16")],
+  // Debian 12 has etcd 3.4. The tests skip what needs that version if these are of another.
+  [TESTS, { kind: "unpacked", package: "etcd-server", links: { "etcd-3.4": "usr/bin/etcd" } }],
+  [TESTS, { kind: "unpacked", package: "etcd-client", links: { "etcdctl-3.4": "usr/bin/etcdctl" } }],
+  [TESTS, ownGo("go-client", "go")],
+  [TESTS, ownGo("porcupine", "porcupine/checker")],
+
+  [ALL, conda("kubernetes-helm=4.2.0", "helm")],
+  [BOTH, conda("kubernetes-server=1.34", "kube-apiserver", "kube-controller-manager", "kubeadm")],
+  [BOTH, conda("kubernetes-client=1.34", "kubectl")],
+  // The S3 servers. Debian's rclone is too old to have one. MinIO has Object Lock and STS, and SeaweedFS queues conditional writes.
+  [TESTS, conda("rclone>=1.65", "rclone")],
+  [TESTS, conda("minio-server", "minio")],
+  [TESTS, conda("seaweedfs", "weed")],
+
+  // The runtimes besides the repository's own Node.
+  [TESTS, npm("node-20", `node-linux-${arch}@20.20.2`, "bin/node")],
+  [TESTS, npm("node-26", `node-linux-${arch}@26.15.1`, "bin/node")],
+  [BOTH, npm("bun", `@oven/bun-linux-${arch.replace("arm64", "aarch64")}@1.5.0`, "bin/bun")],
+
+  [["platforms", "release"], go("nfpm", "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0")],
+  [PLATFORMS, conda("actionlint=1.7.12", "actionlint")],
+  [PLATFORMS, conda("shellcheck=0.11.0", "shellcheck")],
+  [PLATFORMS, npm("pnpm", `@pnpm/exe.linux-${arch}@12.31.0`, "pnpm")],
+  [PLATFORMS, npm("yarn-1", "yarn@1.22.22", "bin/yarn.js")],
+  [PLATFORMS, npm("yarn-4", "@yarnpkg/cli-dist@4.19.0", "bin/yarn.js")],
+  [PLATFORMS, debian("wget busybox debootstrap systemd-container lintian rpm binutils")],
+  // The arm64 archive, under emulation.
+  [PLATFORMS, debian("qemu-user-static libc6-arm64-cross libstdc++6-arm64-cross")],
+  // The witness on NFS.
+  [PLATFORMS, debian("qemu-system-x86 nfs-kernel-server nfs-common rpcbind xz-utils")],
+  [PLATFORMS, { kind: "guest-kernel" }],
+  // The image, and kubeadm.
+  [PLATFORMS, debian("runc umoci skopeo podman buildah containernetworking-plugins iptables docker-registry")],
+  // Kubernetes 1.37 lists by RangeStream. conda-forge does not have it, but its server of custom resources builds as a Go module.
+  [PLATFORMS, go("apiextensions-apiserver", "k8s.io/apiextensions-apiserver@v0.37.4")],
+];
