@@ -2,10 +2,11 @@
  * `npm test`: runs test files in parallel, and reports them as one run of Node's test runner.
  *
  *   node tests/run.ts              the unit tests, and end-to-end tests of the main features (selection.ts)
- *   node tests/run.ts --all        every test but those of --platforms and --site
- *   node tests/run.ts --rest       only the tests that --all adds
+ *   node tests/run.ts --all        every test but those of --platforms
+ *   node tests/run.ts --chief      the chief longer tests, which CI runs
+ *   node tests/run.ts --rest       the other longer tests
  *   node tests/run.ts --platforms  the tests of a release's files (platforms/), one file at a time
- *   node tests/run.ts --site       the tests of the site, which need its dependencies
+ *   node tests/run.ts --site       the tests of the site, which need its dependencies; tiers can be combined
  *   node tests/run.ts PATH…        these files, or those in these directories, by their paths from the repository's root
  *
  *   --quick       only the files that start no other process
@@ -21,7 +22,7 @@ import { parseArgs } from "node:util";
 import { isShared, type Job, jobsOf, runJob } from "./runner/jobs.ts";
 import { Report } from "./runner/report.ts";
 import { runInParallel } from "./runner/scheduler.ts";
-import { ON_PLATFORMS, testFiles, WITH_WARM_UP } from "./selection.ts";
+import { ON_PLATFORMS, TIERS, testFiles, WITH_WARM_UP } from "./selection.ts";
 
 /** Test files that are small but slow, and so must start first. */
 const LONG =
@@ -36,13 +37,14 @@ const FLAG = { type: "boolean", default: false } as const;
 const TEXT = { type: "string" } as const;
 const { values: flags, positionals: named } = parseArgs({
   options: {
-    ...{ all: FLAG, rest: FLAG, platforms: FLAG, site: FLAG },
+    ...{ all: FLAG, chief: FLAG, rest: FLAG, platforms: FLAG, site: FLAG },
     ...{ quick: FLAG, name: TEXT, shard: TEXT, verbose: FLAG, times: FLAG },
   },
   allowPositionals: true,
 });
-const selection = (["platforms", "site", "rest", "all"] as const).find((name) => flags[name]) ?? "main";
-const paths = named.length > 0 ? named.flatMap(filesAt) : testFiles(selection);
+const tiers = TIERS.filter((tier) => (flags.all && tier !== "platforms") || (tier !== "main" && flags[tier]));
+if (tiers.length === 0) tiers.push("main");
+const paths = named.length > 0 ? named.flatMap(filesAt) : testFiles(...tiers);
 const isOnPlatforms = paths.some((path) => matchesGlob(path, ON_PLATFORMS));
 const slowdown = isOnPlatforms ? PLATFORMS_SLOWDOWN : 1;
 const jobs = jobsOf(paths)
@@ -70,7 +72,6 @@ async function runAndReport(job: Job): Promise<void> {
       NODE_COMPILE_CACHE: join(process.cwd(), "node_modules/.cache/quorate"),
       // etcd, Helm and Kubernetes collect garbage less often, which costs memory and saves CPU time.
       GOGC: "400",
-      // The JIT warm-up is half of the CPU time of a member's start.
       ...(WITH_WARM_UP.some((glob) => matchesGlob(job.files[0]!, glob)) ? {} : { QUORATE_WARM_UP: "0" }),
     },
   });

@@ -1,16 +1,17 @@
 import assert from "node:assert/strict";
 import { existsSync, globSync } from "node:fs";
 import { test } from "node:test";
-import { MAIN_FEATURES, testFiles } from "./selection.ts";
+import { CHIEF_LONG_TESTS, MAIN_FEATURES, TIERS, testFiles } from "./selection.ts";
 
-test("every test file of the repository is run by `npm test`, among the rest, on the platforms or with the site, and none twice", () => {
+test("every test file of the repository is in one tier", () => {
   const files = globSync("**/*.test.ts", { exclude: ["**/node_modules/**"] });
-  assert.deepEqual((["main", "rest", "platforms", "site"] as const).flatMap(testFiles).sort(), files.sort());
+  assert.deepEqual(testFiles(...TIERS).sort(), files.sort());
 });
 
-test("the files that stand for the main features exist", () => {
-  const missing = Object.values(MAIN_FEATURES).flatMap((names) =>
+test("the files that are listed for `npm test` and for CI exist", () => {
+  const names = [MAIN_FEATURES, CHIEF_LONG_TESTS].flatMap((list) => Object.values(list).flat());
+  assert.deepEqual(
     names.filter((name) => !existsSync(`tests/${name}.test.ts`)),
+    [],
   );
-  assert.deepEqual(missing, []);
 });

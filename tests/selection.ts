@@ -1,14 +1,12 @@
-/**
- * Selects the test files that `npm test` runs: the unit tests, and end-to-end tests of each main feature. They should
- * take five minutes on two cores. `npm run test:all` adds the rest, which includes any file in tests/ that is not
- * listed here. Those in tests/platforms/ are left to `npm run test:platforms`, and the site's to
- * `npm run test:site`.
- */
+/** Says which test files each command runs. docs/internals/testing.md has their time limits. */
 import { globSync } from "node:fs";
+import { matchesGlob } from "node:path";
 
 export const UNIT_TESTS = "packages/*/src/**/*.test.ts";
 const OF_TOOLS_AND_EXAMPLES = "{bench,build,checks,docs/scripts,examples,packages/sim/mutants}/**/*.test.ts";
 const WITH_REAL_PROCESSES = "tests/**/*.test.ts";
+/** Tests beside the code that are too slow for `npm test`. */
+export const LONG_TESTS = "**/*.long.test.ts";
 /** The tests that run the files of a release on their platforms. */
 export const ON_PLATFORMS = "tests/platforms/**/*.test.ts";
 /** Slow unit test files that start many processes. */
@@ -19,7 +17,7 @@ const LONG_UNIT_TESTS = [
   "packages/sim/mutants/commands.test.ts",
 ];
 
-/** Files in tests/, by the feature that they stand for. */
+/** The files in tests/ that `npm test` runs, by the feature that they stand for. */
 export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
   "etcd's API, with leases, watches and users": ["etcdctl", "etcd3"],
   "keys as URLs": ["key-urls"],
@@ -36,26 +34,35 @@ export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
   "this list": ["selection"],
 };
 
-/** The paths of the files in {@link MAIN_FEATURES}, from the repository's root. */
-export const MAIN_FEATURE_FILES: readonly string[] = Object.values(MAIN_FEATURES).flatMap((names) =>
-  names.map((name) => `tests/${name}.test.ts`),
-);
+/** The files in tests/ that .ci/run adds, by their subject. */
+export const CHIEF_LONG_TESTS: Readonly<Record<string, readonly string[]>> = {};
 
-/** "main": what `npm test` runs. "rest": what `npm run test:all` adds. "all": both. */
-export type Selection = "main" | "rest" | "all" | "platforms" | "site";
+/** The tests whose members run the JIT warm-up, as they do by default. It is half of the CPU time of a start. */
+export const WITH_WARM_UP: readonly string[] = ["packages/**", ON_PLATFORMS, "tests/{etcd3,embedding}.test.ts"];
 
-/** Paths from the working directory, which is the repository's root. */
-export function testFiles(selection: Selection): string[] {
-  const long = globSync(LONG_UNIT_TESTS);
-  const main = globSync([UNIT_TESTS, OF_TOOLS_AND_EXAMPLES, ...MAIN_FEATURE_FILES]).filter(
-    (path) => !long.includes(path),
-  );
-  const platforms = globSync(ON_PLATFORMS);
-  const elsewhere = [...MAIN_FEATURE_FILES, ...platforms];
-  const rest = [...globSync(WITH_REAL_PROCESSES).filter((path) => !elsewhere.includes(path)), ...long];
-  const site = globSync("site/**/*.test.ts", { exclude: ["site/node_modules"] });
-  return { main, rest, all: [...main, ...rest], platforms, site }[selection];
+/**
+ * - "main": what `npm test` runs.
+ * - "chief": what .ci/run adds.
+ * - "rest": what `npm run test:all` adds to both, which includes any file in tests/ that is not listed here.
+ * - "site": the site's tests, which need its dependencies. .ci/run and `npm run test:all` run them too.
+ * - "platforms": what `npm run test:platforms` runs.
+ */
+export type Tier = "main" | "chief" | "rest" | "site" | "platforms";
+export const TIERS: readonly Tier[] = ["main", "chief", "rest", "site", "platforms"];
+
+/** Returns paths from the working directory, which is the repository's root. */
+export function testFiles(...tiers: readonly Tier[]): string[] {
+  const patterns = [UNIT_TESTS, OF_TOOLS_AND_EXAMPLES, WITH_REAL_PROCESSES, "site/**/*.test.ts"];
+  return globSync(patterns, { exclude: ["site/node_modules"] }).filter((path) => tiers.includes(tierOf(path)));
 }
 
-/** The tests whose members run the JIT warm-up, as they do by default. */
-export const WITH_WARM_UP: readonly string[] = ["packages/**", "tests/platforms/**", "tests/{etcd3,embedding}.test.ts"];
+function tierOf(path: string): Tier {
+  if (path.startsWith("site/")) return "site";
+  if (matchesGlob(path, ON_PLATFORMS)) return "platforms";
+  if (!path.startsWith("tests/"))
+    return [LONG_TESTS, ...LONG_UNIT_TESTS].some((glob) => matchesGlob(path, glob)) ? "rest" : "main";
+  const isIn = (list: typeof MAIN_FEATURES): boolean =>
+    Object.values(list).some((names) => names.some((name) => path === `tests/${name}.test.ts`));
+  if (isIn(MAIN_FEATURES)) return "main";
+  return isIn(CHIEF_LONG_TESTS) ? "chief" : "rest";
+}

@@ -1,5 +1,5 @@
 /**
- * A job is one process that runs test files. A file that starts or measures processes is a job of its own. The other unit tests of a
+ * A job is one process that runs test files. A file that is long, or starts or measures processes, is a job of its own. The other unit tests of a
  * package share one (shared-process.ts), because starting Node and loading the package takes longer than most of them.
  *
  * A file that runs too long is killed with all its child processes and fails by name, while the other jobs continue. Node's own
@@ -12,7 +12,7 @@ import { join, matchesGlob, resolve } from "node:path";
 import { run } from "node:test";
 import type { TestEvent } from "node:test/reporters";
 import { pathToFileURL } from "node:url";
-import { UNIT_TESTS } from "../selection.ts";
+import { LONG_TESTS, UNIT_TESTS } from "../selection.ts";
 import { exitedChildrenCpuSeconds, killTree } from "./process-tree.ts";
 
 export interface Job {
@@ -61,7 +61,8 @@ export function isShared({ name, files }: Job): boolean {
 }
 
 function mayShare(path: string): boolean {
-  return matchesGlob(path, UNIT_TESTS) && !NEEDS_OWN_PROCESS.test(readFileSync(path, "utf8"));
+  if (!matchesGlob(path, UNIT_TESTS) || matchesGlob(path, LONG_TESTS)) return false;
+  return !NEEDS_OWN_PROCESS.test(readFileSync(path, "utf8"));
 }
 
 /** Node's runner does not return the process that it starts. These callbacks get it, by the absolute path of its file. */
