@@ -12,17 +12,21 @@
  *   --quick       only the files that start no other process
  *   --name TEXT   only the tests with this in their name
  *   --shard 2/4   only the second of four parts
+ *   --thorough    runs sweeps in full and draws new seeds, as --all and --rest do
+ *   --node NODE   runs the members and commands on this Node, such as node-26
+ *   --bare        hides every program but Node, and runs only the files that could notice
  *   --verbose     lists every test, as is done for a single file
  *   --times       lists the tests that take more than half a second
  */
-import { globSync, mkdtempSync, rmSync, statSync } from "node:fs";
+import { globSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, matchesGlob } from "node:path";
 import { parseArgs } from "node:util";
+import { bareMachine, environmentOf, programPath } from "./runner/environment.ts";
 import { isShared, type Job, jobsOf, runJob } from "./runner/jobs.ts";
 import { Report } from "./runner/report.ts";
 import { runInParallel } from "./runner/scheduler.ts";
-import { ON_PLATFORMS, TIERS, testFiles, WITH_WARM_UP } from "./selection.ts";
+import { ON_PLATFORMS, TIERS, testFiles } from "./selection.ts";
 
 /** Test files that are small but slow, and so must start first. */
 const LONG =
@@ -38,13 +42,18 @@ const TEXT = { type: "string" } as const;
 const { values: flags, positionals: named } = parseArgs({
   options: {
     ...{ all: FLAG, chief: FLAG, rest: FLAG, platforms: FLAG, site: FLAG },
-    ...{ quick: FLAG, name: TEXT, shard: TEXT, verbose: FLAG, times: FLAG },
+    ...{ quick: FLAG, name: TEXT, shard: TEXT, thorough: FLAG, node: TEXT, bare: FLAG, verbose: FLAG, times: FLAG },
   },
   allowPositionals: true,
 });
 const tiers = TIERS.filter((tier) => (flags.all && tier !== "platforms") || (tier !== "main" && flags[tier]));
 if (tiers.length === 0) tiers.push("main");
-const paths = named.length > 0 ? named.flatMap(filesAt) : testFiles(...tiers);
+const paths = (named.length > 0 ? named.flatMap(filesAt) : testFiles(...tiers)).filter(
+  (path) => !flags.bare || looksForPrograms(path),
+);
+const isThorough = flags.thorough || tiers.includes("rest");
+const node =
+  flags.node === undefined ? undefined : (programPath(flags.node) ?? refuse(`${flags.node} is not installed`));
 const isOnPlatforms = paths.some((path) => matchesGlob(path, ON_PLATFORMS));
 const slowdown = isOnPlatforms ? PLATFORMS_SLOWDOWN : 1;
 const jobs = jobsOf(paths)
@@ -54,7 +63,16 @@ const jobs = jobsOf(paths)
 
 const scratchDirectory = mkdtempSync(join(tmpdir(), "quorate-tests-"));
 process.once("exit", () => rmSync(scratchDirectory, { recursive: true, force: true }));
-const report = new Report({ isVerbose: flags.verbose || paths.length === 1, hasTimes: flags.times });
+const machine = flags.bare ? bareMachine(scratchDirectory) : {};
+const report = new Report({
+  isVerbose: flags.verbose || paths.length === 1,
+  hasTimes: flags.times,
+  repeatFlags: [
+    isThorough && "--thorough",
+    flags.bare && "--bare",
+    node !== undefined && `--node ${flags.node}`,
+  ].filter((flag) => flag !== false),
+});
 if (isOnPlatforms) for (const job of jobs) await runAndReport(job);
 else await runInParallel(jobs, runAndReport);
 report.finish();
@@ -66,14 +84,7 @@ async function runAndReport(job: Job): Promise<void> {
     name: flags.name,
     testMinutesMax: TEST_MINUTES_MAX * slowdown,
     fileMinutesMax: FILE_MINUTES_MAX * slowdown,
-    environment: {
-      // The compiled build starts in a third of the CPU time.
-      QUORATE_TEST_NODE: process.execPath,
-      NODE_COMPILE_CACHE: join(process.cwd(), "node_modules/.cache/quorate"),
-      // etcd, Helm and Kubernetes collect garbage less often, which costs memory and saves CPU time.
-      GOGC: "400",
-      ...(WITH_WARM_UP.some((glob) => matchesGlob(job.files[0]!, glob)) ? {} : { QUORATE_WARM_UP: "0" }),
-    },
+    environment: { ...environmentOf(job.files[0]!, { isThorough, node }), ...machine },
   });
   await report.add(result);
 }
@@ -82,6 +93,10 @@ function filesAt(path: string): string[] {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found === undefined) refuse(`${path} does not exist`);
   return found.isDirectory() ? globSync(`${path}/**/*.test.ts`, { exclude: ["**/node_modules/**"] }) : [join(path)];
+}
+
+function looksForPrograms(path: string): boolean {
+  return path.startsWith("tests/") || readFileSync(path, "utf8").includes("harness/programs.ts");
 }
 
 /** Estimates a job's duration, so that slow jobs start first. The size of the files is usually a good proxy. */

@@ -14,11 +14,25 @@ concurrency:
 
 jobs:
   test:
+    name: ${{ matrix.command }}
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - .ci/run
+          - npm run test:all -- --shard 1/4
+          - npm run test:all -- --shard 2/4
+          - npm run test:all -- --shard 3/4
+          - npm run test:all -- --shard 4/4
+          - npm test -- --chief --node node-26
     runs-on: ubuntu-latest
-    timeout-minutes: 90
-    # .ci/run installs Debian's packages as root. The fault tests create network namespaces and mount file systems.
+    timeout-minutes: 45
+    env:
+      QUORATE_REQUIRE_GO: "1"
+    # Debian's packages are installed as root. The fault tests create network namespaces, and mount file systems on loop devices.
     container:
-      image: node:24-trixie
+      image: node:24-bookworm
+      volumes: ["/dev:/dev"]
       options: --init --privileged
     steps:
       - uses: actions/checkout@v5
@@ -31,20 +45,25 @@ jobs:
         with:
           go-version-file: tests/go/go.mod
           cache-dependency-path: tests/go/go.sum
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+          post-cleanup: none
       - name: Trust the checkout, which belongs to the runner's user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: npm run programs
+      - run: ${{ matrix.command }}
 
   macos:
     runs-on: macos-latest
-    timeout-minutes: 45
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - name: Start a member as the README does, and write and read a key
         timeout-minutes: 10
         run: |

@@ -6,6 +6,7 @@
  * `ETCD` names the etcd binary (default: `etcd` on PATH); `ETCD=none` leaves etcd out. `QUORATE` names the Quorate
  * build (default: this checkout's). `BEFORE` names another Quorate build to measure as well.
  */
+
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,6 +16,7 @@ import { freePort } from "@quorate/local-cluster/free-ports";
 import { initialClusterOf, type MemberLocation, memberFlags } from "@quorate/local-cluster/member-flags";
 import { isServing } from "@quorate/local-cluster/member-probes";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
+import { usePinnedTools } from "../../packaging/tools.ts";
 import { sleep } from "./closed-loop.ts";
 import { callOnce } from "./connection.ts";
 import { distantPort } from "./latency-proxy.ts";
@@ -35,6 +37,7 @@ export interface ServerOptions {
   readonly peerRoundTripMs?: number;
 }
 
+usePinnedTools();
 const ETCD = process.env.ETCD ?? "etcd";
 export const QUORATE: string = process.env.QUORATE ?? join(import.meta.dirname, "../../dist/quorate.js");
 export const BEFORE: string = process.env.BEFORE ?? "";

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import type { WatchEvent } from "@quorate/sim";
-import { type Cluster, type ClusterMember, SharedCluster, withCluster } from "../harness/cluster.ts";
+import { type Cluster, type ClusterMember, SharedCluster, STABLE_LEADER, withCluster } from "../harness/cluster.ts";
 import { NamespacedNetwork, RelayedNetwork, withoutNamespaces, withoutNetem } from "../harness/network.ts";
 import { sleep, until } from "../harness/processes.ts";
 import { checkWithPorcupine, withoutPorcupine } from "../porcupine/porcupine.ts";
@@ -27,8 +27,8 @@ interface Scene {
 }
 
 /** Runs a scenario on three namespaced members under load, then heals all partitions and verifies the cluster. */
-function scenes(): (test: (scene: Scene) => Promise<void>) => Promise<void> {
-  const shared = new SharedCluster(() => ({ size: 3, network: new NamespacedNetwork() }));
+function scenes(flags: readonly string[] = []): (test: (scene: Scene) => Promise<void>) => Promise<void> {
+  const shared = new SharedCluster(() => ({ size: 3, network: new NamespacedNetwork(), flags }));
   after(() => shared.dispose());
   return (test) =>
     shared.with(async (cluster) => {
@@ -48,6 +48,7 @@ function scenes(): (test: (scene: Scene) => Promise<void>) => Promise<void> {
 
 describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
   const withScene = scenes();
+  const withStableLeader = scenes([STABLE_LEADER]);
 
   // covers: RA-12
   it("an isolated leader is replaced, and its stale messages are ignored", () =>
@@ -62,11 +63,12 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
   // covers: RA-09 (etcd#9333)
   it("an isolated follower causes no election, even when it reconnects", () =>
     // Pre-vote keeps the follower from raising its term.
-    withScene(({ cluster, network, load }) =>
+    withStableLeader(({ cluster, network, load }) =>
       withoutElection(cluster, async (leader) => {
         const follower = cluster.members.find((member) => member !== leader)!;
+        const logStart = follower.log.length;
         for (const other of cluster.members) if (other !== follower) network.cutBothWays(follower.host, other.host);
-        await sleep(LONGER_THAN_AN_ELECTION_MS);
+        await until("the follower campaigns", () => /became (pre-)?candidate/.test(follower.log.slice(logStart)));
         await load.untilAnswered(200);
         network.heal();
         await cluster.untilHealthy();

@@ -1,7 +1,7 @@
 /** Kills, pauses and stops members under client load. verify.ts checks the invariants after each test. */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
-import { type Cluster, SharedCluster, withCluster } from "../harness/cluster.ts";
+import { type Cluster, SharedCluster, STABLE_LEADER, withCluster } from "../harness/cluster.ts";
 import { sleep } from "../harness/processes.ts";
 import { throughElections } from "../harness/rpc.ts";
 import { Load } from "./load.ts";
@@ -32,7 +32,7 @@ describe("members that fail", { timeout: 600_000 }, () => {
     }));
 
   it("a follower killed under load barely affects clients, and catches up", () =>
-    shared.with(async (cluster) => {
+    withCluster({ size: 3, flags: [STABLE_LEADER] }, async (cluster) => {
       const load = new Load(cluster);
       await load.untilAnswered(100);
       await withoutElection(cluster, async (leader) => {

@@ -9,8 +9,6 @@ import { eventsOf, type KeySpace, type Load } from "./load.ts";
 
 /** The minimum number of successful operations for a meaningful check. */
 const ANSWERS_MIN = 200;
-/** The number of attempts for a scenario that should cause no election. */
-const TRIES = 3;
 
 /**
  * Stops the workload and checks the cluster: every acknowledged write is on all members, all members have the same
@@ -137,22 +135,13 @@ function checkPairs(load: Load, events: readonly WatchEvent[]): void {
   for (const [revision, changes] of byRevision) assert.equal(changes.length, 2, `half a transaction at ${revision}`);
 }
 
-/**
- * Asserts that a scenario causes no election. It gets up to three attempts, because a leader on a busy machine may
- * stall and be legitimately replaced.
- */
+/** Asserts that a scenario causes no election. The cluster needs `STABLE_LEADER`, or a busy machine may cause one. */
 export async function withoutElection(
   cluster: Cluster,
   scene: (leader: ClusterMember) => Promise<void>,
 ): Promise<void> {
-  const elections: string[] = [];
-  while (elections.length < TRIES) {
-    const leader = await cluster.leader();
-    const { raftTerm: before } = await leader.status();
-    await scene(leader);
-    const { raftTerm: after } = await (await cluster.leader()).status();
-    if (after === before) return;
-    elections.push(`from term ${before} to ${after}`);
-  }
-  assert.fail(`there was an election each time: ${elections.join(", ")}`);
+  const leader = await cluster.leader();
+  const { raftTerm } = await leader.status();
+  await scene(leader);
+  assert.equal((await (await cluster.leader()).status()).raftTerm, raftTerm, "there was an election");
 }

@@ -13,6 +13,7 @@ import { run } from "node:test";
 import type { TestEvent } from "node:test/reporters";
 import { pathToFileURL } from "node:url";
 import { LONG_TESTS, UNIT_TESTS } from "../selection.ts";
+import type { Environment } from "./environment.ts";
 import { exitedChildrenCpuSeconds, killTree } from "./process-tree.ts";
 
 export interface Job {
@@ -29,8 +30,7 @@ export interface JobOptions {
   readonly fileMinutesMax: number;
   /** Only tests whose name contains this text run. Default: all. */
   readonly name?: string | undefined;
-  /** Defaults for the environment of the tests. */
-  readonly environment: Readonly<Record<string, string>>;
+  readonly environment: Environment;
 }
 
 export interface JobResult {
@@ -96,7 +96,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<JobResult> 
       `--import=data:text/javascript,${encodeURIComponent(WAIT_FOR_THE_RUNNER)}`,
       `--test-timeout=${options.testMinutesMax * 60_000}`,
     ],
-    env: { ...options.environment, ...process.env },
+    env: options.environment,
   }).toArray();
   return { job, events, seconds: (performance.now() - startMs) / 1000, cpuSeconds };
 }

@@ -13,6 +13,8 @@ export interface ReportOptions {
   readonly isVerbose: boolean;
   /** Whether to list the files of a shared process and the tests that took more than half a second. */
   readonly hasTimes: boolean;
+  /** The flags of this run that the repetition of a failure needs. */
+  readonly repeatFlags: readonly string[];
 }
 
 type Failure = Extract<TestEvent, { type: "test:fail" }>["data"];
@@ -79,7 +81,9 @@ export class Report {
     const [path, ...inner] = job.files.includes(names[0]!) ? names : [job.files[0]!, ...names];
     const isWholeJob = isShared(job) && !job.files.includes(names[0]!);
     const pattern = inner.length === 0 || isWholeJob ? "" : ` --name ${quoted(inner[0]!)}`;
-    const command = `npm test -- ${isWholeJob ? job.name : path}${pattern}`;
+    const command = ["npm test --", ...this.#options.repeatFlags, `${isWholeJob ? job.name : path}${pattern}`].join(
+      " ",
+    );
     const title = `✖ ${isWholeJob ? job.name : [path, ...inner].join(" › ")}`;
     this.#repeats.push(`${title}\n    ${command}`);
     const place = file === undefined ? "" : `at ${relative(".", file)}:${line}\n`;

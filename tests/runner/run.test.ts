@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
+import { type SpawnSyncReturns, spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { getPriority, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -25,8 +25,8 @@ test("a failing test is reported with its file, as is a file that exits its proc
     "tests/good.test.ts": GOOD,
   });
   assert.equal(status, 1);
-  assert.match(stdout, /test at packages\/one\/src\/2-bad\.test\.ts:1:\d+\n✖ bad .*\n {2}Error: planted/);
-  assert.match(stdout, /﹣ one day .* # no Moon/);
+  assert.match(stdout, /✖ packages\/one\/src\/2-bad\.test\.ts › bad\n {2}at \S+2-bad\.test\.ts:1\n {2}Error: planted/);
+  assert.match(stdout, /﹣ 1 skipped: no Moon/);
   assert.match(
     stdout,
     /Test "leak" at packages\/one\/src\/4-leak\.test\.ts:1:\d+ generated asynchronous activity after the test ended/,
@@ -49,28 +49,49 @@ test("all results are reported even if the runner is not reading when their proc
   const { status, stdout } = runTests(context, { "packages/one/src/many.test.ts": many });
   assert.equal(status, 1);
   assert.match(stdout, /ℹ pass 60\n/);
-  assert.match(stdout, /✖ last .*\n {2}Error: planted/);
+  assert.match(stdout, / › last\n.*\n {2}Error: planted/);
 });
 
-test("only the simulator and its like run at low priority, and only the rest without the warm-up", (context) => {
-  const reporting = (name: string): string => `
-    import { getPriority } from "node:os";
-    import { test } from "node:test";
-    const isLow = getPriority() >= 10;
-    test("${name}: low " + isLow + ", warm-up " + (process.env.QUORATE_WARM_UP !== "0"), () => {});`;
-  const { stdout } = runTests(context, {
-    "packages/sim/src/a.test.ts": reporting("sim"),
-    "packages/server/src/a.test.ts": reporting("server"),
-    "tests/kill.test.ts": reporting("main"),
-    "tests/other.test.ts": reporting("rest"),
+test("a run that passes prints one line for each process, and ends with the counts", (context) => {
+  const noisy = `${GOOD} test("noisy", () => console.log("noise"));`;
+  const files = { "packages/one/src/a.test.ts": noisy, "packages/one/src/b.test.ts": GOOD };
+  const { status, stdout } = runTests(context, files);
+  assert.equal(status, 0);
+  assert.match(stdout, /^✔ packages\/one \(3 passed; .*\)\nℹ tests 3\n(ℹ \w+ \d+\n)+$/);
+});
+
+test("the command that a failure prints runs that test again, in the same mode, and no other", (context) => {
+  const bad = `${GOOD} test("it's (very) bad?", () => { throw new Error("mode " + process.env.QUORATE_TEST_THOROUGH); });`;
+  const directory = repositoryWith(context, { "packages/one/src/a.test.ts": bad, "tests/b.test.ts": bad });
+  const repeats = [...run(directory, "--all").stdout.matchAll(/Repeat it with: npm test -- (.*)/g)];
+  assert.equal(repeats.length, 2);
+  for (const [, words] of repeats) {
+    const { status, stdout } = run(directory, words!);
+    assert.equal(status, 1);
+    assert.match(stdout, /Error: mode 1\n.*ℹ pass 0\nℹ fail 1\n/s);
+  }
+});
+
+test("the shards run every file once", (context) => {
+  const names = ["a", "b", "c"].map((name) => `tests/${name}.test.ts`);
+  const directory = repositoryWith(context, Object.fromEntries(names.map((name) => [name, GOOD])));
+  const shards = ["1/2", "2/2"].map((shard) => run(directory, `--all --shard ${shard}`).stdout.match(/tests\/\S+/g)!);
+  assert.deepEqual(shards.flat().sort(), names);
+  assert.equal(run(directory, "--shard 3/2").status, 2);
+});
+
+test("every file runs at the runner's priority, and --bare hides the programs", (context) => {
+  const reporting = `${GOOD}
+    const { error } = process.getBuiltinModule("child_process").spawnSync("ls");
+    const hasFind = process.getBuiltinModule("child_process").spawnSync("find", ["/dev/null"]).error === undefined;
+    console.log("priority", process.getBuiltinModule("os").getPriority(), "ls", error === undefined, "find", hasFind);`;
+  const directory = repositoryWith(context, {
+    "packages/sim/src/a.test.ts": reporting,
+    "tests/kill.test.ts": reporting,
   });
-  const isLow = getPriority() >= 10;
-  assert.deepEqual(stdout.match(/\w+: low \w+, warm-up \w+/g)?.sort(), [
-    `main: low ${isLow}, warm-up true`,
-    `rest: low ${isLow}, warm-up false`,
-    `server: low ${isLow}, warm-up true`,
-    "sim: low true, warm-up true",
-  ]);
+  const said = (words: string): string[] | null => run(directory, `--verbose ${words}`).stdout.match(/priority .*/g);
+  assert.deepEqual(said(""), Array(2).fill(`priority ${getPriority()} ls true find true`));
+  assert.deepEqual(said("--bare"), [`priority ${getPriority()} ls true find false`]);
 });
 
 test("hanging files are killed with their child processes, and named", (context) => {
@@ -90,26 +111,32 @@ test("hanging files are killed with their child processes, and named", (context)
   for (const name of ["busy", "waiting"]) {
     assert.match(
       stdout,
-      new RegExp(`✖ tests/${name}\\.test\\.ts .*\\n +Error: the file did not end within 0.15 minutes`),
+      new RegExp(`✖ tests/${name}\\.test\\.ts\\n.*\\n +Error: the file did not end within 0.15 minutes`),
     );
   }
 });
 
-/** Runs the `npm run test:all` runner in a temporary repository with these files. */
-function runTests(
-  context: TestContext,
-  files: Readonly<Record<string, string>>,
-  variables: Readonly<Record<string, string>> = {},
-): { status: number | null; stdout: string } {
+type Files = Readonly<Record<string, string>>;
+
+/** Runs the runner of `npm run test:all` in a temporary repository with these files. */
+function runTests(context: TestContext, files: Files, variables: NodeJS.ProcessEnv = {}): SpawnSyncReturns<string> {
+  return run(repositoryWith(context, files), "--all", variables);
+}
+
+function repositoryWith(context: TestContext, files: Files): string {
   const directory = mkdtempSync(join(tmpdir(), "quorate-test-"));
   context.after(() => rmSync(directory, { recursive: true }));
   for (const [path, text] of Object.entries({ "package.json": '{ "type": "module" }', ...files })) {
     mkdirSync(dirname(join(directory, path)), { recursive: true });
     writeFileSync(join(directory, path), text);
   }
-  const { NODE_TEST_CONTEXT: _context, QUORATE_WARM_UP: _warmUp, ...env } = process.env;
-  const program = join(import.meta.dirname, "run.ts");
-  return spawnSync(process.execPath, [program, "--all"], {
+  return directory;
+}
+
+/** `words`: the runner's arguments, as typed in a shell. */
+function run(directory: string, words: string, variables: NodeJS.ProcessEnv = {}): SpawnSyncReturns<string> {
+  const { NODE_TEST_CONTEXT: _context, QUORATE_TEST_THOROUGH: _thorough, ...env } = process.env;
+  return spawnSync("sh", ["-c", `exec "$0" "$1" ${words}`, process.execPath, join(import.meta.dirname, "../run.ts")], {
     cwd: directory,
     env: { ...env, ...variables },
     encoding: "utf8",
