@@ -4,6 +4,7 @@ import { createHash, getFips } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
 import { Backoff } from "@quorate/platform";
+import { MachineTimers } from "../system/clock.ts";
 import { BucketCredentials } from "./s3-credentials.ts";
 import { StalledError } from "./s3-errors.ts";
 import { BucketRequests, type Timeouts } from "./s3-request-handler.ts";
@@ -25,6 +26,7 @@ export const TIMING: Timing = {
   slowestBytesPerSecond: 32 * 1024,
   completionMs: 5 * 60_000,
   backoffMs: 250,
+  timers: new MachineTimers(),
 };
 
 export const RETRIES_MAX = 4;

@@ -2,14 +2,15 @@
  * Tests faults that a real S3 server cannot produce on demand. tests/backups.test.ts and tests/s3.test.ts use real
  * servers.
  */
+
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { alternativeNames, buildCertificate } from "@quorate/certificates/testing";
+import { ManualTime, turns, until } from "@quorate/platform/testing";
 import { etagOf, FakeS3, type S3Call } from "../testing/fake-s3.ts";
 import { EXPRESS_BUCKET, express } from "../testing/s3-dialects.ts";
 import type { BackupDestination } from "./destination.ts";
@@ -22,7 +23,7 @@ const NAME = "quorate-20260101T000000Z-rev1-c1.db";
 const OF_A_CLONE = "quorate-20260101T000000Z-rev1-0123abcd-c1.db";
 const KEY = `a/${NAME}`;
 const MIB = 1024 * 1024;
-const STALLING = { stallMs: 50, slowestBytesPerSecond: 2 ** 40 };
+const time = new ManualTime();
 
 const directory = mkdtempSync(join(tmpdir(), "quorate-"));
 after(() => rmSync(directory, { recursive: true }));
@@ -37,7 +38,7 @@ function fileOf(name: string, sizeBytes: number): { path: string; bytes: Buffer 
 
 function open(s3: FakeS3, timing: Partial<Timing> = {}, more: NodeJS.ProcessEnv = {}): Promise<BackupDestination> {
   const environment = { ...KEYS, AWS_ENDPOINT_URL: s3.endpoint, ...more };
-  return openBucket(ADDRESS, environment, { ...TIMING, backoffMs: 1, ...timing });
+  return openBucket(ADDRESS, environment, { ...TIMING, backoffMs: 1, timers: time, ...timing });
 }
 
 async function bucket(t: TestContext, faults: FakeS3["faults"] = {}, timing: Partial<Timing> = {}) {
@@ -53,6 +54,13 @@ function atFirst(count: number, fault: (call: S3Call) => unknown): (call: S3Call
 
 const unavailable = (call: S3Call): Promise<void> => call.refuse(503, "SlowDown");
 const silent = (): void => {};
+
+/** Sends nothing more, and lets time pass until the client gives up. */
+async function stall({ request }: S3Call): Promise<void> {
+  request.resume();
+  await turns();
+  await time.passUntil("the client gives up", () => request.socket.destroyed, TIMING.stallMs);
+}
 
 /** Starts a response with the contents of SMALL, but sends only its first `sizeBytes`. */
 function begin({ response }: S3Call, sizeBytes: number, then: () => void = () => response.destroy()): void {
@@ -214,7 +222,7 @@ test("abandoned uploads are aborted if they belong to this cluster, are old, and
 
 test("backups work with a server that rejects or hangs on listing uploads", async (t) => {
   await (await bucket(t)).place.prepare("c1", 0);
-  await (await bucket(t, { ListMultipartUploads: silent }, STALLING)).place.prepare("c1", 0);
+  await (await bucket(t, { ListMultipartUploads: silent }, { stallMs: 50 })).place.prepare("c1", 0);
 });
 
 test("a broken download resumes at the same offset, even with a server without range support", async (t) => {
@@ -238,9 +246,9 @@ test("a download is not pieced together from two versions of an object", async (
 
 test("a request that stalls fails with the server's name, wherever it stalls", async (t) => {
   const stalled = /http:\/\/127\.0\.0\.1:\d+: no answer for \d+ s$/;
-  const halfway = (call: S3Call): void => begin(call, 1000, silent);
-  const faults = { ListObjectsV2: silent, PutObject: silent, GetObject: halfway };
-  const { s3, place: destination } = await bucket(t, faults, STALLING);
+  const halfway = (call: S3Call): void => begin(call, 1000, () => void stall(call));
+  const faults = { ListObjectsV2: stall, PutObject: stall, GetObject: halfway };
+  const { s3, place: destination } = await bucket(t, faults);
   await assert.rejects(destination.list(), stalled);
   await assert.rejects(destination.put(SMALL.path, NAME), stalled);
   await assert.rejects(fetched(destination), stalled);
@@ -253,23 +261,28 @@ test("over HTTPS, transfers that make progress do not time out, and report their
   const caPath = join(directory, "ca.pem");
   writeFileSync(caPath, `\uFEFF${pem.replaceAll("\n", "\r\n")}`);
   const s3 = await FakeS3.start(t, { cert: pem, key: keyPem });
+  let progress = 0;
   // The kernel buffers the entire upload, so the client sees no progress until the response arrives.
   s3.faults.PutObject = async (call) => {
-    await sleep(1500);
+    await until("the upload is written", () => progress === Math.ceil(SMALL.bytes.length / 65_536));
+    time.pass(1500);
+    await turns();
     await call.serve();
   };
   s3.faults.GetObject = async (call) => {
     begin(call, 0, silent);
     for (let offset = 0; offset < SMALL.bytes.length; offset += 10_000) {
-      await sleep(50);
+      const before = progress;
+      time.pass(400);
       call.response.write(SMALL.bytes.subarray(offset, offset + 10_000));
+      await until("the client has read it", () => progress > before);
     }
     call.response.end();
   };
   await assert.rejects((await open(s3)).list(), /AWS_CA_BUNDLE names the CA to trust/);
-  let progress = 0;
   await (await open(s3, { stallMs: 1000 }, { AWS_CA_BUNDLE: `${caPath}\n` })).put(SMALL.path, NAME, () => progress++);
   assert.ok(progress >= 30);
+  assert.deepEqual(s3.operations, ["PutObject", "GetObject"]);
 });
 
 test("errors name their cause, and contain no credentials that the server echoes", async (t) => {

@@ -3,9 +3,11 @@
  * stall: one limits the entire request, and the other is the socket timeout, which over TLS sees no progress until a
  * whole part has been written.
  */
+
 import http from "node:http";
 import https from "node:https";
 import { Readable } from "node:stream";
+import { ioTimeout, type Timer, type Timers } from "@quorate/platform";
 import { NodeHttpHandler } from "@smithy/node-http-handler";
 import { BucketError, connectionFailure, StalledError } from "./s3-errors.ts";
 
@@ -26,6 +28,7 @@ export interface Timeouts {
    * send nothing meanwhile.
    */
   readonly completionMs: number;
+  readonly timers: Timers;
 }
 
 const SLICE_BYTES = 64 * 1024;
@@ -57,7 +60,7 @@ export class BucketRequests extends NodeHttpHandler {
     const abortSignal = options.abortSignal as AbortSignal | undefined;
     const { stallMs, completionMs } = this.#timeouts;
     const isCompletion = request.method === "POST" && request.query.uploadId !== undefined;
-    const watch = new StallWatch(`${request.protocol}//${request.headers.host}`);
+    const watch = new StallWatch(`${request.protocol}//${request.headers.host}`, this.#timeouts.timers);
     const idleTimeoutMs = isCompletion ? completionMs : stallMs;
     const sent =
       request.body instanceof Uint8Array ? Readable.from(this.#slices(request.body, watch, idleTimeoutMs)) : null;
@@ -130,10 +133,12 @@ async function documentOf(body: AsyncIterable<Buffer>): Promise<string> {
 class StallWatch {
   readonly #origin: string;
   readonly #abort = new AbortController();
-  #timer: NodeJS.Timeout | undefined;
+  readonly #timers: Timers;
+  #timer: Timer | undefined;
   #stall: StalledError | null = null;
 
-  constructor(origin: string) {
+  constructor(origin: string, timers: Timers) {
+    this.#timers = timers;
     this.#origin = origin;
   }
 
@@ -145,14 +150,14 @@ class StallWatch {
   allow(ms: number): void {
     this.pause();
     if (this.signal.aborted) return;
-    this.#timer = setTimeout(() => {
+    this.#timer = ioTimeout(this.#timers, ms, () => {
       this.#stall = new StalledError(`${this.#origin}: no answer for ${Math.round(ms / 1000)} s`);
       this.#abort.abort();
-    }, ms);
+    });
   }
 
   pause(): void {
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
   }
 
   /**

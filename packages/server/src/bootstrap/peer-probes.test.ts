@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
-import { createServer, type Server } from "node:net";
+import { createServer, type Server, type Socket } from "node:net";
 import { afterEach, test } from "node:test";
 import { Callers, findSurvivors } from "@quorate/lifecycle/disaster-recovery/surviving-members";
 import { parseUrl } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
+import { ManualTime, turns } from "@quorate/platform/testing";
 import { ConnectionLimiter } from "../http/connection-limiter.ts";
 import { Listener } from "../http/listener.ts";
 import type { MembersOutcome } from "../peers/peer-client.ts";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { peerProbesOf } from "./peer-probes.ts";
 
 const CLUSTER = 7n;
@@ -18,9 +18,11 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.close();
 });
 
+const timers = new ManualTime();
+
 /** Resolves with the URL of a port that accepts connections and never responds. */
-function silentPort(): Promise<string> {
-  const server = createServer((socket) => socket.on("error", () => {}));
+function silentPort(onConnection: (socket: Socket) => void = () => {}): Promise<string> {
+  const server = createServer((socket) => onConnection(socket.on("error", () => {})));
   servers.push(server);
   return new Promise((resolve) => {
     server.listen(0, "127.0.0.1", () => resolve(`http://127.0.0.1:${(server.address() as { port: number }).port}`));
@@ -39,7 +41,6 @@ async function found(
   };
   const member = { id: 2n, name: "b", peerUrls: [url], clientUrls: [], isLearner: false };
   const { ownUrls = [], callers = { members: [] } } = options;
-  const timers = new MachineTimers();
   const around = { probes: peerProbesOf(client as never, timers), timers, ownUrls, callers, rounds: 1 };
   const survivors = await findSurvivors([member], CLUSTER, around);
   return survivors.map(({ url, revision }) => ({ url, revision }));
@@ -54,26 +55,37 @@ test("a responding member of the cluster is found, with its revision if it repor
 });
 
 test("a port that accepts connections but does not respond counts as a survivor: the member may hang, or reject our certificate", async () => {
-  const url = await silentPort();
+  let connectionCount = 0;
+  // The first connection only checks that the port is open. The second waits for it to hang up.
+  const url = await silentPort(() => ++connectionCount === 2 && timers.pass(1000));
   assert.deepEqual(await found(url, UNREACHABLE), [{ url, revision: null }]);
+});
+
+test("a member is found although this process is paused while it connects", async () => {
+  const url = await silentPort();
+  // Node's timers, too, run after this phase of the event loop, and before sockets are read again.
+  await turns(1);
+  const survivors = found(url, { kind: "answered", clusterId: CLUSTER, members: [] });
+  await new Promise(process.nextTick);
+  assert.equal(timers.timerCount, 1);
+  timers.pass(2000);
+  assert.deepEqual(await survivors, [{ url, revision: null }]);
 });
 
 test("a proxy that accepts connections and closes them, because its backend is down, does not count as a member", async () => {
   for (const close of ["end", "resetAndDestroy"] as const) {
-    const url = await silentPort();
-    servers.at(-1)!.on("connection", (socket) => setTimeout(() => socket[close](), 20));
+    const url = await silentPort((socket) => void turns().then(() => socket[close]()));
     assert.deepEqual(await found(url, { kind: "unreachable", message: "socket hang up" }), []);
   }
 });
 
 test("a member whose peer port has no free connection slot is found, whether it rejects or evicts the probe", async (t) => {
   for (const seeds of [0, 1]) {
-    const clock = new MachineClock();
     const door = new ConnectionLimiter({
       endpoint: "peer",
       slots: seeds,
       overflowSlots: 0,
-      clock,
+      clock: timers,
       log: silentLog,
       advice: {},
       graceMs: 0,
@@ -81,13 +93,14 @@ test("a member whose peer port has no free connection slot is found, whether it 
     const listener = new Listener([parseUrl("http://127.0.0.1:0")], null, silentLog, { limiter: door });
     await listener.listen();
     listener.open({ raw: () => {}, isMember: () => false });
-    const crowd = setInterval(() => door.admit({ destroy: () => {} }), 20);
-    t.after(() => {
-      clearInterval(crowd);
-      listener.stop();
-    });
+    t.after(() => listener.stop());
     const url = `http://127.0.0.1:${listener.port}`;
-    assert.deepEqual(await found(url, { kind: "unreachable", message: "socket hang up" }), [{ url, revision: null }]);
+    let isOver = false;
+    const survivors = found(url, { kind: "unreachable", message: "socket hang up" }).finally(() => {
+      isOver = true;
+    });
+    for (await turns(); !isOver; await turns()) door.admit({ destroy: () => {} });
+    assert.deepEqual(await survivors, [{ url, revision: null }]);
   }
 });
 

@@ -4,7 +4,7 @@
 import { connect, type Socket } from "node:net";
 import type { PeerProbes } from "@quorate/lifecycle/disaster-recovery/surviving-members";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
-import type { Timers } from "@quorate/platform";
+import { ioTimeout, type Timers } from "@quorate/platform";
 import { WAITING_NAME } from "../config/address-flag.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 
@@ -32,7 +32,7 @@ async function isWaitingToJoin(text: string, timers: Timers): Promise<boolean> {
   if (!isTls(url) || url.path !== "") return false;
   const { inspectCertificates } = await import("@quorate/certificates/machine");
   const socket = connect({ host: url.host || "localhost", port: url.port });
-  const timer = timers.after(RESPONSE_TIMEOUT_MS, () => socket.destroy(new Error("no answer in time")));
+  const timer = ioTimeout(timers, RESPONSE_TIMEOUT_MS, () => socket.destroy(new Error("no answer in time")));
   const [own] = await inspectCertificates(socket, url.host).catch(() => []);
   timer.cancel();
   return own?.subject.endsWith(`CN=${WAITING_NAME}`) === true;
@@ -41,7 +41,7 @@ async function isWaitingToJoin(text: string, timers: Timers): Promise<boolean> {
 function hangsUp(url: string, timers: Timers): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connectTo(url).resume();
-    const timer = timers.after(RESPONSE_TIMEOUT_MS, () => {
+    const timer = ioTimeout(timers, RESPONSE_TIMEOUT_MS, () => {
       resolve(false);
       socket.destroy();
     });
@@ -61,7 +61,7 @@ function connectTo(text: string): Socket {
 function isListening(url: string, timers: Timers): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connectTo(url);
-    const timer = timers.after(RESPONSE_TIMEOUT_MS, () => socket.destroy());
+    const timer = ioTimeout(timers, RESPONSE_TIMEOUT_MS, () => socket.destroy());
     socket.on("error", () => {});
     socket.on("connect", () => {
       resolve(true);

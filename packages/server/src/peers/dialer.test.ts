@@ -2,8 +2,7 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import { ManualPlatform } from "@quorate/platform/simulated";
-import { MachineTimers } from "../system/clock.ts";
+import { ManualTime, turns } from "@quorate/platform/testing";
 import { noCredentials } from "../testing/certificates.ts";
 import { PeerClient } from "./peer-client.ts";
 
@@ -18,7 +17,7 @@ test("outgoing connections use the configured source address", async (context) =
   try {
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
     for (const localAddress of ["127.0.0.9", null]) {
-      const options = { tls: noCredentials(), electionTimeoutMs: 1000, timers: new MachineTimers(), localAddress };
+      const options = { tls: noCredentials(), electionTimeoutMs: 1000, timers: new ManualTime(), localAddress };
       assert.equal((await new PeerClient(options).version([url], 5000)).kind, "answered");
     }
     assert.deepEqual(callers, ["127.0.0.9", "127.0.0.1"]);
@@ -28,10 +27,11 @@ test("outgoing connections use the configured source address", async (context) =
 });
 
 test("the timeout applies separately to connecting and responding, so a member on a slow link does not appear to be down", async (t) => {
-  const timers = new ManualPlatform();
+  const timers = new ManualTime();
   let answerMs = 900;
-  const server = createServer((_, response) => {
+  const server = createServer(async (_, response) => {
     timers.pass(answerMs);
+    await turns();
     response.end('{"etcdserver":"3.7.1"}');
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -45,4 +45,19 @@ test("the timeout applies separately to connecting and responding, so a member o
   assert.equal(await ask(), "answered");
   answerMs = 1100;
   assert.equal(await ask(), "unreachable");
+});
+
+test("a connection and a response that arrived during a pause are used, although their timeouts are due", async (t) => {
+  const timers = new ManualTime();
+  // Node's timers, too, run after this phase of the event loop, and before sockets are read again.
+  const pause = (): void => void setImmediate(() => timers.pass(5000));
+  const server = createServer((_, response) => response.end('{"etcdserver":"3.7.1"}', pause));
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  t.after(() => server.close());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  await turns(1);
+  const pending = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers }).version([url], 1000);
+  await new Promise(process.nextTick);
+  timers.pass(5000);
+  assert.equal((await pending).kind, "answered");
 });

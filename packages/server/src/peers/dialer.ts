@@ -10,7 +10,7 @@ import type { Agent, ClientRequest, IncomingMessage, OutgoingHttpHeaders, Reques
 import { connect, type OnReadOpts, Socket } from "node:net";
 import { FEATURES, FEATURES_HEADER, OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
-import type { Timer, Timers } from "@quorate/platform";
+import { ioTimeout, type Timers } from "@quorate/platform";
 import { KEEP_ALIVE_MS, keepAlive } from "../system/sockets.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { dialAnonymously, dialMember, type ServerCheck, transportTo } from "../tls/dial.ts";
@@ -138,7 +138,7 @@ export class Dialer {
   }
 
   #limit(socket: Socket, established: "connect" | "secureConnect", timeoutMs: number): void {
-    const timer: Timer = this.timers.after(timeoutMs, () => socket.destroy(new Error("dial tcp: i/o timeout")));
+    const timer = ioTimeout(this.timers, timeoutMs, () => socket.destroy(new Error("dial tcp: i/o timeout")));
     const cancel = (): void => timer.cancel();
     socket.once(established, cancel);
     socket.once("close", cancel);

@@ -4,11 +4,12 @@
  * connection, except that frequent requests share a small pool. Redirects are not followed, and response sizes are
  * limited.
  */
+
 import type { Agent, IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from "node:http";
 import type { TLSSocket } from "node:tls";
 import type { Unreachable } from "@quorate/member";
 import { parseUrls, type ServiceUrl } from "@quorate/membership";
-import { type Timers, throwIfBroken } from "@quorate/platform";
+import { ioTimeout, type Timers, throwIfBroken } from "@quorate/platform";
 import type { ServerCheck } from "../tls/dial.ts";
 import { Dialer, readSmallBody } from "./dialer.ts";
 import { lackedFeatures } from "./feature-negotiation.ts";
@@ -119,10 +120,10 @@ export class HttpClient {
       const request = this.dialer.request(url, { method, path, headers: { ...spec.headers, ...length }, ...agent });
       signal?.addEventListener("abort", () => request.destroy(new Error("the transfer was aborted")));
       const timedOut = (): void => void request.destroy(new Error("request timed out"));
-      let timer = this.timers.after(timeoutMs, timedOut);
+      let timer = ioTimeout(this.timers, timeoutMs, timedOut);
       const restartTimer = (): void => {
         timer.cancel();
-        timer = this.timers.after(timeoutMs, timedOut);
+        timer = ioTimeout(this.timers, timeoutMs, timedOut);
       };
       // Connecting, the TLS handshake and the request each take a round trip and each get their own timeout, so that a
       // member on a slow link does not appear to be down.

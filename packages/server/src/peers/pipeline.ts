@@ -7,6 +7,7 @@
 import type { Agent, ClientRequest } from "node:http";
 import { headerOf, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import { idText, type ServiceUrl } from "@quorate/membership";
+import { ioTimeout } from "@quorate/platform";
 import { encodeMessage, type Message, MessageType } from "@quorate/raft";
 import { whenAnswered } from "./dialer.ts";
 import { LACKED_FEATURES, lackedFeatures } from "./feature-negotiation.ts";
@@ -57,7 +58,9 @@ export class Pipeline {
     const agent = this.#agentFor(url);
     const request = dialer.request(url, { method: "POST", path: ROUTES.message.path, headers, agent });
     this.#inFlight.add(request);
-    const tooLate = timers.after(PIPELINE_RESPONSE_TIMEOUT_MS, () => request.destroy(new Error("no answer in time")));
+    const tooLate = ioTimeout(timers, PIPELINE_RESPONSE_TIMEOUT_MS, () =>
+      request.destroy(new Error("no answer in time")),
+    );
     whenPosted(request, this.#link, (problem) => {
       tooLate.cancel();
       if (this.#inFlight.delete(request)) this.#finished(url, body.length, problem);

@@ -7,8 +7,11 @@
  * Only Linux has them; elsewhere the reason is only in the log output. Any local user can take the name, so
  * a notice is shown as an unverified quotation, and never acted on.
  */
+
 import { connect, createServer, type Server } from "node:net";
 import { networkInterfaces } from "node:os";
+import { ioTimeout, type Timers } from "@quorate/platform";
+import { MachineTimers } from "./clock.ts";
 
 const NOTICE_CHARACTERS_MAX = 2000;
 const READ_TIMEOUT_MS = 2000;
@@ -39,9 +42,13 @@ export class WaitNotice {
 }
 
 /** Resolves with a quotation of the notice for this client address; null unless that is on this machine, and has one. */
-export async function waitNoticeAt({ host, port }: { host: string; port: number }): Promise<string | null> {
+export async function waitNoticeAt(
+  { host, port }: { host: string; port: number },
+  timers: Timers = new MachineTimers(),
+): Promise<string | null> {
   if (process.platform !== "linux") return null;
-  const socket = connect({ path: socketNameOf(port), signal: AbortSignal.timeout(READ_TIMEOUT_MS) });
+  const socket = connect({ path: socketNameOf(port) });
+  const timer = ioTimeout(timers, READ_TIMEOUT_MS, () => socket.destroy(new Error("i/o timeout")));
   let text = "";
   try {
     for await (const chunk of socket.setEncoding("utf8")) {
@@ -50,6 +57,8 @@ export async function waitNoticeAt({ host, port }: { host: string; port: number 
     }
   } catch {
     return null;
+  } finally {
+    timer.cancel();
   }
   if (text === "" || !(await leadsToThisMachine(host))) return null;
   return `Unverified, from a process on this machine: ${JSON.stringify(text.slice(0, NOTICE_CHARACTERS_MAX))}`;

@@ -5,9 +5,9 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { buffer, text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
+import { turns, until } from "@quorate/platform/testing";
 import { DIAL_TIMEOUT_MS, HALF_CLOSED_IDLE_MS, TcpProxy } from "./tcp-proxy.ts";
 
 const HOST = "127.0.0.1";
@@ -46,10 +46,6 @@ async function proxyTo(t: TestContext, members: readonly { host?: string; port: 
   return { timers, logged, dial, ask };
 }
 
-async function until(holds: () => boolean): Promise<void> {
-  while (!holds()) await sleep(2);
-}
-
 test("a member that is down is skipped until a probe finds it back", async (t) => {
   const [a, b] = [await member(t, (socket) => socket.end("a")), await member(t, (socket) => socket.end("b"))];
   const { timers, logged, ask } = await proxyTo(t, [a, b]);
@@ -58,11 +54,11 @@ test("a member that is down is skipped until a probe finds it back", async (t) =
   assert.equal(await ask(4), "aaaa");
   assert.deepEqual(logged, ["deactivated endpoint"]);
   timers.pass(RETRY_DELAY_MS);
-  await until(() => logged.some((message) => message.startsWith("failed to activate")));
+  await until("a probe fails", () => logged.some((message) => message.startsWith("failed to activate")));
   await member(t, (socket) => socket.end("b"), b.port);
   assert.equal(await ask(4), "aaaa");
   timers.pass(RETRY_DELAY_MS);
-  await until(() => logged.includes("activated"));
+  await until("a probe succeeds", () => logged.includes("activated"));
   assert.match(await ask(4), /^(abab|baba)$/);
 });
 
@@ -94,7 +90,10 @@ test("a connection attempt that takes too long is given up for the next member",
   const after = t.mock.method(timers, "after");
   after.mock.mockImplementationOnce((delayMs, fire) => {
     assert.equal(delayMs, DIAL_TIMEOUT_MS);
-    queueMicrotask(fire);
+    queueMicrotask(() => {
+      fire();
+      timers.turn();
+    });
     return { cancel() {} };
   });
   assert.equal(await ask(1), "b");
@@ -116,7 +115,7 @@ test("a half-closed connection stays while data flows, and is closed when it is 
   const { timers, dial } = await proxyTo(t, [await member(t, (socket) => sockets.push(socket.resume()))]);
   const client = dial().end();
   // One timer is that of the probes.
-  await until(() => sockets[0]?.readableEnded === true && timers.timerCount === 2);
+  await until("the half-close has arrived", () => sockets[0]?.readableEnded === true && timers.timerCount === 2);
   for (const word of ["one", "two"]) {
     sockets[0]!.write(word);
     assert.equal(String(await once(client, "data")), word);
@@ -130,28 +129,28 @@ test("a reset on one side closes the other side", async (t) => {
   const sockets: Socket[] = [];
   const { dial } = await proxyTo(t, [await member(t, (socket) => sockets.push(socket.resume()))]);
   const first = dial();
-  await until(() => sockets.length === 1 && !first.connecting);
+  await until("the first is connected", () => sockets.length === 1 && !first.connecting);
   first.resetAndDestroy();
   await once(sockets[0]!, "end");
   const second = dial().resume();
-  await until(() => sockets.length === 2);
+  await until("the second is connected", () => sockets.length === 2);
   sockets[1]!.resetAndDestroy();
   await once(second, "end");
 });
 
 test("a client that does not read applies backpressure to its member, and loses nothing", async (t) => {
   const chunk = Buffer.alloc(1 << 20);
-  const chunksMax = 256;
+  const chunksMax = 128;
   let written = 0;
   const flood = await member(t, (socket) => {
     const write = (): void => void (written++ < chunksMax ? socket.write(chunk, write) : socket.end());
     write();
   });
   const client = (await proxyTo(t, [flood])).dial();
-  await until(() => written > 0);
-  for (let before = 0; before < written; await sleep(100)) before = written;
+  await until("the member writes", () => written > 0);
+  for (let before = 0; before < written; await turns(200)) before = written;
   // The kernel's buffers of four sockets hold some.
-  assert.ok(written < chunksMax / 4, `${written} MiB`);
+  assert.ok(written < chunksMax / 2, `${written} MiB`);
   await once(client.resume(), "end");
   assert.equal(client.bytesRead, chunksMax << 20);
 });

@@ -6,10 +6,11 @@
  *                 │    ▲
  *                 └────┘ failed: the endpoint becomes inactive, and the next one is tried
  */
+
 import dns from "node:dns";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type LookupFunction, type Server, type Socket } from "node:net";
-import { formatDuration, Intervals, type Log, type Random, type Timers } from "@quorate/platform";
+import { formatDuration, Intervals, ioTimeout, type Log, type Random, type Timers } from "@quorate/platform";
 import { keepAlive } from "../system/sockets.ts";
 import { addressText, Balancer, type GatewayEndpoint } from "./balancer.ts";
 
@@ -125,7 +126,7 @@ export class TcpProxy {
     const lookup = rotatingLookup(turn);
     const socket = connect({ host, port, lookup, autoSelectFamily: true, allowHalfOpen: true, noDelay: true });
     this.#adopt(socket);
-    const timer = this.#options.timers.after(DIAL_TIMEOUT_MS, () => {
+    const timer = ioTimeout(this.#options.timers, DIAL_TIMEOUT_MS, () => {
       socket.destroy(new Error(`no answer within ${formatDuration(DIAL_TIMEOUT_MS)}`));
     });
     try {

@@ -139,7 +139,7 @@ async function waitFindings({ report, unreachable }: CollectedStatus): Promise<F
     ({ kind, clientUrls }) => kind === "silent" && /^http/.test(clientUrls[0] ?? ""),
   );
   const endpoints = [...unreachable, ...(silent ?? [])].map(({ endpoint }) => parseAddress(endpoint, false));
-  const notices = await Promise.all(endpoints.map(waitNoticeAt));
+  const notices = await Promise.all(endpoints.map((endpoint) => waitNoticeAt(endpoint)));
   const severity = report === null && !notices.includes(null) ? "down" : "degraded";
   return [...new Set(notices)].flatMap((notice) =>
     notice === null ? [] : finding("waiting", `${notice}.`, { severity }),
