@@ -9,7 +9,7 @@ import { freePort } from "@quorate/local-cluster/free-ports";
 import { Message, MessageType } from "../packages/raft/src/index.ts";
 import { LeaderClient } from "../packages/server/src/peers/leader-client.ts";
 import { PeerClient } from "../packages/server/src/peers/peer-client.ts";
-import { MachineTimers } from "../packages/server/src/system/clock.ts";
+import { MachineClock, MachineTimers } from "../packages/server/src/system/clock.ts";
 import { noCredentials } from "../packages/server/src/testing/certificates.ts";
 import { CLUSTER_ID, ESTABLISHED, PeerNode } from "../packages/server/src/testing/peer-node.ts";
 import { type PortRequest, peerHeaders, requestPeerPort } from "../packages/server/src/testing/peer-requests.ts";
@@ -26,6 +26,7 @@ describe("the peer port compared with etcd's", { skip: without("etcd") }, () => 
   let server: ServerProcess;
   let clusterId = 0n;
   let node: PeerNode;
+  const machine = { clock: new MachineClock(), timers: new MachineTimers() };
   const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new MachineTimers() });
   const leader = new LeaderClient(client.http, 5000);
   const peerUrl = (): string => `http://127.0.0.1:${server.ports.peer}`;
@@ -36,6 +37,7 @@ describe("the peer port compared with etcd's", { skip: without("etcd") }, () => 
     assert.ok(members.kind === "answered", "etcd says who is in its cluster");
     clusterId = members.clusterId;
     node = await PeerNode.start({
+      machine,
       id: members.members[0]!.id,
       port: await freePort(),
       clusterId,
@@ -149,7 +151,7 @@ describe("the peer port compared with etcd's", { skip: without("etcd") }, () => 
     });
     const { member } = (await added.json()) as { member: { ID: string } };
     const id = BigInt(member.ID);
-    const learner = await PeerNode.start({ id, port, clusterId });
+    const learner = await PeerNode.start({ id, port, clusterId, machine });
     try {
       learner.meet({ id: node.id, url: peerUrl() });
       await learner.until("all four streams", () => learner.logged(ESTABLISHED).length >= 4);
@@ -180,7 +182,7 @@ describe("the peer port compared with etcd's", { skip: without("etcd") }, () => 
   });
 
   it("etcd rejects a member of another cluster", async () => {
-    const stranger = await PeerNode.start({ id: 3n, port: await freePort(), clusterId: CLUSTER_ID + 1n });
+    const stranger = await PeerNode.start({ id: 3n, port: await freePort(), clusterId: CLUSTER_ID + 1n, machine });
     stranger.meet({ id: node.id, url: peerUrl() });
     const line = "request sent was ignored by remote peer due to cluster ID mismatch";
     await stranger.until("a refusal", () => stranger.logged(line).length > 0);

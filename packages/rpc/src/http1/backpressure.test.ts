@@ -5,10 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
+import { ManualTime } from "@quorate/platform/testing";
 import type { HttpExchange } from "../http/exchange.ts";
 import { RpcServer } from "../server/server.ts";
 import { FakeSocket } from "../testing/client-server-pair.ts";
-import { realTimers } from "../testing/services.ts";
+
+const time = new ManualTime();
 
 const directory = mkdtempSync(join(tmpdir(), "http1-"));
 after(() => rmSync(directory, { recursive: true }));
@@ -23,12 +25,12 @@ async function serving(
   const perTurn = [0];
   let nowMs = 1000;
   const nextTurn = (run: () => void): void =>
-    realTimers.nextTurn(() => {
+    time.nextTurn(() => {
       perTurn.push(0);
       run();
     });
   const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs };
-  const rpc = new RpcServer({ methods: new Map(), clock, timers: { after: realTimers.after, nextTurn } });
+  const rpc = new RpcServer({ methods: new Map(), clock, timers: { after: time.after.bind(time), nextTurn } });
   const handler = (exchange: HttpExchange): void => {
     nowMs += 4;
     perTurn.push(perTurn.pop()! + 1);

@@ -2,13 +2,17 @@
  * Tests with @grpc/grpc-js, an independent implementation: its client with our server, and our client with its server. Messages
  * are raw bytes, so no protobuf is involved.
  */
+
 import assert from "node:assert/strict";
 import { connect, createServer, type Socket, type Server as TcpServer } from "node:net";
 import test, { after, before, describe } from "node:test";
 import * as grpc from "@grpc/grpc-js";
+import { ManualTime, until } from "@quorate/platform/testing";
 import { RpcClient, RpcError, RpcServer } from "../index.ts";
 import type { Method } from "../server/method.ts";
-import { Holding, realClock, realTimers, testMethods } from "../testing/services.ts";
+import { Holding, testMethods } from "../testing/services.ts";
+
+const time = new ManualTime();
 
 const raw = (bytes: Buffer): Buffer => bytes;
 
@@ -38,18 +42,6 @@ const service = {
   Chat: definition("Chat", true, true),
 };
 
-function until(condition: () => boolean): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const startMs = performance.now();
-    const look = () => {
-      if (condition()) resolve();
-      else if (performance.now() - startMs > 60_000) reject(new Error("never happened"));
-      else setTimeout(look, 2);
-    };
-    look();
-  });
-}
-
 describe("grpc-js's client with our server", () => {
   const holding = new Holding();
   /** Responds with the metadata that it received. */
@@ -63,8 +55,8 @@ describe("grpc-js's client with our server", () => {
   };
   const server = new RpcServer({
     methods: new Map([...testMethods(holding), ["/t.Test/Meta", meta]]),
-    clock: realClock,
-    timers: realTimers,
+    clock: time,
+    timers: time,
     limits: { maxMessageBytes: 2_000_000 },
   });
   let listener: TcpServer;
@@ -150,21 +142,23 @@ describe("grpc-js's client with our server", () => {
     // which counts 32 bytes more for each.
     await assert.rejects(ask(10, 2500), { code: grpc.status.RESOURCE_EXHAUSTED });
     talk.write(Buffer.from("still here"));
-    await until(() => heard.length === 1);
+    await until("the echo", () => heard.length === 1);
     assert.deepEqual(heard, ["still here"]);
     talk.end();
   });
 
   test("a deadline expires, and the server is notified of a cancelled call", async () => {
-    await assert.rejects(unary("Hold", Buffer.alloc(1), { deadline: Date.now() + 60 }), {
-      code: grpc.status.DEADLINE_EXCEEDED,
-    });
-    await until(() => holding.reasons.length === 1);
+    // The deadline passes on the server's clock, long before the client's own timer.
+    const held = unary("Hold", Buffer.alloc(1), { deadline: Date.now() + 3_600_000 });
+    await until("the call arrives", () => holding.calls.length === 1);
+    time.pass(3_601_000);
+    await assert.rejects(held, { code: grpc.status.DEADLINE_EXCEEDED });
+    await until("the call ends", () => holding.reasons.length === 1);
     const call = client.makeUnaryRequest(service.Hold.path, raw, raw, Buffer.alloc(1), () => {});
-    await until(() => holding.calls.length === 2);
+    await until("the call arrives", () => holding.calls.length === 2);
     assert.equal(holding.calls[1]!.isOpen, true);
     call.cancel();
-    await until(() => holding.reasons.length === 2);
+    await until("the call ends", () => holding.reasons.length === 2);
     assert.equal(holding.reasons[1], "cancelled");
     assert.equal(holding.calls[1]!.isOpen, false);
   });
@@ -267,8 +261,8 @@ describe("our client with grpc-js's server", () => {
         return socket;
       },
       authority: `127.0.0.1:${port}`,
-      clock: realClock,
-      timers: realTimers,
+      clock: time,
+      timers: time,
     });
   });
   after(() => {
@@ -310,15 +304,15 @@ describe("our client with grpc-js's server", () => {
   });
 
   test("a deadline expires, and a call can be cancelled", async () => {
-    const deadlineMs = realClock.monotonicMs() + 50;
-    await assert.rejects(unary("Hold", Buffer.alloc(1), { deadlineMs }), { code: 4 });
-    await assert.rejects(
-      new Promise((_, reject) => {
-        const call = client.unary("/t.Test/Hold", Buffer.alloc(1), {}, reject);
-        setTimeout(() => call.cancel(), 20);
-      }),
-      { code: 1 },
-    );
+    const held = unary("Hold", Buffer.alloc(1), { deadlineMs: time.nowMs + 60_000 });
+    await unary("Echo", Buffer.alloc(1));
+    time.pass(60_100);
+    await assert.rejects(held, { code: 4 });
+    const ended = Promise.withResolvers<RpcError | null>();
+    const call = client.unary("/t.Test/Hold", Buffer.alloc(1), {}, ended.resolve);
+    await unary("Echo", Buffer.alloc(1));
+    call.cancel();
+    assert.equal((await ended.promise)?.code, 1);
   });
 
   test("streams in all directions", async () => {
@@ -368,8 +362,8 @@ test("a server that cannot be reached is UNAVAILABLE, with the reason", async ()
   const client = new RpcClient({
     connect: () => connect(1, "127.0.0.1"),
     authority: "nobody",
-    clock: realClock,
-    timers: realTimers,
+    clock: time,
+    timers: time,
   });
   await assert.rejects(
     new Promise((_, reject) => void client.unary("/t.Test/Echo", Buffer.alloc(0), {}, reject)),

@@ -1,17 +1,20 @@
 /** Tests with common HTTP/1.1 clients on real sockets. The curl tests are skipped if curl is not installed. */
+
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { Agent, request } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import test from "node:test";
+import { ManualTime } from "@quorate/platform/testing";
 import { without } from "../../../../tests/harness/programs.ts";
 import type { HttpExchange } from "../http/exchange.ts";
 import { RpcServer } from "../index.ts";
-import { realClock, realTimers } from "../testing/services.ts";
+
+const time = new ManualTime();
 
 const LARGE = Buffer.alloc(20_000_000, "0123456789abcdefg");
 
-const watchEnded = Promise.withResolvers<void>();
+let isWatchCancelled = false;
 
 /**
  * Streams {@link LARGE} for /large, echoes bytes for /switch, streams endlessly for /watch, and otherwise responds with
@@ -31,7 +34,11 @@ function serve(exchange: HttpExchange): void {
   if (target === "/watch") {
     exchange.begin(200, {});
     exchange.send("watching");
-    exchange.owner = { cancelled: () => watchEnded.resolve() };
+    exchange.owner = {
+      cancelled: () => {
+        isWatchCancelled = true;
+      },
+    };
     return;
   }
   let bytes = 0;
@@ -59,7 +66,7 @@ function sendLarge(exchange: HttpExchange): void {
 }
 
 async function withServer(run: (port: number, sockets: readonly Socket[]) => Promise<void>): Promise<void> {
-  const server = new RpcServer({ methods: new Map(), clock: realClock, timers: realTimers });
+  const server = new RpcServer({ methods: new Map(), clock: time, timers: time });
   const sockets: Socket[] = [];
   const listener = createServer((socket) => {
     sockets.push(socket);
@@ -115,7 +122,7 @@ test("the disconnect of a half-closed client is detected even if nothing is sent
     client.end("GET /watch HTTP/1.1\r\nHost: a\r\n\r\n");
     await new Promise((resolve) => client.once("data", resolve));
     client.resetAndDestroy();
-    await watchEnded.promise;
+    await time.passUntil("the watch is cancelled", () => isWatchCancelled, 1000);
   }));
 
 function curl(args: readonly string[], input: Buffer | null = null): Promise<Buffer> {

@@ -1,4 +1,5 @@
 /** Tests with nghttp2's tools, which are skipped if these are not installed (Debian's package nghttp2-client). */
+
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -6,13 +7,16 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import test from "node:test";
+import { ManualTime } from "@quorate/platform/testing";
 import { without } from "../../../../tests/harness/programs.ts";
 import { RpcServer } from "../index.ts";
 import { message } from "../testing/raw-client.ts";
-import { realClock, realTimers, testMethods } from "../testing/services.ts";
+import { testMethods } from "../testing/services.ts";
+
+const time = new ManualTime();
 
 async function withServer(run: (url: string, folder: string) => Promise<void>): Promise<void> {
-  const server = new RpcServer({ methods: testMethods(), clock: realClock, timers: realTimers });
+  const server = new RpcServer({ methods: testMethods(), clock: time, timers: time });
   const listener = createServer((socket) => server.accept(socket));
   await new Promise<void>((resolve) => listener.listen(0, "127.0.0.1", resolve));
   const folder = mkdtempSync(join(tmpdir(), "rpc-"));

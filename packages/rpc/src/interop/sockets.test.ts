@@ -1,9 +1,13 @@
 /** Large bodies and small calls on real TCP sockets, where the kernel decides on "drain" and partial writes. */
+
 import assert from "node:assert/strict";
 import { connect, createServer, type Socket } from "node:net";
 import test from "node:test";
+import { ManualTime, turns, until } from "@quorate/platform/testing";
 import { type Method, RpcClient, RpcServer } from "../index.ts";
-import { realClock, realTimers, testMethods } from "../testing/services.ts";
+import { testMethods } from "../testing/services.ts";
+
+const time = new ManualTime();
 
 const TOTAL_BYTES = 40_000_000;
 const pattern = Buffer.alloc(70_000, (() => Buffer.from(Array.from({ length: 997 }, (_, i) => i & 0xff)))());
@@ -30,8 +34,8 @@ async function withPair(
 ): Promise<void> {
   const server = new RpcServer({
     methods: new Map([...testMethods(), ["/t.Test/Big", big]]),
-    clock: realClock,
-    timers: realTimers,
+    clock: time,
+    timers: time,
   });
   const listener = createServer((socket) => server.accept(socket));
   await new Promise<void>((resolve) => listener.listen(0, "127.0.0.1", resolve));
@@ -44,8 +48,8 @@ async function withPair(
       return socket;
     },
     authority: "test",
-    clock: realClock,
-    timers: realTimers,
+    clock: time,
+    timers: time,
   });
   try {
     await run(client, server, sockets);
@@ -90,8 +94,8 @@ test("a body is not produced while the client stops reading, and resumes when it
     client.flush();
     sockets[0]!.pause();
     produced = 0;
-    while (produced === 0) await new Promise((resolve) => setTimeout(resolve, 1));
-    await new Promise((resolve) => setTimeout(resolve, 150));
+    await until("the body has begun", () => produced > 0);
+    for (let before = 0; before < produced; await turns(200)) before = produced;
     assert.equal(server.streamCount, 1);
     // No more than the client's windows (4 MiB) and what it read before it stopped.
     assert.ok(produced < 10_000_000, `${produced} bytes produced`);

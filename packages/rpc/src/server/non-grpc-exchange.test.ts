@@ -3,12 +3,14 @@ import { connect as connectH2 } from "node:http2";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { test } from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
+import { ManualTime, turns } from "@quorate/platform/testing";
 import type { HttpRequest } from "../http/exchange.ts";
 import { FrameFlag, FrameType } from "../http2/frames.ts";
 import { frame, requestFields, settings, uint32, WirePeer } from "../testing/raw-client.ts";
-import { realClock, realTimers } from "../testing/services.ts";
 import type { Method } from "./method.ts";
 import { RpcServer } from "./server.ts";
+
+const time = new ManualTime();
 
 const BODY = "x".repeat(200_000);
 
@@ -22,8 +24,8 @@ async function withServer(run: (port: number, seen: HttpRequest[], server: RpcSe
     methods: new Map([
       ["/t.T/Echo", { kind: "unary", handle: (call, buffer, start, end) => call.respond(buffer, start, end) }],
     ]),
-    clock: realClock,
-    timers: realTimers,
+    clock: time,
+    timers: time,
     plainHandler: (exchange) => {
       seen.push(exchange.request);
       exchange.respond(503, { "content-type": "text/plain" }, BODY);
@@ -144,7 +146,8 @@ test("responses on a TCP socket are correct whether or not the peer keeps up", a
     });
     // Not reading for a while fills the kernel's buffers.
     socket.pause();
-    setTimeout(() => socket.resume(), 100);
+    await turns(200);
+    socket.resume();
     await Promise.all(calls);
     session.close();
   });

@@ -4,8 +4,8 @@ import { getPriority, platform } from "node:os";
 import { test } from "node:test";
 import { type LogFields, silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
+import { ManualTime } from "@quorate/platform/testing";
 import type { PasswordCall } from "../../../member/src/services/auth/passwords.ts";
-import { MachineTimers } from "../system/clock.ts";
 import { MachineRandom } from "../system/random.ts";
 import {
   type PasswordRequest,
@@ -317,7 +317,7 @@ const MADE_BY_GO: readonly [string, string, boolean][] = [
 test("the thread accepts exactly the passwords that Go's bcrypt accepts, and verifies its own hashes", async (t) => {
   const passwords = new Passwords({
     cost: 4,
-    timers: new MachineTimers(),
+    timers: new ManualTime(),
     random: new MachineRandom(),
     log: silentLog,
   });
@@ -347,7 +347,7 @@ test("the thread accepts exactly the passwords that Go's bcrypt accepts, and ver
 test("the event loop keeps running while passwords are hashed", async (t) => {
   const passwords = new Passwords({
     cost: 9,
-    timers: new MachineTimers(),
+    timers: new ManualTime(),
     random: new MachineRandom(),
     log: silentLog,
   });
@@ -370,7 +370,7 @@ test("the thread has the priority of the process, so that busy programs do not s
   const before = nicenessOfThreads();
   const passwords = new Passwords({
     cost: 4,
-    timers: new MachineTimers(),
+    timers: new ManualTime(),
     random: new MachineRandom(),
     log: silentLog,
   });

@@ -5,13 +5,13 @@ import { type AddressInfo, createServer as createTcpServer, type Server } from "
 import { type TestContext, test } from "node:test";
 import { connect, createServer as createTlsServer } from "node:tls";
 import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
+import { ManualTime } from "@quorate/platform/testing";
 import type { HostPort } from "../config/join-flags.ts";
-import { MachineTimers } from "../system/clock.ts";
 import { Handshakes } from "./discovery-handshake.ts";
 import { temporaryCertificate } from "./pre-join-listeners.ts";
 
 const STATUS = { kind: "cluster", invitation: "q1-code" } as const;
-const handshakes = await Handshakes.of("a secret of the tests alone", new MachineTimers());
+const handshakes = await Handshakes.of("a secret of the tests alone", new ManualTime());
 
 async function placeOf(t: TestContext, server: Server): Promise<HostPort> {
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -32,7 +32,7 @@ test("a caller that knows the secret receives the machine's status", async (t) =
 });
 
 test("a wrong secret gets no join token, and the error names the secret as the cause", async (t) => {
-  const other = await Handshakes.of("another secret of the tests", new MachineTimers());
+  const other = await Handshakes.of("another secret of the tests", new ManualTime());
   await assert.rejects(other.handshake(await member(t, assert.fail)), /another --join-secret/);
 });
 
@@ -62,7 +62,7 @@ test("an observer's first bytes tell a recovery that it is no member", async (t)
     }),
   );
   const place = await placeOf(t, server);
-  const observer = await Handshakes.of("a secret of the tests alone", new MachineTimers(), true);
+  const observer = await Handshakes.of("a secret of the tests alone", new ManualTime(), true);
   for (const each of [observer, handshakes]) await assert.rejects(each.handshake(place));
   assert.deepEqual(marks, [true, false]);
   assert.deepEqual(await observer.handshake(await member(t, () => {})), STATUS);

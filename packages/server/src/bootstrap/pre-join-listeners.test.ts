@@ -5,17 +5,17 @@ import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-
 import { silentLog } from "@quorate/platform";
+import { ManualTime } from "@quorate/platform/testing";
 import { configOf } from "../config/config.ts";
 import { PeerClient } from "../peers/peer-client.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { MachineClock } from "../system/clock.ts";
 import { Credentials } from "../tls/credentials.ts";
 import { PreJoinListeners } from "./pre-join-listeners.ts";
 
 test("a machine that is waiting to join detects a dialing member, although the member rejects its certificate", async (t) => {
-  const [clock, timers] = [new MachineClock(), new MachineTimers()];
+  const [clock, timers] = [new MachineClock(), new ManualTime()];
   const directory = mkdtempSync(join(tmpdir(), "waiting-room-"));
   t.after(() => rmSync(directory, { recursive: true }));
   const free = createServer().listen(0, "127.0.0.1");

@@ -14,21 +14,15 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import type { Registry } from "@quorate/lifecycle/bootstrap/discovery-deps";
-import type { Clock, Timers } from "@quorate/platform";
+import { ManualTime, turns } from "@quorate/platform/testing";
 import { type Method, RpcServer, type ServerCall } from "@quorate/rpc";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { BootstrapError } from "../../../member/src/startup/bootstrap.ts";
 import { configOf } from "../config/config.ts";
 import { openRegistry } from "./v3-discovery-client.ts";
 
-const clock: Clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
-const timers: Timers = {
-  after(delayMs, fire) {
-    const timer = setTimeout(fire, delayMs);
-    return { cancel: () => clearTimeout(timer) };
-  },
-  nextTurn: (run) => void setImmediate(run),
-};
+const time = new ManualTime();
+const machine = { clock: time, timers: time };
 
 /** The requests that the server received: method, key and token. */
 const asked: string[] = [];
@@ -58,7 +52,7 @@ const methods = new Map<string, Method>([
       handle(call, buffer, start, end) {
         const { key, rangeEnd } = RangeRequest.decode(buffer, start, end);
         asked.push(`range ${text(key)} ${text(rangeEnd)} ${call.metadata("token")}`);
-        if (text(key) === "silent") return;
+        if (text(key) === "silent") return void turns().then(() => time.pass(1000));
         if (text(key) === "broken") return call.fail(5, "no such thing");
         respond(call, RangeResponse, { header: { revision: 9 }, kvs: [row("a", 3), row("b", 4)] });
       },
@@ -105,7 +99,7 @@ const methods = new Map<string, Method>([
   ],
 ]);
 
-const rpc = new RpcServer({ methods, clock, timers });
+const rpc = new RpcServer({ methods, ...machine });
 let listener: Server;
 let port = 0;
 /** A port of this process on which nothing listens. */
@@ -129,7 +123,7 @@ async function withRegistry(
 ): Promise<void> {
   asked.length = 0;
   const given = { "discovery-token": "t", "discovery-endpoints": `127.0.0.1:${port}`, ...settings };
-  const registry = openRegistry(configOf(new Map(Object.entries(given)), true).discovery!, { clock, timers });
+  const registry = openRegistry(configOf(new Map(Object.entries(given)), true).discovery!, machine);
   try {
     await use(registry);
   } finally {
@@ -154,7 +148,7 @@ test("a watch delivers rows in order, and fails when the server closes it", () =
   withRegistry({}, async (registry) => {
     const watch = registry.watch("k", "l", 10);
     const first = watch.next();
-    while (watcher === null) await new Promise(setImmediate);
+    while (watcher === null) await turns(1);
     assert.deepEqual(asked, ["watch k l 10"]);
     send(watcher, { events: [{ kv: row("c", 11) }, { kv: row("d", 12) }] });
     assert.deepEqual(

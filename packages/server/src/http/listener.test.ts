@@ -1,19 +1,21 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import { Duplex } from "node:stream";
-import { after, test } from "node:test";
+import { after, type TestContext, test } from "node:test";
 import { connect as connectTls } from "node:tls";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import { silentLog } from "@quorate/platform";
+import { ManualTime, turns, until } from "@quorate/platform/testing";
 import { type ConnectionUse, type HttpExchange, type HttpHandler, RpcServer } from "@quorate/rpc";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import type { ServiceUrl } from "../../../membership/src/urls.ts";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { MachineClock } from "../system/clock.ts";
 import { tlsConfigFrom } from "../testing/certificates.ts";
 import { TlsAcceptor } from "../tls/acceptor.ts";
 import { Credentials } from "../tls/credentials.ts";
@@ -25,7 +27,17 @@ const directory = mkdtempSync(join(tmpdir(), "listener-"));
 after(() => rmSync(directory, { recursive: true }));
 const hasIpv6 = Object.values(networkInterfaces()).some((each) => each?.some(({ address }) => address === "::1"));
 let count = 0;
-const rpc = new RpcServer({ methods: new Map(), clock: new MachineClock(), timers: new MachineTimers() });
+const time = new ManualTime();
+const rpc = new RpcServer({ methods: new Map(), clock: time, timers: time });
+
+/** Returns a function that counts the bytes which this process has read from connections that it accepts from now on. */
+function countReadBytes(t: TestContext): () => number {
+  const sockets: Socket[] = [];
+  const accepted = (message: unknown): void => void sockets.push((message as { socket: Socket }).socket);
+  subscribe("net.server.socket", accepted);
+  t.after(() => unsubscribe("net.server.socket", accepted));
+  return () => sockets.reduce((sum, { bytesRead }) => sum + bytesRead, 0);
+}
 
 /** The activity of a connection with a call in progress. */
 const IN_USE: ConnectionUse = { streamCount: 1, idleSinceMs: 0, hasAsked: true };
@@ -78,22 +90,28 @@ function client(path: string, says: string | Buffer): Client {
   return { socket, received: () => received, closed };
 }
 
+function untilRead(readBytes: () => number, ...clients: readonly Client[]): Promise<void> {
+  const sentBytes = clients.reduce((sum, { socket }) => sum + socket.bytesWritten, 0);
+  return until("the server has read it all", () => readBytes() === sentBytes);
+}
+
 // covers: H2-23, H2-24, SA-24
-for (const [what, says, answer, silenceMs = 60] of [
+for (const [what, says, answer] of [
   ["says half of what HTTP/2 begins with", "PRI * HT", /^$/],
   ["begins HTTP/2 with a mistake", "INVALID CONNECTION PREFACE\r\n\r\n", /^$/],
-  // The timeout must be long enough for a busy host to read the data.
-  ["sends half a head", "GET /health HTTP/1.1\r\nHost:", /^HTTP\/1.1 408/, 1000],
-  ["sends half a body", "POST /health HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nab", /^HTTP\/1.1 200/, 1000],
+  ["sends half a head", "GET /health HTTP/1.1\r\nHost:", /^HTTP\/1.1 408/],
+  ["sends half a body", "POST /health HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nab", /^HTTP\/1.1 200/],
 ] as const) {
-  test(`a connection that ${what} and then stalls is closed`, async () => {
-    const { listener, path, open } = await listening(silenceMs);
+  test(`a connection that ${what} and then stalls is closed`, async (t) => {
+    const readBytes = countReadBytes(t);
+    const { listener, path, open } = await listening(60);
     open();
     const { closed, received, socket } = client(path, says);
-    const tooLate = setTimeout(() => socket.destroy(new Error("too late")), 20_000);
+    await until("it is read", () => readBytes() === says.length);
+    // Node times the protocol detection, and the test's clock times what follows.
+    time.pass(10_000);
     await closed;
     assert.equal(socket.errored, null);
-    clearTimeout(tooLate);
     assert.match(received(), answer);
     listener.stop();
   });
@@ -112,7 +130,7 @@ test("a connection that has sent nothing yet is served whenever it sends a reque
 });
 
 test("request headers may contain a 60 KB token", async () => {
-  const { listener, path, open } = await listening(5000);
+  const { listener, path, open } = await listening(60_000);
   open();
   const token = "j".repeat(60_000);
   const asks = `GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\nAuthorization: ${token}\r\n\r\n`;
@@ -122,12 +140,14 @@ test("request headers may contain a 60 KB token", async () => {
   listener.stop();
 });
 
-test("connections wait until the member is ready, and then each is served by its protocol", async () => {
-  const { listener, path, grpc, open } = await listening(5000);
+test("connections wait until the member is ready, and then each is served by its protocol", async (t) => {
+  const readBytes = countReadBytes(t);
+  const { listener, path, grpc, open } = await listening(60);
   const plain = client(path, "GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
   const preface = client(path, "PRI * HTTP/2.0\r\n\r\nSM");
   const tls = client(path, "\x16\x03\x01");
-  await new Promise((resolve) => setTimeout(resolve, 50));
+  await untilRead(readBytes, plain, preface, tls);
+  await turns();
   assert.equal(plain.received(), "");
   open();
   await plain.closed;
@@ -149,7 +169,7 @@ test("when all slots are taken HTTP/2 is rejected, and HTTP/1.1 is still served"
     endpoint: "client",
     slots: 1,
     overflowSlots: 1,
-    clock: new MachineClock(),
+    clock: time,
     log: silentLog,
     advice: {},
     graceMs: 0,
@@ -186,12 +206,11 @@ test("when all slots are taken HTTP/2 is rejected, and HTTP/1.1 is still served"
 test("a pipelined request in progress protects its connection from eviction", async () => {
   const path = join(directory, `${count++}`);
   const url: ServiceUrl = { scheme: "unix", host: "", port: 0, path, text: `unix://${path}` };
-  const clock = new MachineClock();
   const limiter = new ConnectionLimiter({
     endpoint: "client",
     slots: 1,
     overflowSlots: 0,
-    clock,
+    clock: time,
     log: silentLog,
     advice: {},
   });
@@ -211,7 +230,7 @@ test("a pipelined request in progress protects its connection from eviction", as
     "GET /fast HTTP/1.1\r\nHost: a\r\n\r\nGET /slow HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n",
   );
   const answer = await slow.promise;
-  while (!pipelining.received().includes("this is /fast")) await new Promise((resolve) => setTimeout(resolve, 1));
+  await until("the first response", () => pipelining.received().includes("this is /fast"));
   await client(path, "").closed;
   answer();
   await pipelining.closed;
@@ -220,7 +239,7 @@ test("a pipelined request in progress protects its connection from eviction", as
 });
 
 test("a socket file in use by another process is kept, and a stale one is replaced", async () => {
-  const { listener, path, open } = await listening(5000);
+  const { listener, path, open } = await listening(60_000);
   open();
   const url: ServiceUrl = { scheme: "unix", host: "", port: 0, path, text: `unix://${path}` };
   await assert.rejects(new Listener([url], null, silentLog).listen(), {
@@ -291,11 +310,15 @@ test("0.0.0.0 binds only IPv4 if another listen URL has an IPv6 address with tha
   for (const listener of listeners) listener.stop();
 });
 
-test("a peer's request has no timeout, except for its headers", async () => {
+test("a peer's request has no timeout, except for its headers", async (t) => {
+  const readBytes = countReadBytes(t);
   const path = join(directory, `${count++}`);
   const url: ServiceUrl = { scheme: "unix", host: "", port: 0, path, text: `unix://${path}` };
-  const listener = new Listener([url], null, silentLog, { decideMs: 500 });
+  const listener = new Listener([url], null, silentLog, { decideMs: 60 });
   await listener.listen();
+  const slow = client(path, "POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: 200000\r\n\r\n");
+  // Node times these connections. A head that is read before the listener opens cannot be late.
+  await untilRead(readBytes, slow);
   listener.open({
     raw: (request, response) => {
       let bytes = 0;
@@ -305,13 +328,8 @@ test("a peer's request has no timeout, except for its headers", async () => {
       request.on("end", () => response.end(`${bytes} bytes`));
     },
   });
-  const slow = client(path, "POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: 200000\r\n\r\n");
-  const mute = client(path, "");
-  const http2 = client(path, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-  await mute.closed;
-  await http2.closed;
-  // Wait longer than the header timeout.
-  await new Promise((resolve) => setTimeout(resolve, 600));
+  // Once these have timed out, the earlier request would have too.
+  for (const says of ["", HTTP2, "GET / HTTP/1.1\r\nHost:"]) await client(path, says).closed;
   slow.socket.write(Buffer.alloc(200_000));
   await slow.closed;
   assert.match(slow.received(), /200000 bytes/);
@@ -333,9 +351,9 @@ function selfSignedAcceptor(): TlsAcceptor {
   return new TlsAcceptor(new Credentials(config, clock, silentLog), {
     endpoint: "client",
     protocols: ["h2", "http/1.1"],
-    handshakeMs: 5000,
+    handshakeMs: 60_000,
     clock,
-    timers: new MachineTimers(),
+    timers: new ManualTime(),
     log: silentLog,
   });
 }
@@ -398,12 +416,11 @@ test("when all slots are taken gRPC clients are rejected before their TLS handsh
   const urls = ["unixs", "unix"].map(
     (scheme) => ({ scheme, host: "", port: 0, path, text: `${scheme}://${path}` }) as ServiceUrl,
   );
-  const clock = new MachineClock();
   const limiter = new ConnectionLimiter({
     endpoint: "client",
     slots: 1,
     overflowSlots: 3,
-    clock,
+    clock: time,
     log: silentLog,
     advice: {},
   });
@@ -434,8 +451,15 @@ test("a client that stalls in its TLS handshake is evicted for a new one", async
   const urls = ["unixs", "unix"].map(
     (scheme) => ({ scheme, host: "", port: 0, path, text: `${scheme}://${path}` }) as ServiceUrl,
   );
-  const clock = new MachineClock();
-  const options = { endpoint: "client", slots: 1, overflowSlots: 0, clock, log: silentLog, advice: {}, graceMs: 0 };
+  const options = {
+    endpoint: "client",
+    slots: 1,
+    overflowSlots: 0,
+    clock: time,
+    log: silentLog,
+    advice: {},
+    graceMs: 0,
+  };
   const listener = new Listener(urls, selfSignedAcceptor(), silentLog, { limiter: new ConnectionLimiter(options) });
   await listener.listen();
   listener.open({ http: answering(sayHere) });
@@ -443,7 +467,7 @@ test("a client that stalls in its TLS handshake is evicted for a new one", async
     connectTls({ socket: new Duplex({ read: () => {}, write: (chunk: Buffer) => resolve(chunk) }) });
   });
   const stopping = client(path, hello);
-  while (stopping.received() === "") await new Promise((resolve) => setTimeout(resolve, 1));
+  await until("the handshake has begun", () => stopping.received() !== "");
   const { received, closed } = client(path, HTTP1);
   await closed;
   assert.match(received(), /here$/);
@@ -453,23 +477,22 @@ test("a client that stalls in its TLS handshake is evicted for a new one", async
 
 const LINUX_ONLY = { skip: process.platform !== "linux" && "accepting in batches needs Linux" };
 
-test("a busy event loop serves a burst in far fewer turns than there are connections", LINUX_ONLY, async () => {
-  const turnCount = await serveBurst(1000);
+test("a busy event loop serves a burst in far fewer turns than there are connections", LINUX_ONLY, async (t) => {
+  const turnCount = await serveBurst(t, 1000);
   assert.ok(turnCount < 60, `${turnCount} turns`);
 });
 
-test("a burst of more short requests than there are slots is served whole", LINUX_ONLY, async () => {
-  await serveBurst(12);
+test("a burst of more short requests than there are slots is served whole", LINUX_ONLY, async (t) => {
+  await serveBurst(t, 12);
 });
 
 /** Opens 120 connections while turns take 15 ms, asserts that all get a response, and returns the number of turns. */
-async function serveBurst(slots: number): Promise<number> {
-  const clock = new MachineClock();
+async function serveBurst(t: TestContext, slots: number): Promise<number> {
   const limiter = new ConnectionLimiter({
     endpoint: "client",
     slots,
     overflowSlots: 8,
-    clock,
+    clock: time,
     log: silentLog,
     advice: {},
   });
@@ -485,17 +508,19 @@ async function serveBurst(slots: number): Promise<number> {
       socket.end("here");
     },
   });
-  let turnCount = 0;
-  const busy = setInterval(() => {
-    turnCount++;
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 15);
-  });
-  const responses = await Promise.all(
-    Array.from({ length: 120 }, () => connect(listener.port, "127.0.0.1").end(HTTP1).toArray()),
-  ).finally(() => {
-    clearInterval(busy);
+  t.mock.method(performance, "now", () => time.nowMs);
+  let isServed = false;
+  const all = Promise.all(Array.from({ length: 120 }, () => connect(listener.port, "127.0.0.1").end(HTTP1).toArray()));
+  const served = all.finally(() => {
+    isServed = true;
     listener.stop();
   });
+  let turnCount = 0;
+  for (; !isServed; await turns(1)) {
+    turnCount++;
+    time.pass(15);
+  }
+  const responses = await served;
   assert.deepEqual([new Set(responses.map(String)), addresses], [new Set(["here"]), new Set(["127.0.0.1"])]);
   return turnCount;
 }

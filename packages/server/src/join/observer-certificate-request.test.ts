@@ -8,8 +8,8 @@ import type { ObserverRequest } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { admitObserver } from "@quorate/lifecycle/join/observer-admission";
 import { silentLog } from "@quorate/platform";
+import { ManualTime } from "@quorate/platform/testing";
 import { BuiltInCa, isObserverCertificate, isValidForHost } from "../pki/built-in-ca.ts";
-import { MachineTimers } from "../system/clock.ts";
 import { joinRequestIn } from "./join-listener.ts";
 import { ObserverCertificate } from "./observer-certificate.ts";
 import { signatureOf, verifyRenewal } from "./observer-certificate-request.ts";
@@ -80,7 +80,7 @@ test("an observer that crashed between storing a new CA and its new certificate 
     newPeerUrls: [],
     autoBootstrap: null,
   };
-  const certificate = new ObserverCertificate(config, { clock, timers: new MachineTimers(), log: silentLog });
+  const certificate = new ObserverCertificate(config, { clock, timers: new ManualTime(), log: silentLog });
   assert.ok(certificate.isBy(foreign.inviteObservers(VOTERS, NOW_MS)));
   writeFileSync(join(own.directory, "authority.pem"), ca.certificatePem);
   assert.ok(!certificate.isBy(ca.inviteObservers(VOTERS, NOW_MS)));

@@ -1,11 +1,18 @@
 /** Tests the peer traffic metrics over real sockets, reading them as a scrape does. */
+
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { turns } from "@quorate/platform/testing";
 import { encodeMessage, type Index, Message, MessageType, type Term } from "@quorate/raft";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
+import { PROBE_INTERVAL_MS } from "../peers/limits.ts";
 import { encodeFrame } from "../peers/message-frames.ts";
+import { ROUTES } from "../peers/routes.ts";
 import { CLUSTER_ID, PeerNode, type PeerNodeOptions } from "../testing/peer-node.ts";
 import { peerHeaders, requestPeerPort } from "../testing/peer-requests.ts";
 import { MetricsRegistry } from "./exposition.ts";
@@ -31,22 +38,8 @@ async function pair(): Promise<[PeerNode, PeerNode]> {
   return [a, b];
 }
 
-/** The value of a series, written as a scrape shows it; null if there is none. */
-function value({ metrics }: PeerNode, series: string): number | null {
-  const line = metrics
-    .render()
-    .split("\n")
-    .find((each) => each.startsWith(`${series} `));
-  return line === undefined ? null : Number(line.slice(series.length + 1));
-}
-
-async function reaches(node: PeerNode, series: string, isReached: (value: number) => boolean): Promise<void> {
-  const deadline = performance.now() + 60_000;
-  while (performance.now() < deadline) {
-    if (isReached(value(node, series) ?? Number.NaN)) return;
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-  assert.fail(`${series} is ${value(node, series)}`);
+function reaches(node: PeerNode, series: string, isReached: (value: number) => boolean): Promise<void> {
+  return node.until(`${series} reaches its value`, () => isReached(node.metric(series) ?? Number.NaN));
 }
 
 function heartbeat(from: bigint, to: bigint): Message {
@@ -97,17 +90,15 @@ test("every series has etcd's name, type, labels and buckets", () => {
 
 test("what is sent on the streams is received to the byte", async () => {
   const [a, b] = await pair();
-  assert.equal(value(a, 'etcd_network_active_peers{Local="a",Remote="b"}'), 1);
-  const before = value(a, 'etcd_network_peer_sent_bytes_total{To="b"}')!;
+  assert.equal(a.metric('etcd_network_active_peers{Local="a",Remote="b"}'), 1);
+  const before = a.metric('etcd_network_peer_sent_bytes_total{To="b"}')!;
   const appends = Object.assign(new Message(MessageType.App, 0xbn, 0xan), { term: 1 as Term });
   a.send(heartbeat(0xan, 0xbn), appends);
   await b.until("both have arrived", () => b.stepped.length === 2);
   // The first frame on the msgapp stream is a message with one byte more, its kind.
   const sent = before + encodeFrame(heartbeat(0xan, 0xbn)).length + 1 + encodeFrame(appends).length;
-  // The links' own heartbeats may come in between.
-  await reaches(b, 'etcd_network_peer_received_bytes_total{From="a"}', (bytes) => bytes >= sent);
-  const received = (): number | null => value(b, 'etcd_network_peer_received_bytes_total{From="a"}');
-  await reaches(a, 'etcd_network_peer_sent_bytes_total{To="b"}', (bytes) => bytes === received());
+  await reaches(a, 'etcd_network_peer_sent_bytes_total{To="b"}', (bytes) => bytes === sent);
+  assert.equal(b.metric('etcd_network_peer_received_bytes_total{From="a"}'), sent);
 });
 
 test("an unreachable peer counts as a disconnection and a failure, and a removed peer becomes inactive", async () => {
@@ -116,15 +107,15 @@ test("an unreachable peer counts as a disconnection and a failure, and a removed
   await reaches(a, 'etcd_network_active_peers{Local="a",Remote="b"}', (active) => active === 0);
   await reaches(a, 'etcd_network_disconnected_peers_total{Local="a",Remote="b"}', (count) => count === 1);
   await reaches(a, 'etcd_network_peer_sent_failures_total{To="b"}', (count) => count >= 1);
-  const failures = value(a, 'etcd_network_peer_sent_failures_total{To="b"}')!;
+  const failures = a.metric('etcd_network_peer_sent_failures_total{To="b"}')!;
   await a.until("both streams are gone", () => a.logged("lost TCP streaming connection with remote peer").length >= 4);
   a.send(heartbeat(0xan, 0xbn));
   await reaches(a, 'etcd_network_peer_sent_failures_total{To="b"}', (count) => count > failures);
 
   const [c] = await pair();
   c.transport.removePeer(0xbn);
-  assert.equal(value(c, 'etcd_network_active_peers{Local="a",Remote="b"}'), 0);
-  assert.equal(value(c, 'etcd_network_disconnected_peers_total{Local="a",Remote="b"}'), 0);
+  assert.equal(c.metric('etcd_network_active_peers{Local="a",Remote="b"}'), 0);
+  assert.equal(c.metric('etcd_network_disconnected_peers_total{Local="a",Remote="b"}'), 0);
 });
 
 test("individually posted messages are counted on both sides, and undecodable ones by source address", async () => {
@@ -133,21 +124,21 @@ test("individually posted messages are counted on both sides, and undecodable on
   a.send(heartbeat(0xan, 0xbn));
   const { length } = encodeMessage(heartbeat(0xan, 0xbn));
   await reaches(a, 'etcd_network_peer_sent_bytes_total{To="b"}', (bytes) => bytes === length);
-  assert.equal(value(b, 'etcd_network_peer_received_bytes_total{From="a"}'), length);
+  assert.equal(b.metric('etcd_network_peer_received_bytes_total{From="a"}'), length);
   const port = Number(new URL(b.url).port);
   const headers = peerHeaders(CLUSTER_ID);
   await requestPeerPort(port, { method: "POST", path: "/raft", headers, body: Buffer.from([0xff]) });
-  assert.equal(value(b, 'etcd_network_peer_received_failures_total{From="127.0.0.1"}'), 1);
+  assert.equal(b.metric('etcd_network_peer_received_failures_total{From="127.0.0.1"}'), 1);
   await requestPeerPort(port, { method: "POST", path: "/raft/snapshot", headers, body: Buffer.from([0, 0, 0]) });
-  assert.equal(value(b, 'etcd_network_peer_received_failures_total{From="127.0.0.1"}'), 2);
-  assert.equal(value(b, 'etcd_network_snapshot_receive_failures{From="0"}'), 1);
+  assert.equal(b.metric('etcd_network_peer_received_failures_total{From="127.0.0.1"}'), 2);
+  assert.equal(b.metric('etcd_network_snapshot_receive_failures{From="0"}'), 1);
   await requestPeerPort(port, {
     method: "POST",
     path: "/raft/snapshot",
     headers: peerHeaders(1n),
     body: Buffer.alloc(1),
   });
-  assert.equal(value(b, 'etcd_network_snapshot_receive_failures{From="UNKNOWN_SNAPSHOT_SENDER"}'), 1);
+  assert.equal(b.metric('etcd_network_snapshot_receive_failures{From="UNKNOWN_SNAPSHOT_SENDER"}'), 1);
 });
 
 test("snapshots are counted by outcome, while in flight, and by duration", async () => {
@@ -158,10 +149,11 @@ test("snapshots are counted by outcome, while in flight, and by duration", async
   const underWay: (number | null)[] = [];
   a.snapshot = () => ({ message: snapshotMessage(5), path, sizeBytes, release: () => {} });
   b.onSnapshot = () => {
-    underWay.push(value(a, 'etcd_network_snapshot_send_inflights_total{To="b"}'));
-    underWay.push(value(b, 'etcd_network_snapshot_receive_inflights_total{From="a"}'));
+    for (const node of [a, b]) node.time.pass(250);
+    underWay.push(a.metric('etcd_network_snapshot_send_inflights_total{To="b"}'));
+    underWay.push(b.metric('etcd_network_snapshot_receive_inflights_total{From="a"}'));
   };
-  const sentBefore = value(a, 'etcd_network_peer_sent_bytes_total{To="b"}')!;
+  const sentBefore = a.metric('etcd_network_peer_sent_bytes_total{To="b"}')!;
   a.send(snapshotMessage(5));
   await a.until("its end", () => a.snapshotsEnded.length === 1);
   b.snapshotProblem = new Error("the database is damaged");
@@ -172,24 +164,36 @@ test("snapshots are counted by outcome, while in flight, and by duration", async
     [a, "send", 'To="b"'],
     [b, "receive", 'From="a"'],
   ] as const) {
-    const of = (what: string): number | null => value(node, `etcd_network_snapshot_${direction}_${what}{${label}}`);
+    const of = (what: string): number | null => node.metric(`etcd_network_snapshot_${direction}_${what}{${label}}`);
     assert.deepEqual([of("success"), of("failures"), of("inflights_total")], [1, 1, 0]);
     assert.equal(of("total_duration_seconds_count"), 1);
-    assert.ok(of("total_duration_seconds_sum")! > 0);
+    assert.equal(of("total_duration_seconds_sum"), 0.25);
   }
-  assert.ok(value(a, 'etcd_network_peer_sent_bytes_total{To="b"}')! >= sentBefore + sizeBytes);
-  assert.ok(value(b, 'etcd_network_peer_received_bytes_total{From="a"}')! >= sizeBytes);
-  assert.equal(value(a, 'etcd_network_peer_sent_failures_total{To="b"}'), 1);
-  for (const part of ["save_total", "fsync"]) assert.equal(value(b, `etcd_snap_db_${part}_duration_seconds_count`), 1);
+  assert.ok(a.metric('etcd_network_peer_sent_bytes_total{To="b"}')! >= sentBefore + sizeBytes);
+  assert.ok(b.metric('etcd_network_peer_received_bytes_total{From="a"}')! >= sizeBytes);
+  assert.equal(a.metric('etcd_network_peer_sent_failures_total{To="b"}'), 1);
+  for (const part of ["save_total", "fsync"]) assert.equal(b.metric(`etcd_snap_db_${part}_duration_seconds_count`), 1);
 });
 
-test("every probe measures the round-trip time to a peer", async () => {
-  // Probes are sent every four seconds, which is 0.2 s at this speed.
-  const a = await start({ id: 0xan, speed: 20 });
-  a.meet(await start({ id: 0xbn }));
-  await reaches(a, 'etcd_network_peer_round_trip_time_seconds_count{To="b"}', (count) => count >= 2);
-  const sum = value(a, 'etcd_network_peer_round_trip_time_seconds_sum{To="b"}')!;
-  assert.ok(sum > 0, `${sum}`);
+test("every probe measures the round-trip time to a peer", async (t) => {
+  const a = await start({ id: 0xan });
+  const peer = createServer((request, response) => {
+    if (request.url !== ROUTES.probe.path) return void response.writeHead(404).end();
+    // The probe's time starts when its connection is established.
+    void turns().then(() => {
+      a.time.pass(250);
+      response.end("{}");
+    });
+  });
+  t.after(() => peer.close().closeAllConnections());
+  await once(peer.listen(0, "127.0.0.1"), "listening");
+  a.meet({ id: 0xbn, url: `http://127.0.0.1:${(peer.address() as AddressInfo).port}` });
+  const startMs = a.time.nowMs;
+  for (const probeCount of [1, 2]) {
+    a.time.pass(startMs + probeCount * PROBE_INTERVAL_MS - a.time.nowMs);
+    await reaches(a, 'etcd_network_peer_round_trip_time_seconds_count{To="b"}', (count) => count === probeCount);
+  }
+  assert.equal(a.metric('etcd_network_peer_round_trip_time_seconds_sum{To="b"}'), 0.5);
 });
 
 test("senders beyond the limit are counted together", () => {

@@ -6,7 +6,8 @@ import { type TestContext, test } from "node:test";
 import type { ResyncCause } from "@quorate/lifecycle";
 import { createWal, MemberIdFile } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { ManualTime } from "@quorate/platform/testing";
+import { MachineClock } from "../system/clock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { MachineRandom } from "../system/random.ts";
 import { quarantineForResync } from "./resync.ts";
@@ -28,7 +29,7 @@ async function keptAfter(t: TestContext, lives: readonly (readonly [ResyncCause,
     await quarantineForResync(
       paths,
       { cause, why: "" },
-      { clock, disk: new NodeDisk(), log: silentLog, timers: new MachineTimers() },
+      { clock, disk: new NodeDisk(), log: silentLog, timers: new ManualTime() },
     );
   }
   const quarantineDirectory = join(dataDirectory, "aside");
@@ -62,7 +63,7 @@ test("a WAL at --wal-dir is not moved unless the observer has opened it before",
   const paths = { dataDirectory: join(root, "data"), walDirectory: join(root, "log") };
   const directory = join(paths.dataDirectory, "member");
   for (const each of [join(directory, "db"), paths.walDirectory]) mkdirSync(each, { recursive: true });
-  const machine = { clock: new MachineClock(), timers: new MachineTimers(), random: new MachineRandom() };
+  const machine = { clock: new MachineClock(), timers: new ManualTime(), random: new MachineRandom() };
   const platform = { ...machine, disk: new NodeDisk(), log: silentLog, raftLog: silentLog, segmentBytes: 1024 * 1024 };
   createWal({ kind: "join", memberId: 1n, clusterId: 2n, members: [], token: "" }, paths.walDirectory, platform);
   const hasLog = (): boolean => readdirSync(paths.walDirectory).some((name) => name.endsWith(".wal"));

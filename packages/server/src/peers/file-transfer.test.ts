@@ -1,6 +1,7 @@
 /**
  * Tests database downloads against a fake donor. transport.test.ts covers snapshots, which use the same transfer code.
  */
+
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
@@ -12,7 +13,7 @@ import { after, type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Timers } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { MachineTimers } from "../system/clock.ts";
+import { ManualTime } from "@quorate/platform/testing";
 import { noCredentials } from "../testing/certificates.ts";
 import { fetchDatabase } from "./database-fetcher.ts";
 import { Dialer } from "./dialer.ts";
@@ -30,18 +31,13 @@ const LOCAL = { memberId: 1n, clusterId: 7n, serverVersion: "3.7.1", minClusterV
 
 function giving(sizeBytes: number): Give {
   return (response) => {
-    const outgoing = { file: SOURCE, sizeBytes, timers: new MachineTimers(), stallMs: 60_000 };
+    const outgoing = { file: SOURCE, sizeBytes, timers: new ManualTime(), stallMs: 60_000 };
     sendFile(response, outgoing).catch(() => response.destroy());
   };
 }
 
 /** Each element of `gives` defines the donor's behavior at one of its URLs. */
-async function fetching(
-  t: TestContext,
-  gives: readonly Give[],
-  timers: Timers = new MachineTimers(),
-  signal = t.signal,
-) {
+async function fetching(t: TestContext, gives: readonly Give[], timers: Timers = new ManualTime(), signal = t.signal) {
   const directory = mkdtempSync(`${tmpdir()}/file-transfer-`);
   t.after(() => rmSync(directory, { recursive: true }));
   const urls: string[] = [];

@@ -12,10 +12,10 @@ import {
 import type { SelfReport } from "@quorate/health";
 import type { KeepAliveOutcome, PromoteOutcome, TimeToLiveOutcome } from "@quorate/member";
 import { BrokenInvariant } from "@quorate/platform";
+import { ManualTime, turns } from "@quorate/platform/testing";
 import { encodeMessage, type Index, Message, MessageType, type Term } from "@quorate/raft";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import type { PeerRequests } from "../../../member/src/peers/peer-requests.ts";
-import { MachineTimers } from "../system/clock.ts";
 import { noCredentials } from "../testing/certificates.ts";
 import { CLUSTER_ID, PeerNode } from "../testing/peer-node.ts";
 import { type PortRequest, peerHeaders, requestPeerPort } from "../testing/peer-requests.ts";
@@ -425,11 +425,10 @@ test("an unknown sender that provides its URLs can be replied to, and invalid UR
   assert.equal(node.logged("added new remote peer").length, 1);
 });
 
-/** The timeout for requests that should succeed. It is long enough for a busy machine. */
-const LIMIT_MS = 60_000;
+const LIMIT_MS = 1000;
 
 test("the peer client decodes the responses of the peer handler", async () => {
-  const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new MachineTimers() });
+  const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new ManualTime() });
   const leader = new LeaderClient(client.http, LIMIT_MS);
   const urls = ["http://127.0.0.1:1", node.url];
   const members = await client.members(urls, LIMIT_MS);
@@ -487,25 +486,26 @@ test("the peer client decodes the responses of the peer handler", async () => {
 
 // covers: MB-18 (etcd#16986)
 test("a redirect, a missing response and an endless response each fail within their limit", async (t) => {
-  const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new MachineTimers() });
-  for (const [says, timeoutMs, problem] of [
+  const timers = new ManualTime();
+  const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers });
+  for (const [says, stalls, problem] of [
     [
       `HTTP/1.1 307 Temporary Redirect\r\nLocation: ${node.url}/version\r\nContent-Length: 0\r\n\r\n`,
-      LIMIT_MS,
+      false,
       /status 307/,
     ],
-    ["", 100, /request timed out/],
-    [`HTTP/1.1 200 OK\r\nContent-Length: 100000000\r\n\r\n${"x".repeat(5_000_000)}`, LIMIT_MS, /too large/],
-    ["HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n{}", 100, /closed|aborted|truncated|timed out/],
+    ["", true, /request timed out/],
+    [`HTTP/1.1 200 OK\r\nContent-Length: 100000000\r\n\r\n${"x".repeat(5_000_000)}`, false, /too large/],
+    ["HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n{}", true, /closed|aborted|truncated|timed out/],
   ] as const) {
     const server = createServer((socket) => {
       socket.on("error", () => {});
-      socket.on("data", () => {});
+      socket.once("data", () => stalls && void turns().then(() => timers.pass(LIMIT_MS)));
       socket.write(says);
     });
     t.after(() => server.close());
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-    const outcome = await client.version([`http://127.0.0.1:${(server.address() as AddressInfo).port}`], timeoutMs);
+    const outcome = await client.version([`http://127.0.0.1:${(server.address() as AddressInfo).port}`], LIMIT_MS);
     assert.ok(outcome.kind === "unreachable");
     assert.match(outcome.message, problem);
   }
@@ -519,6 +519,6 @@ test("a broken invariant during a request is not reported as an unreachable memb
       throw broken;
     },
   };
-  const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new MachineTimers() });
+  const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new ManualTime() });
   await assert.rejects(client.version([url as unknown as string], LIMIT_MS), broken);
 });

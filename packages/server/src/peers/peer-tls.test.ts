@@ -4,10 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { type Log, silentLog } from "@quorate/platform";
+import { ManualTime } from "@quorate/platform/testing";
 import { Message, MessageType, type Term } from "@quorate/raft";
 import { without } from "../../../../tests/harness/programs.ts";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
-import { MachineTimers } from "../system/clock.ts";
 import { CertificateMaker, noCredentials, tlsConfigFrom } from "../testing/certificates.ts";
 import { PeerNode } from "../testing/peer-node.ts";
 import { Credentials } from "../tls/credentials.ts";
@@ -46,7 +46,7 @@ async function start(id: bigint, tls: Credentials): Promise<PeerNode> {
 
 /** Sends a request over TLS. Resolves with null on success, or with the error message. */
 async function problemOf(server: PeerNode, tls: Credentials): Promise<string | null> {
-  const client = new PeerClient({ tls, electionTimeoutMs: 1000, timers: new MachineTimers() });
+  const client = new PeerClient({ tls, electionTimeoutMs: 1000, timers: new ManualTime() });
   const outcome = await client.version([server.url], 5000);
   return outcome.kind === "answered" ? null : outcome.message;
 }

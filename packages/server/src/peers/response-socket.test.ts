@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { type ClientRequest, request as httpRequest, type IncomingMessage } from "node:http";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { after, before, test } from "node:test";
+import { turns, until } from "@quorate/platform/testing";
 import { ResponseSocket } from "./response-socket.ts";
 
 let server: Server;
@@ -73,13 +74,9 @@ for (const useOnread of [true, false]) {
     const bytes = Buffer.from(`${HEAD}5\r\nhello\r\n7\r\n, world\r\n0\r\n\r\n`);
     serve = (socket) => socket.write(bytes);
     assert.deepEqual(await taken(useOnread), { data: "hello, world", reason: "EOF" });
-    serve = (socket) => {
+    serve = async (socket) => {
       socket.setNoDelay(true);
-      let at = 0;
-      const timer = setInterval(() => {
-        if (at < bytes.length) socket.write(bytes.subarray(at, ++at));
-        else clearInterval(timer);
-      }, 1);
+      for (let at = 0; at < bytes.length; await turns(2)) socket.write(bytes.subarray(at, ++at));
     };
     assert.deepEqual(await taken(useOnread), { data: "hello, world", reason: "EOF" });
   });
@@ -130,8 +127,12 @@ for (const useOnread of [true, false]) {
   });
 
   test(`a connection reset in mid-body fails the request with the system's error code: ${how}`, async () => {
-    serve = (socket) => socket.write(`${HEAD}5\r\nhello\r\n`, () => setTimeout(() => socket.resetAndDestroy(), 20));
     const noteActivity: string[] = [];
+    serve = async (socket) => {
+      socket.write(`${HEAD}5\r\nhello\r\n`);
+      await until("the body has begun", () => noteActivity.length > 0);
+      socket.resetAndDestroy();
+    };
     const { request, response } = ask(useOnread, (answer) => {
       answer.takeBody({
         received: (piece) => noteActivity.push(piece.toString()) > 0,

@@ -2,6 +2,7 @@
  * Tests every route in the table. tests/operations/observers.test.ts does the same against a real member, with an observer's
  * certificate.
  */
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -9,8 +10,8 @@ import { createServer, type OutgoingHttpHeaders, type RequestListener } from "no
 import { type AddressInfo, connect } from "node:net";
 import { type TestContext, test } from "node:test";
 import { silentLog } from "@quorate/platform";
+import { ManualTime } from "@quorate/platform/testing";
 import { text } from "../http/responses.ts";
-import { MachineTimers } from "../system/clock.ts";
 import { peerHeaders, requestPeerPort } from "../testing/peer-requests.ts";
 import {
   anonymousRouter,
@@ -25,7 +26,7 @@ import { type Credential, ROUTES, type Route } from "./routes.ts";
 const ROWS = Object.entries(ROUTES);
 const CERTIFIED = ROWS.filter(([, { credential }]) => credential.endsWith("certificate"));
 const OURS = peerHeaders(7n);
-const timers = new MachineTimers();
+const timers = new ManualTime();
 
 /** Each handler responds with its name. */
 function handlersFor(rows: typeof ROWS): RouteHandlers {

@@ -4,9 +4,10 @@ import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { after, type TestContext, test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
+import { turns } from "@quorate/platform/testing";
 import {
   Entry,
   EntryType,
@@ -19,9 +20,11 @@ import {
 } from "@quorate/raft";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { ESTABLISHED, type LogLine, PeerNode, type PeerNodeOptions } from "../testing/peer-node.ts";
-import { STREAM_BACKLOG_BYTES, STREAM_QUEUE_BYTES } from "./limits.ts";
-import { encodeFrame } from "./message-frames.ts";
+import { DIAL_INTERVAL_MS, PROBE_INTERVAL_MS, STREAM_BACKLOG_BYTES, STREAM_QUEUE_BYTES } from "./limits.ts";
+import { encodeFrame, MessageEncoder } from "./message-frames.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
+
+const LOST = "lost TCP streaming connection with remote peer";
 
 const nodes: PeerNode[] = [];
 after(() => {
@@ -34,11 +37,10 @@ async function start(options: Partial<PeerNodeOptions> & { id: bigint }): Promis
   return node;
 }
 
-/** Starts two connected transports, with timeouts long enough for a busy machine. */
+/** Starts two connected transports. */
 async function pair(): Promise<[PeerNode, PeerNode]> {
-  const timeout = { readTimeoutMs: 60_000, writeTimeoutMs: 60_000 };
-  const a = await start({ id: 1n, ...timeout });
-  const b = await start({ id: 2n, ...timeout });
+  const a = await start({ id: 1n });
+  const b = await start({ id: 2n });
   a.meet(b);
   b.meet(a);
   await a.connected(b);
@@ -99,9 +101,11 @@ test("a restarted member is redialed, and messages flow both ways", async () => 
   first.dispose();
   await a.until("the loss is noticed", () => a.unreachable.includes(2n) && a.transport.activeSinceMs(2n) === null);
   assert.equal(a.logged("peer became inactive (message send to peer failed)").length, 1);
+  await a.until("all four streams are gone", () => a.logged(LOST).length === 4);
   a.lines.length = 0;
   const second = await start({ id: 2n, port });
   second.meet(a);
+  a.time.pass(DIAL_INTERVAL_MS);
   await a.connected(second);
   a.send(heartbeat(1n, 2n));
   second.send(heartbeat(2n, 1n));
@@ -112,16 +116,13 @@ test("a restarted member is redialed, and messages flow both ways", async () => 
 test("adding a known peer again keeps its streams, except those to a URL that was removed", async () => {
   const [a, b] = await pair();
   const activeSinceMs = b.transport.activeSinceMs(1n);
-  const lost = (): number =>
-    [...b.logged("lost TCP streaming connection with remote peer")].filter(
-      (each) => each.fields["remote-peer-id"] === "1",
-    ).length;
+  const lost = (): number => [...b.logged(LOST)].filter((each) => each.fields["remote-peer-id"] === "1").length;
   /** Once this message has arrived, b has also noticed any stream that a closed before sending it. */
   const noteActivity = async (): Promise<void> => {
     const before = b.stepped.length;
     a.send(heartbeat(1n, 2n));
     await b.until("a message", () => b.stepped.length > before);
-    for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve));
+    await turns();
   };
   a.transport.addPeer(2n, [b.url]);
   await noteActivity();
@@ -212,7 +213,8 @@ test("a removed member learns of its removal when it dials, and only then", asyn
   await a.until("a 404", () => a.logged("failed to find remote peer in cluster").length > 0);
   assert.equal(b.removals, 0);
   a.removed.add(2n);
-  await b.until("the removal", () => b.removals === 1);
+  await b.time.passUntil("the removal", () => b.removals > 0, DIAL_INTERVAL_MS);
+  assert.equal(b.removals, 1);
   assert.ok(a.logged("rejected stream from remote peer because it was removed").length > 0);
 });
 
@@ -252,8 +254,7 @@ test("a peer that sends a malformed stream is disconnected, and other peers are 
   fake.listen(0, "127.0.0.1");
   await once(fake, "listening");
   b.meet({ id: 3n, url: `http://127.0.0.1:${(fake.address() as AddressInfo).port}` });
-  const lost = (): unknown[] =>
-    b.logged("lost TCP streaming connection with remote peer").map((each) => each.fields.error);
+  const lost = (): unknown[] => b.logged(LOST).map((each) => each.fields.error);
   await b.until("both streams are cut", () => lost().length >= 2);
   b.transport.removePeer(3n);
   fake.close();
@@ -476,35 +477,36 @@ test("the native storage format is sent only to a member that confirms its suppo
   assert.deepEqual(seen, ["files", ROUTES.filesSnapshot.path, "bbolt", "/raft/snapshot", "bbolt", "/raft/snapshot"]);
 });
 
-// At this clock speed, the five-second timeout takes half a second.
-const FAST_CLOCK = { speed: 10 } as const;
-
-test("an idle stream times out, and a stream with heartbeats stays open", async () => {
-  // A lower clock speed, because the heartbeats must arrive on time.
-  const a = await start({ id: 1n, speed: 3 });
-  const b = await start({ id: 2n, speed: 3 });
-  a.meet(b);
-  b.meet(a);
-  await a.connected(b);
+/** Makes `node` dial a member 3 that accepts both streams and then sends nothing. */
+async function meetMutePeer(t: TestContext, node: PeerNode): Promise<void> {
   const mute = createServer((socket) => {
     socket.on("error", () => {});
     socket.write("HTTP/1.1 200 OK\r\nX-Server-Version: 3.7.1\r\nTransfer-Encoding: chunked\r\n\r\n");
   });
-  mute.listen(0, "127.0.0.1");
-  await once(mute, "listening");
-  a.lines.length = 0;
-  a.meet({ id: 3n, url: `http://127.0.0.1:${(mute.address() as AddressInfo).port}` });
-  const lost = (): LogLine[] => a.logged("lost TCP streaming connection with remote peer");
+  t.after(() => mute.close());
+  await once(mute.listen(0, "127.0.0.1"), "listening");
+  const establishedCount = node.logged(ESTABLISHED).length;
+  node.meet({ id: 3n, url: `http://127.0.0.1:${(mute.address() as AddressInfo).port}` });
+  await node.until("both streams are open", () => node.logged(ESTABLISHED).length === establishedCount + 2);
+}
+
+test("an idle stream times out, and a stream with heartbeats stays open", async (t) => {
+  const [a, b] = await pair();
+  await meetMutePeer(t, a);
+  // The heartbeat of the stream of appends is one byte.
+  const heartbeatBytes = new MessageEncoder().linkHeartbeat.length + 1;
+  const receivedBy = (node: PeerNode, from: bigint): number =>
+    node.metric(`etcd_network_peer_received_bytes_total{From="${from}"}`)!;
+  for (let count = 1; count <= 5; count++) {
+    for (const node of [a, b]) node.time.pass(1667);
+    const bytes = count * heartbeatBytes;
+    await a.until("the heartbeats arrive", () => receivedBy(a, 2n) === bytes && receivedBy(b, 1n) === bytes);
+  }
+  const lost = (): LogLine[] => a.logged(LOST);
   await a.until("both are given up", () => lost().length >= 2);
   for (const { fields } of lost()) assert.deepEqual([fields["remote-peer-id"], fields.error], ["3", "i/o timeout"]);
-  a.transport.removePeer(3n);
-  mute.close();
+  assert.deepEqual(b.logged(LOST), []);
 });
-
-/** Blocks the event loop, as if the process were paused. */
-function pause(ms: number): void {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
-}
 
 function proposal(from: bigint, to: bigint): Message {
   const message = new Message(MessageType.Prop, to, from);
@@ -513,41 +515,38 @@ function proposal(from: bigint, to: bigint): Message {
 }
 
 test("after a pause as long as the read timeout, a proposal is not written to a stream that the peer has closed", async () => {
-  const a = await start({ id: 1n, readTimeoutMs: 1000 });
-  const b = await start({ id: 2n, readTimeoutMs: 60_000 });
-  a.meet(b);
-  b.meet(a);
-  await a.connected(b);
+  const [a, b] = await pair();
   b.transport.removePeer(1n);
   b.meet(a);
-  pause(1000);
+  // No timer runs during a pause.
+  a.time.nowMs += 5000;
   // The responses to the heartbeats that have piled up come first.
   a.send(...Array.from({ length: 100 }, () => heartbeat(1n, 2n)), proposal(1n, 2n));
   await b.until("the proposal arrives", () => b.stepped.some(({ type }) => type === MessageType.Prop));
 });
 
 test("a proposal that arrived during a pause is read, although the stream's idle timer is due", async () => {
-  const a = await start({ id: 1n, readTimeoutMs: 60_000 });
-  const b = await start({ id: 2n, readTimeoutMs: 2000 });
-  a.meet(b);
-  b.meet(a);
-  await a.connected(b);
-  // Timers run after this phase of the event loop, before sockets are read again.
+  const [a, b] = await pair();
+  // A Node timer runs before sockets are read again, and so does this one.
   await new Promise(setImmediate);
   a.send(proposal(1n, 2n));
-  pause(2000);
+  b.time.nowMs += 5000;
+  await new Promise(process.nextTick);
+  b.time.pass(0);
   await b.until("the proposal arrives", () => b.stepped.length === 1);
+  await turns();
+  assert.ok(!b.logged(LOST).some(({ fields }) => fields["stream-reader-type"] === "stream Message"));
 });
 
 test("a peer that stops reading is disconnected, and its queued messages are freed", async () => {
-  const a = await start({ id: 1n, ...FAST_CLOCK });
+  const a = await start({ id: 1n });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
   const socket = await nonReadingDialer(a, "message");
   const closed = once(socket, "close");
   const proposal = new Message(MessageType.Prop, 2n, 1n);
   proposal.entries = [entry(0, Buffer.alloc(8 * 1024 * 1024))];
   a.send(proposal, proposal);
-  await a.until("the cut", () => a.logged("lost TCP streaming connection with remote peer").length > 0);
+  await a.time.passUntil("the cut", () => a.logged(LOST).length > 0, 1000);
   await a.until("the report", () => a.unreachable.at(-1) === 2n);
   socket.resume();
   await closed;
@@ -563,71 +562,48 @@ test("120 MiB of proposals that waited for a leader are delivered, along with th
   assert.equal(b.stepped.flatMap(({ entries }) => entries).length, 120);
 });
 
-/** Resolves with the time until `message` is logged, on the transport's accelerated clock. */
-async function msUntil(node: PeerNode, speed: number, message: string): Promise<number> {
-  const startedMs = performance.now();
-  await node.until(message, () => node.logged(message).length > 0);
-  return (performance.now() - startedMs) * speed;
-}
-
-test("a stream's idle timeout is the read timeout, and three heartbeats are sent within it", async () => {
-  const speed = 50;
-  const a = await start({ id: 1n, speed, readTimeoutMs: 15_000 });
-  a.meet({ id: 2n, url: "http://127.0.0.1:1" });
-  const mute = createServer((socket) => {
-    socket.on("error", () => {});
-    socket.write("HTTP/1.1 200 OK\r\nX-Server-Version: 3.7.1\r\nTransfer-Encoding: chunked\r\n\r\n");
-  });
-  mute.listen(0, "127.0.0.1");
-  await once(mute, "listening");
-  a.meet({ id: 3n, url: `http://127.0.0.1:${(mute.address() as AddressInfo).port}` });
-  const idleMs = await msUntil(a, speed, "lost TCP streaming connection with remote peer");
-  // With the default of five seconds, the stream would have closed within seven, which is half of this bound.
-  assert.ok(idleMs > 14_000, `${idleMs} ms`);
+test("a stream's idle timeout is the read timeout, and three heartbeats are sent within it", async (t) => {
+  const a = await start({ id: 1n, readTimeoutMs: 15_000 });
+  await meetMutePeer(t, a);
+  assert.equal(await a.time.passUntil("the timeout", () => a.logged(LOST).length > 0, 1000), 15_000);
   a.transport.removePeer(3n);
-  mute.close();
 
-  let heardMs: number[] = [];
-  // The sped-up clock makes a short pause of this process look like a lost connection, so the dial may be repeated.
-  while (heardMs.length < 5) {
-    const socket = await nonReadingDialer(a, "msgapp");
-    heardMs = [];
-    socket.on("data", () => heardMs.push(performance.now() * speed) === 5 && socket.destroy());
-    await new Promise((resolve) => socket.resume().on("close", resolve));
+  a.meet({ id: 2n, url: "http://127.0.0.1:1" });
+  a.lines.length = 0;
+  const socket = await nonReadingDialer(a, "msgapp");
+  const sentBytes = (): number => a.metric('etcd_network_peer_sent_bytes_total{To="2"}')!;
+  // A heartbeat of this stream is one byte.
+  for (let count = 1; count <= 3; count++) {
+    assert.equal(await a.time.passUntil("a heartbeat", () => sentBytes() === count, 1000), 5000);
   }
-  // The first chunk is the response's head.
-  const betweenMs = (heardMs[4]! - heardMs[1]!) / 3;
-  // With the default of five seconds, a heartbeat would come every 1,667 ms. The first one may be read late.
-  assert.ok(betweenMs > 2500, `a heartbeat each ${betweenMs} ms`);
+  socket.destroy();
 });
 
 test("a stalled write fails after the write timeout, regardless of the read timeout", async () => {
-  const speed = 50;
   const proposal = new Message(MessageType.Prop, 2n, 1n);
   proposal.entries = [entry(0, Buffer.alloc(8 * 1024 * 1024))];
   const disconnectAfterMs = async (timeouts: Partial<PeerNodeOptions>): Promise<number> => {
-    const a = await start({ id: 1n, speed, ...timeouts });
+    const a = await start({ id: 1n, ...timeouts });
     a.meet({ id: 2n, url: "http://127.0.0.1:1" });
     const socket = await nonReadingDialer(a, "message");
     a.send(proposal);
-    const tookMs = await msUntil(a, speed, "lost TCP streaming connection with remote peer");
+    const tookMs = await a.time.passUntil("the cut", () => a.logged(LOST).length > 0, 1000);
     socket.destroy();
     return tookMs;
   };
-  // The pending data is four times the backlog, so the timeout is four times as long.
+  // The pending data is just over four times the backlog, so the timeout is five times as long.
   const patientMs = await disconnectAfterMs({ writeTimeoutMs: 10_000 });
-  assert.ok(patientMs > 40_000, `${patientMs} ms`);
+  assert.ok(patientMs >= 50_000 && patientMs < 60_000, `${patientMs} ms`);
   const impatientMs = await disconnectAfterMs({ readTimeoutMs: 600_000 });
-  assert.ok(impatientMs > 20_000 && impatientMs < 600_000, `${impatientMs} ms`);
+  assert.ok(impatientMs >= 25_000 && impatientMs < 30_000, `${impatientMs} ms`);
 });
 
 test("a stalled snapshot is aborted, leaves no file, and frees its slot", async () => {
-  const b = await start({ id: 2n, ...FAST_CLOCK });
+  const b = await start({ id: 2n });
   const port = Number(new URL(b.url).port);
   for (let i = 1; i <= 2; i++) {
     const socket = connect(port, "127.0.0.1");
     socket.on("error", () => {});
-    const closed = once(socket, "close");
     socket.write(
       "POST /raft/snapshot HTTP/1.1\r\nHost: x\r\nX-Server-Version: 3.7.1\r\nX-Min-Cluster-Version: 3.0.0\r\n" +
         "X-Etcd-Cluster-ID: 346a7a4867ccef9e\r\nContent-Length: 1000000\r\n\r\n",
@@ -635,7 +611,8 @@ test("a stalled snapshot is aborted, leaves no file, and frees its slot", async 
     socket.write(encodeFrame(snapMessage(6)));
     socket.write(Buffer.alloc(5000));
     socket.resume();
-    await closed;
+    await b.until("it has begun", () => arrivedBytes(join(b.directory, "snap")) === 5000);
+    await b.time.passUntil("the connection is closed", () => socket.closed, 1000);
     await b.until("it is given up", () => b.logged("failed to save incoming database snapshot").length === i);
   }
   assert.equal(b.logged("receiving database snapshot").length, 2);
@@ -643,9 +620,9 @@ test("a stalled snapshot is aborted, leaves no file, and frees its slot", async 
 });
 
 test("a peer whose probes fail is logged", async () => {
-  const a = await start({ id: 1n, ...FAST_CLOCK });
+  const a = await start({ id: 1n });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
-  await a.until("a warning", () => a.logged("prober detected unhealthy status").length > 0);
+  await a.time.passUntil("a warning", () => a.logged("prober detected unhealthy status").length > 0, PROBE_INTERVAL_MS);
   assert.equal(a.logged("prober detected unhealthy status")[0]!.fields["remote-peer-id"], "2");
 });
 

@@ -3,11 +3,12 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
+import { ManualTime } from "@quorate/platform/testing";
 import { encodeMessage, Message, MessageType } from "@quorate/raft";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
-import { MachineTimers } from "../system/clock.ts";
 import { noCredentials } from "../testing/certificates.ts";
-import { CLUSTER_ID, PeerNode } from "../testing/peer-node.ts";
+import { CLUSTER_ID, ESTABLISHED, PeerNode } from "../testing/peer-node.ts";
+import { DIAL_INTERVAL_MS } from "./limits.ts";
 import { encodeFrame } from "./message-frames.ts";
 import { PeerClient } from "./peer-client.ts";
 import { ROUTES } from "./routes.ts";
@@ -33,8 +34,7 @@ async function withoutWitness(t: TestContext, id: bigint): Promise<PeerNode> {
   return node;
 }
 
-const newClient = () =>
-  new PeerClient({ tls: noCredentials(), electionTimeoutMs: 60_000, timers: new MachineTimers() });
+const newClient = () => new PeerClient({ tls: noCredentials(), electionTimeoutMs: 60_000, timers: new ManualTime() });
 const versionsFor = ({ http }: PeerClient, { url }: PeerNode) =>
   http.request([url], { method: "GET", path: "/version", timeoutMs: 60_000 }, ({ body }) => body.toString());
 
@@ -53,6 +53,7 @@ test("a member that has not learned of the witness yet connects, and nobody logs
   const [a, b] = [await withWitness(t), await withoutWitness(t, 2n)];
   a.meet(b);
   b.meet(a);
+  await b.time.passUntil("it dials again", () => b.logged(ESTABLISHED).length === 4, DIAL_INTERVAL_MS);
   await a.connected(b);
   assert.deepEqual(
     [...a.lines, ...b.lines].filter(({ message }) => /witness|incompatib/.test(message)),
@@ -103,7 +104,7 @@ test("a vote on the stream that such a peer serves does not reach Raft", async (
   t.after(() => peer.close().closeAllConnections());
   await once(peer.listen(0, "127.0.0.1"), "listening");
   node.transport.addPeer(2n, [`http://127.0.0.1:${(peer.address() as AddressInfo).port}`]);
-  await node.until("the peer is logged", () => rejectionCountOf(node) > 0);
+  await node.time.passUntil("the peer is logged", () => rejectionCountOf(node) > 0, DIAL_INTERVAL_MS);
   assert.deepEqual(node.stepped, []);
 });
 

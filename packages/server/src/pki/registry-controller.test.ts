@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { test } from "node:test";
 import type { Member } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { ManualTime } from "@quorate/platform/testing";
+import { MachineClock } from "../system/clock.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
 import { RegistryController } from "./registry-controller.ts";
 
@@ -14,6 +15,6 @@ test("the routes can be built before the start, when a moved member already answ
   t.after(() => rmSync(directory, { recursive: true }));
   const clock = new MachineClock();
   new BuiltInCa(directory).create(clock);
-  const controller = new RegistryController(directory, { clock, timers: new MachineTimers(), log: silentLog });
+  const controller = new RegistryController(directory, { clock, timers: new ManualTime(), log: silentLog });
   assert.equal(typeof controller.handlers({} as Member, {}).registry, "function");
 });

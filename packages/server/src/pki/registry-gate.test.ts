@@ -9,8 +9,8 @@ import { after, type TestContext, test } from "node:test";
 import { type ConnectionOptions, connect } from "node:tls";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { until } from "../../../../tests/harness/processes.ts";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { ManualTime, until } from "@quorate/platform/testing";
+import { MachineClock } from "../system/clock.ts";
 import { tlsConfigFrom } from "../testing/certificates.ts";
 import { TlsAcceptor } from "../tls/acceptor.ts";
 import type { GateWait } from "../tls/certificate-gate.ts";
@@ -44,7 +44,7 @@ async function openPort(t: TestContext, gateWait: GateWait) {
   const files = { cert: "member.pem", key: "member.key", "trusted-ca": "authority.pem" };
   const flags = Object.entries(files).map(([flag, name]) => `--${flag}-file=${pathOf(name)}`);
   const acceptor = new TlsAcceptor(new Credentials(tlsConfigFrom("client", ...flags), clock, silentLog, gate), {
-    ...{ endpoint: "peer", protocols: [], handshakeMs: 60_000, clock, timers: new MachineTimers(), log: silentLog },
+    ...{ endpoint: "peer", protocols: [], handshakeMs: 60_000, clock, timers: new ManualTime(), log: silentLog },
     gateWait,
     explainRejection: (secure, error) => secure.end(error),
   });

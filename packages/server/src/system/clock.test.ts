@@ -10,7 +10,8 @@ test("the monotonic clock never goes back, the wall clock is the system's", () =
     assert.ok(now >= before);
     before = now;
   }
-  assert.ok(Math.abs(clock.wallMs() - Date.now()) < 1000);
+  const [earlierMs, wallMs, laterMs] = [Date.now(), clock.wallMs(), Date.now()];
+  assert.ok(earlierMs <= wallMs && wallMs <= laterMs);
 });
 
 test("a timer fires once, later, and not after it was cancelled", async () => {

@@ -1,6 +1,6 @@
 /**
  * A fake member for peer transport tests: a real PeerTransport on a port of 127.0.0.1, with callbacks that record every
- * call. It uses real sockets and real time.
+ * call. Its sockets are real, and its clock stands still until the test advances it.
  */
 
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { SnapshotForm } from "@quorate/mvcc";
 import type { Clock, Log, LogFields, LogLevel, Timers } from "@quorate/platform";
+import { ManualTime, until } from "@quorate/platform/testing";
 import type { Message, NodeId } from "@quorate/raft";
 import type { OutgoingSnapshot } from "../../../member/src/consensus/peer-network.ts";
 import type { PeerRequests } from "../../../member/src/peers/peer-requests.ts";
@@ -18,7 +19,7 @@ import { PeerMetrics } from "../metrics/peer-metrics.ts";
 import { FeatureNegotiation } from "../peers/feature-negotiation.ts";
 import { peerRouter } from "../peers/router.ts";
 import { PeerTransport } from "../peers/transport.ts";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { MachineClock } from "../system/clock.ts";
 import { TlsAcceptor } from "../tls/acceptor.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { noCredentials } from "./certificates.ts";
@@ -35,11 +36,8 @@ export interface PeerNodeOptions {
   /** The read and write timeouts default to 5 s, as in etcd. */
   readonly readTimeoutMs?: number;
   readonly writeTimeoutMs?: number;
-  /**
-   * The factor by which the transport's clock runs faster than real time, so that tests need not wait for its timeouts.
-   * Default: 1.
-   */
-  readonly speed?: number;
+  /** Replaces {@link PeerNode.time}, for a node that talks to other processes. */
+  readonly machine?: { readonly clock: Clock; readonly timers: Timers };
   /** Default: false. */
   readonly requiresWitnessSupport?: boolean;
 }
@@ -54,6 +52,7 @@ export class PeerNode {
   readonly id: NodeId;
   readonly url: string;
   readonly transport: PeerTransport;
+  readonly time: ManualTime = new ManualTime();
   readonly directory: string = mkdtempSync(join(tmpdir(), "peer-node-"));
   readonly stepped: Message[] = [];
   readonly greeted: NodeId[] = [];
@@ -75,7 +74,6 @@ export class PeerNode {
   /** The registry of this node's peer metrics. */
   readonly metrics: MetricsRegistry = new MetricsRegistry();
   readonly #listener: Listener;
-  #wake: () => void = () => {};
 
   static async start(options: PeerNodeOptions): Promise<PeerNode> {
     const node = new PeerNode(options);
@@ -90,6 +88,7 @@ export class PeerNode {
     this.url = `${tls === undefined ? "http" : "https"}://127.0.0.1:${port}`;
     mkdirSync(join(this.directory, "snap"));
     const log = this.#log();
+    const { clock, timers } = options.machine ?? { clock: this.time, timers: this.time };
     this.transport = new PeerTransport({
       memberId: id,
       clusterId: options.clusterId ?? CLUSTER_ID,
@@ -99,26 +98,26 @@ export class PeerNode {
       owner: {
         step: (message) => {
           if (this.refusal !== null) throw this.refusal;
-          this.#note(this.stepped, message);
+          this.stepped.push(message);
         },
         receiveSnapshot: (message, path, done) => {
-          this.#note(this.snapshotsReceived, { message, path });
+          this.snapshotsReceived.push({ message, path });
           this.onSnapshot();
           done(this.snapshotProblem);
         },
         peerGone: () => {},
-        peerConnected: (peer) => this.#note(this.greeted, peer),
-        reportUnreachable: (peer) => this.#note(this.unreachable, peer),
-        reportSnapshot: (peer, status) => this.#note(this.snapshotsEnded, { id: peer, status }),
+        peerConnected: (peer) => void this.greeted.push(peer),
+        reportUnreachable: (peer) => void this.unreachable.push(peer),
+        reportSnapshot: (peer, status) => void this.snapshotsEnded.push({ id: peer, status }),
         openSnapshot: (message, done, form) => done(null, this.snapshot(message, form)),
         isRemoved: (peer) => this.removed.has(peer),
         removedFromCluster: () => {
           this.removals++;
-          this.#wake();
         },
       },
       features: new FeatureNegotiation(() => options.requiresWitnessSupport === true),
-      ...accelerated(options.speed ?? 1),
+      clock,
+      timers,
       log,
       metrics: new PeerMetrics(this.metrics, id),
       electionTimeoutMs: 1000,
@@ -132,9 +131,9 @@ export class PeerNode {
         : new TlsAcceptor(tls, {
             endpoint: "peer",
             protocols: ["http/1.1"],
-            handshakeMs: 10_000,
+            handshakeMs: 60_000,
             clock: new MachineClock(),
-            timers: new MachineTimers(),
+            timers,
             log,
             resolver: { reverse: async () => [], lookup: async () => [] },
           });
@@ -155,26 +154,19 @@ export class PeerNode {
     return this.lines.filter((each) => each.message === message);
   }
 
-  /**
-   * Resolves when the condition holds. It is checked after every transport callback and log line. Rejects after one
-   * minute.
-   */
+  /** Resolves when the condition holds. Rejects with the node's log if that does not happen. */
   async until(what: string, condition: () => boolean): Promise<void> {
-    let isLate = false;
-    const timer = setTimeout(() => {
-      isLate = true;
-      this.#wake();
-    }, 60_000);
-    while (!condition()) {
-      if (isLate) {
-        const lines = this.lines.map((each) => `${each.level} ${each.message} ${JSON.stringify(each.fields, asText)}`);
-        throw new Error(`did not happen: ${what}; log:\n${lines.join("\n")}`);
-      }
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
-    }
-    clearTimeout(timer);
+    await until(what, condition).catch((error: Error) => {
+      const lines = this.lines.map((each) => `${each.level} ${each.message} ${JSON.stringify(each.fields, asText)}`);
+      throw new Error(`${error.message}; log:\n${lines.join("\n")}`);
+    });
+  }
+
+  /** The value of a series, written as a scrape shows it; null if there is none. */
+  metric(series: string): number | null {
+    const lines = this.metrics.render().split("\n");
+    const line = lines.find((each) => each.startsWith(`${series} `));
+    return line === undefined ? null : Number(line.slice(series.length + 1));
   }
 
   /** Resolves when both streams of each node are attached at the other. */
@@ -195,16 +187,11 @@ export class PeerNode {
     rmSync(this.directory, { recursive: true, force: true });
   }
 
-  #note<T>(list: T[], item: T): void {
-    list.push(item);
-    this.#wake();
-  }
-
   #log(): Log {
     const at =
       (level: LogLevel) =>
       (message: string, fields: LogFields = {}): void =>
-        this.#note(this.lines, { level, message, fields });
+        void this.lines.push({ level, message, fields });
     return {
       isEnabled: (level) => level !== "debug",
       debug: () => {},
@@ -213,18 +200,6 @@ export class PeerNode {
       error: at("error"),
     };
   }
-}
-
-function accelerated(speed: number): { readonly clock: Clock; readonly timers: Timers } {
-  const clock = new MachineClock();
-  const timers = new MachineTimers();
-  return {
-    clock: { monotonicMs: () => clock.monotonicMs() * speed, wallMs: () => clock.wallMs() },
-    timers: {
-      after: (delayMs, fire) => timers.after(delayMs / speed, fire),
-      nextTurn: (run) => timers.nextTurn(run),
-    },
-  };
 }
 
 export const ESTABLISHED = "established TCP streaming connection with remote peer";

@@ -7,8 +7,8 @@ import { after, before, describe, test } from "node:test";
 import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
 import { type LogFields, silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
+import { ManualTime, until } from "@quorate/platform/testing";
 import { without } from "../../../../tests/harness/programs.ts";
-import { MachineTimers } from "../system/clock.ts";
 import { CertificateMaker, tlsConfigFrom } from "../testing/certificates.ts";
 import { HandshakeQueue, TlsAcceptor } from "./acceptor.ts";
 import { commonNameOf } from "./certificate-verification.ts";
@@ -20,7 +20,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
   let nowMs = 0;
   let wallMs = Date.now();
   const clock = { monotonicMs: () => nowMs, wallMs: () => wallMs };
-  const timers = new MachineTimers();
+  const timers = new ManualTime();
   const aSecondPasses = (): void => {
     nowMs += 1000;
   };
@@ -55,7 +55,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
       this.rejected = rejected;
     }
 
-    static async open(credentials: Credentials, handshakeMs = 5000): Promise<Port> {
+    static async open(credentials: Credentials, handshakeMs = 60_000): Promise<Port> {
       const rejected: Rejection[] = [];
       const note =
         (level: "debug" | "warn") =>
@@ -79,10 +79,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     }
 
     async rejection(): Promise<Rejection> {
-      const deadline = performance.now() + 60_000;
-      while (this.rejected.length === 0 && performance.now() < deadline) {
-        await new Promise((resolve) => setTimeout(resolve, 2));
-      }
+      await until("a rejection", () => this.rejected.length > 0);
       assert.equal(this.rejected.length, 1, "exactly one connection was rejected");
       return this.rejected.pop()!;
     }
@@ -196,11 +193,12 @@ describe("TLS connections", { skip: without("openssl") }, () => {
 
   // covers: SA-24, H2-24
   test("a client that disconnects or stalls during the handshake causes no warning, and is closed at the timeout", async () => {
-    const port = await Port.open(credentialsOf(), 60);
-    for (const [says, level, error] of [
-      ["leaves", "debug", "EOF"],
-      ["stays", "warn", "TLS handshake timeout"],
+    // Node itself times the handshake, so only the client that is meant to time out gets a short limit.
+    for (const [says, handshakeMs, level, error] of [
+      ["leaves", 60_000, "debug", "EOF"],
+      ["stays", 60, "warn", "TLS handshake timeout"],
     ] as const) {
+      const port = await Port.open(credentialsOf(), handshakeMs);
       const socket = connectTcp({ host: "127.0.0.1", port: port.port });
       const closed = new Promise((resolve) => socket.on("close", resolve));
       socket.on("error", () => {});
@@ -309,7 +307,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
     const acceptor = new TlsAcceptor(credentialsOf(trusting("ca")), {
       endpoint: "client",
       protocols: [],
-      handshakeMs: 5000,
+      handshakeMs: 60_000,
       clock,
       timers,
       log,

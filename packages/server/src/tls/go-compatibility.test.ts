@@ -8,7 +8,8 @@ import { createServer as createTlsServer } from "node:tls";
 import type { BuiltCertificate } from "@quorate/certificates/testing";
 import { acceptedAs, chainPem, rows, trustedPem } from "@quorate/certificates/testing/table";
 import { silentLog } from "@quorate/platform";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { ManualTime } from "@quorate/platform/testing";
+import { MachineClock } from "../system/clock.ts";
 import { tlsConfigFrom } from "../testing/certificates.ts";
 import { requestWithCertificate } from "../testing/tls-test-client.ts";
 import { TlsAcceptor } from "./acceptor.ts";
@@ -21,7 +22,7 @@ describe("certificates are accepted exactly where etcd accepts them", () => {
   const [, , own] = rows[0]!;
   const files = { "cert-file": chainPem(own), "key-file": own[0]!.keyPem, "trusted-ca-file": trustedPem };
   const clock = new MachineClock();
-  const timers = new MachineTimers();
+  const timers = new ManualTime();
   const credentials = (port: "client" | "peer"): Credentials => {
     const flags = Object.entries(files).map(([name, text]) => {
       writeFileSync(join(directory, name), text);
@@ -38,7 +39,7 @@ describe("certificates are accepted exactly where etcd accepts them", () => {
 
   for (const endpoint of ["client", "peer"] as const) {
     test(`presented by a client of the ${endpoint} port`, async () => {
-      const options = { endpoint, protocols: ["http/1.1"], handshakeMs: 5000, clock, timers, log: silentLog };
+      const options = { endpoint, protocols: ["http/1.1"], handshakeMs: 60_000, clock, timers, log: silentLog };
       const acceptor = new TlsAcceptor(credentials(endpoint), options);
       const server = createServer((socket) => {
         socket.on("error", () => {});

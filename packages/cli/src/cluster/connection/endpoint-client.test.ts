@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { methods } from "@quorate/client/cluster";
+import { ManualTime } from "@quorate/platform/testing";
 import { RpcClient } from "@quorate/rpc";
 import { CHOICE_MS } from "./address-choice.ts";
 import { addressText, BadAddress, Endpoint, parseAddress } from "./endpoint-client.ts";
@@ -29,11 +30,12 @@ test("an invalid endpoint is rejected with a message that quotes it", () => {
 });
 
 test("choosing among the addresses of a name does not use up a call's timeout", async (t) => {
-  t.mock.method(performance, "now", () => 0);
+  const time = new ManualTime();
+  time.nowMs = 0;
   const unary = t.mock.method(RpcClient.prototype, "unary", () => {});
   const credentials = { tls: { connect: () => assert.fail() }, user: undefined };
   const deadlineOf = async (text: string): Promise<number | undefined> => {
-    const endpoint = new Endpoint(parseAddress(text, false), credentials, 2000);
+    const endpoint = new Endpoint(parseAddress(text, false), credentials, 2000, null, time);
     void endpoint.call(methods.status, {});
     await new Promise(setImmediate);
     endpoint.close();

@@ -119,8 +119,9 @@ export function addressText({ host, port }: Address): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-const clock: Clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
-const timers: Timers = {
+const MACHINE_TIME: Clock & Timers = {
+  monotonicMs: () => performance.now(),
+  wallMs: () => Date.now(),
   after(delayMs, fire) {
     const handle = setTimeout(fire, delayMs);
     return { cancel: () => clearTimeout(handle) };
@@ -135,6 +136,7 @@ export class Endpoint {
   /** The expiry time of the certificate that the member last presented; null before a handshake, and without TLS. */
   certificateUntilMs: number | null = null;
   readonly #client: RpcClient;
+  readonly #clock: Clock;
   readonly #user: Credentials["user"];
   readonly #timeoutMs: number;
   readonly #choiceMs: number;
@@ -147,7 +149,14 @@ export class Endpoint {
    * connect, but not the time to choose among the addresses of a name. `session` supplies an auth token from another
    * endpoint of the same cluster; a learner needs that, because it cannot issue tokens.
    */
-  constructor(address: Address, credentials: Credentials, timeoutMs: number, session: Promise<Metadata> | null = null) {
+  constructor(
+    address: Address,
+    credentials: Credentials,
+    timeoutMs: number,
+    session: Promise<Metadata> | null = null,
+    time: Clock & Timers = MACHINE_TIME,
+  ) {
+    this.#clock = time;
     this.#session = session;
     this.text = addressText(address);
     this.#user = credentials.user;
@@ -155,7 +164,7 @@ export class Endpoint {
     const { host, port, isTls } = address;
     this.#choiceMs = isIP(host) === 0 ? CHOICE_MS : 0;
     const scheme = isTls ? "https" : "http";
-    const options = { authority: this.text, userAgent: "quorate cluster", scheme, clock, timers } as const;
+    const options = { authority: this.text, userAgent: "quorate cluster", scheme, clock: time, timers: time } as const;
     this.#client = clientOfBestAddress(options, (lookup, isProbe) => {
       const to = { host, port, noDelay: true, ...lookup };
       const socket = isTls ? credentials.tls.connect(to) : connect(to);
@@ -228,7 +237,7 @@ export class Endpoint {
     metadata: Metadata,
     timeoutMs: number = this.#timeoutMs,
   ): Promise<Response> {
-    const deadlineMs = clock.monotonicMs() + this.#choiceMs + timeoutMs;
+    const deadlineMs = this.#clock.monotonicMs() + this.#choiceMs + timeoutMs;
     return new Promise((resolve, reject) => {
       this.#client.unary(method.path, method.request.encode(request), { deadlineMs, metadata }, (error, response) => {
         if (error !== null) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type AddressInfo, createServer } from "node:net";
-import { type TestContext, test } from "node:test";
+import { mock, type TestContext, test } from "node:test";
 import {
   AuthenticateResponse,
   type Init,
@@ -9,7 +9,8 @@ import {
   StatusResponse,
 } from "@quorate/api/messages";
 import { entriesBehind } from "@quorate/health";
-import { type Method, RpcServer, StatusCode } from "@quorate/rpc";
+import { ManualTime, until } from "@quorate/platform/testing";
+import { type Method, RpcClient, RpcServer, StatusCode } from "@quorate/rpc";
 import { ClientTls } from "@quorate/server/client-tls";
 import { LOGIN_INCOMPLETE, parseAddress } from "../connection/endpoint-client.ts";
 import { type CollectedStatus, type CollectOptions, collectStatus, diagnoseStatus } from "./status-collector.ts";
@@ -17,6 +18,10 @@ import { type CollectedStatus, type CollectOptions, collectStatus, diagnoseStatu
 const NO_FILES = { certFile: null, keyFile: null, caFile: null };
 const CREDENTIALS = { tls: new ClientTls({ ...NO_FILES, checksServer: true, wallMs: Date.now }), user: undefined };
 const CLUSTER_ID = 7n;
+/** It never advances, so that each timeout is the client's. */
+const serverTime = new ManualTime();
+/** The number of calls that the members have left unanswered since time last passed. */
+let silentCallCount = 0;
 
 /** The responses of a mock member. Each function is called again for every RPC; an undefined one rejects the RPC. */
 interface Played {
@@ -49,7 +54,8 @@ async function play(t: TestContext, member: Played): Promise<number> {
       }
       const answer = encode();
       if (answer === undefined) call.fail(StatusCode.Unavailable, "etcdserver: rpc not supported for learner");
-      else if (answer !== "silence") call.respond(answer, 0, answer.length);
+      else if (answer === "silence") silentCallCount++;
+      else call.respond(answer, 0, answer.length);
     },
   });
   const status = answering(() => {
@@ -61,7 +67,7 @@ async function play(t: TestContext, member: Played): Promise<number> {
     kind: "unary",
     handle(call) {
       const failure = member.login?.(loginCalls++, call.metadata("hasleader") === "true");
-      if (failure === "silence") return;
+      if (failure === "silence") return void silentCallCount++;
       if (failure !== undefined) return call.fail(StatusCode.Unavailable, failure);
       member.tokens!.push(`t${member.tokens!.length}`);
       const answer = AuthenticateResponse.encode({ token: member.tokens!.at(-1)! });
@@ -76,14 +82,8 @@ async function play(t: TestContext, member: Played): Promise<number> {
       ...(member.silentMethods ?? []).map((path) => [path, answering(() => "silence")] as const),
       ...(member.failingMethods ?? []).map((path) => [path, answering(() => undefined)] as const),
     ]),
-    clock: { monotonicMs: () => performance.now(), wallMs: () => Date.now() },
-    timers: {
-      after(delayMs, fire) {
-        const handle = setTimeout(fire, delayMs).unref();
-        return { cancel: () => clearTimeout(handle) };
-      },
-      nextTurn: (run) => void setImmediate(run),
-    },
+    clock: serverTime,
+    timers: serverTime,
   });
   const listener = createServer((socket) => {
     t.after(() => socket.destroy());
@@ -94,9 +94,25 @@ async function play(t: TestContext, member: Played): Promise<number> {
   return (listener.address() as AddressInfo).port;
 }
 
-function ask(ports: readonly number[], options: Partial<CollectOptions> = {}): Promise<CollectedStatus> {
+/** Collects the status. Time passes only when every open call is one that its member leaves unanswered. */
+async function ask(ports: readonly number[], options: Partial<CollectOptions> = {}): Promise<CollectedStatus> {
   const addresses = ports.map((port) => parseAddress(`127.0.0.1:${port}`, false));
-  return collectStatus({ addresses, credentials: CREDENTIALS, timeoutMs: 5000, recheckDelayMs: 1, ...options });
+  const time = new ManualTime();
+  const unary = mock.method(RpcClient.prototype, "unary");
+  const openCallCount = (): number =>
+    [...new Set(unary.mock.calls.map((call) => call.this as RpcClient))].reduce((sum, each) => sum + each.callCount, 0);
+  const all = { addresses, credentials: CREDENTIALS, timeoutMs: 1000, recheckDelayMs: 1, time, ...options };
+  let isOver = false;
+  const collected = collectStatus(all).finally(() => {
+    isOver = true;
+    unary.mock.restore();
+  });
+  while (!isOver) {
+    await until("only silence is left", () => isOver || (silentCallCount > 0 && silentCallCount === openCallCount()));
+    silentCallCount = 0;
+    time.pass(1100);
+  }
+  return collected;
 }
 
 function listed(ID: bigint, port: number, rest: Init<Member> = {}): Init<Member> {
@@ -185,7 +201,7 @@ test("a member that times out is queried only once, and reported with the error"
   const members = [listed(2n, silent)];
   const first = await play(t, { id: 1n, status: () => ({}), members: () => members });
   members.push(listed(1n, first));
-  const seen = await ask([first, silent], { timeoutMs: 1000 });
+  const seen = await ask([first, silent]);
   const [, member] = seen.report!.members;
   assert.deepEqual([member!.kind, member!.problem], ["silent", "no answer within 1 s"]);
   assert.deepEqual(seen.unreachable, [{ endpoint: `127.0.0.1:${silent}`, problem: "no answer within 1 s" }]);
@@ -299,7 +315,7 @@ test("without a self-report, a member is shown as etcd unless it offers the repo
   );
 });
 
-const AS_ROOT = { credentials: { ...CREDENTIALS, user: { name: "root", password: "secret" } }, timeoutMs: 1000 };
+const AS_ROOT = { credentials: { ...CREDENTIALS, user: { name: "root", password: "secret" } } };
 
 /** Starts the only member of a cluster, and resolves with its port. */
 async function playAlone(t: TestContext, more: Partial<Played>): Promise<number> {
@@ -360,7 +376,7 @@ test("members whose logins fail do not count as down beside one that reports", a
 });
 
 test("a member whose report times out is not called well, nor taken for etcd", async (t) => {
-  const seen = await ask([await playAlone(t, { silentMethods: ["/quorate.Diagnosis/Report"] })], { timeoutMs: 1000 });
+  const seen = await ask([await playAlone(t, { silentMethods: ["/quorate.Diagnosis/Report"] })]);
   const { health, findings } = diagnoseStatus(seen, Date.now());
   assert.deepEqual([health, seen.report!.members[0]!.isStatusOnly], ["degraded", false]);
   assert.match(findings[0]!.title, /of m1 were not checked: no answer within 1 s/);
@@ -377,6 +393,6 @@ test("voters that answer late are a lost quorum only if those that answer have n
       ports.push(await play(t, { id, status: () => (id === 1n ? { leader } : "silence"), members: () => members }));
       members.push(listed(id, ports.at(-1)!));
     }
-    assert.equal(diagnoseStatus(await ask([ports[0]!], { timeoutMs: 1000 }), Date.now()).health, expected);
+    assert.equal(diagnoseStatus(await ask([ports[0]!]), Date.now()).health, expected);
   }
 });

@@ -9,6 +9,7 @@
  * Information about observers comes from the members. An observer is queried directly only if it is among the given
  * endpoints. One such observer is then also asked for the status of members that this command cannot reach.
  */
+
 import type { Member, MemberListResponse, StatusResponse } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
 import {
@@ -27,6 +28,7 @@ import {
   withDisplaced,
 } from "@quorate/health";
 import { idText } from "@quorate/membership";
+import type { Clock, Timers } from "@quorate/platform";
 import type { Metadata } from "@quorate/rpc";
 import {
   type Address,
@@ -73,6 +75,8 @@ export interface CollectOptions {
    * endpoints. This option is useless for commands that must then call those members directly. Default: false.
    */
   readonly relays?: boolean;
+  /** Times the calls. Default: the machine's clock. */
+  readonly time?: Clock & Timers;
 }
 
 /** One of the user's endpoints, with its responses. */
@@ -96,7 +100,13 @@ async function collectOnce(options: CollectOptions): Promise<CollectedStatus> {
   const session = options.session === undefined ? null : Promise.resolve(options.session);
   const open: Endpoint[] = [];
   const connect = (address: Address, like?: Endpoint): Endpoint => {
-    const endpoint = new Endpoint(address, options.credentials, options.timeoutMs, like?.session() ?? session);
+    const endpoint = new Endpoint(
+      address,
+      options.credentials,
+      options.timeoutMs,
+      like?.session() ?? session,
+      options.time,
+    );
     open.push(endpoint);
     return endpoint;
   };
