@@ -27,7 +27,7 @@ export function transcripts(md: MarkdownRenderer): void {
   const fence = md.renderer.rules.fence!;
   md.renderer.rules.fence = (tokens, index, ...rest) => {
     const { info, content } = tokens[index]!;
-    // A transcript has no language if tests/manual.test.ts cannot run it, as under systemd.
+    // A transcript has no language if tests/manual cannot run it, as under systemd.
     const isTranscript = info.trim() === "console" || PROMPT.test(content);
     return isTranscript ? byMachine(content).map(blockOf).join("") : fence(tokens, index, ...rest);
   };

@@ -30,7 +30,7 @@ import { ON_PLATFORMS, TIERS, testFiles } from "./selection.ts";
 
 /** Test files that are small but slow, and so must start first. */
 const LONG =
-  "tests/{differential,etcdctl-parity,examples,kill,manual,stored-data,operations/*,faults/*,kubernetes/{rollout,scaling,witness},upgrades/*}.test.ts";
+  "tests/{differential,etcdctl-parity,examples,kill,manual/*,stored-data,operations/*,faults/*,kubernetes/{rollout,scaling,witness},upgrades/*}.test.ts";
 /** How many times longer the time limits are for the platform tests, which build releases and start virtual machines. */
 const PLATFORMS_SLOWDOWN = 6;
 const TEST_MINUTES_MAX = 5;

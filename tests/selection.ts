@@ -35,7 +35,12 @@ export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The files in tests/ that .ci/run adds, by their subject. */
-export const CHIEF_LONG_TESTS: Readonly<Record<string, readonly string[]>> = {};
+export const CHIEF_LONG_TESTS: Readonly<Record<string, readonly string[]>> = {
+  faults: ["faults/processes", "faults/network"],
+  upgrades: ["upgrades/upgrade", "stored-data"],
+  Kubernetes: ["kubernetes/failover", "kubernetes/chart"],
+  "the manual": ["manual/chief"],
+};
 
 /** The tests whose members run the JIT warm-up, as they do by default. It is half of the CPU time of a start. */
 export const WITH_WARM_UP: readonly string[] = ["packages/**", ON_PLATFORMS, "tests/{etcd3,embedding}.test.ts"];

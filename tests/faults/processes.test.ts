@@ -50,12 +50,14 @@ describe("members that fail", { timeout: 600_000 }, () => {
   // covers: RA-05, LI-05 (etcd#21417)
   it("a leader paused for longer than an election timeout serves no stale reads", () =>
     shared.with(async (cluster) => {
-      const load = new Load(cluster);
+      const load = new Load(cluster, { readsEverywhere: true });
       for (let round = 0; round < 2; round++) {
         await load.untilAnswered(200);
         const leader = await cluster.leader();
         leader.pause();
-        await sleep(LONGER_THAN_AN_ELECTION_MS);
+        await cluster.leader(leader);
+        // Reads wait at the paused leader while the new one changes the keys.
+        await load.untilAnswered(100);
         leader.resume();
         await load.untilAnswered(300);
       }
