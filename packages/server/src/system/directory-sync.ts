@@ -1,9 +1,11 @@
 /** Makes the renames and deletions in a directory durable, without blocking the event loop. */
-import { open } from "node:fs/promises";
 
 /** Fsyncs a directory. Rejects with file system errors. */
 export async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path);
+  // Node cannot fsync a directory on Windows, where some commands run.
+  if (process.platform === "win32") return;
+  // An import would load this module at the start of every `quorate ctl`.
+  const directory = await process.getBuiltinModule("node:fs/promises").open(path);
   try {
     await directory.sync();
   } catch (error) {

@@ -161,7 +161,7 @@ export async function renewFiles(
   if (!(await confirmPlan(values))) return false;
   for (const request of requests) {
     try {
-      replaceFile(request.path, newClientFile(directory, request));
+      await replaceFile(request.path, newClientFile(directory, request));
     } catch (error) {
       throw new CommandFailure(`${request.path} stays as it was: ${(error as Error).message}`, { cause: error });
     }

@@ -3,7 +3,7 @@
  * kubeconfig) for the cluster of the member on this machine.
  */
 
-import { closeSync, existsSync, fchmodSync, fstatSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, fchmodSync, fstatSync, openSync, readFileSync } from "node:fs";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, pemsOf } from "@quorate/client/client-file";
 import { nullOnError } from "@quorate/platform";
 import { utcTimeText } from "@quorate/platform/formats";
@@ -19,7 +19,7 @@ import {
   wholeNumber,
 } from "../option-parser.ts";
 import { ownCommand, shellQuote } from "../suggested-commands.ts";
-import { DAY_MS, DAYS_MAX, newClientFile, replaceFile } from "./client-credentials-file.ts";
+import { DAY_MS, DAYS_MAX, fillNewFile, newClientFile, replaceFile } from "./client-credentials-file.ts";
 
 const CLIENT_OPTIONS: OptionTable = {
   out: {
@@ -60,7 +60,7 @@ async function run(values: OptionValues, names: readonly string[]): Promise<numb
   }
   try {
     if (splitPath === undefined) await write(nameIn(names), values);
-    else split(splitPath);
+    else await split(splitPath);
     return 0;
   } catch (error) {
     if (error instanceof UsageError) throw error;
@@ -102,15 +102,7 @@ async function write(name: string, values: OptionValues): Promise<void> {
     return;
   }
   // Create the file first, so that the registry records no certificate that was never handed out.
-  const file = createFile(path);
-  try {
-    writeFileSync(file, newClientFile(directory, request));
-  } catch (error) {
-    rmSync(path);
-    throw error;
-  } finally {
-    closeSync(file);
-  }
+  await fillNewFile(createFile(path), path, () => newClientFile(directory, request));
   printLine(`Wrote ${path}, valid for ${days} ${days === 1 ? "day" : "days"}. Anyone who has it can use the cluster, so keep it secret.
 
   commands:                  export ${CLIENT_FILE_VARIABLE}=${shellQuote(path)}
@@ -135,16 +127,16 @@ function createFile(path: string): number {
  * rejects a CA file that contains a key. The client's key and certificate stay in the client file, where they are
  * renewed.
  */
-function split(path: string): void {
+async function split(path: string): Promise<void> {
   const source = new ClientFileSource(path);
   if (source.path === null) throw new UsageError("--split takes the path of a client file");
   const { ca } = pemsOf(source.file);
   const caPath = `${path.replace(/\.pem$/, "")}-ca.pem`;
   const before = existsSync(caPath) ? readFileSync(caPath, "latin1") : null;
-  if (before === null) writeFileSync(caPath, ca, { flag: "wx" });
+  if (before === null) await fillNewFile(openSync(caPath, "wx"), caPath, () => ca);
   else if (before !== ca) {
     if (!isSameCa(before, ca)) throw new Error(`${caPath} already exists, with other contents: remove it first`);
-    replaceFile(caPath, ca);
+    await replaceFile(caPath, ca);
   }
   const [own, caFile] = [path, caPath].map(shellQuote);
   printLine(`# ${caPath} is the CA certificate. ${path} is both the certificate and the key.

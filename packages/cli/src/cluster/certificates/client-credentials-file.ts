@@ -15,7 +15,9 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
+import { dirname } from "node:path";
 import { type ClientFile, encodeClientFile } from "@quorate/client/client-file";
+import { syncDirectory } from "@quorate/server/directory-sync";
 import { issueClientCertificate, issuedAtMsOf } from "@quorate/server/local-ca";
 
 export const DAY_MS: number = 24 * 60 * 60 * 1000;
@@ -48,10 +50,27 @@ export function clientFileRequestOf({ certificate }: ClientFile): Pick<ClientFil
 }
 
 /**
- * Replaces a file atomically: a concurrent reader sees the old or the new contents. Owner, mode and symbolic links are
- * preserved. Throws file system errors.
+ * Durably fills the file that the caller has just created at `path`, and closes it. Rejects like `textOf` or with a file
+ * system error, and removes the file then.
  */
-export function replaceFile(path: string, text: string): void {
+export async function fillNewFile(file: number, path: string, textOf: () => string): Promise<void> {
+  try {
+    writeFileSync(file, textOf());
+    fsyncSync(file);
+    await syncNameOf(path);
+  } catch (error) {
+    rmSync(path);
+    throw error;
+  } finally {
+    closeSync(file);
+  }
+}
+
+/**
+ * Replaces a file atomically and durably: a concurrent reader sees the old or the new contents. Owner, mode and symbolic
+ * links are preserved. Rejects with file system errors.
+ */
+export async function replaceFile(path: string, text: string): Promise<void> {
   const real = realpathSync(path);
   const { mode, uid, gid } = statSync(real);
   const temporary = `${real}.${process.pid}.new`;
@@ -66,4 +85,12 @@ export function replaceFile(path: string, text: string): void {
     closeSync(file);
     rmSync(temporary, { force: true });
   }
+  await syncNameOf(real);
+}
+
+async function syncNameOf(path: string): Promise<void> {
+  await syncDirectory(dirname(path)).catch((error: NodeJS.ErrnoException) => {
+    // A user may be allowed to write to a directory but not to read it, and then cannot fsync it.
+    if (error.code !== "EACCES") throw error;
+  });
 }

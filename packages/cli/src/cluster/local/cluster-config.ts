@@ -17,11 +17,13 @@
  *   acknowledged, so it could help to elect a second leader or undo acknowledged writes.
  */
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { hasMajority, PRESUMED_WITNESS, quorumText } from "@quorate/health";
 import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import type { ListedMember } from "@quorate/local-cluster/member-probes";
+import { type Disk, writeFileDurably } from "@quorate/platform";
+import { NodeDisk } from "@quorate/server/disk";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
 
@@ -107,23 +109,23 @@ export function readClusterConfig(directory: string): ClusterConfig | null {
 
 export function writeClusterConfig(directory: string, config: ClusterConfig): void {
   try {
-    makeDirectory(directory);
-    const file = configFile(directory);
-    writeFileSync(`${file}.new`, `${JSON.stringify({ format: 1, ...config }, null, 2)}\n`, { mode: 0o600 });
-    renameSync(`${file}.new`, file);
+    const disk = new NodeDisk();
+    makeDirectory(disk, directory);
+    writeFileDurably(disk, configFile(directory), `${JSON.stringify({ format: 1, ...config }, null, 2)}\n`);
   } catch (error) {
     throw new CommandFailure(`cannot use ${directory}: ${(error as Error).message}`, { cause: error });
   }
 }
 
 /**
- * Creates a directory. Avoids the `recursive` option of mkdir, which never returns on a file system that does not allow
+ * Durably creates a directory. Avoids the `recursive` option of mkdir, which never returns on a file system that does not allow
  * new directories (/proc).
  */
-function makeDirectory(directory: string): void {
+function makeDirectory(disk: Disk, directory: string): void {
   if (existsSync(directory)) return;
-  makeDirectory(dirname(directory));
-  mkdirSync(directory, { mode: 0o700 });
+  makeDirectory(disk, dirname(directory));
+  disk.makeDirectory(directory);
+  disk.syncDirectory(dirname(directory));
 }
 
 /**

@@ -9,7 +9,7 @@ import { invalidTargetReason, SnapshotChecksum, SnapshotFile } from "./snapshot.
 const directory = mkdtempSync(join(tmpdir(), "snapshot-file-"));
 after(() => rmSync(directory, { recursive: true }));
 
-test("a snapshot gets its final name only when it is finished, and never if it is closed early", () => {
+test("a snapshot gets its final name only when it is finished, and never if it is closed early", async () => {
   const path = join(directory, "one.db");
   writeFileSync(path, "the last one");
   writeFileSync(`${path}.part`, "left by a process that was killed, and longer than the snapshot");
@@ -19,32 +19,32 @@ test("a snapshot gets its final name only when it is finished, and never if it i
   ] as const) {
     const file = new SnapshotFile(path);
     file.write(Buffer.from("the new one"));
-    if (isFinished) file.finish();
+    if (isFinished) await file.finish();
     file.close();
     assert.equal(readFileSync(path, "utf8"), content);
   }
   assert.deepEqual(readdirSync(directory), ["one.db"]);
 });
 
-test("of two concurrent saves to one path, the later snapshot is kept intact", () => {
+test("of two concurrent saves to one path, the later snapshot is kept intact", async () => {
   const path = join(directory, "one.db");
   const first = new SnapshotFile(path);
   first.write(Buffer.from("first"));
   const second = new SnapshotFile(path);
   second.write(Buffer.from("sec"));
-  assert.throws(() => first.finish(), /another snapshot was saved/);
+  await assert.rejects(first.finish(), /another snapshot was saved/);
   first.close();
   second.write(Buffer.from("ond"));
-  second.finish();
+  await second.finish();
   second.close();
   assert.equal(readFileSync(path, "utf8"), "second");
 
   const late = new SnapshotFile(path);
   const next = new SnapshotFile(path);
-  next.finish();
+  await next.finish();
   next.close();
   late.write(Buffer.from("late"));
-  assert.throws(() => late.finish(), /another snapshot was saved/);
+  await assert.rejects(late.finish(), /another snapshot was saved/);
   late.close();
   assert.equal(readFileSync(path, "utf8"), "");
   assert.deepEqual(readdirSync(directory), ["one.db"]);

@@ -7,6 +7,7 @@ import { SnapshotResponse, type StatusResponse } from "@quorate/api/messages";
 import { UnavailableError } from "@quorate/client";
 import { type Cluster, methods, readEndpoints } from "@quorate/client/cluster";
 import { ipsOf } from "@quorate/client/machine";
+import { syncDirectory } from "@quorate/server/directory-sync";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { reasonOf } from "../../command-line/go-formatting.ts";
 import { type CtlGroup, DEADLINE_EXCEEDED, onlyOperand, streamText } from "../command.ts";
@@ -162,7 +163,7 @@ export async function saveSnapshot(cluster: Cluster, path: string, timeoutMs: nu
   const file = new SnapshotFile(path);
   try {
     const version = await receive(cluster, file, timeoutMs);
-    file.finish();
+    await file.finish();
     return version;
   } finally {
     file.close();
@@ -269,14 +270,16 @@ export class SnapshotFile {
   }
 
   /** Renames the file to its final name, and makes both the data and the rename durable. */
-  finish(): void {
+  async finish(): Promise<void> {
     attempt("could not fsync snapshot", () => fsyncSync(this.#descriptor));
     if (!this.#hasName()) {
       const message = `another snapshot was saved to ${this.#path} meanwhile, or is being saved: this one is dropped`;
       throw new CommandError(EXIT.interrupted, message);
     }
     attempt(`could not rename ${this.#part} to ${this.#path}`, () => renameSync(this.#part, this.#path));
-    attempt("could not fsync the directory of the snapshot", () => syncDirectory(dirname(this.#path)));
+    await syncDirectory(dirname(this.#path)).catch((error) => {
+      throw failureOf("could not fsync the directory of the snapshot", error);
+    });
   }
 
   /** Closes the file, and deletes it unless `finish` succeeded. Call exactly once. */
@@ -300,31 +303,18 @@ function remove(path: string): void {
   } catch {}
 }
 
-function syncDirectory(path: string): void {
-  // Node cannot fsync a directory on Windows.
-  if (process.platform === "win32") return;
-  const descriptor = openSync(path, "r");
-  try {
-    fsyncSync(descriptor);
-  } catch (error) {
-    // Some file systems do not support fsync on a directory.
-    if ((error as NodeJS.ErrnoException).code !== "EINVAL") throw error;
-  } finally {
-    closeSync(descriptor);
-  }
-}
-
 /** Runs a file system operation, and formats its error as etcdctl does. */
 function attempt<Result>(what: string, step: () => Result): Result {
   try {
     return step();
   } catch (error) {
-    const problem = error as NodeJS.ErrnoException & { dest?: string };
-    const { syscall, path, dest } = problem;
-    const names = [syscall, path, dest].filter((each) => each !== undefined).join(" ");
-    const message = `${what} (${names}: ${reasonOf(problem)})`;
-    throw new CommandError(EXIT.interrupted, message, { cause: error });
+    throw failureOf(what, error as Error);
   }
+}
+
+function failureOf(what: string, error: NodeJS.ErrnoException & { dest?: string }): CommandError {
+  const names = [error.syscall, error.path, error.dest].filter((each) => each !== undefined).join(" ");
+  return new CommandError(EXIT.interrupted, `${what} (${names}: ${reasonOf(error)})`, { cause: error });
 }
 
 /**
