@@ -177,7 +177,7 @@ function staying(paths: MemberPaths, files: Files): string[] {
 }
 
 /** Durably copies the entries of `from` that match `pattern`, except lock files, into an existing directory. */
-function copyTree(from: string, to: string, files: Files, pattern = /./): void {
+export function copyTree(from: string, to: string, files: Files, pattern: RegExp = /./): void {
   for (const name of namesIn(files.disk, from).filter((each) => pattern.test(each) && !files.isLockName(each))) {
     if (isDirectory(files.disk, `${from}/${name}`)) {
       files.makeDurably(`${to}/${name}`);

@@ -46,7 +46,7 @@ export interface Contents {
 
 /**
  * Creates the database from the snapshot, with the new cluster's members, indexes and configuration, and creates the
- * WAL. Both directories must exist.
+ * WAL. Both directories must exist. Their new entries are durable when this resolves.
  */
 export async function buildMember(
   memberDirectory: string,

@@ -3,9 +3,9 @@
  * --observer is omitted or the WAL is unreadable. It also caches the members' last known URLs. The file is outside of
  * `member/`, so it survives when that directory is moved into quarantine.
  */
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { observerFilePath } from "@quorate/lifecycle";
-import { writePrivateFile } from "../system/private-file.ts";
+import { removeFileDurably, writePrivateFile } from "../system/private-file.ts";
 
 export interface ObserverState {
   /** The ID of the cluster to follow, in hexadecimal, or "" if it is unknown. */
@@ -33,5 +33,5 @@ export function writeObserverState(dataDirectory: string, state: ObserverState):
 }
 
 export function removeObserverState(dataDirectory: string): void {
-  rmSync(observerFilePath(dataDirectory), { force: true });
+  removeFileDurably(observerFilePath(dataDirectory));
 }

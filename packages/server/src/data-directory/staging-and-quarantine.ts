@@ -116,7 +116,8 @@ export function filesOf<Deps extends FileDeps>(platform: Deps): Deps & lifecycle
     makeDurably: (directory) => makeDurably(directory, platform),
     copyFile(from, to) {
       copyFileSync(from, to);
-      const file = platform.disk.open(to, "write");
+      // The copy has the mode of the original, which may be read-only.
+      const file = platform.disk.open(to, "read");
       try {
         file.sync();
       } finally {

@@ -20,6 +20,7 @@ import { basename, dirname, extname, join, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
 import type { Clock, Log } from "@quorate/platform";
 import type { LogRotation } from "../config/logging.ts";
+import { syncDirectory } from "../system/directory-sync.ts";
 
 /** The permissions of a new log file with and without rotation, before the umask. They are etcd's. */
 const PRIVATE = 0o600;
@@ -166,7 +167,7 @@ export class RotatingFile {
   }
 
   /**
-   * Compresses a file, and removes the original only once the compressed file is complete. An interrupted compression is
+   * Compresses a file, and removes the original only once the compressed file is durable. An interrupted compression is
    * redone.
    */
   async #compress(path: string): Promise<void> {
@@ -177,12 +178,13 @@ export class RotatingFile {
     const file = await open(compressed, "w", old.mode);
     try {
       this.#keepOwner(file.fd, old, compressed);
-      await pipeline(createReadStream(path), createGzip(), file.createWriteStream());
+      await pipeline(createReadStream(path), createGzip(), file.createWriteStream({ flush: true }));
     } catch (error) {
       await file.close();
       await rm(compressed, { force: true });
       throw error;
     }
+    await syncDirectory(dirname(path));
     await rm(path);
   }
 }

@@ -11,10 +11,10 @@
  * in between, the next start finds a former member without data, and asks for a join token.
  */
 
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { shellQuote } from "@quorate/health";
-import { layoutProblem, markerPath } from "@quorate/lifecycle";
+import { copyTree, layoutProblem, markerPath } from "@quorate/lifecycle";
 import { askForJoinToken } from "@quorate/lifecycle/bootstrap/secret-discovery";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import {
@@ -43,7 +43,7 @@ import { JoiningMember } from "../join/joining-member.ts";
 import { isRunningIn } from "../offline-tools/defrag-and-migrate.ts";
 import { type Copy, readDirectory } from "../offline-tools/recovery-source.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { writePrivateFile } from "../system/private-file.ts";
+import { removeFileDurably, writePrivateFile } from "../system/private-file.ts";
 import { isRoot, ownerFor } from "./file-ownership.ts";
 import { clientOf } from "./member-rejoin.ts";
 import { UnmergedWritesFile } from "./unmerged-writes-file.ts";
@@ -74,13 +74,7 @@ export function requestSwitch(dataDirectory: string, text: string): void {
 
 /** Deletes the request to switch clusters. Returns false if the member has already picked up the request. */
 export function withdrawSwitch(dataDirectory: string): boolean {
-  try {
-    rmSync(markerPath(dataDirectory, "switchRequested"));
-    return true;
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return false;
-    throw error;
-  }
+  return removeFileDurably(markerPath(dataDirectory, "switchRequested"));
 }
 
 /** Returns the outcome of the last request to switch clusters, or null if there is no outcome yet. */
@@ -101,8 +95,7 @@ export async function switchAsRequested(config: Config, platform: Platform): Pro
   let leave: Leave;
   try {
     const text = readFileSync(path, "utf8");
-    rmSync(path);
-    platform.disk.syncDirectory(`${dataDirectory}/member`);
+    if (!removeFileDurably(path)) throw new BootstrapError("the request to rejoin has been withdrawn");
     leave = await admission(config, switchRequestIn(text), true, platform);
   } catch (error) {
     throwIfBroken(error);
@@ -180,13 +173,21 @@ async function admissionByToken(
     throw new BootstrapError('that has no member at this address: "quorate cluster rejoin TOKEN" moves it anyway');
   }
   return async () => {
-    // Copy the old CA into the member directory, so that it is quarantined with the data. The old cluster's client
-    // certificates are valid only with that CA.
-    cpSync(ca.directory, `${config.dataDirectory}/member/authority`, { recursive: true });
+    copyCaIntoMember(ca.directory, config.dataDirectory, platform);
     await quarantine(config, "split", platform);
     ca.accept(answer.certificate, answer.authority, codeIn(token));
     return { ...config, builtInCa: { ...config.builtInCa!, joinToken: token } };
   };
+}
+
+/**
+ * Durably copies the old CA into the member directory, so that it is quarantined with the data. The old cluster's client
+ * certificates are valid only with that CA, whose original is overwritten next.
+ */
+export function copyCaIntoMember(caDirectory: string, dataDirectory: string, platform: Platform): void {
+  const [files, copy] = [filesOf(platform), `${dataDirectory}/member/authority`];
+  files.makeDurably(copy);
+  copyTree(caDirectory, copy, files);
 }
 
 async function admissionByFlags(

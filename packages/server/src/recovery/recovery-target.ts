@@ -381,7 +381,6 @@ export class RecoveryTarget {
     const directory = `${this.#work}/member`;
     makeDurably(`${directory}/wal`, platform);
     await buildMember(directory, `${directory}/wal`, contents, bootstrap, { ...platform, storage: storageMachine() });
-    platform.disk.syncDirectory(directory);
     const { ca } = await this.planCa(plan);
 
     return async (isRunning) => {

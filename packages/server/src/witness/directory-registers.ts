@@ -105,10 +105,9 @@ export class DirectoryRegisters implements Registers {
       // A member may rename the file between the listing and the unlink.
       for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
         const names = await this.#namesOf(key);
-        if (names.length === 0) {
-          await syncDirectory(this.#path);
-          return attempt > 0;
-        }
+        // The guard file may go only after the other removals are durable.
+        await syncDirectory(this.#path);
+        if (names.length === 0) return attempt > 0;
         await this.#unlinkAll(key, names);
       }
       throw new Error(KEEPS_CHANGING);
@@ -127,7 +126,10 @@ export class DirectoryRegisters implements Registers {
   async #unlinkAll(key: string, names: readonly string[]): Promise<void> {
     // A member would accept the last of several files as the record. The guard file keeps the key corrupt until all are gone.
     const guard = `${key}.deleting`;
-    if (names.length > 1 && !names.includes(guard)) await writeFile(join(this.#path, guard), "", { flush: true });
+    if (names.length > 1 && !names.includes(guard)) {
+      await writeFile(join(this.#path, guard), "", { flush: true });
+      await syncDirectory(this.#path);
+    }
     for (const name of names) if (name !== guard || names.length === 1) await wasFound(unlink(join(this.#path, name)));
   }
 

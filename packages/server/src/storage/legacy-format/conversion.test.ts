@@ -180,6 +180,23 @@ test("the data is intact after a kill or power failure at any call, and another 
   }
 });
 
+test("the new version is durable before the old files go, even if a killed process has written it", () => {
+  let disk = diskWith(1, { "/db": SMALL.bytes });
+  for (let count = 0; formatOf(disk, "/db") !== FORMAT; count++) {
+    disk = diskWith(1, { "/db": SMALL.bytes });
+    isInterruptedAfter(disk, count);
+    disk.kill();
+  }
+  const versions = new Set<unknown>();
+  disk.onCall = (call, path) => {
+    if (call === "remove" && path === "/db/db")
+      for (const each of disk.crashImages()) versions.add(each.get("/db/version"));
+    return null;
+  };
+  convert(disk);
+  assert.deepEqual([...versions], [`${FORMAT}\n`]);
+});
+
 test("writes that the earlier release made after a failed attempt are converted, and the stale copy is discarded", () => {
   for (let count = 0; ; count++) {
     const disk = diskWith(count, { "/db": SMALL.bytes });
@@ -192,7 +209,7 @@ test("writes that the earlier release made after a failed attempt are converted,
   }
 });
 
-test("without enough space for all directories, none is switched and the copies are removed", () => {
+test("without enough space for all directories, none is switched and the removal of the copies is durable", () => {
   const disk = diskWith(1, { "/db": SMALL.bytes, "/db.1": OTHER.bytes });
   assert.throws(() => convert(disk, 1000), { code: "ENOSPC" });
   disk.onCall = (call, path) =>
@@ -201,6 +218,7 @@ test("without enough space for all directories, none is switched and the copies 
   assertAsBefore(disk, "/db", SMALL.bytes);
   assertAsBefore(disk, "/db.1", OTHER.bytes);
   for (const directory of ["/db", "/db.1"]) assert.deepEqual(disk.readDirectory(directory), ["db", "version"]);
+  assert.equal(disk.crashImages().length, 1);
 });
 
 test("new files that fail verification are not used, and the old file is not reported as corrupt", () => {
