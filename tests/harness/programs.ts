@@ -67,6 +67,7 @@ export type ProgramName =
   | "rclone"
   | "script"
   | "spin"
+  | "strace"
   | "tar"
   | "weed"
   | "zsh";

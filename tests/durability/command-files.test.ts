@@ -1,0 +1,63 @@
+/** A file that a command reports as written is durable. */
+import assert from "node:assert/strict";
+import fs from "node:fs";
+import { test } from "node:test";
+import { RecordedDisk } from "./recorded-disk.ts";
+
+// Each test imports its own subject, because sync-removal.long.test.ts runs them one at a time.
+
+test("a saved snapshot is durable before it gets its name, and its name when it is finished", async (t) => {
+  const { SnapshotFile } = await import("../../packages/cli/src/ctl/commands/snapshot.ts");
+  const disk = new RecordedDisk(t);
+  const save = async (): Promise<void> => {
+    const file = new SnapshotFile(disk.path("snapshot.db"));
+    file.write(Buffer.from("pages"));
+    await file.finish().finally(() => file.close());
+  };
+  const atRename = disk.lostBefore("rename", "snapshot.db");
+  await save();
+  assert.deepEqual(atRename, [["name of snapshot.db.part"]]);
+  assert.deepEqual(disk.lost(), []);
+  disk.failSyncs();
+  await assert.rejects(save(), /could not fsync snapshot/);
+});
+
+test("a new or renewed client file is durable, also behind a symbolic link", async (t) => {
+  const { fillNewFile, replaceFile } = await import(
+    "../../packages/cli/src/cluster/certificates/client-credentials-file.ts"
+  );
+  const disk = new RecordedDisk(t);
+  const create = (name: string) => fillNewFile(fs.openSync(disk.path(name), "wx"), disk.path(name), () => "new");
+  disk.given({ "keys/other.pem": "" });
+  await create("keys/app.pem");
+  assert.deepEqual(disk.lost(), []);
+  fs.symlinkSync("keys/app.pem", disk.path("link.pem"));
+  const atRename = disk.lostBefore("rename", "keys/app.pem");
+  await replaceFile(disk.path("link.pem"), "renewed");
+  assert.deepEqual(atRename, [[`name of keys/app.pem.${process.pid}.new`]]);
+  assert.deepEqual(disk.lost(), []);
+  disk.failSyncs();
+  await assert.rejects(create("failed.pem"), { code: "EIO" });
+  assert.ok(!fs.existsSync(disk.path("failed.pem")));
+});
+
+test("the configuration of a local cluster is durable, with its new directories", async (t) => {
+  const { newClusterConfig, writeClusterConfig } = await import(
+    "../../packages/cli/src/cluster/local/cluster-config.ts"
+  );
+  const disk = new RecordedDisk(t);
+  writeClusterConfig(disk.path("new/cluster"), newClusterConfig(3, 4000));
+  assert.deepEqual(disk.lost(), []);
+});
+
+test("a file of the compile cache has durable contents", async (t) => {
+  const { runCompiled } = await import("../../packages/cli/src/compile-cache.ts");
+  const disk = new RecordedDisk(t);
+  disk.given({ "bundle-1.js": "(function () {})" });
+  // Node has read these variables at its start.
+  delete process.env.NODE_COMPILE_CACHE;
+  delete process.env.NODE_DISABLE_COMPILE_CACHE;
+  runCompiled(disk.path("bundle-1.js"), disk.root).saveCache();
+  // The cache may be lost, as long as no name survives without its contents.
+  assert.match(disk.lost().join("\n"), /^(name of \S+\n)*name of \S+\/bundle-1\.js-\S+$/);
+});

@@ -1,0 +1,76 @@
+/**
+ * Removes each sync of the packages that use the real disk, one at a time, and expects an assertion of `npm test` to
+ * fail. The syncs are found by pattern (sync-sites.ts), so a new one fails here until a test guards it.
+ */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { isTestFile } from "../../checks/repository.ts";
+import { syncSitesIn } from "./sync-sites.ts";
+
+const PACKAGES = join(import.meta.dirname, "../../packages");
+/** The other packages sync only through `Disk`, in code that the simulator and its mutants run. */
+const SOURCES = "{platform,server,local-cluster,cli,library,client/src/machine}/**/*.ts";
+
+/** The test file that guards a source file, and a pattern for the names of the tests that do. */
+const GUARDS: Readonly<Record<string, readonly [file: string, names: string]>> = {
+  "cli/src/cluster/certificates/client-credentials-file.ts": ["command-files", "client file"],
+  "cli/src/cluster/local/cluster-config.ts": ["command-files", "local cluster"],
+  "cli/src/compile-cache.ts": ["command-files", "compile cache"],
+  "cli/src/ctl/commands/snapshot.ts": ["command-files", "saved snapshot"],
+  "platform/src/small-files.ts": ["server-files", "a private file"],
+  "server/src/backups/directory-destination.ts": ["server-files", "a backup"],
+  "server/src/data-directory/open-data-directory.ts": ["data-directories", "a new data directory"],
+  "server/src/data-directory/save-held-files.ts": ["data-directories", "held files"],
+  "server/src/data-directory/staging-and-quarantine.ts": ["data-directories", "copy of its CA"],
+  "server/src/data-directory/witness-marker.ts": ["server-files", "witness marker"],
+  "server/src/log/rotating-file.ts": ["server-files", "rotated log"],
+  "server/src/offline-tools/export-etcd.ts": ["data-directories", "export to etcd"],
+  "server/src/offline-tools/staging-directory.ts": ["data-directories", "a new data directory"],
+  "server/src/pki/built-in-ca.ts": ["data-directories", "removed member"],
+  "server/src/storage/legacy-format/conversion.ts": [
+    "../../packages/server/src/storage/legacy-format/conversion",
+    "intact after|is durable",
+  ],
+  "server/src/system/directory-sync.ts": ["server-files", "a private file"],
+  "server/src/system/disk.ts": ["disk", "its change is durable"],
+  "server/src/system/private-file.ts": ["server-files", "private file"],
+  "server/src/witness/directory-registers.ts": ["server-files", "a witness"],
+};
+
+const sources = globSync(SOURCES, { cwd: PACKAGES, exclude: ["**/node_modules"] })
+  .filter((path) => !isTestFile(path))
+  .map((path) => ({ path, text: readFileSync(join(PACKAGES, path), "utf8") }))
+  .map((source) => ({ ...source, sites: syncSitesIn(source.text) }))
+  .filter(({ sites }) => sites.length > 0);
+
+test("exactly the files with a sync have a guard", () => {
+  assert.deepEqual(sources.map(({ path }) => path).sort(), Object.keys(GUARDS).sort());
+});
+
+/** Runs the tests that guard a source file, without the sync at the offset `removed`, if there is one. */
+function runGuard(path: string, removed?: number): { readonly status: number | null; readonly output: string } {
+  const [file, names] = GUARDS[path]!;
+  // With this variable, the child would report to Node's runner in a binary format.
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env;
+  if (removed !== undefined) env.QUORATE_REMOVED_SYNC = `${join(PACKAGES, path)}:${removed}`;
+  const flags = [`--import=${import.meta.resolve("./sync-sites.ts")}`, `--test-name-pattern=${names}`];
+  const args = [...flags, join(import.meta.dirname, `${file}.test.ts`)];
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, { env, encoding: "utf8" });
+  return { status, output: stdout + stderr };
+}
+
+for (const { path, text, sites } of sources.filter((source) => source.path in GUARDS)) {
+  test(`the guard of ${path} passes with all its syncs`, () => {
+    const { status, output } = runGuard(path);
+    assert.equal(status, 0, output);
+  });
+
+  for (const { offset } of sites) {
+    test(`a test fails without the sync at ${path}:${text.slice(0, offset).split("\n").length}`, () => {
+      assert.match(runGuard(path, offset).output, /AssertionError/);
+    });
+  }
+}
