@@ -1,4 +1,4 @@
-/** A member process with default flags acknowledges nothing that a power failure could lose. */
+/** A member process that syncs as by default acknowledges nothing that a power failure could lose. */
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { type TestContext, test } from "node:test";
@@ -11,7 +11,7 @@ import { NodeDisk } from "../../packages/server/src/system/disk.ts";
 import { ESTABLISHED, PeerNode } from "../../packages/server/src/testing/peer-node.ts";
 import { DEFAULT_SEGMENT_BYTES } from "../../packages/wal/src/format.ts";
 import { allocateMembers, ServerProcess, type StartOptions, until } from "../harness/processes.ts";
-import { Calls } from "../harness/rpc.ts";
+import { Calls, machineClock, machineTimers } from "../harness/rpc.ts";
 import { RecordedDisk } from "./recorded-disk.ts";
 
 interface Subject {
@@ -49,7 +49,10 @@ async function assertWaitsForWal({ disk, member }: Subject, send: () => void, is
 }
 
 test("a member of a cluster of one", async (t) => {
-  const subject = await started(t, (disk) => ({ flags: [`--backup-to=${disk.path("new/backups")}`] }));
+  // The timeout of requests derives from the election timeout, and a held put must not reach it.
+  const subject = await started(t, (disk) => ({
+    flags: ["--election-timeout=20000", `--backup-to=${disk.path("new/backups")}`],
+  }));
   const { disk, member } = subject;
   const calls = new Calls(member.ports.client);
   t.after(() => calls.close());
@@ -87,12 +90,19 @@ test("a follower", async (t) => {
   const urls = cluster.map(({ ports }) => `http://127.0.0.1:${ports.peer}`);
   const [id, peerId] = urls.map((url) => memberIdOf([url], "etcd-cluster")) as [bigint, bigint];
   // This peer only calls the member. It listens at another port than its URL has, so that it is asked nothing.
-  const peer = await PeerNode.start({ id: peerId, port: await freePort(), clusterId: clusterIdOf([id, peerId]) });
+  const peer = await PeerNode.start({
+    id: peerId,
+    port: await freePort(),
+    clusterId: clusterIdOf([id, peerId]),
+    machine: { clock: machineClock, timers: machineTimers },
+  });
   t.after(() => peer.dispose());
   peer.meet({ id, url: urls[0]! });
   const subject = await started(t, () => ({ ...cluster[0]!, cluster, waitUntilReady: false }));
-  await until("the streams are attached", () => peer.logged(ESTABLISHED).length >= 2);
-  await until("the member knows no leader", () => peer.stepped.some(({ type }) => type === MessageType.PreVote));
+  const isReady = (): boolean =>
+    peer.logged(ESTABLISHED).length >= 2 && peer.stepped.some(({ type }) => type === MessageType.PreVote);
+  await until("the member looks for a leader", () => isReady() || subject.member.hasExited);
+  assert.ok(isReady(), subject.member.log);
   // The member's log has the two entries that add the members.
   const send = (type: MessageType, more: Partial<Message> = {}) =>
     peer.send(Object.assign(new Message(type, id, peerId), { term: 5, logTerm: 1, index: 2 }, more));
