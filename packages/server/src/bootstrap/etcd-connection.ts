@@ -1,7 +1,9 @@
 /** A connection to the client port of an etcd or Quorate server, for v3 discovery and for an observer's membership calls. */
+
 import { connect } from "node:net";
 import type { Duplex } from "node:stream";
 import type { Init, MessageType } from "@quorate/api/messages";
+import { ioTimeout } from "@quorate/platform";
 import { type CallOptions, RpcClient, type RpcClientOptions } from "@quorate/rpc";
 import type { ClientTls, ServerAddress } from "../tls/client-tls.ts";
 
@@ -14,8 +16,11 @@ export function etcdClientOf(
 ): RpcClient {
   const dial = (): Duplex => {
     const socket = tls?.connect(to) ?? connect(to);
-    socket.setTimeout(dialTimeoutMs, () => socket.destroy(new Error(`no connection within ${dialTimeoutMs} ms`)));
-    return socket.once(tls === null ? "connect" : "secureConnect", () => socket.setTimeout(0));
+    if (dialTimeoutMs === 0) return socket;
+    const timedOut = (): void => void socket.destroy(new Error(`no connection within ${dialTimeoutMs} ms`));
+    const timer = ioTimeout(options.timers, dialTimeoutMs, timedOut);
+    const cancel = (): void => timer.cancel();
+    return socket.once(tls === null ? "connect" : "secureConnect", cancel).once("close", cancel);
   };
   const authority = "path" in to ? "localhost" : `${to.host.includes(":") ? `[${to.host}]` : to.host}:${to.port}`;
   return new RpcClient({ ...options, connect: dial, authority, scheme: tls === null ? "http" : "https" });

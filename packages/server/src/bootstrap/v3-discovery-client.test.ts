@@ -181,6 +181,16 @@ test("a call fails if no endpoint responds before the timeout", async () => {
   });
 });
 
+test("a TLS handshake that stalls fails at the dial timeout", async (t) => {
+  const mute = createServer((socket) => socket.on("error", () => {}).once("data", () => time.pass(2000)));
+  t.after(() => mute.close());
+  await new Promise<void>((resolve) => mute.listen(0, "127.0.0.1", resolve));
+  const endpoint = `https://127.0.0.1:${(mute.address() as { port: number }).port}`;
+  await withRegistry({ "discovery-endpoints": endpoint, "discovery-insecure-transport": "false" }, (registry) =>
+    assert.rejects(registry.range("k"), /no connection within 2000 ms/),
+  );
+});
+
 test("a user is authenticated once, and again after a failure", () =>
   withRegistry({ "discovery-user": "u", "discovery-password": "p" }, async (registry) => {
     await registry.put("k", "1");
