@@ -10,12 +10,7 @@ export const LONG_TESTS = "**/*.long.test.ts";
 /** The tests that run the files of a release on their platforms. */
 export const ON_PLATFORMS = "tests/platforms/**/*.test.ts";
 /** Slow unit test files that start many processes. */
-const LONG_UNIT_TESTS = [
-  "examples/load-balancer/balancer.test.ts",
-  "packages/cli/src/main.test.ts",
-  "packages/server/src/system/{directory-lock,log-kill}.test.ts",
-  "packages/sim/mutants/commands.test.ts",
-];
+const LONG_UNIT_TESTS = ["packages/sim/mutants/commands.test.ts"];
 
 /** The files in tests/ that `npm test` runs, by the feature that they stand for. */
 export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {

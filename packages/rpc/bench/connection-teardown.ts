@@ -10,7 +10,7 @@ import { clientPreface, FrameFlag, FrameType } from "../src/http2/frames.ts";
 import { type Method, RpcServer } from "../src/index.ts";
 import { FakeSocket } from "../src/testing/client-server-pair.ts";
 import { frame, requestFields, settings } from "../src/testing/raw-client.ts";
-import { realClock, realTimers } from "../src/testing/services.ts";
+import { realClock, realTimers } from "./real-time.ts";
 
 const streams = Number(process.argv[2] ?? 100_000);
 let open = 0;

@@ -12,7 +12,7 @@
  */
 import { createServer } from "node:net";
 import { type Method, RpcServer, type ServerCall } from "../src/index.ts";
-import { realClock, realTimers } from "../src/testing/services.ts";
+import { realClock, realTimers } from "./real-time.ts";
 
 const port = Number(process.argv[2] ?? 9100);
 const reply = Buffer.alloc(40, 0x61);

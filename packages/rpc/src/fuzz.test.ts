@@ -2,9 +2,10 @@
  * Feeds connections with random frames, slightly wrong frames, and valid conversations in which a few bytes were changed.
  * Nothing may throw or hang, and nothing may be left when the socket is gone.
  */
+
 import assert from "node:assert/strict";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { type FuzzRandom, property } from "@quorate/platform/testing";
+import { type FuzzRandom, property, sweep } from "@quorate/platform/testing";
 import { literalBlock } from "./hpack/encoder.ts";
 import { clientPreface, FrameType } from "./http2/frames.ts";
 import { RpcServer } from "./server/server.ts";
@@ -53,7 +54,7 @@ function someFrame(chance: FuzzRandom, nextId: number): Buffer {
 
 property("random frames", (round) => {
   // covers: H2-06, H2-20
-  for (const chance of round.cases(3000)) {
+  for (const chance of round.cases(sweep({ quick: 500, thorough: 3000 }))) {
     const platform = new ManualPlatform();
     const hooks = new CountingObserver();
     const holding = new Holding();
@@ -108,7 +109,7 @@ property("good conversations with bytes changed, cut short or doubled, in any ch
     ]),
     frame(FrameType.Ping, 0, 0, Buffer.alloc(8)),
   ]);
-  for (const chance of round.cases(3000)) {
+  for (const chance of round.cases(sweep({ quick: 500, thorough: 3000 }))) {
     let bytes = Buffer.from(conversation);
     for (let change = chance.below(4); change > 0; change--) bytes[chance.below(bytes.length)] = chance.below(256);
     if (chance.below(4) === 0) {
@@ -134,7 +135,7 @@ property("good conversations with bytes changed, cut short or doubled, in any ch
 });
 
 property("a client whose server's bytes are changed ends every call exactly once", (round) => {
-  for (const chance of round.cases(1500)) {
+  for (const chance of round.cases(sweep({ quick: 250, thorough: 1500 }))) {
     const platform = new ManualPlatform();
     const pair = joined(platform, testMethods(), {
       cut(bytes) {

@@ -14,6 +14,7 @@ import {
   extendedKeyUsage,
   rsaKey,
 } from "@quorate/certificates/testing";
+import { ManualTime } from "@quorate/platform/testing";
 import { type Method, RpcServer } from "@quorate/rpc";
 import { without } from "../../../../tests/harness/programs.ts";
 import { CertificateMaker } from "../../../server/src/testing/certificates.ts";
@@ -42,11 +43,11 @@ describe("TLS", { skip: without("openssl") }, () => {
 
   /** Starts a member that accepts puts, and returns its port. */
   async function member(certificate: string, options: ServerOptions = {}): Promise<number> {
-    const { clock, timers } = nodePlatform();
+    const time = new ManualTime();
     const answer = put.response.encode({ header: { revision: 2 } });
     const accepts: Method = { kind: "unary", handle: (call) => call.respond(answer, 0, answer.length) };
     const methods = new Map([authStatus, put].map(({ path }) => [path, accepts]));
-    const rpc = new RpcServer({ methods, clock, timers });
+    const rpc = new RpcServer({ methods, clock: time, timers: time });
     const own = { cert: file(`${certificate}.crt`), key: file(`${certificate}.key`), ALPNProtocols: ["h2"] };
     const server = createServer({ ...own, ...options }, (socket: Socket) => {
       rpc.accept(socket);
@@ -57,7 +58,7 @@ describe("TLS", { skip: without("openssl") }, () => {
   }
 
   async function write(port: number, options: ConnectOptions): Promise<void> {
-    await using store = connect(`https://127.0.0.1:${port}`, options);
+    await using store = connect(`https://127.0.0.1:${port}`, { timeout: "1h", ...options });
     await store.put("a", "b");
   }
 
@@ -86,7 +87,7 @@ describe("TLS", { skip: without("openssl") }, () => {
       ["old", { ca }, /certificate has expired/],
     ];
     for (const [certificate, tls, message] of wrong) {
-      await assert.rejects(write(await member(certificate), { tls, timeout: "1h" }), { retryable: false, message });
+      await assert.rejects(write(await member(certificate), { tls }), { retryable: false, message });
     }
     await write(await member("elsewhere"), { tls: { ca, serverName: "elsewhere.test" } });
     await write(await member("old"), { tls: { insecureSkipVerify: true } });
@@ -104,7 +105,7 @@ describe("TLS", { skip: without("openssl") }, () => {
       await new Promise<void>((resolve) => impostor.listen(0, "127.0.0.1", resolve));
       const isOver = new Promise((resolve) => impostor.once("connection", (socket) => socket.once("close", resolve)));
       const { port } = impostor.address() as AddressInfo;
-      const options = { user: "root", password: "secret", tls: { ca: file("other.crt") }, timeout: "1h" } as const;
+      const options = { user: "root", password: "secret", tls: { ca: file("other.crt") } } as const;
       await assert.rejects(write(port, options), /unknown authority/);
       await isOver;
     }
@@ -130,7 +131,7 @@ describe("TLS", { skip: without("openssl") }, () => {
     for (const [what, shown, ca, serverName] of cases) {
       const port = await member("member", { cert: shown.pem, key: shown.keyPem, ...lenient });
       await assert.doesNotReject(write(port, { tls: { ca: ca.pem, serverName } }), what);
-      const elsewhere = write(port, { tls: { ca: ca.pem, serverName: "a.b.internal" }, timeout: "1h" });
+      const elsewhere = write(port, { tls: { ca: ca.pem, serverName: "a.b.internal" } });
       await assert.rejects(elsewhere, /for another name/, what);
     }
   });
@@ -139,7 +140,7 @@ describe("TLS", { skip: without("openssl") }, () => {
     const ca = file("ca.crt");
     const port = await member("member", { ca, requestCert: true, rejectUnauthorized: true });
     await write(port, { tls: { ca, cert: join(directory, "app.crt"), key: join(directory, "app.key") } });
-    await assert.rejects(write(port, { tls: { ca }, timeout: "1h" }), /asks for a client's certificate/);
+    await assert.rejects(write(port, { tls: { ca } }), /asks for a client's certificate/);
   });
 
   test("a renewed certificate is used for the next connection", async () => {

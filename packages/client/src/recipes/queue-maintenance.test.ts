@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import { FakeStore } from "../testing/fake-store.ts";
 import { QueueHeadCache } from "./queue-maintenance.ts";
 
 test("the cached head of a queue matches the store, despite additions, removals, compactions and disconnects", async () => {
-  for (let seed = 1; seed <= 5; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 2, thorough: 5 }); seed++) {
     const fake = new FakeStore(seed);
     const { cluster, store } = fake;
     const { random } = cluster;

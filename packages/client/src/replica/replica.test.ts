@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import { ClosedError, TimeoutError, UnavailableError } from "../errors.ts";
 import { FakeStore } from "../testing/fake-store.ts";
 import type { Replica, ReplicaOptions } from "./replica.ts";
@@ -19,7 +20,7 @@ class Scene extends FakeStore {
 }
 
 test("a replica always matches the store at its revision, and eventually catches up", async () => {
-  for (let seed = 1; seed <= 15; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 4, thorough: 15 }); seed++) {
     const scene = new Scene(seed);
     const { cluster } = scene;
     const { random } = cluster;

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Event } from "@quorate/api/messages";
+import { sweep } from "@quorate/platform/testing";
 import { FakeStore } from "../testing/fake-store.ts";
 import { Subscription } from "./subscription.ts";
 import { ASK_MS } from "./watch-streams.ts";
@@ -27,7 +28,7 @@ class Scene extends FakeStore {
 }
 
 test("a subscription from a future revision delivers exactly the changes from that revision on", async () => {
-  for (let seed = 1; seed <= 60; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 15, thorough: 60 }); seed++) {
     const scene = new Scene(seed, 12);
     const { cluster } = scene;
     const { random } = cluster;

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { watchCancelReasons } from "@quorate/api";
 import { type Init, WatchResponse } from "@quorate/api/messages";
+import { sweep } from "@quorate/platform/testing";
 import type { StreamHandler } from "../cluster/cluster-stream.ts";
 import { AccessError, ClosedError, CompactedError, TimeoutError } from "../errors.ts";
 import type { FakeCluster } from "../testing/fake-cluster.ts";
@@ -46,7 +47,7 @@ function expected(cluster: FakeCluster, prefix: string, from: number): string[] 
 }
 
 test("every watch delivers every change once and in order, despite stream and member failures", async () => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 5, thorough: 10 }); seed++) {
     const scene = new Scene(seed, { repeats: seed % 3 === 0, choosesIds: seed % 5 === 0 });
     const { cluster } = scene;
     const { random } = cluster;
@@ -86,7 +87,7 @@ test("every watch delivers every change once and in order, despite stream and me
 });
 
 test("a resyncing watch converges to the store's contents, despite compactions and restores", async () => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 5, thorough: 10 }); seed++) {
     const scene = new Scene(seed);
     const { cluster } = scene;
     const { random } = cluster;

@@ -4,9 +4,12 @@ import fc from "fast-check";
 import { FakeExchange } from "../testing/fake-exchange.ts";
 import { bytesOf, KeyRequest, pathOf } from "./key-request.ts";
 
+/** The unit "binary" of fast-check would take over a second to set up. */
+const codePoint = fc.integer({ min: 0, max: 0x10ffff }).map((code) => String.fromCodePoint(code));
+
 const part = fc.constantFrom(..."./%?#\\ a~\0\xff".split(""));
 
-const key = fc.oneof(fc.string({ unit: part }), fc.string({ unit: "binary" }));
+const key = fc.oneof(fc.string({ unit: part }), fc.string({ unit: codePoint }));
 
 test("every key except . and .. survives a round trip through its path, also via a URL parser", () => {
   fc.assert(

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { CloseCode, FrameReader, frameOf, Opcode } from "./frame-reader.ts";
 
@@ -93,7 +93,7 @@ property("messages arrive whole, however their bytes are cut", (round) => {
       messages.map((message) => `message ${message}`),
     );
   });
-  fc.assert(arrives, round.runs(100));
+  fc.assert(arrives, round.runs(sweep({ quick: 25, thorough: 100 })));
 });
 
 property("damaged frames tell the same however their bytes are cut, and nothing after the end", (round) => {

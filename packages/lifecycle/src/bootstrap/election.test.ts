@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import { encodeJoinToken } from "../join/join-token.ts";
 import { BootstrapElection, type Decision, type Round } from "./election.ts";
 import type { PeerStatus } from "./peer-status.ts";
@@ -58,7 +59,7 @@ test("a machine that finds two clusters joins neither", () => {
 });
 
 test("five machines with changing views and late responses never elect two winners, and elect one once all see each other", () => {
-  for (let seed = 1; seed <= 2000; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 300, thorough: 2000 }); seed++) {
     let state = seed;
     const below = (limit: number): number => {
       state = (state * 48271) % 2147483647;

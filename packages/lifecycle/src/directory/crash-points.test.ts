@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import type { DiskImage } from "@quorate/wal/testing";
 import { explore, type Scenario } from "../testing/crash-points.ts";
 import { conversion, filesOf, LAYOUTS, swap, whoseIn } from "../testing/directory-scenarios.ts";
@@ -96,7 +97,11 @@ const SCENARIOS = [
 ];
 
 for (const scenario of SCENARIOS) {
-  test(`${scenario.name} survives a crash at any disk call, and another during the recovery`, () => explore(scenario));
+  // A second crash multiplies the work, so the quick sweep adds one only in the usual layout.
+  const isUsual = scenario.mountPoints === undefined || scenario.name.endsWith("one volume");
+  const depth = sweep<1 | 2>({ quick: isUsual ? 2 : 1, thorough: 2 });
+  const again = depth === 2 ? ", and another during the recovery" : "";
+  test(`${scenario.name} survives a crash at any disk call${again}`, () => explore(scenario, { depth }));
 }
 
 /** Every fsync in this package, and those of the function that writes its small files, as "file:line". */

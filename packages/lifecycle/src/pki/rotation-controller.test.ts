@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { FIRST_CA, RotatingCluster, type RotatingVoter } from "../testing/rotating-cluster.ts";
 import { CROSS_CERTIFICATES_MAX } from "./ca-trust.ts";
 import { oldClientsOf, Sightings } from "./old-clients.ts";
@@ -285,7 +286,7 @@ test("old clients are those that were not renewed, and those that still connect 
 });
 
 test("concurrent rotations, amid restarts and stale registries, converge on one CA that chains to every earlier issuer", async () => {
-  for (let seed = 1; seed <= 40; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 10, thorough: 40 }); seed++) {
     const random = new SeededRandom(seed);
     let count = 0;
     const cluster = new RotatingCluster(3, () => `${random.below(1000)}-${++count}`);

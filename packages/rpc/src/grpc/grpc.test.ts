@@ -14,6 +14,9 @@ import {
 } from "./headers.ts";
 import { decodeStatusMessage, encodeStatusMessage, statusOfHttp, statusOfReset } from "./status.ts";
 
+/** The unit "binary" of fast-check would take over a second to set up. */
+const codePoint = fc.integer({ min: 0, max: 0x10ffff }).map((code) => String.fromCodePoint(code));
+
 test("timeouts are parsed strictly, with grpc-go's error messages", () => {
   // covers: GR-03
   for (const [value, expected] of [
@@ -55,7 +58,7 @@ property("a timeout written is never shorter than meant, nor much longer", (roun
 
 property("any status message survives the wire, which carries printable ASCII only", (round) => {
   fc.assert(
-    fc.property(fc.string({ unit: "binary", maxLength: 100 }), (message) => {
+    fc.property(fc.string({ unit: codePoint, maxLength: 100 }), (message) => {
       const encoded = encodeStatusMessage(message);
       assert.match(encoded, /^[ -~]*$/);
       assert.equal(decodeStatusMessage(encoded), message.toWellFormed());

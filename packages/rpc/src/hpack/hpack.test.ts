@@ -1,7 +1,8 @@
 /** HPACK with the examples of RFC 7541 (appendix C), encoder against decoder, and with broken input. */
+
 import assert from "node:assert/strict";
 import test from "node:test";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { HpackDecoder, HpackError } from "./decoder.ts";
 import { type EncodableField, HpackEncoder, literalBlock, writeInteger } from "./encoder.ts";
@@ -350,7 +351,7 @@ property(
   (round) => {
     const names = [":path", "content-type", "token", "a-rather-long-name"];
     const into = Buffer.alloc(4096);
-    for (const chance of round.cases(600)) {
+    for (const chance of round.cases(sweep({ quick: 200, thorough: 600 }))) {
       const [encoder, alone, amidst] = [new HpackEncoder(), new HpackDecoder(), new HpackDecoder()];
       for (let left = 4; left > 0; left--) {
         if (chance.oneIn(4)) encoder.setPeerTableSize(chance.below(300));

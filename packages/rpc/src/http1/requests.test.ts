@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type FuzzRandom, property } from "@quorate/platform/testing";
+import { type FuzzRandom, property, sweep } from "@quorate/platform/testing";
 import { Http1Fixture } from "../testing/raw-client.ts";
 
 const HOST = "Host: a\r\n";
@@ -196,7 +196,7 @@ property("any row of requests is read alike, however its bytes are cut", async (
     }
     return { wire: `${start}Transfer-Encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`, seen };
   };
-  for (const random of round.cases(300)) {
+  for (const random of round.cases(sweep({ quick: 100, thorough: 300 }))) {
     const requests = Array.from({ length: 1 + random.below(5) }, (_, i) => request(random, i));
     const wire = requests.map((each) => each.wire).join("");
     const cuts = Array.from({ length: random.below(12) }, () => random.below(wire.length)).sort((a, b) => a - b);
@@ -221,7 +221,7 @@ property("any row of requests is read alike, however its bytes are cut", async (
 property("whatever is done to a request's bytes, the server answers or waits", async (round) => {
   const wires = GOOD.map(([, request]) => request);
   const bytes = "\r\n :;,/*0fF\0\x80\xffGH";
-  for (const random of round.cases(3000)) {
+  for (const random of round.cases(sweep({ quick: 500, thorough: 3000 }))) {
     let wire = wires[random.below(wires.length)]! + wires[random.below(wires.length)]!;
     for (let changes = 1 + random.below(3); changes > 0; changes--) {
       const at = random.below(wire.length);
@@ -265,7 +265,7 @@ property("damaged requests get the same answers however their bytes are cut", as
     // If the headers have two errors, the split determines which is reported first.
     return (await fixture.heard()).split(/HTTP\/1\.1 [45]\d\d .*/s);
   };
-  for (const chance of round.cases(300)) {
+  for (const chance of round.cases(sweep({ quick: 100, thorough: 300 }))) {
     const words = ["\r\n", "Content-Length: 3\r\n", "Transfer-Encoding: chunked\r\n", "Connection: close\r\n"];
     const bytes = Buffer.from(chance.mutatedText(chance.pick(GOOD)[1] + chance.pick(GOOD)[1], words), "latin1");
     // Append an empty line, so that no error stays undetected in an unterminated line.

@@ -7,13 +7,14 @@ import assert from "node:assert/strict";
 import { connect, createServer, type Socket, type Server as TcpServer } from "node:net";
 import test, { after, before, describe } from "node:test";
 import * as grpc from "@grpc/grpc-js";
-import { ManualTime, until } from "@quorate/platform/testing";
+import { ManualTime, sweep, until } from "@quorate/platform/testing";
 import { RpcClient, RpcError, RpcServer } from "../index.ts";
 import type { Method } from "../server/method.ts";
 import { Holding, testMethods } from "../testing/services.ts";
 
 const time = new ManualTime();
 
+const largeEvery = sweep({ quick: 50, thorough: 7 });
 const raw = (bytes: Buffer): Buffer => bytes;
 
 function definition(
@@ -90,8 +91,9 @@ describe("grpc-js's client with our server", () => {
   });
 
   test("unary calls, many at once, small, empty and large", async () => {
-    const bodies = [0, 1, 100, 16_379, 16_380, 70_000, 1_900_000].map((size) => Buffer.alloc(size, size & 0xff));
-    const jobs = Array.from({ length: 200 }, (_, i) => bodies[i % bodies.length]!);
+    const bodies = [0, 1, 100, 16_379, 16_380, 70_000].map((size) => Buffer.alloc(size, size & 0xff));
+    const large = Buffer.alloc(1_900_000, "large");
+    const jobs = Array.from({ length: 200 }, (_, i) => (i % largeEvery === 6 ? large : bodies[i % bodies.length]!));
     const answers = await Promise.all(jobs.map((body) => unary("Echo", body)));
     answers.forEach((answer, i) => {
       assert.ok(answer.equals(jobs[i]!), `call ${i}`);
@@ -180,11 +182,12 @@ describe("grpc-js's client with our server", () => {
 
   test("server streams arrive in order and whole", async () => {
     const request = Buffer.alloc(4);
-    request.writeUInt32BE(20_000);
+    const count = sweep({ quick: 3000, thorough: 20_000 });
+    request.writeUInt32BE(count);
     const stream = client.makeServerStreamRequest(service.Count.path, raw, raw, request);
     let next = 0;
     for await (const bytes of stream) assert.equal((bytes as Buffer).readUInt32BE(), next++);
-    assert.equal(next, 20_000);
+    assert.equal(next, count);
   });
 
   test("client streams are summed up", async () => {
@@ -279,8 +282,9 @@ describe("our client with grpc-js's server", () => {
     });
 
   test("unary calls above the server's stream limit: small, empty and large", async () => {
-    const bodies = [0, 1, 100, 16_379, 16_380, 70_000, 1_900_000].map((size) => Buffer.alloc(size, size & 0xff));
-    const jobs = Array.from({ length: 150 }, (_, i) => bodies[i % bodies.length]!);
+    const bodies = [0, 1, 100, 16_379, 16_380, 70_000].map((size) => Buffer.alloc(size, size & 0xff));
+    const large = Buffer.alloc(1_900_000, "large");
+    const jobs = Array.from({ length: 150 }, (_, i) => (i % largeEvery === 6 ? large : bodies[i % bodies.length]!));
     const answers = await Promise.all(jobs.map((body) => unary("Echo", body)));
     answers.forEach((answer, i) => {
       assert.ok(answer.equals(jobs[i]!), `call ${i}`);

@@ -5,14 +5,14 @@ import { execFile } from "node:child_process";
 import { Agent, request } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import test from "node:test";
-import { ManualTime } from "@quorate/platform/testing";
+import { ManualTime, sweep } from "@quorate/platform/testing";
 import { without } from "../../../../tests/harness/programs.ts";
 import type { HttpExchange } from "../http/exchange.ts";
 import { RpcServer } from "../index.ts";
 
 const time = new ManualTime();
 
-const LARGE = Buffer.alloc(20_000_000, "0123456789abcdefg");
+const LARGE = Buffer.alloc(sweep({ quick: 6_000_000, thorough: 20_000_000 }), "0123456789abcdefg");
 
 let isWatchCancelled = false;
 
@@ -142,7 +142,7 @@ test("curl sends and gets bodies of any length", { skip: without("curl") }, () =
     assert.equal(String(await curl(["-T", "-", url], LARGE)), `PUT ${LARGE.length}`);
     assert.equal(
       String(await curl(["-H", "Expect: 100-continue", "--data-binary", "@-", url], LARGE)),
-      "POST 20000000",
+      `POST ${LARGE.length}`,
     );
     assert.equal(String(await curl(["--http1.0", "-d", "abc", url])), "POST 3");
     assert.equal(String(await curl(["--http2", url])), "GET 0");

@@ -3,12 +3,14 @@
  * server no more than the requests it makes, or that the attacker's connection is closed with the right code while a
  * client just below the limit is unaffected. The connection must leak no state afterwards.
  */
+
 import assert from "node:assert/strict";
 import test, { describe } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { gzipSync } from "node:zlib";
 import { ManualPlatform } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { literalBlock } from "../hpack/encoder.ts";
 import { ErrorCode, FrameFlag, FrameType } from "../http2/frames.ts";
 import { DEFAULT_LIMITS, type RpcLimits } from "../limits.ts";
@@ -714,7 +716,8 @@ test("PRIORITY frames are ignored, and too many close the connection", () => {
 
 test("the server survives every frame type with any flags and stream ID", () => {
   // covers: H2-17, H2-18, H2-19, H2-20
-  for (let type = 0; type < 256; type++) {
+  // All types above the tenth are unknown.
+  for (let type = 0; type < 256; type += type < 20 ? 1 : sweep({ quick: 47, thorough: 1 })) {
     for (const flags of [0, 0xff, EndHeaders]) {
       for (const id of [0, 1, 2, 3, 0x7fff_ffff]) {
         const fixture = new Scene();

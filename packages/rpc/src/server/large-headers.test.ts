@@ -2,9 +2,11 @@
  * Requests with large metadata, as real clients send them. Header lists up to the size announced in SETTINGS are served
  * and larger ones are rejected, without affecting the connection's other calls.
  */
+
 import assert from "node:assert/strict";
 import test from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { HpackEncoder, literalBlock } from "../hpack/encoder.ts";
 import type { HttpHandler } from "../http/exchange.ts";
 import { FRAME_BYTES_MAX, FrameFlag, FrameType } from "../http2/frames.ts";
@@ -172,9 +174,10 @@ test("metadata within what was announced is served in however many frames it com
 });
 
 test("a client whose every request is too large keeps its connection", () => {
-  const fixture = new Scene();
+  const glitchBurst = sweep({ quick: 500, thorough: DEFAULT_LIMITS.glitchBurst });
+  const fixture = new Scene(undefined, { glitchBurst });
   const block = literalBlock([...requestFields("/t.Test/Size"), ...many(1700, "")]);
-  for (let id = 3; id < 5000; id += 2) {
+  for (let id = 3; id < glitchBurst / 2; id += 2) {
     fixture.block(id, block);
     fixture.peer.send(frame(FrameType.Data, EndStream, id, message("x")));
     assert.equal(fixture.peer.verdict(), `status ${id} 8`);

@@ -3,9 +3,10 @@
  * Whether a request is served depends on the size of its header list alone. Its fields must arrive as they were sent, even
  * after requests that were refused.
  */
+
 import assert from "node:assert/strict";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { HpackEncoder } from "../hpack/encoder.ts";
 import { FRAME_BYTES_MAX, FrameFlag, FrameType } from "../http2/frames.ts";
@@ -85,7 +86,7 @@ property("a request is served, refused or the end of its connection by the size 
       peer.socket.destroy();
       assert.equal(peer.connection.heldBytes + server.streamCount, 0);
     }),
-    round.runs(300),
+    round.runs(sweep({ quick: 100, thorough: 300 })),
   );
   assert.deepEqual([...seen].sort(), ["200 8", SERVED, "415 3", "431 undefined", "ended"].sort(), "all of it happened");
 });

@@ -3,7 +3,6 @@
  * timers.
  */
 
-import type { Clock, Timers } from "@quorate/platform";
 import { StatusCode } from "../grpc/status.ts";
 import type { CallOwner, Method, ObservedCall, RpcHooks, ServerCall, StreamHandler } from "../server/method.ts";
 
@@ -128,16 +127,3 @@ export function testMethods(holding: Holding = new Holding()): Map<string, Metho
     ["/t.Test/Fail", failing],
   ]);
 }
-
-/** The machine's clock and timers, for tests over real sockets and for benchmarks. */
-export const realClock: Clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
-
-export const realTimers: Timers = {
-  after(delayMs, fire) {
-    const handle = setTimeout(fire, delayMs);
-    return { cancel: () => clearTimeout(handle) };
-  },
-  nextTurn(run) {
-    setImmediate(run);
-  },
-};

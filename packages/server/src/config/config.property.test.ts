@@ -2,8 +2,9 @@
  * Property test: any input in a file, flag or environment variable yields either a configuration or one of Quorate's
  * own errors.
  */
+
 import assert from "node:assert/strict";
-import { type FuzzRandom, property } from "@quorate/platform/testing";
+import { type FuzzRandom, property, sweep } from "@quorate/platform/testing";
 import { type Config, configOf } from "./config.ts";
 import { settingsOf, textOf } from "./config-file.ts";
 import { environmentName, FLAGS, type Flag, type FlagKind } from "./flags.ts";
@@ -61,7 +62,7 @@ function assertNumbers(config: Config | undefined): void {
 property("a damaged configuration file is refused or read", (round) => {
   const read = (bytes: Buffer): Config => configOf(settingsOf(parseYaml(textOf(bytes))).settings, true);
   assert.equal(read(Buffer.from(FILE)).dataDirectory, "/var/lib/m1");
-  for (const chance of round.cases(150)) {
+  for (const chance of round.cases(sweep({ quick: 50, thorough: 150 }))) {
     const bytes = chance.oneIn(4)
       ? chance.mutated(Buffer.from(FILE))
       : Buffer.from(chance.mutatedText(FILE, YAML_WORDS));
@@ -70,7 +71,7 @@ property("a damaged configuration file is refused or read", (round) => {
 });
 
 property("any value of any flag is refused or read, on the command line, in a variable and in a file", (round) => {
-  for (const chance of round.cases(200)) {
+  for (const chance of round.cases(sweep({ quick: 50, thorough: 200 }))) {
     const given = someSettings(chance);
     const args = given.map(([{ name }, value]) => `--${name}=${value}`);
     if (chance.oneIn(5)) args.push(chance.mutatedText(args[0]!));

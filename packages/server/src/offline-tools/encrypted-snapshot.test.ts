@@ -10,6 +10,9 @@ import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { identitiesIn, readIdentities } from "./age-identities.ts";
 import { decryptCa, decryptToUnlinked, encryptCa, encryptFile } from "./encrypted-snapshot.ts";
 
+/** The unit "binary" of fast-check would take over a second to set up. */
+const codePoint = fc.integer({ min: 0, max: 0x10ffff }).map((code) => String.fromCodePoint(code));
+
 const CHUNK_BYTES = 64 * 1024;
 const TAG_BYTES = 16;
 const [KEY, HYBRID_KEY, OTHER_KEY] = [
@@ -129,5 +132,5 @@ test("an unusable identity file is rejected with its cause, and without its cont
   }
   const isRefused = (text: string): void =>
     assert.throws(() => identitiesIn("f", text), /^\w*Error: the identity file f /);
-  fc.assert(fc.property(fc.string({ unit: "binary" }), isRefused), { seed: 1 });
+  fc.assert(fc.property(fc.string({ unit: codePoint }), isRefused), { seed: 1 });
 });

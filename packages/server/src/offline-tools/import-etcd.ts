@@ -11,7 +11,7 @@
  *   state;
  * - the imported member refuses to start if its WAL exists but its database is missing.
  *
- * Guarantees, which import-etcd.test.ts checks:
+ * Guarantees, which import-etcd.long.test.ts checks:
  * - everything is validated before the directory gets its final name: data that startup would reject, and entries that
  *   could not be applied, are rejected here;
  * - the members are those that etcd ran with, whatever its tables say, or the directory is rejected

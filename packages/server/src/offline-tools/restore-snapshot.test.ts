@@ -17,6 +17,7 @@ import { after, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { PutRequest, SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
 import { silentLog } from "@quorate/platform";
+import { sweep } from "@quorate/platform/testing";
 import type { MemberResources } from "../../../member/src/startup/open-member.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
 import { openDataDirectory } from "../data-directory/open-data-directory.ts";
@@ -95,7 +96,7 @@ test("a file that is truncated anywhere, or altered at any byte, is rejected and
   const whole = await snapshotBytes();
   const { length } = whole;
   const seeds = [0, 1, 31, 32, 33, 511, 512, 543, 544, 4095, 4096, 4097, 4128, length - 33, length - 32, length - 1];
-  for (let at = 100; at < length; at += 997) seeds.push(at);
+  for (let at = 100; at < length; at += sweep({ quick: 9973, thorough: 997 })) seeds.push(at);
   for (const at of seeds) {
     const altered = Buffer.from(whole);
     altered[at]! ^= 0x10;
@@ -110,22 +111,9 @@ test("without the digest, structural corruption is still rejected, and whatever 
   const whole = await snapshotBytes();
   const database = whole.subarray(0, -32);
   let refusals = 0;
-  for (const at of [
-    4,
-    24,
-    64,
-    4120,
-    8192,
-    8200,
-    8204,
-    8208,
-    8230,
-    12_290,
-    12_300,
-    16_384,
-    16_396,
-    database.length - 4090,
-  ]) {
+  const all = [4, 24, 64, 4120, 8192, 8200, 8204, 8208, 8230, 12_290, 12_300, 16_384, 16_396, database.length - 4090];
+  const offsets = sweep({ quick: [4, 8200, 8230], thorough: all });
+  for (const at of offsets) {
     const altered = Buffer.from(database);
     // Alter both meta pages, because one valid page is enough to open the file.
     altered[at]! ^= 0xff;
@@ -135,7 +123,7 @@ test("without the digest, structural corruption is still rejected, and whatever 
     assert.ok(["SnapshotDamaged", "Snapshot"].includes(kind), kind);
     refusals++;
   }
-  assert.ok(refusals >= 8, `${refusals} refusals`);
+  assert.ok(refusals > offsets.length / 2, `${refusals} refusals`);
   assert.equal(await attempt(database.subarray(0, -4096), { skipsHashCheck: true }), "SnapshotDamaged");
   assert.equal(await attempt(database), "Digest", "it must be said that there is none");
   assert.equal(await attempt(database, { skipsHashCheck: true }), null);

@@ -1,4 +1,5 @@
 /** Tests key lists, histories and watches under /kv/ against a simulated member. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PermissionType } from "@quorate/api";
@@ -14,6 +15,7 @@ import {
 import { bodyMemoryOf, type JsonList, KeyUrls, type Services } from "@quorate/gateway";
 import { FakeExchange } from "@quorate/gateway/testing";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
 import { AuthClient } from "../../../member/src/testing/auth-client.ts";
@@ -205,7 +207,7 @@ test("each line of a list is a valid path under /kv/, whatever the key", async (
 });
 
 test("the pages of a list have every key or group exactly once, whatever is written meanwhile", async () => {
-  for (let seed = 1; seed <= 8; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 3, thorough: 8 }); seed++) {
     const random = new SeededRandom(seed);
     const client = await Client.ofNewMember();
     const some = (of: string): string =>

@@ -115,10 +115,11 @@ test("the probe of a killed process is deleted after a while, and other files st
   const { path, add, registers } = share(t);
   add(".quorate-probe-0123456789abcdef");
   add("notes");
+  let nowMs = 0;
+  t.mock.method(performance, "now", () => nowMs);
   await registers.read(KEY);
   assert.equal(readdirSync(path).length, 3);
-  const laterMs = performance.now() + 61_000;
-  mock.method(performance, "now", () => laterMs);
+  nowMs += 61_000;
   await registers.read(KEY);
   assert.deepEqual(readdirSync(path).sort(), ["notes", FIRST]);
 });

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ManualPlatform } from "@quorate/platform/simulated";
+import { turns } from "@quorate/platform/testing";
 import { CountLimiter, RateLimiter, type RequestLimiter } from "./load-generator.ts";
 
 /** Starts a client whose requests complete immediately. Returns a function that counts its requests. */
@@ -12,24 +13,20 @@ function client(limiter: RequestLimiter): () => number {
   return () => sent;
 }
 
-async function settle(): Promise<void> {
-  for (let i = 0; i < 50; i++) await null;
-}
-
 test("the request rate is limited, regardless of the number of clients", async () => {
   const platform = new ManualPlatform();
   const limiter = new RateLimiter(100, 10, { clock: platform, timers: platform });
   const clients = [client(limiter), client(limiter)];
   for (let ms = 0; ms < 1000; ms++) {
     platform.pass(1);
-    await settle();
+    await turns(1);
   }
   const total = (): number => clients.reduce((sum, sent) => sum + sent(), 0);
   assert.ok(Math.abs(total() - 100) <= 1, String(total()));
   limiter.end();
   const atEnd = total();
   platform.pass(1000);
-  await settle();
+  await turns(1);
   assert.equal(total(), atEnd);
   assert.equal(await limiter.next(), false);
 });
@@ -40,7 +37,7 @@ test("the backlog of requests that accumulates while all clients are busy is cap
   platform.pass(60_000);
   const clients = Array.from({ length: 50 }, () => client(limiter));
   platform.pass(1);
-  await settle();
+  await turns(1);
   assert.equal(
     clients.reduce((sum, sent) => sum + sent(), 0),
     10,
@@ -51,6 +48,6 @@ test("the backlog of requests that accumulates while all clients are busy is cap
 test("a fixed number of requests is shared among all clients", async () => {
   const limiter = new CountLimiter(5);
   const clients = [client(limiter), client(limiter)];
-  await settle();
+  await turns(1);
   assert.equal(clients[0]!() + clients[1]!(), 5);
 });

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setTimeout } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
+import { turns } from "@quorate/platform/testing";
 import { BCRYPT_INPUT_BYTES, decoyHash, isEmptyForBcrypt, truncatedForBcrypt } from "./passwords.ts";
 
 test("truncation keeps all password bytes that bcrypt uses, for any character width, and little more", () => {
@@ -28,9 +28,8 @@ test("a truncated password does not keep the huge original in memory", async () 
   const kept = Array.from({ length: 32 }, () => truncatedForBcrypt(Buffer.alloc(1024 * 1024, "x").toString()));
   let grownBytes = usedBytes() - before;
   // Background threads free the memory asynchronously.
-  const deadline = performance.now() + 60_000;
-  while (grownBytes > 8 * 1024 * 1024 && performance.now() < deadline) {
-    await setTimeout(10);
+  for (let count = 0; grownBytes > 8 * 1024 * 1024 && count < 1000; count++) {
+    await turns();
     grownBytes = usedBytes() - before;
   }
   assert.ok(grownBytes < 8 * 1024 * 1024, `${grownBytes} bytes for ${kept.length} passwords`);

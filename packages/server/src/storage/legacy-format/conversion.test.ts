@@ -8,7 +8,7 @@ import { FORMAT, formatOf, RevisionStorage, StorageCorruptError, singleThreadPla
 import { withFile } from "@quorate/mvcc/storage-thread";
 import type { DiskFile } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import { SimDisk, systemError } from "@quorate/wal/testing";
 import { open } from "lmdb";
 import { type ConversionProgress, convertDirectories } from "./conversion.ts";
@@ -164,7 +164,7 @@ test("a directory that a crash has left without its file becomes an empty databa
 
 test("the data is intact after a kill or power failure at any call, and another during the next attempt", () => {
   const random = new SeededRandom(4);
-  for (let count = 0, isInterrupted = true; isInterrupted; count++) {
+  for (let count = 0, isInterrupted = true; isInterrupted; count += sweep({ quick: 7, thorough: 1 })) {
     for (const end of ["kill", "crash", "crash"] as const) {
       const disk = diskWith(random.below(1e9), { "/db": SMALL.bytes, "/db.1": OTHER.bytes });
       isInterrupted = isInterruptedAfter(disk, count);

@@ -1,5 +1,5 @@
 /**
- * A child process for `directory-lock.test.ts`. It tries to lock a directory, prints the result, and holds the lock
+ * A child process for `directory-lock.long.test.ts`. It tries to lock a directory, prints the result, and holds the lock
  * until it is killed or its stdin closes.
  *
  *   node lock-holder.ts DIRECTORY

@@ -1,5 +1,5 @@
 /**
- * A child process for `wal-crash.test.ts` that appends to a WAL until it is killed. It replays the WAL and prints the
+ * A child process for `wal-crash.long.test.ts` that appends to a WAL until it is killed. It replays the WAL and prints the
  * last index, then prints each acknowledged index. It also writes snapshot markers and releases older segments, so that
  * files are recycled.
  *
