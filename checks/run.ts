@@ -15,6 +15,7 @@ import { npmNames } from "./npm-names.ts";
 import { oldestNode } from "./oldest-node.ts";
 import { packageImports } from "./package-imports.ts";
 import { names } from "./path-references.ts";
+import { realTime } from "./real-time.ts";
 import { Repository, type Rule } from "./repository.ts";
 
 const RULES: Readonly<Record<string, Rule>> = {
@@ -27,6 +28,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   dependencies,
   invariants,
   npmNames,
+  realTime,
 };
 
 const wanted = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(RULES);
