@@ -21,11 +21,10 @@ import {
   RangeRequest,
   RangeResponse,
 } from "@quorate/api/messages";
-import { RpcError } from "@quorate/rpc";
 import { type ClusterMember, STABLE_LEADER, withCluster } from "./harness/cluster.ts";
-import { ServerProcess, sleep, until } from "./harness/processes.ts";
+import { repeatWhile, ServerProcess, sleep, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
-import { Calls } from "./harness/rpc.ts";
+import { Calls, LEARNER_LAGS } from "./harness/rpc.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
 
 const isEtcd = process.env.QUORATE_TEST_SUBJECT === "etcd";
@@ -369,15 +368,9 @@ describe("auth in a cluster", { timeout: 300_000, skip: isEtcd || without("etcdc
       const asked = follower.calls.unary(promote, MemberPromoteRequest, MemberPromoteResponse, { ID }, asU);
       await assert.rejects(asked, { message: /permission denied/ });
       const metadata = [["token", await logIn(follower.calls, "root")]] as const;
-      await until("the learner is promoted", async () => {
-        try {
-          await follower.calls.unary(promote, MemberPromoteRequest, MemberPromoteResponse, { ID }, { metadata });
-          return true;
-        } catch (error) {
-          if (!(error instanceof RpcError)) throw error;
-          return false;
-        }
-      });
+      await repeatWhile(LEARNER_LAGS, "the learner is promoted", () =>
+        follower.calls.unary(promote, MemberPromoteRequest, MemberPromoteResponse, { ID }, { metadata }),
+      );
       await until("the learner has heard of it", () =>
         logIn(learner.calls, "root").then(
           () => true,

@@ -6,7 +6,7 @@ import { type TestContext, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { newClusterConfigOnPorts, writeClusterConfig } from "../packages/cli/src/cluster/local/cluster-config.ts";
 import { ClusterUpProcess, freshDirectory } from "./harness/cluster-up.ts";
-import { MAIN, NODE, RunningCommand, runQuorate, until } from "./harness/processes.ts";
+import { MAIN, NODE, RunningCommand, runQuorate } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 
 /** Disables the strict reconfiguration check, which would add seconds before each change. */
@@ -103,7 +103,7 @@ test("an interrupted change is completed by repeating the command, even after th
   assert.match(await does("resize", "m1,m2", "m3", "--yes"), /Done: 3 of 3/);
   await does("stop", "m3");
   const id = /^(\w+), started, m3,/m.exec(await ctl("m1", "member", "list"))![1]!;
-  await until("m3 is removed", () => ctl("m1", "member", "remove", id).then(Boolean, () => false));
+  await ctl("m1", "member", "remove", id);
   await second.kill();
   assert.deepEqual(names(), ["m1", "m2", "m3"]);
   writeFileSync(file, `\uFEFF${readFileSync(file, "utf8").replaceAll("\n", "\r\n")}`);

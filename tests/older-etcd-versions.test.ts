@@ -30,9 +30,17 @@ import {
   StatusRequest,
   StatusResponse,
 } from "@quorate/api/messages";
-import { freePorts, type Ports, runQuorate, ServerProcess, type StartOptions, until } from "./harness/processes.ts";
+import {
+  freePorts,
+  type Ports,
+  repeatWhile,
+  runQuorate,
+  ServerProcess,
+  type StartOptions,
+  until,
+} from "./harness/processes.ts";
 import { type ProgramName, pathOf, without } from "./harness/programs.ts";
-import { Calls, throughElections } from "./harness/rpc.ts";
+import { Calls, isTransient, LEARNER_LAGS, throughElections } from "./harness/rpc.ts";
 import { release, withoutReleases } from "./upgrades/release-builder.ts";
 
 /** Without the strict check, a member need not have been connected for five seconds before the next change. */
@@ -180,8 +188,8 @@ class Seat {
     this.cluster = [...others, this];
     this.flags.push("--initial-cluster-state=existing");
     await this.start(program);
-    await until("the learner is promoted", () =>
-      others[0]!.change("MemberPromote", [MemberPromoteRequest, MemberPromoteResponse], { ID }).catch(() => null),
+    await repeatWhile(LEARNER_LAGS, "the learner is promoted", () =>
+      others[0]!.change("MemberPromote", [MemberPromoteRequest, MemberPromoteResponse], { ID }),
     );
     await until("it knows that it votes", async () => !(await this.status()).isLearner);
   }
@@ -194,7 +202,7 @@ class Seat {
       if (leader === this.id) return true;
       await calls
         .unary("etcdserverpb.Maintenance/MoveLeader", MoveLeaderRequest, MoveLeaderResponse, request)
-        .catch(() => null);
+        .catch((error: Error) => assert.ok(isTransient(error) || /not leader/.test(error.message), error));
       return false;
     });
   }
@@ -491,12 +499,10 @@ describe("a migration", { concurrency: 2 }, () => {
       await m2.start("etcd-3.5.16", { flags: ["--initial-cluster-state=existing"] });
       const update = { ID, peerURLs: [m2.peerUrl] };
       await m1.change("MemberUpdate", [MemberUpdateRequest, MemberUpdateResponse], update);
-      await until("the promotion is in the log, and rejected", () =>
-        m1.change("MemberPromote", [MemberPromoteRequest, MemberPromoteResponse], { ID }).then(
-          () => false,
-          (error) => /can only promote a learner member$/.test(error.message),
-        ),
+      const promotion = repeatWhile(LEARNER_LAGS, "the promotion is in the log", () =>
+        m1.change("MemberPromote", [MemberPromoteRequest, MemberPromoteResponse], { ID }),
       );
+      await assert.rejects(promotion, /can only promote a learner member$/);
       const [, id] = /their URLs were updated.*etcdctl member remove (\w+)/.exec(await m1.refusal())!;
       await m1.start("etcd-3.5.16");
       await ctl(m1, "member", "remove", id!);

@@ -29,7 +29,15 @@ import { after, before, describe, it } from "node:test";
 import { WatchRequest, WatchResponse } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { withoutMounts } from "./harness/cluster.ts";
-import { type CommandResult, freePorts, runQuorate, ServerProcess, sleep, until } from "./harness/processes.ts";
+import {
+  type CommandResult,
+  freePorts,
+  repeatWhile,
+  runQuorate,
+  ServerProcess,
+  sleep,
+  until,
+} from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls, send } from "./harness/rpc.ts";
 
@@ -499,7 +507,7 @@ describe("the process", () => {
       const reader = new Calls(again.ports.client);
       for (const key of acknowledged) assert.equal((await reader.get(key))?.length, value.length, key);
       rmSync(join(mount, "ballast"));
-      await until("the alarm has ended", () => reader.put("after", "1").then(Boolean, () => false));
+      await repeatWhile(/database space exceeded/, "the alarm has ended", () => reader.put("after", "1"));
       reader.close();
       await again.kill("SIGTERM");
     });

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import "../packages/server/src/testing/no-aws.ts";
 import { witnessDirectory } from "../packages/server/src/testing/witness-records.ts";
 import { withCluster } from "./harness/cluster.ts";
-import { runQuorate, until } from "./harness/processes.ts";
+import { runQuorate } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { startSeaweedFs } from "./harness/seaweedfs.ts";
 
@@ -18,7 +18,8 @@ test("a witness on SeaweedFS is accepted, and lets one member continue", { skip:
       assert.equal(code, 0, stderr);
       await cluster.lead(leader!);
       await leader!.end("SIGKILL");
-      await until("a write succeeds", async () => (await runQuorate(["ctl", "put", "a", "b", endpoints])).code === 0);
+      assert.equal(await cluster.leader(), survivor);
+      await survivor!.calls.put("a", "b");
     });
   } finally {
     await server.stop();

@@ -35,11 +35,11 @@ import {
 import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import { isServing } from "@quorate/local-cluster/member-probes";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
-import { type CallOptions, RpcError } from "@quorate/rpc";
+import type { CallOptions } from "@quorate/rpc";
 import { type Host, LoopbackNetwork, type Network } from "./network.ts";
-import { CHEAP_PASSWORDS, MAIN, NODE, until, WAIT_TIMEOUT_MS } from "./processes.ts";
+import { CHEAP_PASSWORDS, MAIN, NODE, repeatWhile, until, WAIT_TIMEOUT_MS } from "./processes.ts";
 import { pathOf, unless } from "./programs.ts";
-import { Calls } from "./rpc.ts";
+import { Calls, isTransient, LEARNER_LAGS } from "./rpc.ts";
 
 /** A program that takes etcd's flags, and the arguments before them. */
 export type Program = readonly [string, ...string[]];
@@ -75,6 +75,13 @@ export const STABLE_LEADER = "--election-timeout=3000";
 
 /** The timeout of a status request that is repeated anyway, and may go to a paused member. */
 const POLL_TIMEOUT_MS = 2000;
+
+/** The timeout of a call that changes the cluster. A lost proposal gets no response. */
+const CALL_TIMEOUT_MS = 5000;
+
+/** The errors of a change that came too early, or met an election, to which etcd gives no transient status code. */
+const NOT_YET =
+  /not enough started members|not leader|not supported for learner|raft proposal dropped|timed out|deadline exceeded/;
 
 /** How much of each member's log the message of a failure shows. */
 const LOG_CHARACTERS_SHOWN = 4000;
@@ -261,7 +268,7 @@ export class Cluster {
       if (leader === member) return true;
       const options = { deadlineMs: performance.now() + 10_000 };
       await leader.calls.unary(method, MoveLeaderRequest, MoveLeaderResponse, request, options).catch((error) => {
-        if (!(error instanceof RpcError)) throw error;
+        if (!mayPassLater(error)) throw error;
       });
       return false;
     });
@@ -344,33 +351,23 @@ export class Cluster {
   }
 
   /**
-   * Retries a membership change until it has taken effect, and returns the resulting members. A change is rejected
-   * while peers have connected too recently or a learner lags, and may be applied even though its response is lost.
+   * Makes a membership change, and returns the resulting members. It is repeated only after an election, and while the
+   * cluster says that it is too early. A change may be applied even though its response is lost.
    */
-  async #change({ name, ask, isDone, except }: Change): Promise<readonly Member[]> {
-    let members: readonly Member[] | null = null;
-    let cause: unknown;
-    const isMade = async (): Promise<boolean> => {
+  #change({ name, ask, isDone, except }: Change): Promise<readonly Member[]> {
+    return repeatWhile(mayPassLater, name, async () => {
       const leader = await this.leader();
       const { calls } = leader !== except ? leader : this.running.find((member) => member !== except)!;
-      const options = { deadlineMs: performance.now() + 5000 };
-      try {
-        members = await ask(calls, options);
-      } catch (error) {
-        if (!(error instanceof RpcError)) throw error;
-        cause = error;
-        members = await this.#list(calls).catch(() => null);
-      }
-      return members !== null && isDone(members);
-    };
-    await until(name, isMade).catch((error: Error) => {
-      throw new Error(`${error.message}: ${cause}`, { cause });
+      return ask(calls, { deadlineMs: performance.now() + CALL_TIMEOUT_MS }).catch(async (error) => {
+        const members = await this.#list(calls);
+        if (!isDone(members)) throw error;
+        return members;
+      });
     });
-    return members!;
   }
 
   async #list(calls: Calls): Promise<readonly Member[]> {
-    const options = { deadlineMs: performance.now() + 2000 };
+    const options = { deadlineMs: performance.now() + CALL_TIMEOUT_MS };
     const method = "etcdserverpb.Cluster/MemberList";
     return (await calls.unary(method, MemberListRequest, MemberListResponse, { linearizable: true }, options)).members;
   }
@@ -530,6 +527,10 @@ export function withoutMounts(): string | false {
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
+}
+
+function mayPassLater(error: Error): boolean {
+  return isTransient(error) || LEARNER_LAGS.test(error.message) || NOT_YET.test(error.message);
 }
 
 interface Change {

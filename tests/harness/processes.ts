@@ -10,6 +10,7 @@ import { freePort } from "@quorate/local-cluster/free-ports";
 import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import { isServing } from "@quorate/local-cluster/member-probes";
 import { type MemberExit, MemberProcess } from "@quorate/local-cluster/member-process";
+import { SHORT_COMMANDS } from "../../packages/cli/src/subcommands.ts";
 import "../../packages/server/src/testing/no-aws.ts";
 import { pathOf, unless } from "./programs.ts";
 
@@ -31,6 +32,18 @@ export function libraryModule(name: "index" | "testing"): string {
  * machine that runs many test files in parallel.
  */
 export const WAIT_TIMEOUT_MS = 60_000;
+
+/**
+ * Replaces etcdctl's timeouts of 5 s for a command and 2 s for a login, which a pause of the machine or an election
+ * would use up. A later flag overrides these.
+ */
+export const CTL_TIMEOUTS: readonly string[] = ["--command-timeout=30s", "--dial-timeout=30s"];
+
+/**
+ * The TTL for a lease that must survive while it is renewed, in a test that also waits for it to expire. Clients renew
+ * after a third of the TTL and up to 0.5 s late, which leaves time for a 2 s pause of the machine.
+ */
+export const SHORT_TTL_SECONDS = 6;
 
 /** At the default bcrypt cost, each login takes 0.1 s of CPU time. */
 export const CHEAP_PASSWORDS = "--bcrypt-cost=4";
@@ -288,12 +301,12 @@ export class RunningCommand implements Disposable {
   }
 }
 
-/** Runs `quorate` with exactly these arguments until it exits. For startup errors, help and versions. */
+/** Runs `quorate` until it exits. The commands of etcdctl get {@link CTL_TIMEOUTS}. */
 export async function runQuorate(
   args: readonly string[],
   options: { readonly environment?: Readonly<Record<string, string>>; readonly cwd?: string } = {},
 ): Promise<CommandResult> {
-  const command = new RunningCommand(NODE, [MAIN, ...args], {
+  const command = new RunningCommand(NODE, [MAIN, ...withCtlTimeouts(args)], {
     env: { ...process.env, ...options.environment },
     cwd: options.cwd,
   });
@@ -301,6 +314,13 @@ export async function runQuorate(
   // A command that wrongly starts a server would otherwise hang the suite.
   const timer = setTimeout(() => command.child.kill("SIGKILL"), WAIT_TIMEOUT_MS);
   return command.end().finally(() => clearTimeout(timer));
+}
+
+function withCtlTimeouts(args: readonly string[]): readonly string[] {
+  const [first = "", ...rest] = args;
+  // A snapshot has no time limit by default, and the flag would set one.
+  if (args.includes("snapshot") || (first !== "ctl" && !SHORT_COMMANDS.includes(first))) return args;
+  return [first, ...CTL_TIMEOUTS, ...rest];
 }
 
 /**
@@ -322,6 +342,31 @@ export async function until<Found>(
     if (waitedMs > withinMs) throw new Error(`waited ${withinMs} ms in vain until ${claim}`);
     await sleep(Math.min(Math.max(waitedMs / 10, 20), pauseMsMax));
   }
+}
+
+/**
+ * Repeats `attempt` for as long as it fails with the expected error, or with a message that matches it. Any other error
+ * is thrown at once, so that the repetition hides no fault.
+ */
+export async function repeatWhile<Result>(
+  expected: RegExp | ((error: Error) => boolean),
+  claim: string,
+  attempt: () => PromiseLike<Result>,
+): Promise<Result> {
+  let cause: Error | undefined;
+  const failed = (error: Error): null => {
+    if (!(expected instanceof RegExp ? expected.test(error.message) : expected(error))) throw error;
+    cause = error;
+    return null;
+  };
+  const { result } = await until(claim, async () => attempt().then((result) => ({ result }), failed)).catch(
+    (error: Error) => {
+      throw cause === undefined
+        ? error
+        : new Error(`${error.message}; an earlier attempt: ${cause.message}`, { cause });
+    },
+  );
+  return result;
 }
 
 type Missing = false | undefined | null;

@@ -14,7 +14,7 @@ import {
 } from "@quorate/api/messages";
 import type { Clock, Timers } from "@quorate/platform";
 import { type CallOptions, type ClientCall, RpcClient, RpcError, type RpcLimits, StatusCode } from "@quorate/rpc";
-import { until } from "./processes.ts";
+import { repeatWhile } from "./processes.ts";
 
 export const machineClock: Clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 
@@ -126,28 +126,23 @@ export async function enableUsers(clientUrl: string): Promise<[name: string, pas
 }
 
 /**
- * Repeats a call that may safely be carried out twice, for as long as it fails as calls do during an election: with
- * UNAVAILABLE or DEADLINE_EXCEEDED. Any other error is thrown at once. `call` gets the deadline of its attempt.
+ * Repeats a call that may safely be carried out twice, for as long as it fails as calls do during an election. Any other
+ * error is thrown at once. `call` gets the deadline of its attempt.
  */
-export async function throughElections<Result>(
+export function throughElections<Result>(
   claim: string,
   call: (options: CallOptions) => Promise<Result>,
 ): Promise<Result> {
-  let cause: RpcError | undefined;
-  const attempt = async (): Promise<{ readonly result: Result } | null> => {
-    try {
-      return { result: await call({ deadlineMs: performance.now() + ATTEMPT_MS }) };
-    } catch (error) {
-      if (!(error instanceof RpcError) || !TRANSIENT.includes(error.code)) throw error;
-      cause = error;
-      return null;
-    }
-  };
-  const { result } = await until(claim, attempt).catch((error: Error) => {
-    throw cause === undefined ? error : new Error(`${error.message}; an earlier attempt: ${cause.message}`, { cause });
-  });
-  return result;
+  return repeatWhile(isTransient, claim, () => call({ deadlineMs: performance.now() + ATTEMPT_MS }));
 }
+
+/** True for the errors of a call that meets an election, or a member that is not running. */
+export function isTransient(error: Error): boolean {
+  return error instanceof RpcError && TRANSIENT.includes(error.code);
+}
+
+/** etcd's API has no event for a learner that has caught up. A client repeats the promotion while it gets this error. */
+export const LEARNER_LAGS: RegExp = /can only promote a learner member which is in sync with leader/;
 
 const ATTEMPT_MS = 10_000;
 const TRANSIENT: readonly number[] = [StatusCode.Unavailable, StatusCode.DeadlineExceeded];

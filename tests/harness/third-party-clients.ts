@@ -2,11 +2,8 @@
 
 import { join } from "node:path";
 import { goProgram, withoutGoProgram } from "./go-programs.ts";
-import { type CommandResult, RunningCommand } from "./processes.ts";
+import { type CommandResult, CTL_TIMEOUTS, RunningCommand } from "./processes.ts";
 import { pathOf } from "./programs.ts";
-
-/** Raises etcdctl's default timeouts (5 s per command, 2 s for login). A later flag overrides these. */
-const TIMEOUT_FLAGS = ["--command-timeout=30s", "--dial-timeout=30s"];
 
 export class Etcdctl {
   readonly #globalFlags: readonly string[];
@@ -18,7 +15,7 @@ export class Etcdctl {
    * its leading arguments.
    */
   constructor(endpoint: string, flags: readonly string[] = [], program: readonly string[] = [pathOf("etcdctl")]) {
-    this.#globalFlags = [`--endpoints=${endpoint}`, ...TIMEOUT_FLAGS, ...flags];
+    this.#globalFlags = [`--endpoints=${endpoint}`, ...CTL_TIMEOUTS, ...flags];
     this.#program = program;
   }
 

@@ -4,10 +4,10 @@ import { once } from "node:events";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import { nodePlatform } from "@quorate/client/machine";
-import { Etcd3, type IKeyValue } from "@quorate/etcd3-api";
+import { Etcd3, type IKeyValue, isRecoverableError } from "@quorate/etcd3-api";
 import { Namespace } from "../../../packages/etcd3-api/src/client.ts";
 import { Pool } from "../../../packages/etcd3-api/src/pool.ts";
-import { until } from "../../harness/processes.ts";
+import { repeatWhile } from "../../harness/processes.ts";
 import { endpointsOf, onBothStores } from "../test-clusters.ts";
 
 const WRITES = 60;
@@ -30,12 +30,7 @@ onBothStores({ size: 3 }, (clusters) => {
       const leader = await cluster.leader();
       for (let i = 0; i < WRITES; i++) {
         // A write whose response was lost may or may not be applied, and is not retried automatically.
-        await until(`log/${i} is written`, () =>
-          client
-            .put(`log/${i}`)
-            .value(i)
-            .then(Boolean, () => false),
-        );
+        await repeatWhile(isRecoverableError, `log/${i} is written`, () => client.put(`log/${i}`).value(i).exec());
         if (i === WRITES / 2) await leader.end("SIGKILL");
       }
       while (told.at(-1)?.value.toString() !== String(WRITES - 1)) await once(watcher, "data");
