@@ -1,197 +1,41 @@
 /**
- * Tests members embedded in another program's process, here the test's own: `import { startMember } from "quorate"`.
+ * Tests a member embedded in another program's process, here the test's own: `import { startMember } from "quorate"`.
+ * embedded-lifecycle.test.ts has failures, clusters and the exit of the program.
  */
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, describe, it } from "node:test";
-import {
-  MemberListRequest,
-  MemberListResponse,
-  MemberRemoveRequest,
-  MemberRemoveResponse,
-} from "@quorate/api/messages";
-import { freePort } from "@quorate/local-cluster/free-ports";
-import { Etcd3 } from "etcd3";
+import { test } from "node:test";
 import type * as library from "../packages/library/src/index.ts";
-import { libraryModule, NODE, ServerProcess, until } from "./harness/processes.ts";
-import { Calls } from "./harness/rpc.ts";
-import { Checkout } from "./manual/terminal.ts";
+import { libraryModule } from "./harness/processes.ts";
 
-const ROOT = join(import.meta.dirname, "..");
 const { startMember }: typeof library = await import(libraryModule("index"));
-type Member = library.Member;
-type LogEntry = library.LogEntry;
 
-describe("a member in a program's process", { timeout: 120_000 }, () => {
+test("an embedded member keeps its data, and holds its directory and port exclusively until it is closed", async (t) => {
   const root = mkdtempSync(join(tmpdir(), "quorate-embedding-"));
-  after(() => rmSync(root, { recursive: true, force: true }));
-
-  async function withClient<T>({ clientUrls }: Member, use: (client: Etcd3) => PromiseLike<T>): Promise<T> {
-    const client = new Etcd3({ hosts: [...clientUrls] });
-    try {
-      return await use(client);
-    } finally {
-      client.close();
-    }
-  }
-
-  it("keeps its data, and holds its directory and port exclusively until it is closed", async () => {
-    const dataDir = join(root, "a");
-    await using first = await startMember({ dataDir });
-    await withClient(first, (client) => client.put("greeting").value("hello"));
-    await assert.rejects(startMember({ dataDir }), {
-      message: `cannot lock directory ${dataDir}/member: it is in use by process ${process.pid}`,
-    });
-
-    const [url] = first.clientUrls;
-    const { port } = new URL(url!);
-    const refused = startMember({ dataDir: join(root, "b"), listenClientUrls: first.clientUrls });
-    const message = `port ${port} (listenClientUrls: ${url}) is taken by another server in this process: listen elsewhere`;
-    await assert.rejects(refused, (error: Error) => {
-      assert.equal(process.platform === "linux" ? error.message : message, message);
-      assert.equal((error.cause as NodeJS.ErrnoException).code, "EADDRINUSE");
-      return true;
-    });
-    assert.equal(existsSync(join(root, "b")), false, "a refused start leaves nothing");
-
-    await Promise.all([first.close(), first.close()]);
-    await first.closed;
-    await using second = await startMember({ dataDir, listenClientUrls: [url!] });
-    assert.deepEqual(second.clientUrls, [url]);
-    assert.equal(await withClient(second, (client) => client.get("greeting").string()), "hello");
+  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const dataDir = join(root, "a");
+  await using first = await startMember({ dataDir });
+  await fetch(`${first.clientUrls[0]}/kv/greeting`, { method: "PUT", body: "hello" });
+  await assert.rejects(startMember({ dataDir }), {
+    message: `cannot lock directory ${dataDir}/member: it is in use by process ${process.pid}`,
   });
 
-  it("keeps its directory locked against other processes, even after the program has copied it", async () => {
-    const directory = join(root, "copied");
-    await using member = await startMember({ dataDir: join(directory, "data") });
-    cpSync(member.dataDir, join(root, "copy"), { recursive: true });
-    const other = await ServerProcess.quorate({ directory, waitUntilReady: false });
-    try {
-      await assert.rejects(other.untilReady(), new RegExp(`in use by process ${process.pid}`));
-    } finally {
-      await other.dispose();
-    }
+  const [url] = first.clientUrls;
+  const { port } = new URL(url!);
+  const refused = startMember({ dataDir: join(root, "b"), listenClientUrls: first.clientUrls });
+  const message = `port ${port} (listenClientUrls: ${url}) is taken by another server in this process: listen elsewhere`;
+  await assert.rejects(refused, (error: Error) => {
+    assert.equal(process.platform === "linux" ? error.message : message, message);
+    assert.equal((error.cause as NodeJS.ErrnoException).code, "EADDRINUSE");
+    return true;
   });
+  assert.equal(existsSync(join(root, "b")), false, "a refused start leaves nothing");
 
-  it("writes back its deleted directory, and goes on", async () => {
-    const lines: LogEntry[] = [];
-    await using member = await startMember({ dataDir: join(root, "deleted"), log: (entry) => lines.push(entry) });
-    await withClient(member, (client) => client.put("a").value("b"));
-    rmSync(join(root, "deleted"), { recursive: true });
-    const starts = (): number => lines.filter(({ message }) => message === "ready to serve client requests").length;
-    await until("the member serves again", () => starts() === 2);
-    assert.equal(await withClient(member, (client) => client.get("a").string()), "b");
-  });
-
-  it("reports a fatal error and stops serving", async () => {
-    const lines: LogEntry[] = [];
-    await using member = await startMember({ dataDir: join(root, "lost"), log: (entry) => lines.push(entry) });
-    assert.ok(lines.some(({ level, message }) => level === "info" && message === "ready to serve client requests"));
-    renameSync(join(root, "lost"), join(root, "moved"));
-    const ended = assert.rejects(member.closed, /^Error: the member default cannot go on: /);
-    await withClient(member, (client) => client.put("a").value("b")).catch(() => {});
-    await ended;
-    await assert.rejects(fetch(`${member.clientUrls[0]}/health`));
-    assert.equal(lines.at(-1)!.level, "error");
-    await member.close();
-  });
-
-  it("forms a cluster with others in the same process, and says that it was removed", async () => {
-    const names = ["m1", "m2", "m3"];
-    const peers = await Promise.all(names.map(async () => `http://127.0.0.1:${await freePort()}`));
-    const initialCluster = names.map((name, i) => `${name}=${peers[i]}`).join(",");
-    const members = await Promise.all(
-      names.map((name, i) =>
-        startMember({ name, initialCluster, listenPeerUrls: [peers[i]!], strictReconfigCheck: false }),
-      ),
-    );
-    const [one, two, three] = members as [Member, Member, Member];
-    await using open = new AsyncDisposableStack();
-    for (const member of members) open.use(member);
-    await withClient(one, (client) => client.put("a").value("b"));
-    assert.equal(await withClient(two, (client) => client.get("a").string()), "b");
-
-    const calls = new Calls(Number(new URL(one.clientUrls[0]!).port));
-    const cluster = "etcdserverpb.Cluster";
-    const list = await calls.unary(`${cluster}/MemberList`, MemberListRequest, MemberListResponse, {});
-    const { ID } = list.members.find(({ name }) => name === "m3")!;
-    const removed = assert.rejects(three.closed, /^Error: the member m3 was removed from its cluster/);
-    await calls.unary(`${cluster}/MemberRemove`, MemberRemoveRequest, MemberRemoveResponse, { ID });
-    calls.close();
-    await removed;
-    assert.equal(existsSync(three.dataDir), false);
-  });
-
-  it("can be aborted while it waits for other members", async () => {
-    const peer = `http://127.0.0.1:${await freePort()}`;
-    const initialCluster = `a=${peer},b=http://127.0.0.1:${await freePort()}`;
-    const giveUp = new AbortController();
-    const log = ({ message }: LogEntry): void => {
-      if (/became follower/.test(message)) giveUp.abort(new Error("enough"));
-    };
-    const options = { name: "a", initialCluster, listenPeerUrls: [peer], log, signal: giveUp.signal };
-    await assert.rejects(startMember(options), { message: "enough" });
-
-    const atOnce = new AbortController();
-    const refused = assert.rejects(startMember({ ...options, signal: atOnce.signal }), { message: "at once" });
-    atOnce.abort(new Error("at once"));
-    await refused;
-  });
-});
-
-describe("a program that has the package", { timeout: 120_000 }, () => {
-  const checkout = new Checkout();
-  const folder = mkdtempSync(join(tmpdir(), "quorate-embedding-"));
-  after(() => {
-    checkout.dispose();
-    rmSync(folder, { recursive: true, force: true });
-  });
-  mkdirSync(join(folder, "node_modules"));
-  symlinkSync(checkout.directory, join(folder, "node_modules/quorate"));
-  symlinkSync(join(ROOT, "node_modules/etcd3"), join(folder, "node_modules/etcd3"));
-
-  /** Runs a program and returns its output. Throws if it fails or does not exit. */
-  function run(program: string): string {
-    writeFileSync(join(folder, "program.mjs"), program);
-
-    return execFileSync(NODE, ["program.mjs"], { cwd: folder, encoding: "utf8", timeout: 60_000, stdio: "pipe" });
-  }
-
-  it("exits after closing its member, with its original handlers intact", () => {
-    const printed = run(`
-      import { existsSync } from "node:fs";
-      import { startMember } from "quorate";
-      const handlers = () => JSON.stringify(process.eventNames().map((name) => [String(name), process.listenerCount(name)]));
-      const before = handlers();
-      const member = await startMember();
-      await member.close();
-      console.log(handlers() === before, existsSync(member.dataDir));`);
-    assert.equal(printed, "true false\n");
-  });
-
-  it("can exit without closing its member, and leaves no temporary directory", () => {
-    const printed = run(`
-      import { startMember } from "quorate";
-      const { dataDir } = await startMember();
-      console.log(dataDir);
-      process.exit(0);`);
-    assert.equal(existsSync(printed.trim()), false);
-  });
-
-  it("sees its own source line in the error when startup is rejected", () => {
-    const program = `import { startMember } from "quorate";\nawait startMember({ dataDir: "/dev/null" });`;
-    assert.throws(
-      () => run(program),
-      ({ stderr }: { stderr: string }) =>
-        /^Error: \/dev\/null is not a directory\n +at .*program\.mjs:2:7\n/m.test(stderr) && !stderr.includes("cause"),
-    );
-  });
-
-  it("gets advice if no temporary directory can be created", () => {
-    const program = `import { startMember } from "quorate";\nprocess.env.TMPDIR = "/dev/null";\nawait startMember();`;
-    assert.throws(() => run(program), /Error: without dataDir, a member needs a temporary directory; set TMPDIR/);
-  });
+  await Promise.all([first.close(), first.close()]);
+  await first.closed;
+  await using second = await startMember({ dataDir, listenClientUrls: [url!] });
+  assert.deepEqual(second.clientUrls, [url]);
+  assert.equal(await (await fetch(`${url}/kv/greeting`)).text(), "hello");
 });

@@ -9,9 +9,9 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, it } from "node:test";
 import { Etcd3, EtcdLeaseInvalidError, type IKeyValue, Range, type Watcher } from "etcd3";
-import { ServerProcess, sleep, until } from "./harness/processes.ts";
+import { ServerProcess, SHORT_TTL_SECONDS, until } from "./harness/processes.ts";
 
-describe("npm etcd3", { timeout: 300_000 }, () => {
+describe("npm etcd3", () => {
   let server: ServerProcess;
   let client: Etcd3;
 
@@ -257,7 +257,7 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
     }
   });
 
-  describe("leases", () => {
+  describe("leases", { concurrency: true }, () => {
     it("keys attached to a lease are deleted when it is revoked", async () => {
       const lease = client.lease(30);
       await lease.put("lease/a").value("1");
@@ -269,11 +269,13 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
     });
 
     it("a lease is kept alive in the background until it is released, then expires with its keys", async () => {
-      const lease = client.lease(2);
+      const lease = client.lease(SHORT_TTL_SECONDS);
       await lease.put("lease/kept").value("1");
       const [renewed] = (await once(lease, "keepaliveSucceeded")) as [{ TTL: string }];
-      assert.equal(renewed.TTL, "2");
-      await sleep(2500);
+      assert.equal(renewed.TTL, `${SHORT_TTL_SECONDS}`);
+      // Without further renewals, the first lease would expire before this one.
+      await client.lease(SHORT_TTL_SECONDS, { autoKeepAlive: false }).put("lease/unrenewed").value("1");
+      await until("the other lease expires", async () => !(await client.get("lease/unrenewed").exists()));
       assert.equal(await client.get("lease/kept").string(), "1");
       const watcher = await client.watch().key("lease/kept").create();
       const deleted = once(watcher, "delete");
@@ -295,7 +297,7 @@ describe("npm etcd3", { timeout: 300_000 }, () => {
     });
 
     it("a lost lease is reported", async () => {
-      const lease = client.lease(2);
+      const lease = client.lease(SHORT_TTL_SECONDS);
       const id = await lease.grant();
       const lost = once(lease, "lost");
       await client.leaseClient.leaseRevoke({ ID: id });

@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { Cluster, type ClusterMember, STABLE_LEADER } from "./harness/cluster.ts";
-import { runQuorate, until } from "./harness/processes.ts";
+import { runQuorate, SHORT_TTL_SECONDS, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
 
@@ -48,9 +48,10 @@ describe("etcdctl at an observer", { skip: without("etcdctl 3.6") }, () => {
   }
 
   it("lease keep-alive keeps a key beyond its TTL, but only while the command runs", async () => {
-    const lease = (await atObserver.ok(["lease", "grant", "2"])).split(" ")[1]!;
+    const lease = (await atObserver.ok(["lease", "grant", `${SHORT_TTL_SECONDS}`])).split(" ")[1]!;
     const keeper = atObserver.start(["lease", "keep-alive", lease]);
     await atObserver.ok(["put", "leased", "x", `--lease=${lease}`]);
+    // It renews three times in each TTL, so the fourth renewal comes a TTL after the first.
     await keeper.lines(4);
     assert.match(await atObserver.ok(["lease", "timetolive", "--keys", lease]), /attached keys\(\[leased\]\)/);
     await keeper.stop();

@@ -6,7 +6,7 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { ServerProcess, sleep } from "./harness/processes.ts";
+import { ServerProcess, SHORT_TTL_SECONDS, sleep } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
 
@@ -431,17 +431,15 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
     });
 
     it("an unrenewed lease expires and deletes its keys, while a renewed one does not", async () => {
-      // A busy machine may need seconds from one command to the next.
-      const kept = idOf(await ctl.ok(["lease", "grant", "4"]));
-      const grantedMs = Date.now();
+      const grant = ["lease", "grant", `${SHORT_TTL_SECONDS}`];
+      const kept = idOf(await ctl.ok(grant));
       const keeper = ctl.start(["lease", "keep-alive", kept]);
-      assert.equal(await keeper.line(), `lease ${kept} keepalived with TTL(4)`);
+      assert.equal(await keeper.line(), `lease ${kept} keepalived with TTL(${SHORT_TTL_SECONDS})`);
       await ctl.ok(["put", "lease/kept", "1", `--lease=${kept}`]);
       const watch = ctl.start(["watch", "lease/short", `--rev=${(await revision()) + 1}`]);
-      const short = idOf(await ctl.ok(["lease", "grant", "3"]));
-      await ctl.ok(["put", "lease/short", "1", `--lease=${short}`]);
+      // Without further renewals, the first lease would expire before this one.
+      await ctl.ok(["put", "lease/short", "1", `--lease=${idOf(await ctl.ok(grant))}`]);
       assert.deepEqual(await watch.lines(5), ["PUT", "lease/short", "1", "DELETE", "lease/short"]);
-      await sleep(grantedMs + 5000 - Date.now());
       assert.equal(await ctl.ok(["get", "lease/", "--prefix"]), "lease/kept\n1\n");
       await ctl.ok(["lease", "revoke", kept]);
       let line = await keeper.line();
@@ -567,7 +565,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       await ctl.ok(["put", "defrag/a", "1"]);
       const [finished, took] = (await ctl.ok(["defrag"])).split(". took ");
       assert.equal(finished?.trim(), `Finished defragmenting etcd member[${server.endpoint}]`);
-      if (took !== undefined) assert.match(took, /^[\d.]+m?s\n$/, "as of 3.6, etcdctl adds how long it took");
+      if (took !== undefined) assert.match(took, /^[\d.]+[mµ]?s\n$/, "as of 3.6, etcdctl adds how long it took");
       assert.equal(await ctl.ok(["get", "defrag/a"]), "defrag/a\n1\n");
       assert.equal(await ctl.ok(["alarm", "list"]), "");
     });

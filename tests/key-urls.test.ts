@@ -42,25 +42,32 @@ function curl(args: readonly string[], input: string | Buffer = ""): Promise<Ans
   });
 }
 
-describe("keys as URLs", { skip: without("curl", "openssl") }, () => {
-  const made = new CertificateMaker(mkdtempSync(join(tmpdir(), "quorate-keys-")));
-  let server: ServerProcess;
-  let keys: string;
+let server: ServerProcess;
+let keys: string;
+before(async () => {
+  server = await ServerProcess.quorate({ flags: ["--max-request-bytes=3000000"] });
+  keys = `${server.endpoint}/kv`;
+});
+after(() => server.dispose());
 
-  before(async () => {
+it("a key is created, read and deleted with fetch", async () => {
+  const url = `http://${keys}/app/greeting`;
+  assert.equal((await fetch(url, { method: "PUT", body: "hello" })).status, 201);
+  assert.equal(await (await fetch(url)).text(), "hello");
+  assert.equal((await fetch(url, { method: "DELETE" })).status, 204);
+  assert.equal((await fetch(url)).status, 404);
+});
+
+describe("with curl", { skip: without("curl", "openssl") }, () => {
+  const made = new CertificateMaker(mkdtempSync(join(tmpdir(), "quorate-keys-")));
+
+  before(() => {
     made.ca("ca");
     made.certificate("server", { serial: 1, names: "IP:127.0.0.1", usage: "serverAuth" });
     made.certificate("alice", { serial: 2, usage: "clientAuth" });
     made.certificate("nameless", { serial: 3, usage: "clientAuth", commonName: "" });
-    server = await ServerProcess.quorate({
-      flags: ["--max-request-bytes=3000000"],
-    });
-    keys = `${server.endpoint}/kv`;
   });
-  after(async () => {
-    await server.dispose();
-    rmSync(made.directory, { recursive: true, force: true });
-  });
+  after(() => rmSync(made.directory, { recursive: true, force: true }));
 
   it("a request is counted in the metrics as the RPCs that it makes", async () => {
     const countOf = async (method: string): Promise<number> => {

@@ -1,7 +1,7 @@
 /**
  * Repeatedly kills a real member with SIGKILL under load, on a real disk. Every acknowledged write must survive at its
  * reported revision, and watchers must see it once. Kill times and the workload come from a seed that failures print.
- * QUORATE_KILL_SEED replays it, apart from the machine's timing.
+ * QUORATE_KILL_SEED replays it, apart from the machine's timing; set QUORATE_TEST_THOROUGH=1 too if the run had it.
  *
  *   writers ──put──▶ member ──ack──▶ ledger: key → revision
  *                      ╳ kill -9 at a random moment
@@ -29,14 +29,17 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
+import { sweep } from "@quorate/platform/testing";
 import { RpcError } from "@quorate/rpc";
 import { freePorts, type Ports, ServerProcess, sleep, until } from "./harness/processes.ts";
 import { Calls, send } from "./harness/rpc.ts";
 
-const SEED = Number(process.env.QUORATE_KILL_SEED ?? Date.now() % 2 ** 31);
-const ROUNDS = 6;
+const SEED = Number(process.env.QUORATE_KILL_SEED ?? sweep({ quick: 1, thorough: Date.now() % 2 ** 31 }));
+const ROUNDS = sweep({ quick: 2, thorough: 6 });
+const UNSYNCED_ROUNDS = sweep({ quick: 2, thorough: 3 });
+const COMPACTION_ROUNDS = sweep({ quick: 1, thorough: 2 });
 const WRITERS = 16;
-const FIRST_BOOTS = 5;
+const FIRST_BOOTS = sweep({ quick: 1, thorough: 5 });
 
 describe(`kill -9, seed ${SEED}`, () => {
   // Avoid the temporary directory, which may be a tmpfs and so would not test a real disk.
@@ -100,7 +103,7 @@ describe(`kill -9, seed ${SEED}`, () => {
   it("a member without fsync loses nothing when only its process is killed", async () => {
     const place = await newPlace(root, "unsynced");
     const ledger = new Ledger();
-    for (let round = 0; round < 3; round++) {
+    for (let round = 0; round < UNSYNCED_ROUNDS; round++) {
       const server = await start(place, ["--unsafe-no-fsync"]);
       await verify(place, ledger, `unsynced round ${round}`);
       const calls = new Calls(place.ports.client);
@@ -121,7 +124,7 @@ describe(`kill -9, seed ${SEED}`, () => {
   it("a kill during a compaction loses no later revision, and the compaction eventually completes", async () => {
     const place = await newPlace(root, "compaction");
     let server = await start(place);
-    for (let round = 0; round < 2; round++) {
+    for (let round = 0; round < COMPACTION_ROUNDS; round++) {
       const ledger = new Ledger();
       const calls = new Calls(place.ports.client);
       for (let batch = 0; batch < 20; batch++) {
@@ -173,7 +176,9 @@ describe(`kill -9, seed ${SEED}`, () => {
         TTL: 2,
       });
       assert.equal(TTL, 2);
-      for (let key = 0; key < KEYS; key++) await calls.put(`l/${id}/${key}`, "x", { lease: id });
+      // A pause of the machine can expire the lease first. It must then be gone with all its keys, like any other.
+      const puts = Array.from({ length: KEYS }, (_, key) => calls.put(`l/${id}/${key}`, "x", { lease: id }));
+      await Promise.all(puts).catch((error: Error) => assert.match(error.message, /requested lease not found/));
     }
     await calls.put("l/kept", "x");
     await sleep(1800 + random() * 1000);
@@ -201,7 +206,7 @@ describe(`kill -9, seed ${SEED}`, () => {
     await end(server, "SIGKILL");
   });
 
-  it(`a first start killed at any moment is followed by one that works, ${FIRST_BOOTS} times`, async () => {
+  it("a first start killed at any moment is followed by one that works", async () => {
     for (let i = 0; i < FIRST_BOOTS; i++) {
       const place = await newPlace(root, `boot${i}`);
       const delayMs = Math.floor((i + random()) * (400 / FIRST_BOOTS));

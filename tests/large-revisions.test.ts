@@ -76,13 +76,7 @@ test("status reports a 15-digit revision, and its suggested command copies the k
   );
 });
 
-async function quorate(...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await runQuorate(args, { cwd: root });
-  assert.equal(code, 0, stdout + stderr);
-  return stdout;
-}
-
-test("a restore begins at the revision that its plan names", async (t) => {
+test("a restore begins at the revision that its plan names, with the snapshot's keys", async (t) => {
   const [directory, ports] = [join(root, "planned"), await freePorts()];
   const peerUrl = `--peer-url=http://127.0.0.1:${ports.peer}`;
   const plan = await quorate("cluster", "restore", backup, `--data-dir=${directory}/data`, peerUrl, "--yes");
@@ -91,5 +85,12 @@ test("a restore begins at the revision that its plan names", async (t) => {
   t.after(() => member.dispose());
   const body = JSON.stringify({ key: btoa("route") });
   const answer = await fetch(`http://${member.endpoint}/v3/kv/range`, { method: "POST", body });
-  assert.equal(JSON.parse(await answer.text()).header.revision, planned);
+  const { header, kvs } = JSON.parse(await answer.text());
+  assert.deepEqual([header.revision, atob(kvs[0].value)], [planned, "0"]);
 });
+
+async function quorate(...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await runQuorate(args, { cwd: root });
+  assert.equal(code, 0, stdout + stderr);
+  return stdout;
+}

@@ -12,7 +12,6 @@ import {
   CampaignRequest,
   CampaignResponse,
   type Init,
-  type KeyValue,
   type LeaderKey,
   LeaderRequest,
   LeaderResponse,
@@ -36,7 +35,7 @@ import {
   UnlockResponse,
 } from "@quorate/api/messages";
 import type { CallOptions, RpcError } from "@quorate/rpc";
-import { ServerProcess, sleep, until, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
+import { ServerProcess, SHORT_TTL_SECONDS, sleep, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls, machineClock, send } from "./harness/rpc.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
@@ -83,11 +82,10 @@ class Scene {
   async keys(prefix: string, count: number): Promise<void> {
     const end = `${prefix.slice(0, -1)}${String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1)}`;
     const request = { key: Buffer.from(prefix), rangeEnd: Buffer.from(end) };
-    const deadline = Date.now() + WAIT_TIMEOUT_MS;
-    let kvs: readonly KeyValue[];
-    do {
-      ({ kvs } = await this.#calls.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request));
-    } while (kvs.length !== count && Date.now() < deadline);
+    const { kvs } = await until(`${prefix} has ${count} keys`, async () => {
+      const range = await this.#calls.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request);
+      return range.kvs.length === count && range;
+    });
     this.transcript.push(`keys: ${kvs.map((kv) => `${kv.key}=${kv.value}`).join(" ")}`);
   }
 
@@ -152,8 +150,7 @@ class Scene {
     call.halfClose();
     return {
       news: async (count) => {
-        const deadline = Date.now() + WAIT_TIMEOUT_MS;
-        while (seen.length < taken + count && Date.now() < deadline) await sleep(5);
+        await until("the observer is told", () => seen.length >= taken + count);
         await sleep(30);
         for (const each of seen.slice(taken)) this.transcript.push(`observed: ${each}`);
         taken = seen.length;
@@ -187,9 +184,9 @@ class Scene {
   }
 }
 
-/** Returns a deadline that leaves a busy member the time to create the waiter's key. */
+/** Returns a deadline that leaves the member time to create the waiter's key, even after a 2 s pause of the machine. */
 function soon(): CallOptions {
-  return { deadlineMs: machineClock.monotonicMs() + 1500 };
+  return { deadlineMs: machineClock.monotonicMs() + 5000 };
 }
 
 function told({ kv, header }: LeaderResponse): string {
@@ -241,20 +238,19 @@ const SCRIPTS: readonly Script[] = [
     run: async (scene) => {
       await scene.grant(1n, 2n);
       await scene.hears(scene.lock("l", 1n));
-      await scene.hears(scene.lock("l", 2n, soon()));
-      await scene.untilRevision(4);
-      await scene.keys("l/", 1);
       await scene.hears(scene.campaign("e", 1n, "a"));
-      await scene.hears(scene.campaign("e", 2n, "b", soon()));
+      const waiters = [scene.lock("l", 2n, soon()), scene.campaign("e", 2n, "b", soon())];
+      for (const waiter of waiters) await scene.hears(waiter);
       await scene.untilRevision(7);
+      await scene.keys("l/", 1);
       await scene.keys("e/", 1);
     },
     expected: [
       "lock: l/1 @2",
+      "campaign: e e/1 3 1 @3",
       "lock: gave up",
-      "keys: l/1=",
-      "campaign: e e/1 5 1 @5",
       "campaign: gave up",
+      "keys: l/1=",
       "keys: e/1=a",
     ],
   },
@@ -340,7 +336,7 @@ const SCRIPTS: readonly Script[] = [
 ];
 
 function describeScripts(whose: string, start: () => Promise<ServerProcess>, skip: string | false): void {
-  describe(`locks and elections of ${whose}`, { skip, concurrency: false }, () => {
+  describe(`locks and elections of ${whose}`, { skip, concurrency: true }, () => {
     for (const { name, run, expected, since } of SCRIPTS) {
       it(name, { skip: whose === "etcd" && since !== undefined && without(`etcd ${since}`) }, async () => {
         const server = await start();
@@ -360,7 +356,7 @@ function describeScripts(whose: string, start: () => Promise<ServerProcess>, ski
 describeScripts("Quorate", () => ServerProcess.quorate(), false);
 describeScripts("etcd", () => ServerProcess.etcd(), without("etcd"));
 
-describe("etcdctl's own locks and elections", { skip: without("etcdctl") }, () => {
+describe("etcdctl's own locks and elections", { skip: without("etcdctl"), concurrency: true }, () => {
   let server: ServerProcess;
   let ctl: Etcdctl;
 
@@ -373,13 +369,11 @@ describe("etcdctl's own locks and elections", { skip: without("etcdctl") }, () =
     await server.dispose();
   });
 
-  async function keysUnder(prefix: string, count: number): Promise<string[]> {
-    const deadline = Date.now() + WAIT_TIMEOUT_MS;
-    for (;;) {
+  function keysUnder(prefix: string, count: number): Promise<string[]> {
+    return until(`${prefix} has ${count} keys`, async () => {
       const keys = (await ctl.ok(["get", prefix, "--prefix", "--keys-only"])).split("\n").filter((line) => line !== "");
-      if (keys.length === count || Date.now() > deadline) return keys;
-      await sleep(20);
-    }
+      return keys.length === count && keys;
+    });
   }
 
   it("a lock is held until its holder is interrupted, then passes to the waiter", async () => {
@@ -407,7 +401,7 @@ describe("etcdctl's own locks and elections", { skip: without("etcdctl") }, () =
   });
 
   it("a lock whose holder is killed is free when its session has expired", async () => {
-    const first = ctl.start(["lock", "ttl", "--ttl=2"]);
+    const first = ctl.start(["lock", "ttl", `--ttl=${SHORT_TTL_SECONDS}`]);
     await first.line();
     await first.stop();
     const second = ctl.start(["lock", "ttl"]);

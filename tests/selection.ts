@@ -20,7 +20,7 @@ export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
   "snapshots and restores": ["large-revisions"],
   "a cluster of three, with TLS": ["join"],
   "two members and a witness": ["witness-command"],
-  observers: ["etcdctl-at-observer"],
+  observers: ["observer"],
   "the client": ["client/data"],
   locks: ["locks"],
   "the quota and compaction": ["space-quota"],

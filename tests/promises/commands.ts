@@ -4,6 +4,8 @@
  */
 import { Readable } from "node:stream";
 import { runAdminCommand } from "../../packages/cli/src/admin-commands.ts";
+import { COMMANDS } from "../../packages/cli/src/cluster/command.ts";
+import { helpPageOf } from "../../packages/cli/src/cluster/option-parser.ts";
 import { ctl } from "../../packages/cli/src/ctl/ctl.ts";
 import type { CommandIo } from "../../packages/cli/src/ctl/session.ts";
 import { terminal } from "../../packages/cli/src/ctl/terminal.ts";
@@ -33,15 +35,16 @@ const PROGRAMS: Readonly<Record<string, Program>> = {
   ),
 };
 
-/** The other commands, as words: those of `quorate help` and of `quorate cluster help`. flags.ts has the flags of `serve`. */
-async function otherCommands(): Promise<string[]> {
-  const { stdout } = await runQuorate(["cluster", "help"]);
-  const ofCluster = [...stdout.matchAll(/^ {2}quorate (cluster [a-z-]+)/gm)].map(([, words]) => words!);
+/** The pages of help of the other commands, by their words. flags.ts has the flags of `serve`. */
+async function otherPages(): Promise<(readonly [words: string, page: string])[]> {
+  const ofCluster = Object.entries(COMMANDS).map(
+    async ([name, { load }]) => [`cluster ${name}`, helpPageOf(await load())] as const,
+  );
   const isListedElsewhere = (first: string): boolean => first in PROGRAMS || first === "cluster" || first === "serve";
-  return [
-    ...ofCluster,
-    ...SUBCOMMANDS.map(([words]) => words).filter((words) => !isListedElsewhere(words.split(" ")[0]!)),
-  ];
+  const others = SUBCOMMANDS.filter(([words]) => !isListedElsewhere(words.split(" ")[0]!)).map(
+    async ([words]) => [words, (await runQuorate([...words.split(" "), "--help"])).stdout] as const,
+  );
+  return Promise.all([...ofCluster, ...others]);
 }
 
 /** Invocations of `quorate utl` that exit immediately and have no side effects. */
@@ -54,10 +57,7 @@ const UTL_RUNS: readonly (readonly string[])[] = [
 
 export async function commands(): Promise<string[]> {
   const runs = RUNS.map(async (args) => `exit code ${(await runQuorate(args)).code}: quorate ${args.join(" ")}`);
-  const pages = (await otherCommands()).map(async (words) => [
-    `quorate ${words}`,
-    ...flagsOn((await runQuorate([...words.split(" "), "--help"])).stdout, `quorate ${words}`),
-  ]);
+  const pages = (await otherPages()).map(([words, page]) => [`quorate ${words}`, ...flagsOn(page, `quorate ${words}`)]);
   const utlRuns = UTL_RUNS.map(
     async (args) => `exit code ${(await outputOf(PROGRAMS.utl!, args)).code}: quorate utl ${args.join(" ")}`,
   );

@@ -50,12 +50,16 @@ export interface ListedSubcommand {
 
 /** Runs the command, or prints its help page. Resolves and rejects like {@link Subcommand.run}. */
 export async function runSubcommand(command: Subcommand, args: readonly string[]): Promise<number> {
-  const { usage, options, epilog, operands } = command;
+  const { options, operands } = command;
   const end = operands === "after-dashes" && args.includes("--") ? args.indexOf("--") : args.length;
   const { values, positionals } = parsed(args.slice(0, end), options, operands === undefined);
   if (values.help !== true) return command.run(values, [...positionals, ...args.slice(end + 1)]);
-  process.stdout.write(`Usage:\n\n  ${usage}\n\nFlags:\n${optionsText(options)}\n${epilog}\n`);
+  process.stdout.write(helpPageOf(command));
   return 0;
+}
+
+export function helpPageOf({ usage, options, epilog }: Subcommand): string {
+  return `Usage:\n\n  ${usage}\n\nFlags:\n${optionsText(options)}\n${epilog}\n`;
 }
 
 const COLUMNS = 120;
