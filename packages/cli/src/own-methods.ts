@@ -4,16 +4,16 @@ import { StoreError } from "@quorate/client";
 import type { Method } from "@quorate/client/cluster";
 
 /**
- * Describes a method. `name` is like "Space/SpaceUsage". With `isLocal`, a member serves it without a leader. The
- * client's `Cluster` retries such a method like a read, so send one that changes state only through an `Endpoint`.
+ * Describes a method. `name` is like "Space/SpaceUsage". With `isLocal`, a member serves it without a leader. A
+ * method that changes state needs `isWrite`, because any other may be sent twice.
  */
 export function ownMethod<Request extends object, Response extends object>(
   name: string,
   request: MessageType<Request>,
   response: MessageType<Response>,
-  { isLocal = false }: { readonly isLocal?: boolean } = {},
+  { isLocal = false, isWrite = false }: { readonly isLocal?: boolean; readonly isWrite?: boolean } = {},
 ): Method<Request, Response> {
-  return { path: `/quorate.${name}`, request, response, isWrite: false, isPrompt: false, isLocal };
+  return { path: `/quorate.${name}`, request, response, isWrite, isPrompt: false, isLocal };
 }
 
 export const REPORT: Method<ReportRequest, ReportResponse> = ownMethod(

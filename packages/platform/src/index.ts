@@ -35,7 +35,7 @@ export type {
   VolumeSpace,
 } from "./io-interfaces.ts";
 export { HIDDEN, settled, silentLog, sleep, UNLIMITED_VOLUME, withoutUrlPasswords } from "./io-interfaces.ts";
-export { ioTimeout } from "./io-timeout.ts";
+export { afterRunning, ioTimeout } from "./io-timeout.ts";
 export { plainAddress } from "./ip-address.ts";
 export { ShardedMap } from "./sharded-map.ts";
 export { readSmallFile, writeFileDurably } from "./small-files.ts";

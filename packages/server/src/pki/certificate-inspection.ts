@@ -6,6 +6,8 @@ import { createPrivateKey, type X509Certificate } from "node:crypto";
 import { connect } from "node:net";
 import { CaPool, certificatesIn, pemText, verifyPeer } from "@quorate/certificates";
 import { inspectCertificates } from "@quorate/certificates/machine";
+import { ioTimeout } from "@quorate/platform";
+import { MachineTimers } from "../system/clock.ts";
 import type { ServerAddress } from "../tls/client-tls.ts";
 import { causeOf } from "../tls/pem-files.ts";
 import { peerClientOf } from "./own-key-requests.ts";
@@ -19,14 +21,16 @@ export { pemText };
  */
 export async function certificatesAt(to: ServerAddress, timeoutMs: number): Promise<readonly X509Certificate[]> {
   const socket = connect(to);
-  const timer = setTimeout(() => socket.destroy(new Error(`no answer within ${timeoutMs / 1000} s`)), timeoutMs);
+  const timer = ioTimeout(new MachineTimers(), timeoutMs, () =>
+    socket.destroy(new Error(`no answer within ${timeoutMs / 1000} s`)),
+  );
   try {
     return await inspectCertificates(socket, "host" in to ? to.host : "localhost");
   } catch (error) {
     // Fall back to the code, because the connection error for a host with several addresses has no message.
     throw new Error(causeOf(error) || (error as NodeJS.ErrnoException).code, { cause: error });
   } finally {
-    clearTimeout(timer);
+    timer.cancel();
   }
 }
 

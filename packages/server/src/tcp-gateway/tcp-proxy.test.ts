@@ -87,14 +87,11 @@ test("without any member clients are disconnected, and are served as soon as one
 test("a connection attempt that takes too long is given up for the next member", async (t) => {
   const members = [await member(t, (socket) => socket.end("a")), await member(t, (socket) => socket.end("b"))];
   const { timers, logged, ask } = await proxyTo(t, members);
-  const after = t.mock.method(timers, "after");
-  after.mock.mockImplementationOnce((delayMs, fire) => {
-    assert.equal(delayMs, DIAL_TIMEOUT_MS);
-    queueMicrotask(() => {
-      fire();
-      timers.turn();
-    });
-    return { cancel() {} };
+  const after = timers.after.bind(timers);
+  // The time passes as soon as the dial has begun, before its connection can be established.
+  t.mock.method(timers, "after").mock.mockImplementationOnce((delayMs, fire) => {
+    queueMicrotask(() => timers.pass(DIAL_TIMEOUT_MS));
+    return after(delayMs, fire);
   });
   assert.equal(await ask(1), "b");
   assert.deepEqual(logged, ["deactivated endpoint"]);

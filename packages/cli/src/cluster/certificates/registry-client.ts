@@ -39,7 +39,9 @@ const LIST_TIMEOUT_MS = 10_000;
 const REVOKE_TIMEOUT_MS = 30_000;
 export const PROBE_TIMEOUT_MS: number = 2 * STATUS_TIMEOUTS.timeoutMs;
 const LIST = ownMethod("Certificates/CertificateList", CertificateListRequest, CertificateListResponse);
-const REVOKE = ownMethod("Certificates/CertificateRevoke", CertificateRevokeRequest, CertificateRevokeResponse);
+const REVOKE = ownMethod("Certificates/CertificateRevoke", CertificateRevokeRequest, CertificateRevokeResponse, {
+  isWrite: true,
+});
 const ROOT_ONLY =
   "only the role root may do that: give --user or root's --client-file, or --data-dir on the machine of a voter";
 const UNSUPPORTED =

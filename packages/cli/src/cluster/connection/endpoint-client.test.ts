@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
+import { Duplex } from "node:stream";
 import { test } from "node:test";
+import type { TLSSocket } from "node:tls";
 import { methods } from "@quorate/client/cluster";
-import { ManualTime } from "@quorate/platform/testing";
+import { ManualTime, turns } from "@quorate/platform/testing";
 import { RpcClient } from "@quorate/rpc";
 import { CHOICE_MS } from "./address-choice.ts";
 import { addressText, BadAddress, Endpoint, parseAddress } from "./endpoint-client.ts";
@@ -42,4 +44,34 @@ test("choosing among the addresses of a name does not use up a call's timeout", 
     return unary.mock.calls.at(-1)!.arguments[2]!.deadlineMs;
   };
   assert.deepEqual([await deadlineOf("a.test:1"), await deadlineOf("127.0.0.1:1")], [CHOICE_MS + 2000, 2000]);
+});
+
+test("a read that times out while the command is paused is sent again, but no write, and no read that had its time", async (t) => {
+  const unary = t.mock.method(RpcClient.prototype, "unary");
+  const connect = (): TLSSocket => new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() }) as TLSSocket;
+  const sentCount = async (call: (endpoint: Endpoint) => Promise<unknown>, pauseMs: number): Promise<number> => {
+    unary.mock.resetCalls();
+    const time = new ManualTime();
+    const endpoint = new Endpoint(
+      parseAddress("127.0.0.1:1", true),
+      { tls: { connect }, user: undefined },
+      2000,
+      null,
+      time,
+    );
+    const failed = assert.rejects(call(endpoint), { message: "no answer within 2 s" });
+    await turns();
+    time.nowMs += pauseMs;
+    time.pass(0);
+    for (let i = 0; i < 2; i++) {
+      await turns();
+      time.pass(2100);
+    }
+    await failed;
+    endpoint.close();
+    return unary.mock.callCount();
+  };
+  assert.equal(await sentCount((endpoint) => endpoint.call(methods.status, {}), 2100), 2);
+  assert.equal(await sentCount((endpoint) => endpoint.call(methods.status, {}), 0), 1);
+  assert.equal(await sentCount((endpoint) => endpoint.call(methods.memberAdd, {}), 2100), 1);
 });

@@ -9,7 +9,7 @@ import { CERTIFICATE_REFUSED } from "@quorate/api";
 import type { Init } from "@quorate/api/messages";
 import { type Method, methods } from "@quorate/client/cluster";
 import { CLIENT_PORT_CLOSED } from "@quorate/health";
-import type { Clock, Timers } from "@quorate/platform";
+import { afterRunning, type Clock, type Timers } from "@quorate/platform";
 import type { Metadata, RpcClient } from "@quorate/rpc";
 import type { ClientTls } from "@quorate/server/client-tls";
 import { CHOICE_MS, clientOfBestAddress } from "./address-choice.ts";
@@ -136,7 +136,7 @@ export class Endpoint {
   /** The expiry time of the certificate that the member last presented; null before a handshake, and without TLS. */
   certificateUntilMs: number | null = null;
   readonly #client: RpcClient;
-  readonly #clock: Clock;
+  readonly #time: Clock & Timers;
   readonly #user: Credentials["user"];
   readonly #timeoutMs: number;
   readonly #choiceMs: number;
@@ -156,7 +156,7 @@ export class Endpoint {
     session: Promise<Metadata> | null = null,
     time: Clock & Timers = MACHINE_TIME,
   ) {
-    this.#clock = time;
+    this.#time = time;
     this.#session = session;
     this.text = addressText(address);
     this.#user = credentials.user;
@@ -231,13 +231,37 @@ export class Endpoint {
     return [["token", token]];
   }
 
-  #call<Request extends object, Response extends object>(
+  /**
+   * Makes a call. A read is sent once more if it has timed out while this process was paused, as on a frozen virtual
+   * machine, because that timeout says nothing about the member.
+   */
+  async #call<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     request: Init<Request>,
     metadata: Metadata,
     timeoutMs: number = this.#timeoutMs,
   ): Promise<Response> {
-    const deadlineMs = this.#clock.monotonicMs() + this.#choiceMs + timeoutMs;
+    let hasWaited = false;
+    const halfTime = afterRunning(this.#time, timeoutMs / 2, () => {
+      hasWaited = true;
+    });
+    try {
+      return await this.#send(method, request, metadata, timeoutMs);
+    } catch (error) {
+      if (hasWaited || method.isWrite || !isTimeout(error as Error)) throw error;
+      return await this.#send(method, request, metadata, timeoutMs);
+    } finally {
+      halfTime.cancel();
+    }
+  }
+
+  #send<Request extends object, Response extends object>(
+    method: Method<Request, Response>,
+    request: Init<Request>,
+    metadata: Metadata,
+    timeoutMs: number,
+  ): Promise<Response> {
+    const deadlineMs = this.#time.monotonicMs() + this.#choiceMs + timeoutMs;
     return new Promise((resolve, reject) => {
       this.#client.unary(method.path, method.request.encode(request), { deadlineMs, metadata }, (error, response) => {
         if (error !== null) {

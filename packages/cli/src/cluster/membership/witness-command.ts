@@ -33,8 +33,8 @@ export const WITNESS_COMMAND: Subcommand = {
   run,
 };
 
-const SET = ownMethod("Witness/WitnessSet", WitnessSetRequest, WitnessResponse);
-const REMOVE = ownMethod("Witness/WitnessRemove", WitnessRemoveRequest, WitnessResponse);
+const SET = ownMethod("Witness/WitnessSet", WitnessSetRequest, WitnessResponse, { isWrite: true });
+const REMOVE = ownMethod("Witness/WitnessRemove", WitnessRemoveRequest, WitnessResponse, { isWrite: true });
 
 /** The storage test makes about 100 consecutive operations. */
 const CHANGE_TIMEOUT_MS = 300_000;

@@ -271,7 +271,7 @@ async function dismiss({ report, connection }: Target, record: UnmergedWrites, r
     const endpoint = new Endpoint(addressOf(member, connection), connection.credentials, RPC_TIMEOUT_MS);
     await endpoint
       .call(
-        ownMethod("Diagnosis/DismissUnmerged", DismissUnmergedRequest, DismissUnmergedResponse),
+        ownMethod("Diagnosis/DismissUnmerged", DismissUnmergedRequest, DismissUnmergedResponse, { isWrite: true }),
         dismissalOf(record, revision),
       )
       .catch((error: unknown) => {
