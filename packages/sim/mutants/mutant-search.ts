@@ -12,7 +12,7 @@ import type { Exit, WorkspaceCopy } from "./workspace-copy.ts";
  * hanging.
  */
 const GRACE_SECONDS = 15;
-const CONTROL_SECONDS_MAX = 60;
+const RUN_SECONDS_MAX = 60;
 const OUT_OF_MEMORY = /out of memory|allocation failed|bad_alloc/i;
 const INVALID_PATCH = /\bReferenceError\b|\bis not defined\b|\bis not a function\b/;
 
@@ -43,20 +43,27 @@ export interface Search {
   readonly from: number;
 }
 
+type Copy = Pick<WorkspaceCopy, "patched" | "simulate">;
+
 /** Searches the patched copy, then replays any failing run on the unpatched code as a control. */
-export async function searchForMutant(
-  copy: Pick<WorkspaceCopy, "patched" | "simulate">,
-  mutant: Mutant,
-  search: Search,
-): Promise<SearchResult> {
+export async function searchForMutant(copy: Copy, mutant: Mutant, search: Search): Promise<SearchResult> {
   const args = ["--search", String(search.seconds), "--from", String(search.from), "--json"];
   if (mutant.needsObservers) args.push("--observers");
   if (mutant.needsLifecycle) args.push("--theme", "lifecycle");
   if (mutant.needsPki) args.push("--theme", "pki");
   if (mutant.needsWitness) args.push("--theme", "witness");
+  return judge(copy, mutant, args, search.seconds + GRACE_SECONDS);
+}
+
+/** Like {@link searchForMutant}, but tries only this run. */
+export function replayMutant(copy: Copy, mutant: Mutant, spec: string): Promise<SearchResult> {
+  return judge(copy, mutant, [spec, "--json"], RUN_SECONDS_MAX);
+}
+
+async function judge(copy: Copy, mutant: Mutant, args: readonly string[], secondsMax: number): Promise<SearchResult> {
   let exit: Exit;
   try {
-    exit = await copy.patched(mutant, () => copy.simulate(args, { secondsMax: search.seconds + GRACE_SECONDS }));
+    exit = await copy.patched(mutant, () => copy.simulate(args, { secondsMax }));
   } catch (error) {
     if (!(error instanceof StaleEditError)) throw error;
     return unreported("broken mutant", error.message);
@@ -69,7 +76,7 @@ export async function searchForMutant(
   if (INVALID_PATCH.test(detail)) return { ...result, verdict: "broken mutant" };
   if (OUT_OF_MEMORY.test(detail)) return { ...result, verdict: "out of memory" };
 
-  const controlExit = await copy.simulate([spec, "--json"], { secondsMax: CONTROL_SECONDS_MAX });
+  const controlExit = await copy.simulate([spec, "--json"], { secondsMax: RUN_SECONDS_MAX });
   const control = reportOf(controlExit);
   if (control?.oracle === null) return { ...result, verdict: "found" };
   const how = control === null ? resultWithoutReport(controlExit).detail : `${control.oracle}: ${control.detail}`;

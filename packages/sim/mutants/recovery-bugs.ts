@@ -88,6 +88,7 @@ const RESCUES: readonly KnownBug[] = [
   {
     id: "MB-20",
     fault: "A rescued cluster does not fence the old cluster's members, which elect a leader among themselves.",
+    needsLifecycle: true,
     losesData: true,
     edits: [
       {
@@ -100,6 +101,7 @@ const RESCUES: readonly KnownBug[] = [
   {
     id: "rescue-drops-tail",
     fault: "A rescue drops the entries that its survivor did not know to be committed.",
+    needsLifecycle: true,
     losesData: true,
     edits: [
       {

@@ -48,14 +48,24 @@ export function totalsOf(bugs: readonly KnownBug[], results: Results): string[] 
  * result from the page. `machine` describes where the fresh results were measured.
  */
 export function pageWith(page: string, bugs: readonly KnownBug[], fresh: Results, machine: string): string {
-  const [begin, end] = [page.indexOf(BEGIN), page.indexOf(END)];
-  if (begin < 0 || end < begin) throw new Error(`the results page lacks the markers ${BEGIN} and ${END}`);
-  const results = new Map(resultsIn(page.slice(begin, end)));
+  const [begin, end] = sectionOf(page);
+  const results = resultsOn(page);
   for (const [id, result] of fresh) results.set(id, { ...result, machine });
   const totals = totalsOf(bugs, results).map((total) => `- ${total}`);
   const rows = bugs.map((bug) => rowOf(bug, results.get(bug.id)));
   const lines = [BEGIN, "", ...totals, "", ...HEAD, ...rows, "", ""];
   return page.slice(0, begin) + lines.join("\n") + page.slice(end);
+}
+
+/** Returns the results that the page records. */
+export function resultsOn(page: string): Map<string, Result> {
+  return new Map(resultsIn(page.slice(...sectionOf(page))));
+}
+
+function sectionOf(page: string): [begin: number, end: number] {
+  const [begin, end] = [page.indexOf(BEGIN), page.indexOf(END)];
+  if (begin < 0 || end < begin) throw new Error(`the results page lacks the markers ${BEGIN} and ${END}`);
+  return [begin, end];
 }
 
 function rowOf(bug: KnownBug, result: Result | undefined): string {

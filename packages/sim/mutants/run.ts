@@ -8,21 +8,22 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { KNOWN_BUGS } from "./known-bugs.ts";
 import { allowedSecondsOf, isMutant, type KnownBug, StaleEditError } from "./mutant.ts";
-import { type SearchResult, searchForMutant } from "./mutant-search.ts";
-import { lineOf, pageWith, totalsOf } from "./results-table.ts";
+import { replayMutant, type SearchResult, searchForMutant } from "./mutant-search.ts";
+import { lineOf, pageWith, resultsOn, totalsOf } from "./results-table.ts";
 import { WorkspaceCopy } from "./workspace-copy.ts";
 
-const HELP = `usage: npm run sim:mutants -- [ID...] [--seconds N] [--from N] [--jobs N] [--write]
+const HELP = `usage: npm run sim:mutants -- [ID...] [--recorded] [--seconds N] [--from N] [--jobs N] [--write]
        npm run sim:mutants -- ID --replay SPEC [--shrink] [-- ARGUMENTS]
        npm run sim:mutants -- --sample SEED [PATH...] [--count N] [--write]
 
 Injects each known bug into a temporary copy of the code, and runs the simulator's search for a violation.
 
   ID              tests only the mutants with this ID prefix, such as RA- or LE-01
+  --recorded      first replays the run that RESULTS.md lists, and searches only if that run misses the mutant
   --seconds N     limits each search to N seconds of CPU time, if the mutant's own limit is higher
   --from N        sets the search's seed (default 1)
   --jobs N        tests N mutants in parallel, each in its own copy (default 1)
-  --write         writes the results of these mutants to packages/sim/mutants/RESULTS.md
+  --write         writes the results of the searches to packages/sim/mutants/RESULTS.md
   --replay SPEC   replays that run with the mutant ID and prints its trace; ARGUMENTS are those of npm run sim
   --shrink        shrinks the run first
 
@@ -69,6 +70,9 @@ async function searchAll(bugs: readonly KnownBug[]): Promise<void> {
   const from = numberOf("--from", values.from);
   const jobCount = Math.min(numberOf("--jobs", values.jobs), bugs.length);
   const results = new Map<string, SearchResult>();
+  // A row records how long the search took, so a successful replay leaves it as it is.
+  const searched = new Map<string, SearchResult>();
+  const recorded = resultsOn(readFileSync(RESULTS, "utf8"));
   // All jobs share one iterator, so each bug is tested by exactly one job.
   const waiting = bugs.values();
   const work = async (copy: WorkspaceCopy): Promise<void> => {
@@ -77,7 +81,13 @@ async function searchAll(bugs: readonly KnownBug[]): Promise<void> {
         console.log(`${bug.id.padEnd(28)} ${"outside".padEnd(13)} ${bug.outside}`);
         continue;
       }
-      const result = await searchForMutant(copy, bug, { seconds: Math.min(secondsMax, allowedSecondsOf(bug)), from });
+      const spec = values.recorded ? recorded.get(bug.id)?.spec : null;
+      let result = spec ? await replayMutant(copy, bug, spec) : null;
+      if (result === null || (result.verdict !== "found" && result.verdict !== "CONTROL FAILS")) {
+        if (result !== null) console.log(`${bug.id.padEnd(28)} is missed by ${spec}; searching`);
+        result = await searchForMutant(copy, bug, { seconds: Math.min(secondsMax, allowedSecondsOf(bug)), from });
+        searched.set(bug.id, result);
+      }
       results.set(bug.id, result);
       console.log(lineOf(bug.id, result));
     }
@@ -92,7 +102,7 @@ async function searchAll(bugs: readonly KnownBug[]): Promise<void> {
   }
   if (!values.write) return;
   const machine = `${cpus()[0]?.model.trim() ?? "an unknown CPU"}, Node ${process.versions.node}`;
-  writeFileSync(RESULTS, pageWith(readFileSync(RESULTS, "utf8"), KNOWN_BUGS, results, machine));
+  writeFileSync(RESULTS, pageWith(readFileSync(RESULTS, "utf8"), KNOWN_BUGS, searched, machine));
 }
 
 async function replay(ids: readonly string[], simulatorArgs: readonly string[]): Promise<void> {
@@ -129,6 +139,7 @@ function parsed(args: string[]) {
         sample: { type: "string" },
         count: { type: "string", default: "100" },
         replay: { type: "string" },
+        recorded: { type: "boolean" },
         shrink: { type: "boolean" },
         write: { type: "boolean" },
         help: { type: "boolean", short: "h" },

@@ -22,7 +22,7 @@ test(`no guarantee is violated, and the cluster recovers, in ${SEEDS} runs`, asy
   const wanted = `elections siegesServed readsAnswered writesAnswered readsAtDeposedLeaders watchResponses watchersCompacted compactions
     leasesRenewed leasesExpired locksHeld fencedOff usersDenied leasedKeysWritten joined replaced leadersMoved upgrades backupsSaved invitationsUsed
     installations snapshotsAsBbolt snapshotsAsFiles callsCut startsCut callsFailed logsTorn rewrites manifestsReplaced stampsCompared
-    mendings oldMembersRefused`;
+    mendings forcedClusters`;
   const happened = await expectPassing(specs, wanted);
   const missing = FAULTS.filter(({ name }) => !happened.has(name)).map(({ name }) => name);
   assert.ok(missing.length * 8 <= FAULTS.length, `these faults never struck: ${missing}`);

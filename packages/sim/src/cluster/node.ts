@@ -117,11 +117,6 @@ export class SimNode {
    */
   discover: NonNullable<ProcessPlatform["discover"]> | null = null;
   /**
-   * Called when this node has prepared a new data directory in order to join the cluster that a disaster recovery
-   * created. Receives the node's member ID in that cluster. If null, this same node continues as the new member.
-   */
-  follow: ((memberId: bigint) => void) | null = null;
-  /**
    * The ID of the data history that this node holds. A new history begins with each restore, each `cluster rescue`
    * (recovery from quorum loss) and each --force-new-cluster start. Null until the member is first opened.
    */

@@ -206,7 +206,6 @@ export class SimHost implements Host, NodeHost {
       case "follow": {
         const platform = node.machine.platformOf({ clock: this.#process, timers: this.#process });
         environment.onFiles((files) => stage(buildFollower(DATA, action, files, platform), DATA, "following", files));
-        node.follow?.(action.memberId);
         return DONE;
       }
       case "adopt":

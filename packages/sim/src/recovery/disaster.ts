@@ -4,21 +4,20 @@
  *
  *   1. A disaster strikes. The old cluster's actors start no more steps, and the simulation does not wait for them.
  *      Its checkers still check whatever the old members do.
- *   2. The operator recovers, by a restore from a backup, by --force-new-cluster, or by `cluster rescue` (Quorate's
- *      recovery from quorum loss).
+ *   2. The operator recovers, by a restore from a backup or by --force-new-cluster. Life-cycle runs test
+ *      `cluster rescue` (lifecycle/operator.ts).
  *   3. The new cluster runs with new actors, until the simulation heals all faults or the next disaster strikes.
  */
 import type { Entry } from "@quorate/raft";
 import type { ActiveCluster, Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import type { SimNode } from "../cluster/node.ts";
+import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import { FIRST_REVISION } from "../oracles/revision-ledger.ts";
 import type { Backups } from "./backups.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
 import { OldObservers } from "./old-observers.ts";
-import { isIntact, type Recovered, type RecoveryMethod } from "./recovery.ts";
-import { rescue } from "./rescue.ts";
+import type { Recovered, RecoveryMethod } from "./recovery.ts";
 import { restore } from "./restore.ts";
 
 /** The time limit for the operator's recovery tools. */
@@ -75,7 +74,7 @@ export class Disaster implements Actor {
   delaysHealing(): boolean {
     const { time, verdict } = this.#cluster.sim;
     if (this.#startedMs !== null && time.nowMs > this.#startedMs + WORKS_WITHIN_MS) {
-      throw verdict.violate("liveness", "a restore or a rescue completes", "the operator still waits");
+      throw verdict.violate("liveness", "a recovery completes", "the operator still waits");
     }
     return this.#startedMs !== null;
   }
@@ -96,37 +95,22 @@ export class Disaster implements Actor {
     sim.time.wantMicrotasks();
     recover({ old, sim: active.sim, rng, revisionHeldBy: (node) => this.#revisionHeldBy(node) })
       .then((recovered) => sim.time.after(0, () => this.#begin(recovered)))
-      .catch((cause) => sim.verdict.violate("no-failure", "a restore or a rescue succeeds", `${cause}`, { cause }));
+      .catch((cause) => sim.verdict.violate("no-failure", "a recovery succeeds", `${cause}`, { cause }));
   }
 
   /** Chooses a recovery method at random. Returns null if the chosen method is not possible at the moment. */
   #chooseRecovery(rng: Prng): RecoveryMethod | null {
     const cluster = this.#cluster;
     const { saved } = this.#backups;
-    const candidates = cluster.runningMembers().filter((node) => isIntact(cluster, node) && canSurvive(node));
+    const candidates = cluster.runningMembers().filter((node) => canSurvive(cluster, node));
     const survivor = rng.pickIfAny(candidates);
     // Favor --force-new-cluster if there is a learner: learners are rare, and a forced start must remove them too.
     const hasLearner = cluster.operator.history.latest.members.some(({ isLearner }) => isLearner);
-    const method = rng.pick([
-      "restore",
-      "restore",
-      "force",
-      "rescue",
-      "rescue",
-      ...(hasLearner ? ["force", "force"] : []),
-    ]);
-    if (method === "restore") return saved.length === 0 ? null : (recovery) => restore(recovery, saved);
-    if (survivor === null) return null;
-    // The server rejects --force-new-cluster if the WAL contains the member's own removal. It advises `cluster rescue`
-    // (recovery from quorum loss) instead.
-    if (method === "force" && !cluster.operator.requests.mayBeRemoved(survivor.id))
-      return (recovery) => forceNewCluster(recovery, survivor);
-    const survivorsMax = Math.floor(survivor.member.state.membership.voters().length / 2);
-    const survivors = [survivor, ...candidates.filter((node) => node !== survivor && !rng.oneIn(4))].slice(
-      0,
-      survivorsMax,
-    );
-    return survivorsMax === 0 ? null : (recovery) => rescue(recovery, survivors);
+    const isRestore = rng.below(hasLearner ? 7 : 5) < 2;
+    if (isRestore) return saved.length === 0 ? null : (recovery) => restore(recovery, saved);
+    // The server rejects --force-new-cluster if the WAL contains the member's own removal.
+    if (survivor === null || cluster.operator.requests.mayBeRemoved(survivor.id)) return null;
+    return (recovery) => forceNewCluster(recovery, survivor);
   }
 
   #begin({ next, actors }: Recovered): void {
@@ -149,7 +133,11 @@ export class Disaster implements Actor {
   }
 }
 
-/** True if an operator would recover from this member: it has data, and does not report corruption. */
-function canSurvive({ id, member: { state } }: SimNode): boolean {
+/** True if an operator would recover from this machine: it is a current member, and no fault has destroyed its data. */
+function canSurvive({ operator, durability }: Cluster, node: SimNode): boolean {
+  const { id } = node;
+  const { state } = node.member;
+  if ((durability.logOf(id)?.lastIndex ?? 0) === 0 || operator.history.member(id) === undefined) return false;
+  if (operator.isWrittenOff(id) || hasCorruptDatabase(node)) return false;
   return state.corruption.text === null && (state.membership.member(id)?.clientUrls.length ?? 0) > 0;
 }

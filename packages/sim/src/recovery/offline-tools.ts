@@ -13,6 +13,7 @@ import { SimProcess } from "../cluster/process.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { copyDirectory, makeDurably, writeFile } from "./file-operations.ts";
+import { openSnapshot } from "./snapshot-file.ts";
 
 const SNAPSHOT_PATH = "/data/snapshot.db";
 const BUILT_DIRECTORY = "/data/built";
@@ -61,6 +62,7 @@ export class OfflineTools {
   ): Promise<CopyContents & { readonly file: Buffer }> {
     const { disk, databases, settings } = this.#machine;
     copyDirectory(from, path, disk, MEMBER_DIRECTORY);
+    let lastIndex = 0;
     const open = async () => {
       const parts = await openMember({
         settings,
@@ -72,10 +74,17 @@ export class OfflineTools {
         identify: () => Promise.reject(new Error("the copy has no entries")),
         findSurvivors: () => Promise.resolve([]),
       });
+      lastIndex = parts.logStorage.lastIndex();
       return { parts, locks: [] };
     };
     const copy = await applyWholeLog(open, { ...options, ...this.#tools }, SNAPSHOT_PATH);
-    return { ...copy, file: Buffer.from(disk.contents(SNAPSHOT_PATH)) };
+    const file = Buffer.from(disk.contents(SNAPSHOT_PATH));
+    const { appliedIndex } = openSnapshot(file).backend;
+    if (appliedIndex < lastIndex) {
+      const rule = "a rescue takes every entry that its survivor has stored";
+      throw this.#sim.verdict.violate("nothing-lost", rule, `the copy has ${appliedIndex} of ${lastIndex}`);
+    }
+    return { ...copy, file };
   }
 
   /**

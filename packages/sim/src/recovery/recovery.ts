@@ -2,10 +2,11 @@
 import { RangeRequest } from "@quorate/api/messages";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
+import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { FIRST_REVISION } from "../oracles/revision-ledger.ts";
+import type { Backup } from "./backups.ts";
 import { differenceOfKeys, keysOf, leasesAndUsersOf } from "./snapshot-file.ts";
 
 export interface Recovery {
@@ -27,22 +28,12 @@ export interface Recovered {
 
 export type RecoveryMethod = (recovery: Recovery) => Promise<Recovered>;
 
-/** The snapshot data from which a new cluster is built. */
-export interface Source {
-  readonly revision: number;
-  readonly compactRevision: number;
-  readonly leasesAndUsers: string;
-}
-
 const TIMEOUT_MS = 1000;
 
-/**
- * Checks the initial state of a cluster that was built from a snapshot, by a restore or by `cluster rescue` (recovery
- * from quorum loss).
- */
+/** Checks the initial state of a cluster that was restored from a snapshot. */
 export class InitialStateOracle implements Actor {
   readonly #next: Cluster;
-  readonly #source: Source;
+  readonly #source: Backup;
   readonly #memberIds: string;
   readonly #firstRevision: number;
   /** The newest revision that a client of the old cluster may have seen. */
@@ -51,11 +42,10 @@ export class InitialStateOracle implements Actor {
   readonly #unchecked: Set<SimNode>;
 
   /**
-   * Creates the checker for the new cluster `next`, which was built from the snapshot `source`. Every machine of `next`
-   * that is still in use must have been built from that snapshot. `next.ledger`, the simulator's record of the expected
-   * keys at each revision, must already reach the snapshot's revision.
+   * Creates the checker for the new cluster `next`, which was built from the snapshot `source`. Continues the
+   * simulator's record of the expected keys at each revision from there.
    */
-  constructor({ old }: Recovery, next: Cluster, source: Source, bumpRevision: number) {
+  constructor({ old }: Recovery, next: Cluster, source: Backup, bumpRevision: number) {
     const { revision } = source;
     const { ledger, sim } = next;
     this.#next = next;
@@ -68,7 +58,7 @@ export class InitialStateOracle implements Actor {
     // no record, so the bump is added to 0.
     this.#firstRevision = (this.#isBumped && revision === FIRST_REVISION ? 0 : revision) + bumpRevision;
     const compactRevision = this.#isBumped ? this.#firstRevision : source.compactRevision;
-    ledger.continueFrom(ledger, { revision, compactRevision, raisedTo: this.#firstRevision });
+    ledger.continueFrom(old.ledger, { revision, compactRevision, raisedTo: this.#firstRevision });
     next.listen(this);
     if (this.#isBumped) sim.every("oldclient", 4 * sim.config.electionMs, (rng) => this.#readOldRevision(rng));
   }
@@ -127,11 +117,4 @@ export function lose(cluster: Cluster, node: SimNode): void {
   if (node.process.isEnded) node.disk.crash();
   else node.crash();
   node.retire();
-}
-
-/** True if the machine belongs to a current member that has run, and no fault has destroyed its data. */
-export function isIntact({ operator, durability }: Cluster, node: SimNode): boolean {
-  const { id } = node;
-  const hasRun = (durability.logOf(id)?.lastIndex ?? 0) > 0;
-  return hasRun && operator.history.member(id) !== undefined && !operator.isWrittenOff(id) && !hasCorruptDatabase(node);
 }

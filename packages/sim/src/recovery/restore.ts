@@ -37,6 +37,5 @@ export async function restore(recovery: Recovery, backups: readonly Backup[]): P
     const tools = new OfflineTools(sim, rng);
     await tools.build({ snapshotPath: tools.putSnapshot(backup.file), bumpRevision }, initialMembers.get(name)!, disk);
   }
-  next.ledger.continueFrom(old.ledger, backup);
   return { next, actors: [new InitialStateOracle(recovery, next, backup, bumpRevision)] };
 }
