@@ -397,6 +397,17 @@ for (const form of ["bbolt", "files"] as const) {
   });
 }
 
+test("a database that is built from a snapshot and then cannot be opened is removed", async () => {
+  const storages = new SimulatedStorages(1, 64 * 1024);
+  const storage = storages.open();
+  await fill(storage, 2, 10);
+  await writeSnapshot(storage, "/snapshot");
+  storages.disk.onCall = (call, path) =>
+    call === "read" && path === "/copy/manifest" ? systemError("EIO", call, path) : null;
+  await assert.rejects(storages.readSnapshot("/snapshot", "/copy").read, /EIO/);
+  assert.equal(storages.disk.exists("/copy"), false);
+});
+
 test("a cached record is read from disk once, and again after it is evicted", async () => {
   const storages = new SimulatedStorages(1, 2 ** 24);
   const storage = storages.open();

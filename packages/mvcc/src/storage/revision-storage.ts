@@ -21,7 +21,7 @@
  * - After a request fails, every later commit fails, but reads and snapshots continue. A commit that runs out of space
  *   is rejected without failing the storage.
  */
-import { assert, type Log, silentLog } from "@quorate/platform";
+import { assert, type Log, nullOnError, silentLog } from "@quorate/platform";
 import {
   DefragmentError,
   type DigestRequest,
@@ -39,7 +39,7 @@ import {
   StorageFullError,
   type Table,
 } from "../backend/storage.ts";
-import { openDirectory } from "./database-directory.ts";
+import { openDirectory, removeDirectory } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
 import { FILE_BYTES } from "./file-writer.ts";
 import { MANIFEST, putNewManifestInPlace, writeNewManifest } from "./manifest.ts";
@@ -183,6 +183,9 @@ export class RevisionStorage implements Storage {
       try {
         storage = new RevisionStorage(options);
       } catch (error) {
+        // Each attempt builds another directory, so those that stay would fill the volume. If the removal fails too,
+        // the member's next start discards the database.
+        nullOnError(() => removeDirectory(platform.disk, directory));
         return done(snapshotError("read", path, serializeError(error)), null);
       }
       done(null, storage);
