@@ -34,6 +34,10 @@ test("an unreadable disk does not count as empty, and a marker file counts even 
   disk.onCall = failing;
   assert.equal(inspect(disk, PATHS).kind, "unreadable");
   disk.onCall = null;
+  disk.open("/data/observer.json", "create").close();
+  disk.onCall = failing;
+  assert.equal(inspect(disk, PATHS).isObserver, true);
+  disk.onCall = null;
   disk.open("/data/member/superseded", "create").close();
   disk.onCall = failing;
   assert.equal(inspect(disk, PATHS).kind, "superseded");

@@ -27,18 +27,20 @@ export type Contents =
   | { readonly kind: "etcd" }
   /** No member has started here. */
   | { readonly kind: "empty" }
-  /** The directory cannot be read, for example for lack of permission. Opening the member reports the cause. */
-  | { readonly kind: "unreadable" };
+  /** The directory cannot be read, so it may be of any other kind. `error` is the system's. */
+  | { readonly kind: "unreadable"; readonly error: Error };
 
 export type Inspection = Contents & { readonly isObserver: boolean };
 
 /** Classifies the data directory. Takes no lock, and does not throw. */
 export function inspect(disk: Disk, paths: MemberPaths): Inspection {
+  let isObserver = false;
   try {
-    return { ...contentsOf(disk, paths), isObserver: disk.exists(observerFilePath(paths.dataDirectory)) };
+    isObserver = disk.exists(observerFilePath(paths.dataDirectory));
+    return { ...contentsOf(disk, paths), isObserver };
   } catch (error) {
     throwIfBroken(error);
-    return { kind: "unreadable", isObserver: false };
+    return { kind: "unreadable", error: error as Error, isObserver };
   }
 }
 

@@ -15,6 +15,10 @@ const ROLLED_BACK: Contents = { kind: "rolledBack", markerPath: "/data/member/fo
 const NEWS = { kind: "superseded", by: "rescue", atMs: 0, peerUrl: "https://m1:2380", clusterId: "c2" } as const;
 
 const errorOf = (kind: string): Error => Object.assign(new Error(kind), { kind });
+const unreadable = (code: string): Contents => ({
+  kind: "unreadable",
+  error: Object.assign(new Error(code), { code }),
+});
 const failed = (error: Error): Outcome => ({ kind: "failed", error });
 const interrupted = (interruption: Interruption, hasServed = true): Outcome => ({
   kind: "interrupted",
@@ -213,11 +217,21 @@ test("a process that is told to stop opens no member, but records its removal", 
   assert.equal(replaced.on(DONE), "exit stopped");
 });
 
+test("a directory that the disk fails to read is not opened, and one without permission is, to report the cause", () => {
+  assert.equal(new Process(unreadable("EIO")).on(DONE), "exit failed");
+  assert.equal(new Process(unreadable("EACCES")).on(DONE), "open");
+  const running = Process.serving();
+  assert.equal(running.on(interrupted({ kind: "staged" }), unreadable("EIO")), "close");
+  assert.equal(running.on(DONE), "exit failed");
+});
+
 property("no sequence of outcomes breaks an invariant, or has a start try a remedy twice", (round) => {
   const contents = fc.constantFrom<Contents>(
-    ...(["absent", "empty", "member", "removed", "databaseWithoutWal", "repairUnfinished", "unreadable"] as const).map(
-      (kind) => ({ kind }),
-    ),
+    ...(["absent", "empty", "member", "removed", "databaseWithoutWal", "repairUnfinished"] as const).map((kind) => ({
+      kind,
+    })),
+    unreadable("EACCES"),
+    unreadable("EIO"),
     { kind: "etcd" },
     { kind: "conversionUnfinished" },
     ROLLED_BACK,

@@ -236,6 +236,10 @@ function wait(state: State, why: string): Step {
 
 /** Chooses the next action from the contents of the data directory. The member is closed. */
 function start(state: State, directory: Inspection): Step {
+  // After a read that failed only once, opening would succeed, also on files that are barred or half replaced.
+  if (directory.kind === "unreadable" && !isPathError(directory.error)) {
+    return exit(state, { kind: "failed", error: directory.error });
+  }
   if (directory.kind === "conversionUnfinished") return take(state, { kind: "finishConversion" });
   // Convert an etcd data directory only if the operator has allowed it. Otherwise opening the member fails with a
   // message that explains how to allow the conversion.
@@ -257,6 +261,12 @@ function start(state: State, directory: Inspection): Step {
     return giveUpFiles(state, directory, "damaged", new Error("it has a database but no log"));
   }
   return take(state, { kind: directory.kind === "repairUnfinished" ? "finishRepair" : "open" });
+}
+
+/** True for a wrong path or permission. Opening the member fails for the same reason, and says what to change. */
+function isPathError(error: Error): boolean {
+  const { code = "" } = error as { code?: string };
+  return ["EACCES", "EPERM", "ENOENT", "ENOTDIR", "ELOOP", "ENAMETOOLONG"].includes(code);
 }
 
 function giveUpFiles(state: State, { isObserver }: Inspection, cause: RejoinCause, error: Error | null): Step {
