@@ -1,5 +1,5 @@
 /**
- * Checks, without running any mutant, that the mutants match the code they patch and docs/internals/failure-catalog.md.
+ * Checks, without running any mutant, that the mutants match the code they patch and the documentation.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -7,7 +7,8 @@ import { stripTypeScriptTypes } from "node:module";
 import { join } from "node:path";
 import { test } from "node:test";
 import { KNOWN_BUGS } from "./known-bugs.ts";
-import { isMutant, patchedFiles } from "./mutant.ts";
+import { isMutant, type Mutant, patchedFiles } from "./mutant.ts";
+import { resultsOn } from "./results-table.ts";
 
 const read = (file: string): string => readFileSync(join(import.meta.dirname, "../..", file), "utf8");
 
@@ -30,6 +31,23 @@ test("every edit matches exactly once, and the patched file differs from the ori
     }
   }
   assert.deepEqual(problems, []);
+});
+
+test("the overview of the tests has the numbers of the recorded results", () => {
+  const results = resultsOn(read("sim/mutants/RESULTS.md"));
+  const count = (some: readonly Mutant[]): string => {
+    const unsearched = some.filter(({ id }) => !results.has(id)).length;
+    const found = some.filter(({ id }) => results.get(id)?.verdict === "found").length;
+    return `${some.length} | ${found} | ${some.length - found - unsearched} | ${unsearched} |`;
+  };
+  const mutants = KNOWN_BUGS.filter(isMutant);
+  const page = read("../docs/concepts/how-it-is-tested.md");
+  assert.deepEqual(page.match(/^\| (all|those that lose data) \|.*/gm), [
+    `| all | ${count(mutants)}`,
+    `| those that lose data | ${count(mutants.filter(({ losesData }) => losesData))}`,
+  ]);
+  const [, either] = [...read("sim/mutants/SAMPLES.md").matchAll(/^\| \*\*all.* (\d+) \|$/gm)].at(-1)!;
+  assert.ok(page.includes(`together detect ${either}.`), `the last sample has ${either}`);
 });
 
 test("no two bugs have the same ID", () => {

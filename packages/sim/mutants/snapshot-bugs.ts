@@ -19,6 +19,13 @@ export const SNAPSHOTS: readonly KnownBug[] = [
     ],
   },
   {
+    id: "unopened-database-kept",
+    fault: "A received database that cannot be read after it was built stays on the disk, once for each attempt.",
+    losesData: false,
+    found: "402:10s",
+    edits: [{ file: STORAGE, find: "nullOnError(() => removeDirectory(platform.disk, directory));", put: "" }],
+  },
+  {
     id: "SN-02",
     fault: "A second snapshot is accepted while the first is still being opened, and replaces its files.",
     losesData: false,

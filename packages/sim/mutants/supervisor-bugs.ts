@@ -19,4 +19,15 @@ export const SUPERVISOR: readonly KnownBug[] = [
     losesData: true,
     edits: [{ file: STATE_MACHINE, find: "take(state, mark, ...rejoin,", put: "take(state, CLOSE, ...rejoin," }],
   },
+  {
+    id: "unreadable-directory-opened",
+    fault: "After a failed listing of its directory, a member starts although a repair has half replaced its database.",
+    losesData: false,
+    found: "2662:10s",
+    edits: [{ file: STATE_MACHINE, find: "!isPathError(directory.error)", put: "false" }],
+  },
+  {
+    id: "failed-lookup-is-absence",
+    outside: "No simulated lookup of a name fails. server/src/system/disk.test.ts covers it.",
+  },
 ];

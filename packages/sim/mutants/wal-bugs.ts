@@ -164,6 +164,12 @@ export const WAL_BUGS: readonly KnownBug[] = [
     outside: "The flag affects only the real disk, server/src/system/disk.ts. tests/kill.test.ts covers it.",
   },
   {
+    id: "failed-read-ends-log",
+    fault: "A failed read of the WAL counts as unwritten space, and so as the end of the log.",
+    losesData: true,
+    edits: [{ file: "wal/src/segment-reader.ts", find: 'throw diskError("read", this.path, error);', put: "" }],
+  },
+  {
     id: "WA-17",
     fault: "An unrelated file in the WAL directory prevents the member from starting.",
     losesData: false,

@@ -14,6 +14,8 @@ const SEEDS = 56;
 const SECONDS = 15;
 const OBSERVED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 const OBSERVED_SECONDS = 10;
+const READ_FAULT_SEEDS = [402, 1467, 2662];
+const READ_FAULT_SECONDS = 10;
 const WITNESS_SEEDS = [5, 7, 17, 43, 54, 62, 121, 154];
 const WITNESS_SECONDS = 8;
 
@@ -26,6 +28,13 @@ test(`no guarantee is violated, and the cluster recovers, in ${SEEDS} runs`, asy
   const happened = await expectPassing(specs, wanted);
   const missing = FAULTS.filter(({ name }) => !happened.has(name)).map(({ name }) => name);
   assert.ok(missing.length * 8 <= FAULTS.length, `these faults never struck: ${missing}`);
+});
+
+test("no guarantee is violated while reads of each kind of file fail", async () => {
+  const specs = READ_FAULT_SEEDS.map((seed) => runSpecOf(seed, READ_FAULT_SECONDS));
+  const wanted = `logReadsFailed recordReadsFailed manifestReadsFailed snapshotReadsFailed smallFileReadsFailed
+    listingsFailed`;
+  await expectPassing(specs, wanted);
 });
 
 test(`no guarantee is violated in ${OBSERVED_SEEDS.length} runs with observers`, async () => {

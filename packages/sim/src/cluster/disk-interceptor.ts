@@ -1,23 +1,24 @@
 /**
- * Intercepts a simulated member's disk calls. An injected fault can fail the calls that modify the member's directory,
- * and a registered callback can observe those calls. Faults and callbacks are removed when the process exits.
+ * Intercepts a simulated member's disk calls. An injected fault can fail the calls that read or modify the member's
+ * directory, and a registered callback can observe the writes and the failed reads. Both are removed when the process
+ * exits.
  */
 import { MEMBER_DIRECTORY, type SimulatedMachine } from "@quorate/member/testing";
 import type { SimDiskCall } from "@quorate/wal/testing";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { ProcessEnded } from "./process.ts";
 
-/**
- * A fault that runs before a disk call. If it returns an error, the disk call fails with that error. An "open" call is
- * intercepted only if it creates the file.
- */
+/** A fault that runs before a disk call. If it returns an error, the disk call fails with that error. */
 export type CallFault = (call: SimDiskCall, path: string) => Error | null;
 /** Observes a disk call. `error` is the error that the call is about to fail with, or null. */
 export type CallWatcher = (call: SimDiskCall, path: string, error: Error | null) => void;
 
+/** The calls that a fault gets. An "open" is a write if it creates the file. */
+type Access = "reads" | "writes";
+
 export class DiskInterceptor {
   readonly #sim: SimRun;
-  readonly #faults = new Set<CallFault>();
+  readonly #faults = new Map<CallFault, Access>();
   #watchers: CallWatcher[] = [];
   #isAborted = false;
   #isUnwatched = false;
@@ -28,17 +29,17 @@ export class DiskInterceptor {
       if (this.#isUnwatched) return null;
       if (this.#isAborted) return new ProcessEnded();
       const isRead = call === "read" || call === "readDirectory" || (call === "open" && disk.exists(path));
-      if (isRead || !`${path}/`.startsWith(`${MEMBER_DIRECTORY}/`)) return null;
+      if (!`${path}/`.startsWith(`${MEMBER_DIRECTORY}/`)) return null;
       let error: Error | null = null;
-      for (const fault of this.#faults) error ??= fault(call, path);
-      for (const watcher of this.#watchers) watcher(call, path, error);
+      for (const [fault, access] of this.#faults) if (isRead === (access === "reads")) error ??= fault(call, path);
+      if (!isRead || error !== null) for (const watcher of this.#watchers) watcher(call, path, error);
       return error;
     };
   }
 
   /** Installs a fault, and returns a function that removes it. */
-  intercept(fault: CallFault): () => void {
-    this.#faults.add(fault);
+  intercept(fault: CallFault, access: Access = "writes"): () => void {
+    this.#faults.set(fault, access);
     return () => this.#faults.delete(fault);
   }
 

@@ -16,6 +16,7 @@ import {
   finishConversion,
   type Host,
   type Interruption,
+  inspect,
   interruptionOf,
   type MemberPaths,
   type Outcome,
@@ -66,6 +67,7 @@ export interface HostEnvironment {
 
 export const DATA = "/data";
 const CHECK_EVERY_MS = 500;
+const NOT_OPENED = ["conversionUnfinished", "staged", "diverged", "superseded", "rolledBack", "repairUnfinished"];
 const DONE: Outcome = { kind: "done" };
 const DECLINED: Outcome = { kind: "declined" };
 
@@ -268,6 +270,11 @@ export class SimHost implements Host, NodeHost {
     const node = this.#node;
     if (this.#hasFailed) this.#release();
     const process = this.#process;
+    const { kind } = node.diskCalls.unwatched(() => inspect(this.disk, this.paths));
+    if (NOT_OPENED.includes(kind)) {
+      const rule = "no member is opened on files that are barred or half replaced";
+      throw this.#listener.sim.verdict.violate("nothing-lost", rule, `${node.name}: ${kind}`);
+    }
     // Write marker files, such as the file that records corruption, only while the member is open. A checker might also
     // find corruption while it reads a closed member's database, and no marker must be written in that case.
     const whileOpen = (work: (platform: MarkerDeps) => void): void => void (process.isEnded || this.#onMarkers(work));

@@ -182,6 +182,16 @@ function corruptDuringApply(context: FaultContext): boolean {
 }
 
 /**
+ * Counts the victim's revision files as corrupt without changing a byte, because a member takes a failed read of one for
+ * corruption. Does nothing if the cluster cannot tolerate losing the victim.
+ */
+export function writeOffRevisionFiles(context: FaultContext): void {
+  const { victim } = context;
+  if (!writeOff(context)) return;
+  for (const path of pathsOf(victim, REVISION_FILE)) victim.disk.damage(path, 0, new Uint8Array(0));
+}
+
+/**
  * Cuts the victim's power and corrupts its database so that it cannot be opened. Returns false if the cluster cannot
  * tolerate losing it.
  */

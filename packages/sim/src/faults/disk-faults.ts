@@ -1,10 +1,12 @@
 /**
- * Disk faults: slow disks, hangs, failed writes and fsyncs, and full disks. crash-points.ts and disk-corruption.ts have
- * the other disk faults.
+ * Disk faults: slow disks, hangs, failed reads, writes and fsyncs, and full disks. crash-points.ts and
+ * disk-corruption.ts have the other disk faults.
  */
+import { isCorruption } from "@quorate/lifecycle";
 import { systemError } from "@quorate/wal/testing";
+import type { CallFault } from "../cluster/disk-interceptor.ts";
 import { AWAITS_CALL_MS, CRASH_POINT_FAULTS, describeCall, failPowerAfterNextStart } from "./crash-points.ts";
-import { CORRUPTION_FAULTS } from "./disk-corruption.ts";
+import { CORRUPTION_FAULTS, writeOffRevisionFiles } from "./disk-corruption.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 /**
@@ -22,6 +24,18 @@ const FIRST_FAILURES: readonly RegExp[] = [
   /^syncDirectory /,
   /^write /,
 ];
+
+const RECORDS = /\.rev$/;
+/** Patterns that select the reads that fail. Without them, the reads of the WAL and of records would hide the others. */
+const FAILED_READS: Readonly<Record<string, RegExp>> = {
+  anyReadsFailed: /./,
+  logReadsFailed: /\.wal$/,
+  recordReadsFailed: RECORDS,
+  manifestReadsFailed: /manifest$/,
+  snapshotReadsFailed: /\/snap\/|outgoing-|\/mending\//,
+  smallFileReadsFailed: /^(open|read) .*\/(?!manifest)[a-z-]+$/,
+  listingsFailed: /^readDirectory /,
+};
 
 const COPIES = /^write .*(\.rev, tidying|manifest\.new, tidying|\/outgoing-|\/index\.tmp)/;
 
@@ -124,6 +138,42 @@ export const DISK_FAULTS: readonly Fault[] = [
     },
   },
 ];
+
+/**
+ * Fails one read with EIO, or all similar reads for a while. The member may exit with that error. The oracles check that
+ * it serves nothing wrong, and that it has all of its data when the reads work again.
+ */
+export const FAILED_READ: Fault = {
+  name: "failedRead",
+  profiles: ["storage", "members", "recovery", "everything", "lifecycle"],
+  inject(context) {
+    const { cluster, victim, rng, lastsMs } = context;
+    const { sim, serviceManager } = cluster;
+    const [name, pattern] = rng.pick(Object.entries(FAILED_READS));
+    const failsForMs = rng.oneIn(3) ? lastsMs : 0;
+    let passingCount = rng.below(rng.pick([1, 1, 4, 12]));
+    let untilMs = Number.POSITIVE_INFINITY;
+    if (pattern === RECORDS) writeOffRevisionFiles(context);
+    const fault: CallFault = (call, path) => {
+      if (sim.time.nowMs >= untilMs || !pattern.test(`${call} ${path}`)) return null;
+      const hasRecords = RECORDS.test(path);
+      if ((hasRecords && !victim.disk.paths("damaged").includes(path)) || passingCount-- > 0) return null;
+      untilMs = Math.min(untilMs, sim.time.nowMs + failsForMs);
+      const error = systemError("EIO", call, path);
+      sim.trace.line(victim.name, () => `DISK FAILS: ${call} ${path}`);
+      sim.count(name);
+      sim.coverage.reach(`failed ${call} ${path.replace(/[0-9a-f]{6,}|\d+/g, "")} while ${victim.state}`);
+      // An error that claims corruption would make the supervisor give up files that may be intact.
+      const isExplained = (thrown: unknown): boolean =>
+        mentions(thrown, error.message) && (hasRecords || !isCorruption(thrown));
+      serviceManager.allowFailure(victim, isExplained);
+      return error;
+    };
+    inEveryProcess(context, AWAITS_CALL_MS, () => victim.diskCalls.intercept(fault, "reads"));
+    // Most files are read only at startup.
+    if (victim.state === "up" && rng.oneIn(3)) serviceManager.end(victim, rng.pick(["crash", "kill"]), lastsMs / 4);
+  },
+};
 
 /**
  * Calls `arm` for the victim's current process and for each process that starts within `forMs`. Afterwards calls the

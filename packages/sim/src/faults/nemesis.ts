@@ -13,7 +13,7 @@ import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { RunConfig } from "../engine/run-config.ts";
 import { CORRUPTION_DURING_APPLY } from "./disk-corruption.ts";
-import { DISK_FAULTS } from "./disk-faults.ts";
+import { DISK_FAULTS, FAILED_READ } from "./disk-faults.ts";
 import type { Fault } from "./fault.ts";
 import { LEADER_FAULTS } from "./leader-faults.ts";
 import { LEADER_ISOLATION } from "./leader-isolation.ts";
@@ -138,6 +138,18 @@ export class Nemesis implements Actor {
           this.#inject(OBSERVER_LIVENESS, rng.pickIfAny(cluster.observers.filter(isRunning)), rng, "any time"),
         );
       }
+    }
+    if (FAILED_READ.profiles.includes(config.profile) && prngs.parameter("unreadable files", [true, false, false])) {
+      sim.every("failedReads", 2 * config.electionMs, (rng) =>
+        this.#inject(FAILED_READ, rng.pickIfAny(cluster.machines.filter(isRunning)), rng, "any time"),
+      );
+      // A start that follows another fault reads what no other start does, such as a half-installed database.
+      cluster.listen({
+        opening: (node) => {
+          const rng = sim.phase === "faults" ? sim.step("failedStarts") : null;
+          if (rng?.oneIn(3)) this.#inject(FAILED_READ, node, rng, "opening");
+        },
+      });
     }
     const opening = initialScenarioOf(sim);
     const rng = opening && sim.step("opening");

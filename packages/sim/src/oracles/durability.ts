@@ -7,7 +7,7 @@
  *   database reports durable ─▶ its flushed index ─────────┴─▶ compared with what each restart finds
  */
 
-import type { MemberResources } from "@quorate/member/testing";
+import { MEMBER_DIRECTORY, type MemberResources } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
 import { type Entry, type HardState, index, type NodeId } from "@quorate/raft";
 import { Checker } from "../actor.ts";
@@ -66,7 +66,7 @@ export class Durability extends Checker<ClusterView> {
       if (call === "writeDurably" && failedSegments.has(path)) {
         this.#lost(node.memberId, "a log is not written after a failed write", `writes ${path} again`);
       }
-      if ((error as { code?: string } | null)?.code !== "EIO") return;
+      if ((error as { code?: string } | null)?.code !== "EIO" || !/^(write|sync)/.test(call)) return;
       if (path.endsWith(".wal")) failedSegments.add(path);
       const { backend } = node.member.state;
       const { databases } = node.machine;
@@ -79,7 +79,7 @@ export class Durability extends Checker<ClusterView> {
   }
 
   /** Called when a member has opened its WAL and database, before it uses them. */
-  opened(_node: SimNode, parts: MemberResources): void {
+  opened(node: SimNode, parts: MemberResources): void {
     const { id, logStorage, wal } = parts;
     const promised = this.#durable.get(id) ?? {
       log: new DurableLog(),
@@ -99,7 +99,7 @@ export class Durability extends Checker<ClusterView> {
     log.append(entries ?? []);
     log.setHardState(logStorage.initialState().hardState);
     this.onDurable(id, log, entries ?? []);
-    this.#spyOnLog(wal, id, promised);
+    this.#spyOnLog(node, wal, id, promised);
   }
 
   afterEvent(node: SimNode): void {
@@ -158,7 +158,7 @@ export class Durability extends Checker<ClusterView> {
     }
   }
 
-  #spyOnLog(wal: MemberResources["wal"], id: NodeId, promised: DurableState): void {
+  #spyOnLog({ disk }: SimNode, wal: MemberResources["wal"], id: NodeId, promised: DurableState): void {
     const { log } = promised;
     const save = wal.save.bind(wal);
     wal.save = (entries, hardState, done) => {
@@ -176,6 +176,10 @@ export class Durability extends Checker<ClusterView> {
     const replace = wal.replaceWithSnapshot.bind(wal);
     wal.replaceWithSnapshot = (mark, hardState, done) => {
       promised.pending = { firstIndex: 0, hardState };
+      // A crash would show this only in the few disk calls before the old database's removal syncs the directory.
+      const received = `${MEMBER_DIRECTORY}/db.${mark.index.toString(16).padStart(16, "0")}`;
+      if (!disk.hasDurableName(received))
+        this.#lost(id, "a received database is durable before the WAL refers to it", `may lose ${received}`);
       replace(mark, hardState, (error) => {
         if (error === null) {
           log.restartAt(mark.index, mark.term);

@@ -322,6 +322,12 @@ export class SimDisk implements Disk {
     return dirty.size + abandoned.size === 0;
   }
 
+  /** For tests: true if the name is in stable storage, whether or not the names of the directories above it are. */
+  hasDurableName(path: string): boolean {
+    const { directory, name } = this.#location(path, "stat");
+    return directory.medium.get(name) === this.#entry(path, "stat");
+  }
+
   /** For tests: clears the file's corruption flag after a repair. */
   forgetDamage(path: string): void {
     this.#inode(path, "damage").isDamaged = false;
@@ -341,12 +347,11 @@ export class SimDisk implements Disk {
     file.close();
   }
 
-  /** For tests: all of a file's bytes as a reader would see them. */
+  /** For tests: all of a file's bytes as a reader would see them. No injected fault affects this. */
   contents(path: string): Uint8Array {
-    const file = this.open(path, "read");
-    const bytes = new Uint8Array(file.sizeBytes());
-    file.read(bytes, bytes.length, 0);
-    file.close();
+    const { memory, sizeBytes } = this.#inode(path, "open");
+    const bytes = new Uint8Array(sizeBytes);
+    memory.read(bytes, 0, sizeBytes, 0);
     return bytes;
   }
 
