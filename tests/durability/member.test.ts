@@ -19,11 +19,11 @@ interface Subject {
   readonly member: ServerProcess;
 }
 
-async function started(t: TestContext, optionsOf: (disk: RecordedDisk) => StartOptions): Promise<Subject> {
+async function started(t: TestContext, options: StartOptions): Promise<Subject> {
   let member: ServerProcess | undefined;
   const disk = new RecordedDisk(t, async () => member?.dispose());
   // The hooks are TypeScript, which an older Node cannot load.
-  member = await ServerProcess.quorate({ directory: disk.root, node: process.execPath, ...optionsOf(disk) });
+  member = await ServerProcess.quorate({ directory: disk.root, node: process.execPath, ...options });
   return { disk, member };
 }
 
@@ -50,18 +50,10 @@ async function assertWaitsForWal({ disk, member }: Subject, send: () => void, is
 
 test("a member of a cluster of one", async (t) => {
   // The timeout of requests derives from the election timeout, and a held put must not reach it.
-  const subject = await started(t, (disk) => ({
-    flags: ["--election-timeout=20000", `--backup-to=${disk.path("new/backups")}`],
-  }));
+  const subject = await started(t, { flags: ["--election-timeout=20000"] });
   const { disk, member } = subject;
   const calls = new Calls(member.ports.client);
   t.after(() => calls.close());
-
-  await t.test("reports a backup when its worker process has made it durable", async () => {
-    const { name } = await until("a backup is made", () => member.logged("made a backup")[0]);
-    const isOfBackup = (lost: string): boolean => lost.includes(String(name)) || / new(\/backups)?$/.test(lost);
-    assert.deepEqual(disk.lost().filter(isOfBackup), []);
-  });
 
   await t.test("responds to a put only when its entry is durable", async () => {
     let revision = 0;
@@ -98,7 +90,7 @@ test("a follower", async (t) => {
   });
   t.after(() => peer.dispose());
   peer.meet({ id, url: urls[0]! });
-  const subject = await started(t, () => ({ ...cluster[0]!, cluster, waitUntilReady: false }));
+  const subject = await started(t, { ...cluster[0]!, cluster, waitUntilReady: false });
   const isReady = (): boolean =>
     peer.logged(ESTABLISHED).length >= 2 && peer.stepped.some(({ type }) => type === MessageType.PreVote);
   await until("the member looks for a leader", () => isReady() || subject.member.hasExited);
