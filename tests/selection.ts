@@ -17,6 +17,9 @@ export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
   "etcd's API, with leases, watches and users": ["etcdctl", "etcd3"],
   "keys as URLs": ["key-urls"],
   "durability after kill -9": ["kill"],
+  "syncs before acknowledgements": ["disk", "member", "server-files", "command-files", "data-directories"].map(
+    (name) => `durability/${name}`,
+  ),
   "snapshots and restores": ["large-revisions"],
   "a cluster of three, with TLS": ["join"],
   "two members and a witness": ["witness-command"],
@@ -31,6 +34,7 @@ export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
 
 /** The files in tests/ that .ci/run adds, by their subject. */
 export const CHIEF_LONG_TESTS: Readonly<Record<string, readonly string[]>> = {
+  "system calls": ["durability/kernel", "durability/backup-worker"],
   faults: ["faults/processes", "faults/network"],
   upgrades: ["upgrades/upgrade", "stored-data"],
   Kubernetes: ["kubernetes/failover", "kubernetes/chart"],

@@ -4,6 +4,7 @@
  */
 import { relative } from "node:path";
 import { Readable } from "node:stream";
+import { text as textOf } from "node:stream/consumers";
 import { spec, type TestEvent } from "node:test/reporters";
 import { inspect } from "node:util";
 import { isShared, type JobResult } from "./jobs.ts";
@@ -121,7 +122,7 @@ function outputOf(events: readonly TestEvent[]): string {
 
 async function listOfTests(events: readonly TestEvent[]): Promise<string> {
   const listed = events.filter((event) => countOf(event).length === 0);
-  const text = (await Readable.from(listed).compose(spec).toArray()).join("");
+  const text = await textOf(Readable.from(listed).compose(spec));
   // The failures are described afterwards.
   return text.split(/^.*✖ failing tests:/m)[0]!.trimEnd();
 }
