@@ -1,8 +1,11 @@
-/** Mutants that inject bugs into fencing, the reporting of unmerged writes, and the replacement of a member's files. */
+/** Mutants that inject bugs into fencing, the reporting and merging of unmerged writes, and the replacement of a member's files. */
 import { HARD_SECONDS, type KnownBug, type Mutant } from "./mutant.ts";
 
 const MONITOR = "lifecycle/src/identity/identity-monitor.ts";
 const UNMERGED = "lifecycle/src/disaster-recovery/unmerged-writes.ts";
+const MERGE = "lifecycle/src/disaster-recovery/merge-plan.ts";
+/** Without this edit, an assertion of the plan would fail before any write is lost. */
+const UNASSERTED = { file: MERGE, find: "found !== null || isLeftAlone", put: "true" };
 
 const MUTANTS: readonly Mutant[] = [
   {
@@ -82,6 +85,49 @@ const MUTANTS: readonly Mutant[] = [
     fault: "A rescued cluster fences the old members, and does not record that they hold later writes.",
     losesData: true,
     edits: [{ file: UNMERGED, find: "compareLogEnds(lastEntry, point.upTo) <= 0", put: "true" }],
+  },
+  {
+    id: "merge-omits-deletions",
+    fault: "A merge neither applies nor lists the keys that the old cluster has deleted.",
+    losesData: true,
+    edits: [{ file: MERGE, find: 'if (found === "unchanged")', put: 'if (found === "unchanged" || !wanted)' }],
+  },
+  {
+    id: "merge-omits-leased-keys",
+    fault: "A merge does not list the keys that it leaves to the holder of their lease.",
+    losesData: true,
+    edits: [{ file: MERGE, find: 'return { change, obstacle: "lease" };', put: "return null;" }],
+  },
+  {
+    id: "merge-overwrites-conflict",
+    fault: "A merge puts the old cluster's value over one that the running cluster has acknowledged since.",
+    losesData: true,
+    edits: [
+      {
+        file: MERGE,
+        find: "if (wanted !== undefined) return current.modRevision > rescued",
+        put: "if (wanted) return false",
+      },
+      UNASSERTED,
+    ],
+  },
+  {
+    id: "merge-undoes-deletion",
+    fault: "A merge puts a key again that the running cluster has deleted since.",
+    losesData: true,
+    edits: [{ file: MERGE, find: "cluster.deletedRevision > first;", put: "false;" }, UNASSERTED],
+  },
+  {
+    id: "recovery-drops-leases",
+    fault: "A rescue or restore deletes the leases, so that their keys never expire.",
+    losesData: true,
+    edits: [
+      {
+        file: "lifecycle/src/disaster-recovery/restored-member.ts",
+        find: '["members", "members_removed"] as const',
+        put: '["members", "members_removed", "lease"] as const',
+      },
+    ],
   },
   {
     id: "diverged-rejoins",

@@ -18,9 +18,10 @@ test("no guarantee is violated in a life-cycle run of each incident, with the bu
     [true, false].map((wantsCa) => draws.find(({ first, hasCa }) => first === incident && hasCa === wantsCa)!.seed),
   );
   const specs = chosen.map((seed) => runSpecOf(seed, 1, "l"));
-  const wanted = `bootstrapsBySecret dialsRejectedWithNews incidentsOnSlowLinks joinedByToken mergesAfterRescue mergesOfDiverged
+  const wanted = `bootstrapsBySecret dialsRejectedWithNews incidentsOnSlowLinks joinedByToken mergesAfterRescue mergesAfterDivergence
     copiesRejected recoveriesOnMounts restoresRejected splitsEnded stepsCut writesHeldElsewhere witnessesAdded faultsInjected membersAdded
-    revocations rotationsBegun observersAdmitted observersAdded backupsSaved readsAnswered watchResponses replaceAdvised`;
+    revocations rotationsBegun observersAdmitted observersAdded backupsSaved readsAnswered watchResponses replaceAdvised
+    faultsInIncidents lifecycleDeleteRanges lifecycleTxns lifecycleLeaseRevokes mergedPut mergedDelete mergedConflict mergedLease`;
   await expectPassing(specs, `${INCIDENTS.map(({ name }) => name).join(" ")} ${wanted}`);
 });
 

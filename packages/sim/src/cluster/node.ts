@@ -101,7 +101,8 @@ export class SimNode {
   readonly diskCalls: DiskInterceptor;
   readonly timing: MachineTiming;
   readonly clock: MachineClock;
-  state: "down" | "opening" | "up" | "stopping" | "retired" = "down";
+  /** "off" is like "down", except that the service manager does not start the member. */
+  state: "down" | "off" | "opening" | "up" | "stopping" | "retired" = "down";
   /** Handles other members' requests to the running member. Null until the member is up for the first time. */
   requests: PeerRequests | null = null;
   process: SimProcess;

@@ -30,6 +30,11 @@ export function drawFeatures(prngs: PrngRegistry): ReadonlySet<Feature> {
   return new Set([...drawn.map(([name]) => name as Feature), "incidents"]);
 }
 
+/** Returns the name of the event counter for one kind of an event, such as "revokedToken". */
+export function counterOf(event: string, kind: string): string {
+  return event + kind[0]!.toUpperCase() + kind.slice(1);
+}
+
 /** The event counters that show that a feature has occurred in a run. */
 const COUNTERS =
   `ca secret witnessesAdded observersAdded backupsSaved priorities unequalTimeouts workloads faultsInjected

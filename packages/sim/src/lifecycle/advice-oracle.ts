@@ -1,14 +1,17 @@
 /**
- * Checks the advice of `cluster status`. When the faults have ended, an operator who runs only the commands that status
- * prints must get to one healthy cluster within three of them. Besides status, that operator knows only which machines
- * are permanently lost. Before each merge and at the end, silent-loss-oracle.ts looks for every acknowledged write.
+ * Checks the advice of `cluster status`. An operator who runs only the commands that status prints must get to one healthy
+ * cluster within three of them. Besides status, that operator knows only which machines are permanently lost.
+ *
+ * The random faults go on meanwhile, and may undo a command. So if three commands beside faults are not enough, the faults
+ * end and the operator gets three more. They also end while a healthy status is confirmed, because a member that is down
+ * reports nothing. Then, before each merge and at the end, silent-loss-oracle.ts looks for every acknowledged write.
  */
-import { compareLogEnds, type Finding } from "@quorate/health";
+import type { Finding } from "@quorate/health";
 import { writeMarker } from "@quorate/lifecycle";
 import { idText, type Member } from "@quorate/membership";
 import { DATA } from "../cluster/supervisor-host.ts";
 import type { ClusterChanges } from "./cluster-changes.ts";
-import { status } from "./cluster-status.ts";
+import { mostRecentOf, status } from "./cluster-status.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
 import type { Operator } from "./operator.ts";
@@ -26,6 +29,8 @@ export class AdviceOracle {
   readonly #operator: Operator;
   readonly #changes: ClusterChanges;
   readonly #loss: SilentLossOracle;
+  /** The number of faults that had been injected when the cluster last settled. */
+  #settledFaultCount: number | undefined;
 
   constructor(deployment: Deployment, operator: Operator, changes: ClusterChanges, loss: SilentLossOracle) {
     this.#deployment = deployment;
@@ -48,14 +53,18 @@ export class AdviceOracle {
     // A power failure can undo the quarantine of an old member's files. That member then reports its writes again.
     await this.#followAdvice();
     this.#operator.noteSettled();
+    this.#settledFaultCount = deployment.sim.counts.faultsInjected;
   }
 
-  async #followAdvice(): Promise<void> {
-    const { sim } = this.#deployment;
+  async #followAdvice(isDisturbed = true): Promise<void> {
+    const { sim, pauseFaults } = this.#deployment;
     const names: string[] = [];
     for (let command = await this.#next(names); command !== null; command = await this.#next(names)) {
-      if (names.push(command.name) > COMMANDS_MAX)
+      if (names.push(command.name) > COMMANDS_MAX) {
+        if (isDisturbed && sim.counts.faultsInjected !== this.#settledFaultCount)
+          return this.#followAdvice(false).then(pauseFaults());
         throw sim.verdict.violate("advice", "three advised commands lead to a healthy cluster", names.join(", "));
+      }
       sim.trace.line("op", () => `RUNS THE ADVISED ${command.name}`);
       sim.count(`${command.name}Advised`);
       await command.run();
@@ -78,15 +87,20 @@ export class AdviceOracle {
       return repair !== undefined || (isQuiet && isOneCluster(survivors) && this.#observersFollow(asked));
     };
     const says = (): string => `; status says: ${findings.map(({ title }) => title).join(" ")}`;
-    // Members of a replaced cluster have stopped serving after the first wait, but their last requests may be in transit.
-    for (const delayMs of [sim.config.electionMs, 0]) {
+    const decideAfter = async (timeouts: number): Promise<Command | undefined> => {
+      await deployment.sleep(timeouts * sim.config.electionMs);
       await deployment.until("status reports a healthy cluster, or advises a command", isDecided, says);
-      // Members need up to three election timeouts to notice that they have lost their quorum.
-      if (delayMs > 0) await deployment.sleep(repair === undefined ? delayMs : 3 * delayMs);
-    }
-    if (repair !== undefined) return repair;
+      return repair;
+    };
+    // Members need up to three election timeouts to notice that they have lost their quorum.
+    if ((await decideAfter(0)) && (await decideAfter(3))) return repair!;
+    const resume = deployment.pauseFaults();
+    // Members of a replaced cluster have stopped serving, but their last requests may be in transit.
+    await decideAfter(1);
     const survivors = all.filter((each) => !isFenced(each));
-    const copies = await this.#loss.validate(survivors);
+    const copies = repair === undefined ? await this.#loss.validate(survivors) : [];
+    resume();
+    if (repair !== undefined) return repair;
     const meant = copies.filter(({ finding }) => finding === copies[0]!.finding);
     if (meant.length > 0) return { name: "merge", run: () => this.#operator.merge(survivors, meant) };
     if (!findings.some(({ kind }) => kind === "unmerged-writes")) return null;
@@ -104,9 +118,7 @@ export class AdviceOracle {
       const left = members.flatMap((each) => machineOf(each) ?? []);
       const isStuck = left.length < members.length && left.every(({ running }) => running?.report().leader === null);
       // A rescue that is refused names the machine with the newest data.
-      const endOf = ({ node }: Machine) => node.member.consensus.lastEntry;
-      const best = () => left.reduce((a, b) => (compareLogEnds(endOf(b), endOf(a)) > 0 ? b : a));
-      const run = () => this.#operator.recover(earlier.includes("rescue") ? best() : asked, null, rng);
+      const run = () => this.#operator.recover(earlier.includes("rescue") ? mostRecentOf(left) : asked, null, rng);
       return isStuck ? { name: "rescue", run } : null;
     }
     const member = members.find(({ id }) => idText(id) === memberId);

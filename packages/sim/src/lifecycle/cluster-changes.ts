@@ -3,7 +3,6 @@
  * witness, and runs `cluster rescue` and `cluster restore`. One change runs at a time, beside the random faults and the
  * commands of the built-in CA.
  */
-import { MemberRemoveRequest } from "@quorate/api/messages";
 import { encodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import { Registry } from "@quorate/lifecycle/pki/registry";
 import type { MembershipChange } from "@quorate/membership";
@@ -97,7 +96,10 @@ export class ClusterChanges {
   async replace(id: bigint, rng: Prng): Promise<void> {
     const { deployment } = this.#cluster;
     // No voter issues a join token while it starts, or early in a rotation of the CA.
-    for (let left = 20; !(await this.#add(rng, id)) && left > 0; left--) await deployment.sleep(1000);
+    for (let left = 20; !(await this.#add(rng, id)) && left > 0; left--) {
+      await deployment.until("a voter issues a join token", () => this.#ca?.invite(rng) !== null);
+      await deployment.sleep(1000);
+    }
     await deployment.until("a replaced member is removed", () =>
       deployment.all.every(({ running }) => running?.member.state.membership.isRemoved(id)),
     );
@@ -114,7 +116,7 @@ export class ClusterChanges {
     sim.trace.line(machine.name, () => "JOINS");
     machine.directory.joinToken = encodeJoinToken({ ...token, peers }, TOKEN_SECRET);
     machine.powerOn();
-    await this.#until("a new member becomes a voter", () => machine.isVoter);
+    await deployment.until("a new member becomes a voter", () => machine.isVoter);
     sim.count("membersAdded");
     return true;
   }
@@ -137,11 +139,11 @@ export class ClusterChanges {
     const isRemoved = (): boolean =>
       deployment.all.some(({ running }) => running?.member.state.membership.isRemoved(id));
     let isCalling = false;
-    await this.#until("a member is removed", () => {
+    await deployment.until("a member is removed", () => {
       const { serving, node } = rng.pick(deployment.all);
       if (isRemoved() || isCalling || serving === null) return isRemoved();
       isCalling = true;
-      deployment.calls.call(node, "/etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, { ID: id }, 2000, () => {
+      deployment.calls.send(node, "MemberRemove", { ID: id }, 2000, () => {
         isCalling = false;
       });
       return false;
@@ -164,7 +166,7 @@ export class ClusterChanges {
       (this.#ca === null || running?.canSign === true) &&
       serving?.member.state.membership.members().length === members.length &&
       serving.member.state.membership.voters().length === members.length;
-    await this.#until("all members serve", () => members.every(isReady));
+    await deployment.until("all members serve", () => members.every(isReady));
     const host = rng.pick(members);
     const { machine: at, files } = host;
     if (by === "restore" && this.#backup === null) {
@@ -172,9 +174,12 @@ export class ClusterChanges {
       await deployment.sleep(rng.between(0, 3000));
     }
     // The survivor must have every key that has issued, or the cluster's CA is lost with the others.
-    if (by === "rescue") await this.#until("a voter fetches the CA key", () => this.#ca?.hasAllKeys(host) !== false);
+    if (by === "rescue")
+      await deployment.until("a voter fetches the CA key", () => this.#ca?.hasAllKeys(host) !== false);
     if (this.#ca !== null)
-      files.spool(members.reduce((all, each) => all.merge(each.files.load().registry), Registry.EMPTY));
+      files.registry.spool(
+        members.reduce((all, each) => all.merge(each.files.registry.load().registry), Registry.EMPTY),
+      );
     const { clusterId, member } = at.server!;
     const heal = by === "rescue" ? deployment.partition([at]) : null;
     if (by === "rescue") {
@@ -184,29 +189,18 @@ export class ClusterChanges {
       // A leader that has engaged the witness keeps leading without its storage, until it restarts.
       if (member.state.membership.witness !== null) {
         const untilMs = sim.time.nowMs + 5 * sim.config.electionMs;
-        await this.#until("a leader checks its quorum", () => hasNoLeader() || sim.time.nowMs > untilMs);
+        await deployment.until("a leader checks its quorum", () => hasNoLeader() || sim.time.nowMs > untilMs);
         if (!hasNoLeader()) host.end("kill", 0);
       }
-      await this.#until("a minority loses its leader", hasNoLeader);
+      await deployment.until("a minority loses its leader", hasNoLeader);
     }
     if (await this.#operator.recover(at, by === "restore" ? this.#backup : null, rng)) {
-      await this.#until("all members serve the recovered cluster", () =>
+      await deployment.until("all members serve the recovered cluster", () =>
         members.every((each) => isReady(each) && each.machine.server!.clusterId !== clusterId),
       );
       sim.count(`${by}sBetweenIncidents`);
     }
     heal?.();
-    resume();
-  }
-
-  /** Waits for a condition that faults may delay. If it takes long, the faults end until it holds. */
-  async #until(rule: string, condition: () => boolean): Promise<void> {
-    const { deployment, sim } = this.#cluster;
-    const patientUntilMs = sim.time.nowMs + 10_000;
-    await deployment.until(rule, () => condition() || sim.time.nowMs > patientUntilMs);
-    if (condition()) return;
-    const resume = this.#faults.pause("all");
-    await deployment.until(rule, condition);
     resume();
   }
 }

@@ -19,7 +19,7 @@ import { joinServiceAt, NOT_STARTED, TOKEN_SECRET } from "../cluster/join-servic
 import { peerUrlOf } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
 import { DATA, type HostEnvironment } from "../cluster/supervisor-host.ts";
-import { type Caller, type Fleet, randomId } from "./machine-fleet.ts";
+import { type Fleet, randomId } from "./machine-fleet.ts";
 import { type MemberServer, type ServerMachine, TICK_MS } from "./member-server.ts";
 
 export interface JoiningMachine extends ServerMachine {
@@ -117,7 +117,9 @@ export class Joiner {
     const { clusterId, memberId, members } = directory.memberCache!;
     const sender = { clusterId: idText(clusterId), memberId: idText(memberId), peerUrl: url, position: "" };
     const isLeftOut = ({ running }: JoiningMachine): boolean | null =>
-      running && (running.supersessionFor(sender) !== null || running.onDivergence(sender, isMerged));
+      running &&
+      (running.monitor.noticeFor(sender, true) !== null ||
+        (running.clusterId === sender.clusterId && !running.diverged.heard(memberId, isMerged)));
     const others = members.filter(({ id }) => id !== memberId);
     return !(await Promise.all(others.map(({ peerUrls }) => this.#request(peerUrls, isLeftOut)))).includes(true);
   }
@@ -188,10 +190,7 @@ export class Joiner {
     return statusOfMember({ host: hostOf(running.member), authority, clock: node.process, isServing }, asker);
   }
 
-  /**
-   * Sends a join request and retries without a deadline, as if a service manager restarted the process after each
-   * timeout.
-   */
+  /** Retries a join request without a deadline, as if a service manager restarted the process after each timeout. */
   #ask<Step extends "place" | "vote">(
     code: string,
     wants: Step,
@@ -235,7 +234,6 @@ export class Joiner {
     timeouts = 1,
   ): Promise<Response | null> {
     const { node, sim } = this.#machine;
-    const from: Caller = { id: node.id, process: node.process };
-    return this.#fleet.request(from, urls, timeouts * sim.config.electionMs, handle);
+    return this.#fleet.request({ id: node.id, process: node.process }, urls, timeouts * sim.config.electionMs, handle);
   }
 }

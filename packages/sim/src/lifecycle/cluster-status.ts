@@ -2,65 +2,43 @@
  * Simulates `quorate cluster status`, using the members' status reports and the production diagnosis. Also reads the
  * data directories that the command's findings (reported problems) point to.
  */
-import { diagnose, type Finding, type ReportedMember } from "@quorate/health";
+import { compareLogEnds, diagnose, type Finding, type ReportedMember } from "@quorate/health";
 import type { CopyContents } from "@quorate/lifecycle/disaster-recovery/wal-replay";
 import type { Member } from "@quorate/member/testing";
 import { idText } from "@quorate/membership";
+import type { Store } from "@quorate/mvcc";
 import { throwIfBroken } from "@quorate/platform";
 import { OfflineTools } from "../recovery/offline-tools.ts";
-import { keysOf, openSnapshot } from "../recovery/snapshot-file.ts";
+import { openSnapshot } from "../recovery/snapshot-file.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
 
 /** The contents of a member directory, with its whole WAL applied. */
 export interface Copy extends CopyContents {
   readonly file: Buffer;
-  readonly keys: ReadonlySet<string>;
+  readonly store: Store;
 }
 
-/**
- * A data directory in which, according to `cluster status`, there are writes that the running cluster lacks. The
- * operator has yet to run `cluster merge`, which copies such writes into the cluster.
- */
+/** A data directory in which, according to a finding, there are writes that the running cluster lacks. */
 export interface UnmergedCopy extends Copy {
   readonly machine: Machine;
   readonly finding: Finding;
 }
 
-/**
- * Returns the problems (findings) that `cluster status` would report. The member list comes from the member `asked`.
- */
+/** Returns the findings that `cluster status` would report. The member list comes from the member `asked`. */
 export function status(deployment: Deployment, asked: Member): readonly Finding[] {
-  const members = asked.state.membership
-    .members()
-    .map(({ id, name, isLearner, peerUrls, clientUrls }): ReportedMember => {
-      const server = deployment.machineAt(peerUrls)?.running;
-      const report = server?.memberId === id ? server.report() : null;
-      const answer =
-        report === null
-          ? ({ kind: "silent", problem: "connection refused" } as const)
-          : ({ kind: "reported", problem: null } as const);
-      return {
-        id: idText(id),
-        name,
-        isLearner,
-        peerUrls,
-        clientUrls,
-        report,
-        etcdVersion: null,
-        roundTripMs: null,
-        ...answer,
-      };
-    });
+  const members = asked.state.membership.members().map((member): ReportedMember => {
+    const server = deployment.machineAt(member.peerUrls)?.running;
+    const report = server?.memberId === member.id ? server.report() : null;
+    const listed = { ...member, id: idText(member.id), report, etcdVersion: null, roundTripMs: null };
+    if (report === null) return { ...listed, kind: "silent", problem: "connection refused" };
+    return { ...listed, kind: "reported", problem: null };
+  });
   const report = { askedId: idText(asked.id), revision: asked.state.store.revision, members, alarms: [] };
   return diagnose(report, deployment.outside.wallMs()).findings;
 }
 
-/**
- * Reads the data directories in which, according to `cluster status`, there are writes that the cluster lacks. Each of
- * the `findings` is one problem that the command has reported. A finding identifies the machine to read either by a
- * member ID or by a peer URL in its title.
- */
+/** Reads the data directories of the machines that the findings of unmerged writes name, by member ID or peer URL. */
 export async function unmergedCopiesOf(deployment: Deployment, findings: readonly Finding[]): Promise<UnmergedCopy[]> {
   const unmergedCopies: UnmergedCopy[] = [];
   for (const finding of findings.filter(({ kind }) => kind === "unmerged-writes")) {
@@ -77,20 +55,19 @@ export async function unmergedCopiesOf(deployment: Deployment, findings: readonl
 export async function readAllCopies(deployment: Deployment, machine: Machine): Promise<Copy[]> {
   // Start all reads before awaiting any, so that all directories are copied at the same instant. Otherwise the machine
   // could move its member's directory into quarantine between two reads.
-  const reads = machine.directory
-    .memberDirectories()
-    .map((path) => readCopy(deployment, machine, path).catch(unreadable));
-  return (await Promise.all(reads)).filter((copy) => copy !== null);
+  const read = (path: string) => readCopy(deployment, machine, path).catch(throwIfBroken);
+  // A quarantined directory may be corrupt, and a new member's directory may be empty.
+  return (await Promise.all(machine.directory.memberDirectories().map(read))).flatMap((copy) => copy ?? []);
 }
 
 /** Reads a member directory in the state that it has at the time of the call. */
 export async function readCopy({ sim }: Deployment, { node }: Machine, path?: string): Promise<Copy> {
   const copy = await new OfflineTools(sim, sim.prngs.get("copies")).readCopy(node.disk, node.member.options, path);
-  return { ...copy, keys: new Set(keysOf(openSnapshot(copy.file).store).map(({ key }) => key)) };
+  return { ...copy, store: openSnapshot(copy.file).store };
 }
 
-/** Ignores a read error: a quarantined directory may be corrupt, and a new member's directory may be empty. */
-function unreadable(error: unknown): null {
-  throwIfBroken(error);
-  return null;
+/** Returns the machine whose member has the most up-to-date WAL. */
+export function mostRecentOf(machines: readonly Machine[]): Machine {
+  const endOf = ({ node }: Machine) => node.member.consensus.lastEntry;
+  return machines.reduce((a, b) => (compareLogEnds(endOf(b), endOf(a)) > 0 ? b : a));
 }

@@ -3,7 +3,7 @@ import type { UnmergedWrites } from "@quorate/health";
 import type { Files, MemberPaths } from "@quorate/lifecycle";
 import { type CachedMemberList, decodeCachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
-import { SimDisk } from "@quorate/wal/testing";
+import { SimDisk, systemError } from "@quorate/wal/testing";
 import type { SimNode } from "../cluster/node.ts";
 import { DATA } from "../cluster/supervisor-host.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
@@ -12,20 +12,17 @@ import { copyDirectory, filesOn, makeDurably, removeAll, writeFile } from "../re
 const WAL_DIRECTORY = `${MEMBER_DIRECTORY}/wal`;
 const MEMBER_CACHE = `${MEMBER_DIRECTORY}/roster.json`;
 const UNMERGED = `${DATA}/unmerged.json`;
-/**
- * The path of the file that stands in for the real server's CA directory. The file holds the machine's join token, and
- * is empty on the machine that bootstrapped the cluster.
- */
+/** Stands in for the real server's CA directory; see {@link DataDirectory.joinToken}. */
 const JOIN_TOKEN = `${DATA}/join-token`;
 
 export class DataDirectory {
   readonly paths: MemberPaths = { dataDirectory: DATA, walDirectory: WAL_DIRECTORY };
   /** Called when the whole directory has been replaced. */
   onReplaced: () => void = () => {};
+  /** The mount point or symbolic link inside the data directory, or null if there is neither. */
+  readonly mount: { readonly path: string; readonly kind: "mount" | "link" } | null;
   readonly #node: SimNode;
   readonly #sim: SimRun;
-  /** The mount point or symbolic link inside the data directory, or null if there is neither. */
-  readonly #mount: { readonly path: string; readonly kind: "mount" | "link" } | null;
   /** False while the whole disk is being replaced, during which the mount point's restrictions are not enforced. */
   #isMounted = true;
 
@@ -34,18 +31,14 @@ export class DataDirectory {
     const path = prngs.parameter(`mount point of ${node.name}`, [null, null, MEMBER_DIRECTORY, WAL_DIRECTORY]);
     this.#node = node;
     this.#sim = sim;
-    this.#mount = path === null ? null : { path, kind: prngs.parameter("kind of mount", ["mount", "link"] as const) };
+    this.mount = path === null ? null : { path, kind: prngs.parameter("kind of mount", ["mount", "link"] as const) };
     if (path !== null) this.#mountAt(path);
   }
 
   get files(): Files {
     const { disk, process } = this.#node;
-    const mountKindOf = (path: string) => (path === this.#mount?.path ? this.#mount.kind : null);
+    const mountKindOf = (path: string) => (path === this.mount?.path ? this.mount.kind : null);
     return { ...filesOn(disk), clock: process, mountKindOf };
-  }
-
-  get isMounted(): boolean {
-    return this.#mount !== null;
   }
 
   get memberCache(): CachedMemberList | null {
@@ -103,7 +96,7 @@ export class DataDirectory {
   /** Deletes everything except the mount point. No process may be running on the disk. */
   wipe(): void {
     const empty = new SimDisk({ random: this.#sim.prngs.get("copies of disks") });
-    makeDurably(empty, this.#mount?.path ?? DATA);
+    makeDurably(empty, this.mount?.path ?? DATA);
     this.revertTo(empty);
   }
 
@@ -116,17 +109,17 @@ export class DataDirectory {
     const { disk } = this.#node;
     const [rename, remove] = [disk.rename.bind(disk), disk.remove.bind(disk)];
     const isBelow = (path: string): boolean => path.startsWith(`${mountPoint}/`);
-    const rejectIfBusy = (path: string): void => {
-      if (this.#isMounted && `${mountPoint}/`.startsWith(`${path}/`)) throw systemError("EBUSY", path);
+    const rejectIfBusy = (call: string, path: string): void => {
+      if (this.#isMounted && `${mountPoint}/`.startsWith(`${path}/`)) throw systemError("EBUSY", call, path);
     };
     makeDurably(disk, mountPoint);
     disk.rename = (from, to) => {
-      for (const path of [from, to]) rejectIfBusy(path);
-      if (isBelow(from) !== isBelow(to)) throw systemError("EXDEV", from);
+      for (const path of [from, to]) rejectIfBusy("rename", path);
+      if (isBelow(from) !== isBelow(to)) throw systemError("EXDEV", "rename", from);
       rename(from, to);
     };
     disk.remove = (path) => {
-      rejectIfBusy(path);
+      rejectIfBusy("remove", path);
       remove(path);
     };
   }
@@ -141,8 +134,4 @@ export class DataDirectory {
     writeFile(disk, path, Buffer.from(text));
     disk.syncDirectory(path.slice(0, path.lastIndexOf("/")));
   }
-}
-
-function systemError(code: string, path: string): Error {
-  return Object.assign(new Error(`${code}: ${path}`), { code });
 }

@@ -33,6 +33,7 @@ export class Deployment extends Fleet<Machine> {
   copyOf(original: Machine): Machine {
     const copy = this.addEmpty();
     this.sim.trace.line(copy.name, () => `GETS A COPY OF THE DISK of ${original.name}`);
+    copy.node.state = "off";
     copy.directory.revertTo(original.directory.copy());
     return copy;
   }

@@ -1,9 +1,8 @@
 /**
  * The operational incidents that the simulator stages, such as a restore, a `cluster rescue` (recovery from quorum
  * loss) or a cloned VM. Each incident begins when all machines are voters of one cluster. It finishes with all machines
- * powered on and connected. The operator then follows the advice of `cluster status` (advice-oracle.ts).
+ * switched on, and its own partitions healed. Random faults go on. The operator then follows the advice of `cluster status` (advice-oracle.ts).
  */
-import { compareLogEnds } from "@quorate/health";
 import { isCorruption } from "@quorate/lifecycle";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { HistoryDiverged, LogRollbackDetected } from "@quorate/raft";
@@ -12,19 +11,26 @@ import { DATA } from "../cluster/supervisor-host.ts";
 import type { Prng } from "../engine/prng.ts";
 import { FIRST_EDIT_AT } from "../faults/disk-corruption.ts";
 import { copyDirectory, removeAll, writeFile } from "../recovery/file-operations.ts";
-import { readCopy, status } from "./cluster-status.ts";
+import { mostRecentOf, readCopy, status } from "./cluster-status.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
 import type { Operator } from "./operator.ts";
+import type { RandomFaults } from "./random-faults.ts";
+import type { SilentLossOracle } from "./silent-loss-oracle.ts";
 import type { Writers } from "./write-clients.ts";
 
 export interface IncidentContext {
   readonly deployment: Deployment;
   readonly operator: Operator;
   readonly writers: Writers;
+  readonly faults: RandomFaults;
+  readonly loss: SilentLossOracle;
   readonly rng: Prng;
   /** All machines, in a random order. */
   readonly machines: readonly Machine[];
+  /** The first of them, and the rest. */
+  readonly victim: Machine;
+  readonly others: readonly Machine[];
   /** Waits for a random time of up to this many election timeouts. */
   pause(timeouts: number): Promise<void>;
 }
@@ -69,10 +75,7 @@ export function chooseIncident(rng: Prng): Incident {
   return rng.weighted(INCIDENTS, ({ weight }) => weight)!;
 }
 
-/**
- * Injects faults while the machines form a new cluster by finding each other through a shared secret. The machines
- * start at different times, and lose power and connectivity during discovery.
- */
+/** Delays, restarts and partitions the machines while they discover each other through a shared secret. */
 export async function faultyBootstrap(context: IncidentContext): Promise<void> {
   const { deployment, rng, machines, pause } = context;
   for (const machine of machines) if (rng.oneIn(2)) restart(context, machine, 3);
@@ -85,10 +88,7 @@ export async function faultyBootstrap(context: IncidentContext): Promise<void> {
   }
 }
 
-/**
- * Runs `cluster rescue` (recovery from quorum loss) on the minority side of a partition, while clients write on both
- * sides.
- */
+/** Runs `cluster rescue` on the minority side of a partition, while clients write on both sides. */
 async function rescueWhileMajorityRuns(context: IncidentContext): Promise<void> {
   const { deployment, writers, rng, pause } = context;
   const [minority, majority] = sidesOf(context);
@@ -106,9 +106,7 @@ async function rescueWhileMajorityRuns(context: IncidentContext): Promise<void> 
   for (const machine of off) machine.powerOn(rng.between(0, 2 * deployment.sim.config.electionMs));
 }
 
-/**
- * Runs `cluster rescue` (recovery from quorum loss) while the majority is powered off. The majority returns afterwards.
- */
+/** Runs `cluster rescue` while the majority is powered off. The majority returns afterwards. */
 async function rescueOfMinority(context: IncidentContext): Promise<void> {
   const [minority, majority] = sidesOf(context);
   const heal = context.deployment.partition(minority);
@@ -140,13 +138,12 @@ async function lostMachines(context: IncidentContext): Promise<void> {
  * forms a cluster of its own. The other members are lost, or return before or after clients have written to it.
  */
 async function forcedStart(context: IncidentContext): Promise<void> {
-  const { deployment, writers, rng, machines, pause } = context;
-  const [forced, ...others] = machines as [Machine, ...Machine[]];
+  const { deployment, writers, rng, victim: forced, others, pause } = context;
   // --force-new-cluster takes effect only once, so a member that has already used the flag must first restart without
   // it.
   if (forced.node.disk.exists(`${MEMBER_DIRECTORY}/forced`)) {
     restart(context, forced);
-    await writers.writeUntilAcknowledged([forced]);
+    await writers.writeUntilAcknowledged([forced]).finally(deployment.pauseFaults());
   }
   const areOff = rng.oneIn(2);
   const heal = deployment.partition([forced]);
@@ -155,20 +152,22 @@ async function forcedStart(context: IncidentContext): Promise<void> {
   if (areLost) await pause(6);
   if (areOff) for (const machine of others) machine.powerOff();
   if (areLost) for (const machine of others) deployment.scrap(machine);
-  if (areLost) context.operator.acceptLoss();
+  // A forced start warns that the removed voters may have acknowledged writes alone.
+  context.loss.isLossAnnounced ||= areLost;
   writers.isBusy = !rng.oneIn(3);
   const earlier = deployment.forcedOut;
   const { memberId } = forced.server!;
   deployment.forcedOut = [...earlier, others.map(({ server }) => server!.memberId)];
   deployment.sim.trace.line(forced.name, () => "GETS --force-new-cluster");
-  forced.forcesNewCluster = true;
+  const { settings } = forced.node.machine;
+  forced.node.machine.settings = { ...settings, forceNewCluster: true };
   restart(context, forced);
   if (rng.oneIn(3)) {
     await deployment.until("a member starts", () => forced.node.state === "up");
     restart(context, forced);
   }
   await deployment.until("a forced member serves alone", () => forced.serving !== null);
-  forced.forcesNewCluster = false;
+  forced.node.machine.settings = settings;
   if (writers.isBusy && rng.oneIn(2))
     await Promise.all([writers.writeUntilAcknowledged([forced]), areOff || writers.writeUntilAcknowledged(others)]);
   await pause(2);
@@ -204,13 +203,14 @@ async function restoreOfBackup(context: IncidentContext): Promise<void> {
 /** Runs two restores on two machines at about the same time. */
 async function twoOperators({ deployment, operator, rng, machines }: IncidentContext): Promise<void> {
   const { sim } = deployment;
+  const { faultsInjected } = sim.counts;
   const backup = await readCopy(deployment, rng.pick(machines));
   const restoreAt = async (machine: Machine): Promise<boolean> => {
     await deployment.sleep(rng.between(0, rng.pick([1, 10, 30]) * sim.config.network.delayMs));
     return operator.recover(machine, backup, rng);
   };
   const outcomes = await Promise.all(machines.slice(0, 2).map(restoreAt));
-  if (outcomes.includes(true)) return;
+  if (outcomes.includes(true) || sim.counts.faultsInjected !== faultsInjected) return;
   throw sim.verdict.violate("liveness", "one of two concurrent restores succeeds", deployment.describe());
 }
 
@@ -229,17 +229,17 @@ async function twoRestoresOfStopped({ deployment, operator, rng, machines, pause
   heal?.();
 }
 
-/**
- * Starts a clone at another address while the original is running. With a join token or the shared secret, the clone
- * becomes a new member.
- */
+/** Starts a clone at another address beside its original. With a join token or the secret, it becomes a new member. */
 async function clonedVm(context: IncidentContext): Promise<void> {
-  const { deployment, rng, machines, pause } = context;
-  const clone = deployment.copyOf(machines[0]!);
+  const { deployment, faults, rng, machines, victim, pause } = context;
+  // A clone whose original is unreachable takes its place, as a member that has moved with an old copy of its disk.
+  faults.spared = victim.node.id;
+  const clone = deployment.copyOf(victim);
   await pause(2);
   if (rng.oneIn(2)) clone.joiner.flag = clone.joiner.issueToken(machines.map(({ url }) => url));
   clone.powerOn();
   await untilCopyEnds(context, clone);
+  faults.spared = null;
 }
 
 /**
@@ -247,8 +247,7 @@ async function clonedVm(context: IncidentContext): Promise<void> {
  * new machine B, and B starts. Then A returns, and must be rejected or join as a new member.
  */
 async function movedMember(context: IncidentContext): Promise<void> {
-  const { deployment, writers, rng, machines, pause } = context;
-  const [original, ...others] = machines as [Machine, ...Machine[]];
+  const { deployment, writers, rng, victim: original, others, pause } = context;
   const isOff = rng.oneIn(2);
   if (isOff) original.powerOff();
   const healFirst = deployment.partition([original]);
@@ -287,10 +286,7 @@ async function movedCluster({ deployment, rng, machines }: IncidentContext): Pro
   }
 }
 
-/**
- * Waits until one of these machines, which have the same member, has either joined as a new member or been rejected. A
- * rejected one is decommissioned.
- */
+/** Waits until one of these machines of the same member has joined as a new member, or is rejected and decommissioned. */
 async function untilCopyEnds({ deployment }: IncidentContext, ...copies: Machine[]): Promise<void> {
   const { memberId } = copies[0]!.directory.memberCache!;
   for (const each of copies) each.isCopy = true;
@@ -308,13 +304,15 @@ async function untilCopyEnds({ deployment }: IncidentContext, ...copies: Machine
  * Raft entries that it acknowledged, so its vote could elect a leader that lacks them, and the loss could be
  * undetectable. The VM therefore stays off until the other members have a leader and all of those entries.
  */
-async function revertedVm({ deployment, writers, machines, pause }: IncidentContext): Promise<void> {
-  const [victim, ...others] = machines as [Machine, ...Machine[]];
+async function revertedVm({ deployment, writers, victim, others, pause }: IncidentContext): Promise<void> {
   const snapshot = victim.directory.copy();
+  // After a fault the victim could engage the witness, and then hold the only copy of some writes.
+  const resume = others.length % 2 === 1 ? deployment.pauseFaults() : null;
   await writers.writeUntilAcknowledged([victim]);
   await pause(2);
   const { index } = victim.node.member.consensus.lastEntry;
   victim.powerOff();
+  resume?.();
   await writers.writeUntilAcknowledged(others);
   await writers.writeUntilAcknowledged(others);
   await deployment.until("followers catch up", () =>
@@ -365,9 +363,8 @@ async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
  * a shared secret (--join-secret), the wiped machine waits for the others. Otherwise it bootstraps a second cluster.
  * Once the others are back, both clusters must report the split brain, and `cluster rejoin` must resolve it.
  */
-async function reinstalledMachine({ deployment, writers, machines, pause }: IncidentContext): Promise<void> {
-  const [victim, ...others] = machines as [Machine, ...Machine[]];
-  for (const machine of machines) machine.powerOff();
+async function reinstalledMachine({ deployment, writers, victim, others, pause }: IncidentContext): Promise<void> {
+  for (const machine of [victim, ...others]) machine.powerOff();
   deployment.sim.trace.line(victim.name, () => "IS REINSTALLED");
   victim.directory.wipe();
   victim.crashesLeft = 0;
@@ -383,8 +380,7 @@ async function reinstalledMachine({ deployment, writers, machines, pause }: Inci
 }
 
 /** Cuts the power of all machines. The first machine to restart has a corrupt WAL or database, and must wait. */
-async function corruptFiles({ deployment, machines, rng, pause }: IncidentContext): Promise<void> {
-  const [victim, ...others] = machines as [Machine, ...Machine[]];
+async function corruptFiles({ deployment, machines, victim, others, rng, pause }: IncidentContext): Promise<void> {
   const { disk } = victim.node;
   for (const machine of machines) machine.powerOff();
   const isWal = rng.oneIn(2);
@@ -412,16 +408,14 @@ const ETCD_FILES = [
  * Starts a member on an etcd data directory. The etcd files are placeholders that contain only their file names, and
  * the simulated conversion produces the data that the member had before.
  */
-async function etcdDirectory({ deployment, machines }: IncidentContext): Promise<void> {
+async function etcdDirectory({ deployment, victim }: IncidentContext): Promise<void> {
   const { sim } = deployment;
-  const victim = machines[0]!;
   const { node, directory } = victim;
   const { disk } = node;
   victim.powerOff();
   const data = directory.copy();
-  const isOfMember = (name: string): boolean => name !== "aside";
   const etcd = directory.copy();
-  for (const name of etcd.readDirectory(MEMBER_DIRECTORY).filter(isOfMember))
+  for (const name of etcd.readDirectory(MEMBER_DIRECTORY).filter((name) => name !== "aside"))
     removeAll(etcd, `${MEMBER_DIRECTORY}/${name}`);
   for (const name of ["snap", "wal"]) etcd.makeDirectory(`${MEMBER_DIRECTORY}/${name}`);
   for (const name of ETCD_FILES) writeFile(etcd, `${MEMBER_DIRECTORY}/${name}`, Buffer.from(name));
@@ -447,21 +441,13 @@ function sidesOf({ machines, rng }: IncidentContext): [Machine[], Machine[]] {
   return [machines.slice(0, count), machines.slice(count)];
 }
 
-/**
- * Waits until the surviving members have noticed the quorum loss. Then runs `cluster rescue`, which builds a new
- * cluster from one member's data, on the survivor with the most up-to-date WAL.
- */
+/** Runs `cluster rescue` on the survivor with the most up-to-date WAL, once all have noticed the quorum loss. */
 async function rescue({ deployment, operator, rng }: IncidentContext, survivors: readonly Machine[]): Promise<boolean> {
   await deployment.sleep(deployment.sim.config.electionMs);
   await deployment.until("a minority loses its leader", () =>
     survivors.every(({ running }) => running?.report().leader === null),
   );
-  const endOf = ({ node }: Machine) => node.member.consensus.lastEntry;
-  return operator.recover(
-    survivors.reduce((a, b) => (compareLogEnds(endOf(b), endOf(a)) > 0 ? b : a)),
-    null,
-    rng,
-  );
+  return operator.recover(mostRecentOf(survivors), null, rng);
 }
 
 function revert(machine: Machine, snapshot: SimDisk): void {

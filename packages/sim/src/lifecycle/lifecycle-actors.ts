@@ -6,10 +6,10 @@
  * In the second stage, machines may become any member of any cluster. Random faults, changes of the cluster and the commands of the built-in CA overlap with each
  * other. Incidents happen one after another, and the operator resolves each before the next begins:
  *
- *   1. The random faults and changes pause, and the cluster settles.
+ *   1. The changes pause. So do the random faults, until the cluster has settled.
  *   2. An incident happens.
  *   3. The operator follows the advice of `cluster status`, and the data is checked. All machines rejoin the cluster.
- *   4. The random faults and changes resume.
+ *   4. The changes resume.
  *
  * The first incident always runs to completion, so a simulation may last longer than requested.
  */
@@ -92,9 +92,11 @@ function createLifecycleActors(cluster: PkiCluster): Actor[] {
   const beganMs = sim.time.nowMs;
   let hasIncidents = features.has("incidents");
 
-  /** Runs `work` without random faults, changes and commands of the CA. */
+  let resumeFaults = (): void => {};
+
+  /** Runs `work` without changes. Random faults and commands of the CA happen only within its incident. */
   const undisturbed = async (work: () => Promise<void>): Promise<void> => {
-    const resume = faults.pause("all");
+    resumeFaults = faults.pause("all");
     if (changes.isBusy) await deployment.until("a change of the cluster ends", () => !changes.isBusy);
     changes.isBusy = writers.isBusy = true;
     cluster.takesCommands = () => false;
@@ -104,7 +106,7 @@ function createLifecycleActors(cluster: PkiCluster): Actor[] {
     cluster.takesCommands = () => true;
     writers.isBusy = features.has("steadyWrites");
     changes.isBusy = false;
-    resume();
+    resumeFaults();
   };
 
   const says = (): string => `; ${JSON.stringify(ca?.pending())}`;
@@ -129,9 +131,14 @@ function createLifecycleActors(cluster: PkiCluster): Actor[] {
       if (serving?.replaces.includes(oldId)) return true;
       return features.has("caChangesBeforeRecovery") && !cluster.replacedMs.has(oldId);
     };
-    await run({ deployment, operator, writers, rng, machines, pause });
+    faults.isIncident = true;
+    resumeFaults();
+    const [victim, ...others] = machines;
+    await run({ deployment, operator, writers, faults, loss, rng, machines, victim: victim!, others, pause });
     cluster.takesCommands = () => false;
     await settle();
+    resumeFaults = faults.pause("all");
+    faults.isIncident = false;
     for (const machine of all) machine.isFailureAllowed = () => false;
     for (const machine of all) machine.crashesLeft = 0;
   };
@@ -176,6 +183,12 @@ function createLifecycleActors(cluster: PkiCluster): Actor[] {
     };
     deployment.watch(advice.settle().then(done));
   };
-  const own = { delaysHealing: () => hasIncidents || changes.isBusy, heal, pendingForService: () => lastCheck };
+  const pendingForService = (): PendingCondition | null => {
+    const late = all
+      .flatMap(({ running }) => running?.member.state.lessor.leases() ?? [])
+      .find((id) => writers.shortLeases.has(id));
+    return lastCheck ?? (late ? { oracle: "no-lease-late", rule: "leases expire", detail: `not ${late}` } : null);
+  };
+  const own = { delaysHealing: () => hasIncidents || changes.isBusy, heal, pendingForService };
   return [faults, own, ...(ca === null ? [] : [ca])];
 }

@@ -27,14 +27,11 @@ export class Fleet<Machine extends Addressed> extends Cluster {
   /** The members' machines that have not been decommissioned. */
   readonly all: Machine[] = [];
   readonly #observerMachines: Machine[] = [];
-  /**
-   * How machines are admitted to the cluster. With "secret" they discover each other through --join-secret. With
-   * "token" they start as one cluster, and rejoin with join tokens.
-   */
+  /** With "secret", machines discover each other. With "token", they start as one cluster and rejoin with join tokens. */
   readonly admission: "token" | "secret";
   /** The process that provides the clock and timers for operators and clients. It never exits. */
   readonly outside: SimProcess;
-  /** The time at which a partition last healed. */
+  /** The time at which a partition or a suspension last ended. */
   healedMs = 0;
   /**
    * One list for each start with --force-new-cluster: the IDs of the members that the start removed. Such a start
@@ -42,6 +39,8 @@ export class Fleet<Machine extends Addressed> extends Cluster {
    * apart. A list is deleted if its one-member cluster gives up and the removed members continue.
    */
   forcedOut: readonly (readonly NodeId[])[] = [];
+  /** Ends the random faults, and injects none until the returned function is called. */
+  pauseFaults: () => () => void = () => () => {};
   onAdded: () => void = () => {};
   onScrapped: (machine: Addressed) => void = () => {};
   /** False if the member on `at` rejects the other machine's certificate. */
@@ -151,9 +150,7 @@ export class Fleet<Machine extends Addressed> extends Cluster {
     });
   }
 
-  /**
-   * Lets the asynchronous `work` continue after the current simulated event, and records a violation if `work` rejects.
-   */
+  /** Lets the asynchronous `work` continue after the current simulated event, and records a violation if it rejects. */
   watch(work: Promise<unknown>): void {
     const { time, verdict } = this.sim;
     time.wantMicrotasks();
@@ -174,17 +171,26 @@ export class Fleet<Machine extends Addressed> extends Cluster {
     return new Promise((resolve) => this.outside.after(forMs, resolve));
   }
 
-  /** Waits for the condition. Rejects with a liveness Violation of `rule` on timeout. */
+  /**
+   * Waits for a condition that faults may delay. If it takes long, the random faults end until it holds. Rejects with a
+   * liveness Violation of `rule` if that does not help.
+   */
   async until(rule: string, condition: () => boolean, detail = (): string => ""): Promise<void> {
     const { time, config, verdict } = this.sim;
-    const untilMs = time.nowMs + WITHIN_MS + WITHIN_TIMEOUTS * config.electionMs;
+    const patientUntilMs = time.nowMs + PATIENCE_MS;
+    while (!condition() && time.nowMs <= patientUntilMs) await this.sleep(config.heartbeatMs);
+    if (condition()) return;
+    const resume = this.pauseFaults();
     while (!condition()) {
-      if (time.nowMs > untilMs) throw verdict.violate("liveness", rule, this.describe() + detail());
+      if (time.nowMs > patientUntilMs + WITHIN_MS + WITHIN_TIMEOUTS * config.electionMs)
+        throw verdict.violate("liveness", rule, this.describe() + detail());
       await this.sleep(config.heartbeatMs);
     }
+    resume();
   }
 }
 
+const PATIENCE_MS = 10_000;
 const WITHIN_MS = 30_000;
 const WITHIN_TIMEOUTS = 40;
 

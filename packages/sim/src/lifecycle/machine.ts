@@ -32,10 +32,7 @@ export class Machine implements SimNodeListener, HostEnvironment {
   /** The server of the most recently opened member, or null if no member has been opened. */
   server: MemberServer | null = null;
   buildFromEtcd: HostEnvironment["buildFromEtcd"] = null;
-  /**
-   * Returns true if an injected fault explains this member failure. The process must recover from such a failure
-   * without exiting.
-   */
+  /** True if an injected fault explains this failure of the member, from which the process must recover without exiting. */
   isFailureAllowed: (error: unknown) => boolean = () => false;
   /** The number of crashes that may still be injected while the supervisor replaces the member's files. */
   crashesLeft = 0;
@@ -48,10 +45,7 @@ export class Machine implements SimNodeListener, HostEnvironment {
   wasRejectedAsCopy = false;
   readonly #fleet: Fleet<Machine>;
 
-  /**
-   * `initialMember` is the member's identity at its first start, unless the machine discovers its identity through the
-   * shared join secret (--join-secret).
-   */
+  /** `initialMember` is the member's identity at its first start, unless the machine discovers one through --join-secret. */
   constructor(fleet: Fleet<Machine>, name: string, initialMember: Bootstrap) {
     this.#fleet = fleet;
     this.sim = fleet.sim;
@@ -96,20 +90,16 @@ export class Machine implements SimNodeListener, HostEnvironment {
     return `${this.name} ${state} in ${running.clusterId}${running.isOpenToClients ? "" : ", closed to clients"}`;
   }
 
-  /** Cuts the machine's power. The process must be running. */
+  /** Cuts the machine's power until {@link powerOn}. */
   powerOff(): void {
     this.sim.trace.line(this.name, () => "IS SWITCHED OFF");
     this.node.crash();
+    this.node.state = "off";
   }
 
   powerOn(afterMs = 0): void {
+    if (this.node.state === "off") this.node.state = "down";
     this.#fleet.serviceManager.startLater(this.node, afterMs);
-  }
-
-  /** Sets --force-new-cluster for the next starts. */
-  set forcesNewCluster(forceNewCluster: boolean) {
-    const { machine } = this.node;
-    machine.settings = { ...machine.settings, forceNewCluster };
   }
 
   onFiles(work: (files: Files) => void): void {
@@ -139,13 +129,8 @@ export class Machine implements SimNodeListener, HostEnvironment {
     return this.joiner.readmission();
   }
 
-  switchCluster(): (() => void) | null {
-    return this.joiner.switchCluster();
-  }
-
-  announce(isMerged: boolean): Promise<boolean> {
-    return this.joiner.announce(isMerged);
-  }
+  readonly switchCluster: HostEnvironment["switchCluster"] = () => this.joiner.switchCluster();
+  readonly announce: HostEnvironment["announce"] = (isMerged) => this.joiner.announce(isMerged);
 
   hostOf(node: SimNode): NodeHost {
     return new SimHost(node, this, this.#fleet.repairs, this);

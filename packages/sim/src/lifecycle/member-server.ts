@@ -30,6 +30,7 @@ import {
   type InquiryOutcome,
   parseIdentityRequest,
   parseIdentityResponse,
+  type Sender,
 } from "@quorate/lifecycle/identity/identity-protocol";
 import { MemberIdentity } from "@quorate/lifecycle/identity/member-identity";
 import {
@@ -50,24 +51,12 @@ import type { SimRun } from "../engine/simulation-run.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { Addressed, Caller, Fleet } from "./machine-fleet.ts";
 
-/** The sender's identity from the headers of a peer request. IDs are hexadecimal. */
-export interface Sender {
-  readonly clusterId: string;
-  readonly memberId: string;
-  readonly peerUrl: string;
-  /** The sender's log position, or "" if the sending process has no open member. */
-  readonly position: string;
-}
-
 export interface ServerMachine extends Addressed {
   readonly sim: SimRun;
   readonly directory: DataDirectory;
   /** The server if its peer port is open, otherwise null. */
   readonly running: MemberServer | null;
-  /**
-   * The server of the member that is open on this machine, or null if none is open. Unlike `running`, this includes a
-   * server whose member has moved to a new address and is still waiting for the move to be confirmed.
-   */
+  /** Like `running`, but also while the member waits for the confirmation of its new address. */
   readonly openServer: MemberServer | null;
   readonly joiner: { readonly flag: string | null; untilVoter(server: MemberServer): Promise<void> };
   /** The peer URLs of --new-addresses. */
@@ -83,10 +72,7 @@ type DialResponse =
   | { readonly kind: "rejected"; readonly header: string; readonly duplicateOf: string }
   | { readonly kind: "superseded"; readonly news: Supersession };
 
-/**
- * The interval for dialing peers and checking the data directory. The real server dials more often, and checks less
- * often.
- */
+/** The interval for dialing peers and checking the data directory. The real server dials more often, and checks less. */
 export const TICK_MS = 250;
 
 export class MemberServer implements Routing, Caller {
@@ -95,35 +81,23 @@ export class MemberServer implements Routing, Caller {
   readonly memberId: NodeId;
   readonly identity: MemberIdentity;
   readonly monitor: IdentityMonitor;
+  readonly diverged: DivergedPeers;
   /** The cluster ID in hexadecimal. */
   readonly clusterId: string;
   /** The time at which the server opened to clients, or null before that. */
   servingSinceMs: number | null = null;
-  /**
-   * False while the member waits to move to a new address. While it waits, the member responds only to identity
-   * queries.
-   */
+  /** False while the member waits to move to a new address, and responds only to identity queries. */
   hasStarted = false;
-  /**
-   * If disaster recovery created this member's cluster, the IDs of the older clusters that it replaced. Empty until the
-   * server opens to clients, because a joining member learns these IDs only then.
-   */
+  /** The clusters that this one has replaced. Empty until the server opens to clients: a joining member learns them late. */
   replaces: readonly string[] = [];
   readonly #fleet: Fleet<ServerMachine>;
   readonly #machine: ServerMachine;
   readonly #lock: RecoveryLock;
-  /**
-   * The Raft streams that this server has dialed, by the peer's member ID. The value is the peer's server once it has
-   * accepted the dial, and null while the dial is in progress.
-   */
+  /** The servers that this one has dialed, by member ID; null while the dial is in progress. */
   readonly #streams = new Map<NodeId, MemberServer | null>();
-  /**
-   * The Raft streams that peers have dialed and this server has accepted, by the peer's member ID. The value is the
-   * peer's server, to which this server sends its messages for that peer.
-   */
+  /** The servers whose dials this one has accepted, by member ID. They get its messages for those members. */
   readonly #callers = new Map<NodeId, MemberServer>();
   readonly #splits: SplitDetector;
-  readonly #diverged: DivergedPeers;
   readonly #listedMembers: readonly Peer[];
   #isListed = false;
   #savedMemberCache = "";
@@ -140,7 +114,7 @@ export class MemberServer implements Routing, Caller {
     const { directory, node, url } = machine;
     const platform = node.machine.platformOf({ clock: this.process, timers: this.process });
     this.#listedMembers = membersAtLogEnd(parts, node.machine.settings.maxLearners);
-    this.#diverged = new DivergedPeers(DATA, () => this.member.state.membership, platform);
+    this.diverged = new DivergedPeers(DATA, () => this.member.state.membership, platform);
     this.identity = new MemberIdentity(parts, node.isObserver ? "" : url, DATA, platform);
     // A crash at one of these disk calls would be an exception in a promise that nobody awaits.
     const update = this.identity.update.bind(this.identity);
@@ -237,10 +211,7 @@ export class MemberServer implements Routing, Caller {
     return this.#fleet.machineAt(this.monitor.gate.urlsOf(memberId, urls))?.node.id ?? NO_NODE;
   }
 
-  /**
-   * True if a Raft message from `sender` is accepted. A message on the stream that this member has dialed is always
-   * accepted. Any other message is checked like a separate peer request.
-   */
+  /** Accepts any Raft message on a stream that this member has dialed, and checks any other like a peer request. */
   admits(sender: Routing): boolean {
     const server = sender as MemberServer;
     const { memberId } = server;
@@ -264,23 +235,7 @@ export class MemberServer implements Routing, Caller {
   }
 
   followerAhead(memberId: NodeId): void {
-    this.#diverged.add(memberId);
-  }
-
-  /**
-   * Checks whether a request comes from a member of an old cluster that this server's cluster replaced in a disaster
-   * recovery. If so, returns the rejection that informs the sender of the replacement. Otherwise returns null.
-   */
-  supersessionFor(sender: Sender, isTrusted = true): Supersession | null {
-    return this.monitor.noticeFor(sender, isTrusted);
-  }
-
-  /**
-   * Handles a member's notice that its history has diverged. Returns true if this cluster has already removed the
-   * sender from its membership.
-   */
-  onDivergence({ clusterId, memberId }: Sender, isMerged: boolean): boolean {
-    return clusterId === this.clusterId && !this.#diverged.heard(BigInt(`0x${memberId}`), isMerged);
+    this.diverged.add(memberId);
   }
 
   takeLock(clusterId: string, holder: string): LockAnswer {
@@ -293,7 +248,7 @@ export class MemberServer implements Routing, Caller {
     return peerRequestsOf(this.member, () => ({
       unmerged,
       foreignClusters: this.#splits.foreignClusters,
-      divergedPeers: this.#diverged.ids,
+      divergedPeers: this.diverged.ids,
     })).selfReport();
   }
 
@@ -357,7 +312,7 @@ export class MemberServer implements Routing, Caller {
       const { openServer } = to;
       if (openServer === null) return null;
       const isTrusted = this.#fleet.admits(to, this.#machine);
-      const news = sender && openServer.supersessionFor(sender, isTrusted);
+      const news = sender && openServer.monitor.noticeFor(sender, isTrusted);
       const [monitor, asked] = [openServer.monitor, parseIdentityRequest(text)!];
       const response = news ? null : isTrusted ? await monitor.answer(asked) : monitor.answerUntrusted(asked);
       const answer = response && parseIdentityResponse(JSON.stringify(response))!;
@@ -394,18 +349,13 @@ export class MemberServer implements Routing, Caller {
   #respondToDial(caller: MemberServer, sender: Sender, claim: string, to: NodeId): DialResponse | null {
     const { gate } = this.monitor;
     const isTrusted = this.#fleet.admits(this.#machine, caller.#machine);
-    const news = this.supersessionFor(sender, isTrusted);
+    const news = this.monitor.noticeFor(sender, isTrusted);
     if (news !== null) return { kind: "superseded", news };
     if (sender.clusterId !== this.clusterId || !isTrusted) return null;
-    if (to !== this.memberId || this.member.state.membership.isRemoved(caller.memberId))
-      return { kind: "rejected", header: gate.header, duplicateOf: "" };
+    const rejected = (duplicateOf = ""): DialResponse => ({ kind: "rejected", header: gate.header, duplicateOf });
+    if (to !== this.memberId || this.member.state.membership.isRemoved(caller.memberId)) return rejected();
     const verdict = gate.judgeRequest(caller.memberId, claim, sender.peerUrl);
-    if (verdict.kind !== "admitted")
-      return {
-        kind: "rejected",
-        header: gate.header,
-        duplicateOf: verdict.kind === "duplicate" ? verdict.peerUrl : "",
-      };
+    if (verdict.kind !== "admitted") return rejected(verdict.kind === "duplicate" ? verdict.peerUrl : "");
     this.#callers.set(caller.memberId, caller);
     return { kind: "accepted", header: gate.header, server: this };
   }

@@ -50,11 +50,8 @@ export class ObserverTasks {
       client: this.#clientOf(server),
       lineage: lineageOf(state),
       supersession: (url, clusterId) => {
-        const asker =
-          clusterId === undefined
-            ? sender
-            : { ...sender, clusterId, position: `${sender.position}@${sender.clusterId}` };
-        return fleet.request(server, [url], 2000, ({ running }) => running?.supersessionFor(asker) ?? null);
+        const asker = clusterId ? { ...sender, clusterId, position: `${sender.position}@${sender.clusterId}` } : sender;
+        return fleet.request(server, [url], 2000, ({ running }) => running?.monitor.noticeFor(asker, true) ?? null);
       },
       isOtherCaFound: async () => false,
     });

@@ -13,13 +13,14 @@ import type { RunningPeer } from "@quorate/lifecycle/disaster-recovery/surviving
 import { dismissalOf, recordsOfCopy, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText, type Member } from "@quorate/membership";
 import { DATA } from "../cluster/supervisor-host.ts";
+import { counterOf } from "../engine/features.ts";
 import type { Prng } from "../engine/prng.ts";
+import type { KvOperation } from "../oracles/kv-model.ts";
 import { makeDurably, removeAll } from "../recovery/file-operations.ts";
 import { OfflineTools } from "../recovery/offline-tools.ts";
-import { openSnapshot } from "../recovery/snapshot-file.ts";
 import { type Copy, readCopy, type UnmergedCopy } from "./cluster-status.ts";
 import type { Deployment } from "./deployment.ts";
-import { keysToMerge } from "./key-merge.ts";
+import { type MergeLine, planMerge } from "./key-changes.ts";
 import type { Machine } from "./machine.ts";
 import { randomId } from "./machine-fleet.ts";
 import type { SilentLossOracle } from "./silent-loss-oracle.ts";
@@ -28,12 +29,6 @@ import type { Writers } from "./write-clients.ts";
 const BUILT = `${DATA}/recovering/member`;
 const RAISED_BY = 1_000_000_000;
 const UNREAD = { problem: "its record cannot be read" };
-const MERGES = {
-  rescue: "mergesAfterRescue",
-  secondRecovery: "mergesOfRivals",
-  force: "mergesAfterForcedStart",
-  split: "mergesAfterSplit",
-};
 
 export class Operator {
   readonly #deployment: Deployment;
@@ -50,11 +45,7 @@ export class Operator {
     this.#loss = loss;
   }
 
-  /**
-   * Recovers the cluster at a machine whose member is running. Restores `backup`, or, if `backup` is null, builds a new
-   * cluster from that member's own data (`cluster rescue`). Resolves with true once the member has switched to the new
-   * data directory, and with false if the command was rejected.
-   */
+  /** Restores `backup` on a running member, or rescues the cluster there if it is null. Resolves with false if rejected. */
   async recover(at: Machine, backup: Copy | null, rng: Prng): Promise<boolean> {
     const { sim } = this.#deployment;
     const by = backup === null ? "rescue" : "restore";
@@ -62,31 +53,18 @@ export class Operator {
     const rejection = await this.#recover(at, backup, rng);
     sim.trace.line(at.name, () => `${by}: ${rejection ?? "done"}`);
     sim.count(rejection === null ? `${by}sOnMachines` : `${by}sRejected`);
-    if (rejection === null && at.directory.isMounted) sim.count("recoveriesOnMounts");
+    if (rejection === null && at.directory.mount !== null) sim.count("recoveriesOnMounts");
     return rejection === null;
   }
 
-  /**
-   * Restores a backup on a machine while all members are stopped. This method does not take the lock that prevents
-   * concurrent recoveries, because that lock cannot be acquired while all members are stopped.
-   */
+  /** Restores a backup while all members are stopped, so that none can grant the lock against concurrent recoveries. */
   async restoreStopped(at: Machine, backup: Copy, rng: Prng): Promise<void> {
     const old = at.directory.memberCache!;
     const own = old.members.find(({ id }) => id === old!.memberId)!;
     this.#deployment.sim.trace.line(at.name, () => "gets the command RESTORE");
-    await this.#build(
-      at,
-      { by: "restore", copy: backup, old, own, along: [], revision: backup.revision + RAISED_BY },
-      rng,
-    );
-    this.#fenceWitness(at);
-    stage(BUILT, DATA, "restored", at.directory.files);
-    this.#loss.declareRestore(idText(old.clusterId), backup.keys);
-  }
-
-  /** Call before a forced start, which warns that the removed voters may have acknowledged writes alone. */
-  acceptLoss(): void {
-    this.#loss.declareRescue([]);
+    const revision = backup.revision + RAISED_BY;
+    await this.#build(at, { by: "restore", copy: backup, old, own, along: [], revision }, rng);
+    this.#stage(at, old, backup);
   }
 
   /** Call when an incident is resolved, and all machines are voters of one cluster. */
@@ -132,20 +110,21 @@ export class Operator {
     if (obstacle !== null) return obstacle;
     if (await this.#hasSuccessor(at, old)) return "the cluster goes on without this member already";
 
-    this.#fenceWitness(at);
-    stage(BUILT, DATA, backup === null ? "rescued" : "restored", at.directory.files);
-    if (backup !== null) this.#loss.declareRestore(clusterId, backup.keys);
-    else this.#loss.declareRescue(plan.losses);
+    this.#stage(at, old, backup);
+    if (backup === null)
+      this.#loss.isLossAnnounced ||= !plan.losses.some((text) => text.includes("no acknowledged write is missing"));
     if (plan.copy === observed) deployment.sim.count("rescuesFromObservers");
     await deployment.until("a running member adopts a staged directory", () => stagedIn(DATA, at.node.disk) === null);
     return at.directory.memberCache?.clusterId === old.clusterId ? "the member has called the rescue off" : null;
   }
 
-  /** Deletes the record of the old cluster's witness, as a recovery does if it reaches the storage. */
-  #fenceWitness({ node }: Machine): void {
+  /** Deletes the record of the old cluster's witness if the storage is reachable, and stages the directory that was built. */
+  #stage({ node, directory }: Machine, old: CachedMemberList, backup: Copy | null): void {
     const { witnesses } = this.#deployment;
     const { witness } = node.member.state.membership;
     if (witness !== null && this.#deployment.reachesWitness(node)) witnesses.delete(node, witnesses.get(witness.id)!);
+    stage(BUILT, DATA, backup === null ? "rescued" : "restored", directory.files);
+    if (backup !== null) this.#loss.declareRestore(old.clusterId, backup);
   }
 
   async #build(at: Machine, options: NewClusterOptions & { readonly copy: Copy }, rng: Prng): Promise<void> {
@@ -153,6 +132,7 @@ export class Operator {
     const tools = new OfflineTools(this.#deployment.sim, rng);
     const copy = { ...options.copy, snapshotPath: tools.putSnapshot(options.copy.file) };
     const { bootstrap, contents } = newCluster({ ...options, copy }, () => randomId(rng), tools.wallMs);
+    this.#loss.declareRecovery(bootstrap.clusterId, options.revision, copy);
     removeAll(disk, BUILT);
     makeDurably(disk, BUILT);
     await tools.build(contents, bootstrap, disk, BUILT);
@@ -185,15 +165,11 @@ export class Operator {
   async #hasSuccessor(at: Machine, { clusterId, memberId, members }: CachedMemberList): Promise<boolean> {
     const sender = { clusterId: idText(clusterId), memberId: idText(memberId), peerUrl: at.url, position: "" };
     const ask = ({ peerUrls }: Member) =>
-      this.#request(at, peerUrls, ({ running }) => running?.supersessionFor(sender) ?? null);
+      this.#request(at, peerUrls, ({ running }) => running?.monitor.noticeFor(sender, true) ?? null);
     return (await Promise.all(members.map(ask))).some((news) => news !== null);
   }
 
-  /**
-   * Simulates `cluster merge`, which copies the writes that the cluster lacks from an old data directory into the
-   * cluster. `unmergedCopies` are all the directories that one problem reported by `cluster status` points to. If that
-   * problem names several machines, the merge follows its advice and uses the first.
-   */
+  /** Runs `cluster merge` on the machine that a finding advises, and then --dismiss. The copies are those of that finding. */
   async merge(survivors: readonly Machine[], unmergedCopies: readonly UnmergedCopy[]): Promise<void> {
     const { sim, all } = this.#deployment;
     const { finding } = unmergedCopies[0]!;
@@ -213,12 +189,17 @@ export class Operator {
     const age = ({ roster }: UnmergedCopy): number => Number(this.#formerIds.has(roster!.memberId));
     const meant = unmergedCopies.filter((each) => each.machine === machine && isMeant(each));
     const copy = meant.sort((a, b) => age(a) - age(b) || compareLogEnds(b.lastEntry, a.lastEntry))[0]!;
-    const { node } = await this.#writers.writeUntilAcknowledged(survivors);
+    // The command reads a snapshot that has every acknowledged write, so this member must not restart meanwhile.
+    const resume = this.#deployment.pauseFaults();
+    const { node } = await this.#writers.writeUntilAcknowledged(survivors).finally(resume);
     const record = isDiverged ? null : recordsOf(copy)[0]!;
-    const keys = keysToMerge(openSnapshot(copy.file).store, node.member.state.store, record);
-    sim.trace.line(machine.name, () => `MERGES ${keys.length} keys`);
-    sim.count(record === null ? "mergesOfDiverged" : MERGES[record.cause ?? "rescue"]);
-    await Promise.all(keys.map((key) => this.#writers.writeUntilAcknowledged(survivors, key)));
+    const lines = planMerge(copy.store, node.member.state.store, record);
+    this.#loss.declareMerge(copy, node.member.state, lines);
+    const applied = lines.filter(({ isApplied }) => isApplied);
+    sim.trace.line(machine.name, () => `MERGES ${applied.length} of ${lines.length} keys, and dismisses the rest`);
+    for (const { obstacle, change } of lines) sim.count(counterOf("merged", obstacle ?? change));
+    sim.count(counterOf("mergesAfter", record === null ? "divergence" : (record.cause ?? "rescue")));
+    await Promise.all(applied.map((line) => this.#writers.writeUntilAcknowledged(survivors, operationOf(line))));
     if (isDiverged) {
       writeMarker(DATA, "merged", "", machine.directory.files);
       const isReported = ({ running }: Machine) => running?.report().divergedPeers?.includes(finding.memberId!);
@@ -229,13 +210,15 @@ export class Operator {
         directory.unmerged = withoutMerged(directory.unmerged, dismissalOf(each, copy.revision));
   }
 
-  #request<Response>(
-    at: Machine,
-    urls: readonly string[],
-    handle: (machine: Machine) => Response | null,
-  ): Promise<Response | null> {
-    const deployment = this.#deployment;
-    const from = { id: at.node.id, process: deployment.outside };
-    return deployment.request(from, urls, deployment.sim.config.electionMs, handle);
+  #request<Response>({ node }: Machine, urls: readonly string[], handle: (to: Machine) => Response | null) {
+    const { outside, sim } = this.#deployment;
+    return this.#deployment.request({ id: node.id, process: outside }, urls, sim.config.electionMs, handle);
   }
+}
+
+/** Returns the transaction that applies a line of a merge, unless a client has changed its key meanwhile. */
+function operationOf({ key, last, current }: MergeLine): KvOperation {
+  const compare = { key, field: "modRevision", is: "=", operand: current?.state?.modRevision ?? 0 } as const;
+  const change: KvOperation = last?.state ? { kind: "put", ...last.state } : { kind: "delete", key };
+  return { kind: "txn", compares: [compare], success: [change], failure: [] };
 }

@@ -1,4 +1,4 @@
-/** The faults between the incidents of a life-cycle run. Each seed enables some of them. They hit members and observers alike. */
+/** The faults between and during the incidents of a life-cycle run. Each seed enables some. They hit members and observers alike. */
 import type { Actor } from "../actor.ts";
 import type { Prng } from "../engine/prng.ts";
 import { LINK_EVERY_MS, type PkiCluster } from "../pki/pki-cluster.ts";
@@ -8,6 +8,10 @@ const DAY_MS = 24 * 60 * 60_000;
 const CA_FAULTS = ["crashPointsSet", "registriesLost", "registryDisksFull"];
 
 export class RandomFaults implements Actor {
+  /** True during an incident. It may lose a disk or use a join token, so no registry is lost and no clock is set. */
+  isIncident = false;
+  /** A machine that no fault hits or partitions. */
+  spared: Host["id"] | null = null;
   readonly #cluster: PkiCluster;
   /** The functions that end the faults in progress. */
   readonly #undos = new Set<() => void>();
@@ -18,7 +22,7 @@ export class RandomFaults implements Actor {
     longSleeps: (host, rng) => this.#end(host, rng, rng.between(4000, 15_000)),
     crashPointsSet: (host, rng) => this.#crashAtWrite(host, rng),
     pkiPowerFailures: (_host, rng) =>
-      this.#cluster.hosts.map((each) => this.#end(each, rng, rng.between(0, 2000))).includes(true),
+      this.#targets.map((each) => this.#end(each, rng, rng.between(0, 2000))).includes(true),
     pkiPartitions: (host, rng) => this.#partition(host, rng),
     pkiSuspensions: (host, rng) => this.#suspend(host, rng),
     registriesLost: (host, rng) => this.#loseRegistry(host, rng),
@@ -31,14 +35,25 @@ export class RandomFaults implements Actor {
     this.#cluster = cluster;
     const { features } = sim.config;
     if (!features.has("randomFaults")) this.#pauseCounts.all++;
+    cluster.deployment.pauseFaults = () => this.pause("all");
     const enabled = Object.entries(this.#faults).filter(
       ([name]) => (features.has("ca") || !CA_FAULTS.includes(name)) && sim.prngs.parameter(name, [true, true, false]),
     );
     sim.every("faults", sim.prngs.parameter("PKI faults every", [400, 1000, 2500]), (rng) => {
       const [name, inject] = rng.pickIfAny(enabled) ?? [];
-      if (sim.phase !== "faults" || this.#pauseCounts.all > 0 || !inject?.(rng.pick(cluster.hosts), rng)) return;
+      const host = this.#isActive ? rng.pickIfAny(this.#targets) : null;
+      if (host === null || !inject?.(host, rng)) return;
       for (const counter of [name!, "faultsInjected"]) sim.count(counter);
+      if (this.isIncident) sim.count("faultsInIncidents");
     });
+  }
+
+  get #isActive(): boolean {
+    return this.#cluster.sim.phase === "faults" && this.#pauseCounts.all === 0;
+  }
+
+  get #targets(): Host[] {
+    return this.#cluster.hosts.filter(({ id }) => id !== this.spared);
   }
 
   /** Injects no faults, or no losses of a registry, until the returned function is called. "all" ends those in progress. */
@@ -50,7 +65,9 @@ export class RandomFaults implements Actor {
 
   /** True unless a member's registry is lost, in which case losing another could lose an acknowledged revocation. */
   mayLoseDisk(): boolean {
-    return this.#pauseCounts.losses === 0 && this.#cluster.members.every(({ files }) => files.load().loss === null);
+    return (
+      this.#pauseCounts.losses === 0 && this.#cluster.members.every(({ files }) => files.registry.load().loss === null)
+    );
   }
 
   /**
@@ -60,7 +77,7 @@ export class RandomFaults implements Actor {
   strikeHolders(holders: readonly Host[], rng: Prng): void {
     const { sim, members } = this.#cluster;
     const others = members.filter((each) => !holders.includes(each));
-    if (others.length === 0 || sim.phase !== "faults" || this.#pauseCounts.all > 0 || rng.oneIn(2)) return;
+    if (others.length === 0 || !this.#isActive || this.isIncident || rng.oneIn(2)) return;
     sim.count("holdersStruck");
     const victim = rng.pickIfAny(members.filter((each) => holders.includes(each)));
     if (victim !== null && this.#loseRegistry(victim, rng)) sim.count("registriesLost");
@@ -72,7 +89,7 @@ export class RandomFaults implements Actor {
   /** Call when a voter has begun a rotation. Sometimes partitions it before the others have the new key. */
   strikeInitiator(host: Host): void {
     const { sim } = this.#cluster;
-    const rng = sim.phase === "faults" && this.#pauseCounts.all === 0 ? sim.step("initiators") : null;
+    const rng = this.#isActive ? sim.step("initiators") : null;
     if (rng?.oneIn(3) === true && this.#partition(host, rng)) sim.count("initiatorsCutOff");
   }
 
@@ -111,7 +128,8 @@ export class RandomFaults implements Actor {
   /** Partitions some hosts from all others, or from only one. */
   #partition(host: Host, rng: Prng): boolean {
     const cluster = this.#cluster;
-    const { sim, hosts, deployment } = cluster;
+    const { sim, deployment } = cluster;
+    const hosts = this.#targets;
     const side = hosts.filter((each) => each === host || rng.oneIn(4));
     const rest = hosts.filter((each) => !side.includes(each));
     const others = rng.oneIn(4) ? rest.slice(0, 1) : rest;
@@ -122,18 +140,20 @@ export class RandomFaults implements Actor {
     cluster.updateLinks();
     return this.#undoAfter(rng.between(2 * LINK_EVERY_MS, rng.pick([1500, 8000])), () => {
       sim.trace.line("", () => `HEALS ${text()}`);
+      deployment.healedMs = sim.time.nowMs;
       for (const undo of cuts) undo();
     });
   }
 
   #suspend({ name, process }: Host, rng: Prng): boolean {
-    const { trace } = this.#cluster.sim;
+    const { trace, time } = this.#cluster.sim;
     if (process === null || process.isSuspended) return false;
     trace.line(name, () => "IS SUSPENDED");
     process.suspend(rng.oneIn(2));
     this.#cluster.updateLinks();
     return this.#undoAfter(rng.between(2 * LINK_EVERY_MS, 8000), () => {
       trace.line(name, () => "RESUMES");
+      this.#cluster.deployment.healedMs = time.nowMs;
       process.resume();
     });
   }
@@ -142,7 +162,7 @@ export class RandomFaults implements Actor {
     const { members, sim } = this.#cluster;
     // The operator of a sole voter has to restore its registry by hand.
     const isRecoverable = members.filter(({ running }) => running?.isVoter && !running.isLastRelease).length > 1;
-    if (!isRecoverable || !this.mayLoseDisk() || this.#hasLastCopy(host)) return false;
+    if (!isRecoverable || this.isIncident || !this.mayLoseDisk() || this.#hasLastCopy(host)) return false;
     if (!this.#end(host, rng, rng.between(1, 2000))) return false;
     sim.trace.line(host.name, () => "LOSES ITS REGISTRY");
     return host.files.loseRegistry(rng);
@@ -153,8 +173,10 @@ export class RandomFaults implements Actor {
    * other voter that took part. No protocol survives the loss of the last copy (decision 0016).
    */
   #hasLastCopy(host: Host): boolean {
-    const { issuer } = host.files.trust;
-    const holders = this.#cluster.members.filter(({ files }) => files.load().registry.rotation?.rotations[issuer]);
+    const { issuer } = host.files.view;
+    const holders = this.#cluster.members.filter(
+      ({ files }) => files.registry.load().registry.rotation?.rotations[issuer],
+    );
     return holders.length === 1 && holders[0] === host;
   }
 
@@ -169,7 +191,7 @@ export class RandomFaults implements Actor {
 
   #setClock(host: Host, rng: Prng): boolean {
     const clock = this.#cluster.members.find((each) => each === host)?.machine.node.clock;
-    if (clock === undefined) return false;
+    if (clock === undefined || this.isIncident) return false;
     clock.wallAheadMs = rng.between(-400, 400) * DAY_MS;
     this.#cluster.sim.trace.line(
       host.name,

@@ -15,6 +15,7 @@
  *
  * This file also checks that no two machines accept writes as the same member.
  */
+import { Checker } from "../actor.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
 import { TICK_MS } from "./member-server.ts";
@@ -22,28 +23,24 @@ import type { AcknowledgedWrite, Writers } from "./write-clients.ts";
 
 const RIVALS_MEET_WITHIN_MS = 15_000;
 
-export class SplitBrainOracle {
-  readonly #deployment: Deployment;
-  /** The clusters, in the order of their first acknowledged writes. */
-  readonly #clusters: string[] = [];
+export class SplitBrainOracle extends Checker<Deployment> {
+  protected readonly oracle = "no-split-brain";
   /** For each cluster, the time of its first acknowledged write. */
   readonly #usedSinceMs = new Map<string, number>();
   readonly #latest = new Map<Machine, AcknowledgedWrite>();
 
   constructor(deployment: Deployment, writers: Writers) {
-    this.#deployment = deployment;
+    super(deployment);
     writers.onAcknowledged.push((write) => this.#acknowledged(write));
   }
 
   #acknowledged(write: AcknowledgedWrite): void {
     const { cluster } = write;
-    if (!this.#clusters.includes(cluster)) {
-      this.#clusters.push(cluster);
-      this.#usedSinceMs.set(cluster, this.#deployment.sim.time.nowMs);
-    }
+    if (!this.#usedSinceMs.has(cluster)) this.#usedSinceMs.set(cluster, this.sim.time.nowMs);
+    const clusters = [...this.#usedSinceMs.keys()];
     this.#latest.set(write.machine, write);
     for (const other of this.#latest.values()) {
-      const newerBy = this.#clusters.indexOf(cluster) - this.#clusters.indexOf(other.cluster);
+      const newerBy = clusters.indexOf(cluster) - clusters.indexOf(other.cluster);
       if (newerBy > 0) this.#validate(other, write);
       else if (newerBy < 0) this.#validate(write, other);
       else if (other !== write && other.server.memberId === write.server.memberId) this.#checkCopies(other, write);
@@ -57,12 +54,11 @@ export class SplitBrainOracle {
    */
   #checkCopies(earlier: AcknowledgedWrite, later: AcknowledgedWrite): void {
     if (later.server.servingSinceMs! > earlier.sentMs) return;
-    const detail = `${earlier.machine.name} has acknowledged ${earlier.key}, and ${later.machine.name} ${later.key}`;
-    throw this.#deployment.sim.verdict.violate("no-split-brain", "no two processes run as one member", detail);
+    this.fail("no two processes run as one member", describeWrites(earlier, later));
   }
 
   #validate(older: AcknowledgedWrite, newer: AcknowledgedWrite): void {
-    const { sim, network, healedMs } = this.#deployment;
+    const { sim, network, healedMs } = this.cluster;
     const { electionMs, network: conditions } = sim.config;
     if (!newer.server.isOpenToClients || network.isCut(older.server.id, newer.server.id)) return;
     const isForced = older.server.clusterId === newer.server.clusterId;
@@ -76,14 +72,13 @@ export class SplitBrainOracle {
     const graceMs =
       1.2 * (electionMs + TICK_MS + (areRivals ? RIVALS_MEET_WITHIN_MS : 0)) + (areRivals ? 9 : 3) * conditions.delayMs;
     if (Math.min(older.sentMs, newer.sentMs) <= sinceMs + graceMs) return;
-    const [a, b] = [older, newer].map(
-      ({ key, machine, cluster }) => `${machine.name} has acknowledged ${key} in ${cluster}`,
-    );
-    const rule = "at most one cluster of a lineage accepts writes once its members can communicate";
-    throw sim.verdict.violate(
-      "no-split-brain",
-      rule,
-      `${a}, and ${b}; they have been connected since ${sinceMs.toFixed(0)} ms`,
-    );
+    const detail = `${describeWrites(older, newer)}; they have been connected since ${sinceMs.toFixed(0)} ms`;
+    this.fail("at most one cluster of a lineage accepts writes once its members can communicate", detail);
   }
+}
+
+function describeWrites(...writes: AcknowledgedWrite[]): string {
+  return writes
+    .map((each) => `${each.machine.name} acknowledges ${each.changes[0]!.id} in ${each.cluster}`)
+    .join(", and ");
 }

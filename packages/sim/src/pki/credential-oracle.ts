@@ -89,7 +89,7 @@ export class CredentialOracle {
     const hosts = voters.map(({ peerUrls }) =>
       this.#cluster.members.find(({ machine }) => machine.url === peerUrls[0]),
     );
-    const disks = hosts.map((host) => host?.files.load());
+    const disks = hosts.map((host) => host?.files.registry.load());
     for (const credential of covered) {
       const presented = presentedAs(credential.certificate);
       // A disk that is gone or corrupt may have had it. A revocation is shed once its credential's CA is dropped.

@@ -6,6 +6,7 @@ import { recordFor } from "@quorate/lifecycle/pki/issuance-records";
 import { Registry, type RevocationTarget } from "@quorate/lifecycle/pki/registry";
 import { recoveryIdsOf } from "@quorate/lifecycle/pki/rotation";
 import { clientIssuedAfter } from "@quorate/lifecycle/pki/verdict";
+import { counterOf } from "../engine/features.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { RandomFaults } from "../lifecycle/random-faults.ts";
 import { type Certificate, describeCertificate, presentedAs, randomHex, signed } from "./certificates.ts";
@@ -76,7 +77,7 @@ export class CredentialWorkload {
     const hosts = cluster.processes.filter((each) => confirmed.includes(each.selfId())).map(({ host }) => host);
     sim.trace.line(at.host.name, () => `ACKNOWLEDGES ${target.value}, confirmed by ${hosts.map(({ name }) => name)}`);
     sim.count("revocations");
-    sim.count(`revoked ${target.kind}`.replace(/ ./, (letter) => letter[1]!.toUpperCase()));
+    sim.count(counterOf("revoked", target.kind));
     for (const { confirmedBy } of [attempt, ...covered]) for (const host of hosts) confirmedBy.add(host);
     this.#oracle.acknowledged(at, covered);
     this.#faults.strikeHolders(hosts, rng);
@@ -88,8 +89,8 @@ export class CredentialWorkload {
     const host = rng.pick(members);
     if (!this.#cluster.takesCommands(host)) return null;
     const { files, isLastRelease } = host;
-    const { registry, spooled, loss } = files.load();
-    const { issuer } = files.trust;
+    const { registry, spooled, loss } = files.registry.load();
+    const { issuer } = files.view;
     if (loss !== null || !files.view.keys.includes(issuer) || this.#oracle.credentials.length >= CREDENTIALS_MAX)
       return null;
     const issuedAfter = clientIssuedAfter(registry.merge(spooled), name, issuer);
@@ -106,7 +107,7 @@ export class CredentialWorkload {
     const marks = members.flatMap((each) => recoveryIdsOf(each.files.lineage().registry.rotation, issuer));
     credential.mayBeRevoked ||= !marks.every((id) => issuedAfter.includes(id));
     const record = recordFor(Registry.EMPTY, presentedAs(certificate), {}, host.machine.node.process.wallMs())!;
-    if (!isLastRelease) files.spool(Registry.EMPTY.with({ issued: [record] }));
+    if (!isLastRelease) files.registry.spool(Registry.EMPTY.with({ issued: [record] }));
     return certificate;
   }
 

@@ -1,7 +1,5 @@
 /** A machine's `authority` directory: the production files on a simulated disk, their faults, and what the oracles read. */
 import { type CaCrypto, CaFiles } from "@quorate/lifecycle/pki/ca-files";
-import type { Registry } from "@quorate/lifecycle/pki/registry";
-import type { StoredRegistry } from "@quorate/lifecycle/pki/registry-deps";
 import { fakeCa } from "@quorate/lifecycle/testing/fake-ca";
 import { type Disk, type Log, writeFileDurably } from "@quorate/platform";
 import type { SimDisk } from "@quorate/wal/testing";
@@ -11,7 +9,7 @@ import type { Prng } from "../engine/prng.ts";
 import { makeDurably } from "../recovery/file-operations.ts";
 import { type Certificate, randomHex } from "./certificates.ts";
 
-type View = { certificate: Certificate; trust: { issuer: string; anchors: string[] }; keys: string[] };
+type View = { certificate: Certificate; issuer: string; anchors: string[]; keys: string[] };
 
 export class MachineFiles extends CaFiles {
   /** If set, `crash` is called before the write, rename, removal or fsync that follows `callsLeft` further ones. */
@@ -31,7 +29,8 @@ export class MachineFiles extends CaFiles {
   get view(): View {
     this.#view ??= {
       certificate: JSON.parse(this.read("member.pem")),
-      trust: { issuer: this.issuer(), anchors: this.trustedFingerprints },
+      issuer: this.issuer(),
+      anchors: this.trustedFingerprints,
       keys: [...this.state().keys],
     };
     return this.#view;
@@ -41,21 +40,9 @@ export class MachineFiles extends CaFiles {
     return this.view.certificate;
   }
 
-  get trust(): { readonly issuer: string } {
-    return this.view.trust;
-  }
-
   /** Call after a crash, which may have undone changes. */
   dropCache(): void {
     this.#view = null;
-  }
-
-  load(): StoredRegistry {
-    return this.registry.load();
-  }
-
-  spool(registry: Registry): void {
-    this.registry.spool(registry);
   }
 
   /** Stores the certificate with which this machine joins, and the CA key too if it is a `founder`. */

@@ -60,7 +60,7 @@ export class BuiltInCa implements Actor {
 
   /** True if the host has stored the key of every CA that has issued since its own. */
   hasAllKeys(host: MemberHost): boolean {
-    const later = this.#cluster.rotations.after(host.files.trust.issuer);
+    const later = this.#cluster.rotations.after(host.files.view.issuer);
     return later.every(({ holders, issuesSinceMs }) => issuesSinceMs === null || holders.has(host));
   }
 
@@ -92,9 +92,10 @@ export class BuiltInCa implements Actor {
     const { rotations, members } = this.#cluster;
     const hasBegun = ({ fingerprint }: RotatedCa): boolean =>
       members.some(
-        ({ running, files }) => (running?.service.current ?? files.load().registry).rotation?.rotations[fingerprint],
+        ({ running, files }) =>
+          (running?.service.current ?? files.registry.load().registry).rotation?.rotations[fingerprint],
       );
-    const { issuer } = host.files.trust;
+    const { issuer } = host.files.view;
     const hasLost = ({ fingerprint }: RotatedCa): boolean =>
       admin.status()?.ca === issuer && service.current.rotation?.rotations[fingerprint] !== undefined;
     return this.#operator.beginCount === 0 && !rotations.after(issuer).some((ca) => hasBegun(ca) && !hasLost(ca));

@@ -112,7 +112,7 @@ export abstract class PkiProcess extends Admission {
     const [registry, view] = [this.service.current, this.host.files.view];
     if (this.#memo?.inputs[0] !== registry || this.#memo.inputs[1] !== view) {
       const former = formerCasOf(registry.rotation, this.ownCa).flatMap(this.files.crypto.casIn);
-      const anchors = [...view.trust.anchors, ...former.map(({ fingerprint }) => fingerprint)];
+      const anchors = [...view.anchors, ...former.map(({ fingerprint }) => fingerprint)];
       this.#memo = { inputs: [registry, view], anchors, verdicts: new Map() };
     }
     return this.#memo.anchors;
@@ -205,7 +205,7 @@ export class MemberPki extends PkiProcess {
       saveKey.call(this.files, ca, key);
       cluster.rotations.keySaved(host, ca);
     };
-    const fetcher = new KeyFetcher({ host: this.ca.host, issuer: () => host.files.trust.issuer, fetchKey });
+    const fetcher = new KeyFetcher({ host: this.ca.host, issuer: () => host.files.view.issuer, fetchKey });
     const becomeVoter = async (): Promise<void> => {
       const key = host.files.view.keys.length > 0 || this.ca.controller.succession ? null : await fetcher.attempt();
       if (key !== null) this.unlessEnded(() => this.files.becomeVoter(key));
@@ -223,8 +223,8 @@ export class MemberPki extends PkiProcess {
 
   /** True if the join service would handle a request. */
   get canSign(): boolean {
-    const { keys, trust } = this.host.files.view;
-    return keys.includes(trust.issuer) && (this.isLastRelease || this.service.isSynced);
+    const { keys, issuer } = this.host.files.view;
+    return keys.includes(issuer) && (this.isLastRelease || this.service.isSynced);
   }
 
   observers(): RegistryObserver[] {
@@ -284,10 +284,9 @@ export class MemberPki extends PkiProcess {
   }
 
   #reissue(): void {
-    const { certificate, trust, keys } = this.host.files.view;
-    const isCurrent =
-      certificate.signer === trust.issuer && certificate.chain.join("") === (this.files.crossChainPem ?? "");
-    if ((isCurrent && certificate.hosts[0] === this.host.name) || !keys.includes(trust.issuer)) return;
+    const { certificate, issuer, keys } = this.host.files.view;
+    const isCurrent = certificate.signer === issuer && certificate.chain.join("") === (this.files.crossChainPem ?? "");
+    if ((isCurrent && certificate.hosts[0] === this.host.name) || !keys.includes(issuer)) return;
     this.store(this.sign({ ...certificate, hosts: [this.host.name] }));
   }
 }
@@ -302,7 +301,7 @@ export class ObserverPki extends PkiProcess {
     const install = (): boolean => installer.install(this.service.current.rotation);
     this.service.onChange(install);
     this.intervals.every(ROTATION_TICK_MS, () => {
-      if (install() && this.certificate.signer !== this.host.files.trust.issuer) void this.renew();
+      if (install() && this.certificate.signer !== this.host.files.view.issuer) void this.renew();
     });
     this.startRegistry();
   }

@@ -134,6 +134,6 @@ function describeHost({ name, files, running }: Host): string {
   const rotations = Object.entries(state?.rotations ?? {}).map(
     ([ca, { plan, phase, progress }]) => `${ca} #${plan.generation} in phase ${phase} ${JSON.stringify(progress)}`,
   );
-  const { certificate, keys, trust } = files.view;
-  return `${name} ${running === null ? "is down" : "runs"} with a certificate of ${certificate.signer}, issuer ${trust.issuer}, keys [${keys}], rotations [${rotations}]`;
+  const { certificate, keys, issuer } = files.view;
+  return `${name} ${running === null ? "is down" : "runs"} with a certificate of ${certificate.signer}, issuer ${issuer}, keys [${keys}], rotations [${rotations}]`;
 }
