@@ -6,9 +6,13 @@ import { Buffer } from "node:buffer";
 
 const PAGE_BYTES = 4096;
 const ZERO_PAGE: Buffer = Buffer.alloc(PAGE_BYTES);
+const SLAB_PAGES_MAX = 64;
 
 export class SparseBytes {
   readonly #pages: Map<number, Buffer> = new Map();
+  /** The zeroed memory from which the next pages are cut. */
+  #slab: Buffer = Buffer.alloc(0);
+  #slabUsedBytes = 0;
 
   /** Copies `[position, position + length)` into `into[at, ...)`. */
   read(into: Uint8Array, at: number, length: number, position: number): void {
@@ -34,11 +38,7 @@ export class SparseBytes {
       const number = (location - offset) / PAGE_BYTES;
       const page = this.#pages.get(number);
       if (page !== undefined) page.set(bytes, offset);
-      else if (Buffer.compare(bytes, ZERO_PAGE.subarray(0, part)) !== 0) {
-        const fresh = Buffer.alloc(PAGE_BYTES);
-        fresh.set(bytes, offset);
-        this.#pages.set(number, fresh);
-      }
+      else if (Buffer.compare(bytes, ZERO_PAGE.subarray(0, part)) !== 0) this.#addPage(number).set(bytes, offset);
       at += part;
     }
   }
@@ -48,16 +48,9 @@ export class SparseBytes {
     const offset = position % PAGE_BYTES;
     const number = (position - offset) / PAGE_BYTES;
     const theirs = other.#pages.get(number);
-    let page = this.#pages.get(number);
-    if (theirs === undefined) {
-      page?.fill(0, offset, offset + length);
-      return;
-    }
-    if (page === undefined) {
-      page = Buffer.alloc(PAGE_BYTES);
-      this.#pages.set(number, page);
-    }
-    theirs.copy(page, offset, offset, offset + length);
+    const page = this.#pages.get(number);
+    if (theirs === undefined) page?.fill(0, offset, offset + length);
+    else theirs.copy(page ?? this.#addPage(number), offset, offset, offset + length);
   }
 
   /** Zeroes everything from `position` on. */
@@ -65,5 +58,17 @@ export class SparseBytes {
     const last = Math.floor(position / PAGE_BYTES);
     for (const number of [...this.#pages.keys()]) if (number > last) this.#pages.delete(number);
     this.#pages.get(last)?.fill(0, position % PAGE_BYTES);
+  }
+
+  /** Allocating and collecting an ArrayBuffer costs more than writing a page, so the pages of a large file share one. */
+  #addPage(number: number): Buffer {
+    if (this.#slabUsedBytes === this.#slab.length) {
+      this.#slab = Buffer.alloc(Math.min(this.#pages.size + 1, SLAB_PAGES_MAX) * PAGE_BYTES);
+      this.#slabUsedBytes = 0;
+    }
+    const page = this.#slab.subarray(this.#slabUsedBytes, this.#slabUsedBytes + PAGE_BYTES);
+    this.#slabUsedBytes += PAGE_BYTES;
+    this.#pages.set(number, page);
+    return page;
   }
 }
