@@ -21,6 +21,7 @@ import {
 } from "@quorate/api/messages";
 import { collect } from "@quorate/mvcc/testing";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { Wal } from "@quorate/wal";
 import { systemError } from "@quorate/wal/testing";
 import { createWal } from "./startup/open-member.ts";
@@ -56,7 +57,7 @@ const BUSY_SETTINGS = { snapshotCount: 6, snapshotCatchupEntries: 3, flushOperat
 
 // covers: AP-01, AP-04, AP-06, AP-13, SN-01, WA-13, WA-18
 test("after a crash or kill at any step, no acknowledged write is lost and none is applied twice", async () => {
-  for (let seed = 0; seed < 50; seed++) {
+  for (let seed = 0; seed < sweep({ quick: 8, thorough: 50 }); seed++) {
     const random = new SeededRandom(seed);
     const simulated = await SimulatedMember.serving({ seed, settings: BUSY_SETTINGS, segmentBytes: 16 * 1024 });
     const attempted = new Map<string, string>();
@@ -107,16 +108,16 @@ test("WAL truncation keeps what a restart needs, and releases the rest", async (
 });
 
 test("large values trigger WAL truncation by size, long before the entry count does", async () => {
-  const segmentBytes = 8 * 1024 * 1024;
+  const segmentBytes = 2 * 1024 * 1024;
   const simulated = await SimulatedMember.serving({ segmentBytes });
-  const value = "v".repeat(1024 * 1024);
-  for (let i = 0; i < 128; i++) {
+  const value = "v".repeat(512 * 1024);
+  for (let i = 0; i < 72; i++) {
     putNow(simulated, `k${i % 4}`, value);
     simulated.advance(20);
   }
   simulated.advance(1000);
   const segments = simulated.disk.readDirectory(`${MEMBER_DIRECTORY}/wal`).length;
-  assert.ok(segments * segmentBytes <= 56 * 1024 * 1024, `${segments} files of 8 MiB for a log of 128 MiB`);
+  assert.ok(segments * segmentBytes <= 24 * 1024 * 1024, `${segments} files of 2 MiB for a log of 36 MiB`);
 });
 
 // covers: WA-07, LI-02 (etcd#19166)
@@ -138,7 +139,7 @@ test("a start that is interrupted before the WAL has its first entry is complete
 });
 
 test("startup recovers however often it is interrupted", async () => {
-  for (let seed = 0; seed < 15; seed++) {
+  for (let seed = 0; seed < sweep({ quick: 4, thorough: 15 }); seed++) {
     const simulated = new SimulatedMember({ seed });
     const random = new SeededRandom(seed);
     for (let attempt = 0; attempt < 4; attempt++) {

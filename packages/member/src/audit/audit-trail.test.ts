@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { DEPTH_IN_ENTRY, decodeTxnRequest, ERRORS, PutView, StatusCode } from "@quorate/api";
 import { PutRequest, RangeRequest, TxnRequest, UnlockRequest } from "@quorate/api/messages";
 import type { TxnResult } from "@quorate/mvcc";
+import { sweep } from "@quorate/platform/testing";
 import type { ObservedCall, ServerCall } from "@quorate/rpc";
 import { type AuditEvent, AuditTrail } from "./audit-trail.ts";
 import { CallAuditor } from "./call-auditor.ts";
@@ -130,7 +131,7 @@ test("the fast path writes the same line as the general one", () => {
 
 test("the lines of one turn keep their order, whichever path writes them, and every slot is released", () => {
   const fixture = new Fixture();
-  for (let turn = 0; turn < 4; turn++) {
+  for (let turn = 0; turn < sweep({ quick: 2, thorough: 4 }); turn++) {
     const expected: [string | null, string, number][] = [];
     for (let i = 0; i < 5000; i++) {
       // A key with a quote takes the general path.

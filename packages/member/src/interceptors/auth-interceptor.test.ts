@@ -8,6 +8,7 @@ import { AlarmAction, AlarmType, ERRORS, METHODS_BY_PATH, PermissionType } from 
 import * as messages from "@quorate/api/messages";
 import { type Init, LeaseKeepAliveRequest, PutRequest, WatchRequest } from "@quorate/api/messages";
 import { Access } from "@quorate/auth";
+import { sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { AuthClient, callWith } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
@@ -273,7 +274,7 @@ test("a watch is allowed exactly where a range of the same key and end is", asyn
     // An empty range cannot be watched, and is rejected for that reason.
     assert.ok(watched === read || watched === "mvcc: watcher range is empty", `${watched} is not ${read}`);
   });
-  fc.assert(property, { numRuns: 100 });
+  fc.assert(property, sweep({ quick: { numRuns: 100, seed: 1 }, thorough: { numRuns: 100 } }));
 });
 
 const PUT = "/etcdserverpb.KV/Put";

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { RequestIds } from "../consensus/request-ids.ts";
 import { rememberCaller } from "../interceptors/caller-identity.ts";
 import { FULL_QUEUE_LIMITS } from "../queue-limits.ts";
@@ -36,7 +37,7 @@ test("each proposal can be taken once, and an unknown ID returns nothing", () =>
 
 // covers: RA-19, QU-04
 test("the ring behaves like a Map for any order of additions and removals", () => {
-  for (let seed = 0; seed < 30; seed++) {
+  for (let seed = 0; seed < sweep({ quick: 6, thorough: 30 }); seed++) {
     const random = new SeededRandom(seed);
     const handler = new Heard();
     const pendings = new PendingProposals();

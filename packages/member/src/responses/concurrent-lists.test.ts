@@ -7,6 +7,7 @@ import { test } from "node:test";
 import { ERRORS } from "@quorate/api";
 import { CompactionRequest, RangeRequest, RangeResponse, RangeStreamResponse, TxnRequest } from "@quorate/api/messages";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 
 const KEYS = 500;
@@ -73,7 +74,7 @@ test("concurrent lists return the records and counts of their revisions", async 
   for (let i = 0; i < KEYS; i += 100) write(i, 100);
   simulated.advance(2000);
   const lists = Array.from({ length: 6 }, list);
-  for (let step = 0; step < 2000; step++) {
+  for (let step = 0; step < sweep({ quick: 1000, thorough: 2000 }); step++) {
     if (random.below(25) === 0) write(random.below(KEYS - 3), 1 + random.below(3));
     if (random.below(300) === 0) {
       compactRevision = Math.max(compactRevision, state.store.revision - random.below(8));

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { FairQueue } from "./fair-queue.ts";
 
@@ -122,5 +123,6 @@ test("for any history, each added item is served, evicted, removed or still queu
         }
       }
     }),
+    sweep({ quick: { seed: 1, numRuns: 30 }, thorough: {} }),
   );
 });

@@ -139,7 +139,9 @@ test("the previous values of a deletion or transaction are also sent in chunks",
   const { responses } = TxnResponse.decode(txn.messages[0]!, 0, txn.messages[0]!.length);
   const left = KEYS - SLICE_KEYS - 10;
   assert.deepEqual([responses[0]!.responseRange!.kvs.length, responses[1]!.responseDeleteRange!.deleted], [left, left]);
-  assert.deepEqual(responses[1]!.responseDeleteRange!.prevKvs, responses[0]!.responseRange!.kvs);
+  const encoded = (kvs: RangeResponse["kvs"]): Uint8Array => RangeResponse.encode({ kvs });
+  const [read, removed] = [responses[0]!.responseRange!.kvs, responses[1]!.responseDeleteRange!.prevKvs];
+  assert.equal(Buffer.compare(encoded(removed), encoded(read)), 0);
   simulated.advance(1000);
   assert.equal(simulated.member.state.store.pendingCompactions, 0, "nothing is held any more");
 });

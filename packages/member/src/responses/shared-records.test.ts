@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PutRequest, RangeRequest, RangeResponse, RangeStreamResponse } from "@quorate/api/messages";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import { RecordRing } from "./shared-records.ts";
 
@@ -13,7 +14,8 @@ test("a ring returns a record's own bytes or nothing, however often it wraps aro
   const ring = new RecordRing(20_001);
   const into = Buffer.alloc(13_000);
   let foundCount = 0;
-  for (let i = 0; i < 20_000; i++) {
+  const steps = sweep({ quick: 4000, thorough: 20_000 });
+  for (let i = 0; i < steps; i++) {
     const [main, sub] = [1 + random.below(5) + 2 ** 32 * random.below(2), random.below(2)];
     const record = Buffer.alloc(500 + ((main * 7919 + sub * 3001) % 12_000), `${main}/${sub} `);
     if (ring.copy(main, sub, record.length, into, 3)) {
@@ -21,7 +23,7 @@ test("a ring returns a record's own bytes or nothing, however often it wraps aro
       foundCount++;
     } else ring.add(main, sub, record, 0, record.length);
   }
-  assert.ok(foundCount > 1000);
+  assert.ok(foundCount > steps / 20);
 });
 
 test("concurrent lists at different revisions read a record about once, and then release the memory", async (t) => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { StorageVersionError } from "@quorate/mvcc";
 import { SeededRandom } from "@quorate/platform/simulated";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import { WalVersionError } from "@quorate/wal";
 import type { MemberFiles } from "./member-files.ts";
 import { SalvageFixture } from "./testing/salvage-fixture.ts";
@@ -20,7 +20,7 @@ property("whatever happens to a file, only records and entries that were written
   for (let step = 0; step < 80; step++) fixture.randomStep(random, false);
   fixture.end("stop");
   const written = new Set(contentsOf(fixture.read()));
-  for (const chance of round.cases(60)) {
+  for (const chance of round.cases(sweep({ quick: 15, thorough: 60 }))) {
     const corrupt = (bytes: Uint8Array): Uint8Array =>
       chance.oneIn(2) ? chance.mutated(bytes) : chance.overwritten(bytes);
     fixture.with(chance.pick(fixture.paths()), corrupt, () => {

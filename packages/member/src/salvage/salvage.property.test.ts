@@ -7,15 +7,18 @@ import { test } from "node:test";
 import { inspect } from "node:util";
 import { CompactionRequest } from "@quorate/api/messages";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { MEMBER_DIRECTORY } from "../testing/simulated-member.ts";
 import type { Loss } from "./salvage.ts";
 import { type Contents, SalvageFixture } from "./testing/salvage-fixture.ts";
 
-const [FIRST_SEED, LAST_SEED] = (process.env.SALVAGE_SEEDS ?? "1-8").split("-").map(Number) as [number, number];
 const ROUNDS = 12;
 
-function* scenes(): Generator<[seed: number, random: SeededRandom]> {
-  for (let seed = FIRST_SEED; seed <= LAST_SEED; seed++) yield [seed, new SeededRandom(seed)];
+/** `quick` is a short range of seeds that reaches all the situations that the test asserts. */
+function* scenes(quick: string): Generator<[seed: number, random: SeededRandom]> {
+  const seeds = process.env.SALVAGE_SEEDS ?? sweep({ quick, thorough: "1-8" });
+  const [first, last] = seeds.split("-").map(Number) as [number, number];
+  for (let seed = first; seed <= last; seed++) yield [seed, new SeededRandom(seed)];
 }
 
 async function randomScene(
@@ -57,7 +60,7 @@ function randomPosition(fixture: SalvageFixture, random: SeededRandom): [path: s
 }
 
 test("one flipped bit anywhere in any file loses nothing", async () => {
-  for (const [seed, random] of scenes()) {
+  for (const [seed, random] of scenes("2-2")) {
     const fixture = await randomScene(seed, random);
     assert.deepEqual(fixture.read().corruptions, [], `seed ${seed}`);
     for (let round = 0; round < ROUNDS; round++) {
@@ -88,7 +91,7 @@ const HARMS: Record<string, (bytes: Uint8Array, position: number, random: Seeded
 
 test("after wider corruption every key is right or is covered by the report, and nobody gains access", async () => {
   const outcomes = { complete: 0, named: 0, unnamed: 0, lockedDown: 0 };
-  for (const [seed, random] of scenes()) {
+  for (const [seed, random] of scenes("1-2")) {
     const fixture = await randomScene(seed, random);
     for (let round = 0; round < ROUNDS; round++) {
       const [path, position] = randomPosition(fixture, random);
@@ -121,7 +124,7 @@ test("after wider corruption every key is right or is covered by the report, and
 
 test("with a corrupt donor that lags or has compacted differently, every key is correct or is covered by the report", async () => {
   let improvedCount = 0;
-  for (const [seed, random] of scenes()) {
+  for (const [seed, random] of scenes("1-1")) {
     const fixture = await randomScene(seed, random, (fixture) => {
       fixture.flush();
       fixture.copyTo("/earlier");

@@ -5,6 +5,7 @@ import * as messages from "@quorate/api/messages";
 import { StorageCorruptError } from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { SalvageFixture } from "../salvage/testing/salvage-fixture.ts";
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `key/${String(i).padStart(2, "0")}`);
@@ -128,7 +129,9 @@ test("a key with a lease can be overwritten although its record is unreadable, a
 });
 
 test("with random writes, compactions and kills around a flipped bit, no key is lost and no deleted key comes back", async () => {
-  const [firstSeed, lastSeed] = (process.env.SALVAGE_SEEDS ?? "1-10").split("-").map(Number) as [number, number];
+  const [firstSeed, lastSeed] = (process.env.SALVAGE_SEEDS ?? sweep({ quick: "3-4", thorough: "1-10" }))
+    .split("-")
+    .map(Number) as [number, number];
   let repairCount = 0;
   for (let seed = firstSeed; seed <= lastSeed; seed++) {
     const random = new SeededRandom(seed);

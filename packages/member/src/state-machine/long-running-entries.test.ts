@@ -26,6 +26,7 @@ import {
   TxnRequest,
 } from "@quorate/api/messages";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import type { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 
@@ -113,7 +114,7 @@ test("requests queued behind a delete of many keys complete after it, however lo
 // covers: AP-01, AP-08
 test("a member that crashes, is killed or is stopped during a delete has either all of the keys or none afterwards", async () => {
   const seen = new Set<number>();
-  for (let seed = 0; seed < 60; seed++) {
+  for (let seed = 0; seed < sweep({ quick: 12, thorough: 60 }); seed++) {
     const random = new SeededRandom(seed);
     const simulated = await filled({ seed });
     const { revision } = simulated.member.state.store;
@@ -194,7 +195,7 @@ async function withRole(seed: number): Promise<SimulatedMember> {
 // covers: AP-01, AP-08
 test("a role is deleted over many turns, and after an interruption either all users have it or none", async () => {
   const seen = new Set<number>();
-  for (let seed = 0; seed < 12; seed++) {
+  for (let seed = 0; seed < sweep({ quick: 6, thorough: 12 }); seed++) {
     const random = new SeededRandom(seed);
     const simulated = await withRole(seed);
     const { revision } = simulated.member.state.auth;

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 
@@ -80,7 +81,7 @@ function randomMessage(random: SeededRandom, depth: number): number[] {
 test("no well-formed request crashes the process, and its WAL entry is reapplied after a power failure", async () => {
   const simulated = await SimulatedMember.serving({ settings: { snapshotCount: 100000 } });
   const random = new SeededRandom(7);
-  for (let round = 0; round < 6; round++) {
+  for (let round = 0; round < sweep({ quick: 2, thorough: 6 }); round++) {
     for (let i = 0; i < 1500; i++) {
       const path = UNARY[random.below(UNARY.length)]!;
       const bytes = Buffer.from(randomMessage(random, 0));

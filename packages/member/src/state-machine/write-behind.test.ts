@@ -6,7 +6,7 @@ import { ManualPlatform } from "@quorate/platform/simulated";
 import { EMPTY_CONF_STATE, type HardState } from "@quorate/raft";
 import { configOf } from "../../../server/src/config/config.ts";
 import { CompactionTimes } from "../counters/member-counters.ts";
-import { FULL_QUEUE_LIMITS } from "../queue-limits.ts";
+import { FULL_QUEUE_LIMITS, type QueueLimits } from "../queue-limits.ts";
 import { CompactionDriver } from "./compaction-driver.ts";
 import { WriteBehind, type WriteBehindDeps } from "./write-behind.ts";
 
@@ -19,7 +19,9 @@ let storage: MemoryStorage;
 let backend: Backend;
 let writeBehind: WriteBehind;
 
-beforeEach(() => {
+beforeEach(() => start(FULL_QUEUE_LIMITS));
+
+function start(limits: QueueLimits): void {
   platform = new ManualPlatform();
   storage = new MemoryStorage();
   backend = new Backend({ storage });
@@ -36,7 +38,7 @@ beforeEach(() => {
   const options = { flushIntervalMs, flushOperations, snapshotCount: 1e6, snapshotCatchupEntries: 5000 };
   writeBehind = new WriteBehind(
     deps as unknown as WriteBehindDeps,
-    { ...options, limits: FULL_QUEUE_LIMITS, clock: platform, timers: platform },
+    { ...options, limits, clock: platform, timers: platform },
     {
       confState: () => EMPTY_CONF_STATE,
       hardStateForMarker: (): HardState => assert.fail("nothing is marked here"),
@@ -50,7 +52,7 @@ beforeEach(() => {
       failed: (error) => assert.fail(error),
     },
   );
-});
+}
 
 test("writes to many keys of small tables get backpressure before a batch grows large", () => {
   let written = 0;
@@ -68,10 +70,12 @@ test("writes to many keys of small tables get backpressure before a batch grows 
   assert.equal(writeBehind.isLagging, false);
 });
 
-test("an entry that deletes millions of keys causes no backpressure, but other writes still do", () => {
+test("an entry that deletes very many keys causes no backpressure, but other writes still do", () => {
+  const unflushedBytes = 4 * 1024 * 1024;
+  start({ ...FULL_QUEUE_LIMITS, unflushedBytes });
   const value = Buffer.alloc(64 * 1024);
-  let sub = 0;
-  while (backend.unflushedBytes < 200 * 1024 * 1024) backend.append(2, sub++, true, value, 0, 700);
+  for (let sub = 0; sub < 260_000; sub++) backend.append(2, sub, true, value, 0, 30);
+  assert.ok(backend.unflushedBytes > 2 * unflushedBytes);
   assert.equal(writeBehind.isLagging, false, "while it is applied");
   backend.applied(1, 1);
   writeBehind.applied(10);
@@ -81,7 +85,7 @@ test("an entry that deletes millions of keys causes no backpressure, but other w
     backend.append(main, 0, false, value, 0, value.length);
     backend.applied(main, 1);
   }
-  assert.ok(main < 1100, `${main} values of 64 KiB`);
+  assert.ok(main < 70, `${main} values of 64 KiB`);
   while (storage.step() || platform.fireNext(platform.nowMs + 1000)) {
     // Complete the current flush and the following ones.
   }

@@ -43,6 +43,8 @@ export const MEMBER_DIRECTORY = "/data/member";
 /** etcd's default for --initial-cluster-token. */
 const TOKEN = "etcd-cluster";
 const TOKEN_TTL_MS = 300_000;
+/** A real member's cache in small chunks, because every start allocates and zeroes 16 chunks. */
+const RECORD_MEMORY: RecordMemory = { chunkBytes: 64 * 1024, cacheBytes: 64 * 1024 * 1024 };
 
 export interface SimulatedMachineOptions {
   readonly random: Random;
@@ -59,7 +61,7 @@ export interface SimulatedMachineOptions {
    * files.
    */
   readonly fileBytes?: number;
-  /** The size of the memory that holds recent records. Default: the same as for a real member. */
+  /** The size of the memory that holds recent records. Default: {@link RECORD_MEMORY}. */
   readonly recordMemory?: RecordMemory;
   /** When the key index is saved to its checkpoint file. Default: the same as for a real member. */
   readonly checkpointSchedule?: Platform["checkpointSchedule"];
@@ -128,7 +130,10 @@ export class SimulatedMachine {
     this.#random = options.random;
     this.#segmentBytes = options.segmentBytes ?? 2 * 1024 * 1024;
     this.#raftLimits = options.raftLimits ?? {};
-    this.#sizes = { checkpointSchedule: options.checkpointSchedule, recordMemory: options.recordMemory };
+    this.#sizes = {
+      checkpointSchedule: options.checkpointSchedule,
+      recordMemory: options.recordMemory ?? RECORD_MEMORY,
+    };
     this.disk = new SimDisk({
       random: options.random,
       ...(options.defer === undefined ? {} : { defer: options.defer }),

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { CompactionRequest, PutRequest, RangeRequest, RangeResponse } from "@quorate/api/messages";
+import { sweep } from "@quorate/platform/testing";
 import { type SimDiskCall, systemError } from "@quorate/wal/testing";
 import { MEMBER_DIRECTORY, SimulatedMember } from "../testing/simulated-member.ts";
 
@@ -96,9 +97,9 @@ test("only a WAL write makes a member exit for lack of space, and the next start
   assert.equal(await (await runWith((kind) => kinds.push(kind) < 0)).live(PUT_COUNT), null);
   const exits = new Set<string>();
   for (const [failAt, kind] of kinds.entries()) {
-    // The first four and the last of each kind.
+    // The first few and the last of each kind.
     const earlierCount = kinds.slice(0, failAt).filter((each) => each === kind).length;
-    if (earlierCount >= 4 && failAt < kinds.lastIndexOf(kind)) continue;
+    if (earlierCount >= sweep({ quick: 1, thorough: 4 }) && failAt < kinds.lastIndexOf(kind)) continue;
     let calls = 0;
     const run = await runWith(() => calls++ === failAt);
     const { simulated } = run;

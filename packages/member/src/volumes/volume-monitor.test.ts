@@ -14,6 +14,7 @@ import {
   SpaceUsageRequest,
   SpaceUsageResponse,
 } from "@quorate/api/messages";
+import { sweep } from "@quorate/platform/testing";
 import { MessageType } from "@quorate/raft";
 import { systemError } from "@quorate/wal/testing";
 import type { FakeCall } from "../testing/fake-call.ts";
@@ -125,7 +126,7 @@ test("a volume with plenty of space has no reserve file and no append window", a
 
 // A burst of 300 puts is larger than the volume.
 for (const [burst, rounds] of [
-  [1, 2],
+  [1, sweep({ quick: 1, thorough: 2 })],
   [300, 1],
 ] as const) {
   test(`history written ${burst} puts at a time raises the alarm before the volume is full, and a compaction clears it`, async () => {
@@ -218,7 +219,7 @@ function usageOf(simulated: SimulatedMember): SpaceUsageResponse {
   return SpaceUsageResponse.decode(bytes, 0, bytes.length);
 }
 
-for (const freeBytes of [5000, 50_000, 200_000]) {
+for (const freeBytes of sweep({ quick: [50_000], thorough: [5000, 50_000, 200_000] })) {
   test(`a compaction whose commit does not fit into ${freeBytes} free bytes reports what is missing, and that is enough`, async () => {
     const simulated = new SimulatedMember(SIZES);
     await simulated.boot();

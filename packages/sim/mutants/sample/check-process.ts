@@ -27,6 +27,8 @@ if (names[0]!.endsWith(".test.ts")) await runTests(names[0]!);
 else await runSimulations();
 
 async function runTests(file: string): Promise<void> {
+  // The sample measures what all unit tests detect, so their sweeps run in full.
+  process.env.QUORATE_TEST_THOROUGH = "1";
   const { afterEach } = await import("node:test");
   let failure: string | null = null;
   afterEach((context) => {

@@ -43,7 +43,8 @@ export class SalvageFixture {
   readonly changedByEntry: Map<string, number> = new Map();
   readonly backupPaths: string[] = [];
   readonly #sent = new Set<string>();
-  #last: Contents["keys"] = new Map();
+  /** The mod revision of each live key, as of the last call. */
+  #last: Map<string, number> = new Map();
   #token: string | null = null;
   #lastRevision = 0;
   #flushedIndex = 0;
@@ -273,7 +274,7 @@ export class SalvageFixture {
   }
 
   #txn([compared, written, deleted]: readonly [string, string, string], value: string, fails: boolean): void {
-    const modRevision = (this.#last.get(compared)?.modRevision ?? 0) + (fails ? 1 : 0);
+    const modRevision = (this.#last.get(compared) ?? 0) + (fails ? 1 : 0);
     for (const key of [compared, written]) this.#sent.add(`${key}=${value}`);
     const putOf = (key: string): object => ({ requestPut: { key: bytesOf(key), value: bytesOf(value) } });
     this.call("KV/Txn", messages.TxnRequest, {
@@ -293,9 +294,9 @@ export class SalvageFixture {
     const { state } = this.simulated.member.state;
     if (state.store.revision === this.#lastRevision) return;
     this.#lastRevision = state.store.revision;
-    const { keys } = contentsOf(state);
+    const keys = modRevisionsOf(state);
     for (const key of new Set([...keys.keys(), ...this.#last.keys()])) {
-      if (keys.get(key)?.modRevision === this.#last.get(key)?.modRevision) continue;
+      if (keys.get(key) === this.#last.get(key)) continue;
       this.changedAt.set(key, [state.store.revision, ...(isRevocation ? this.changedAt.get(key)! : [])]);
       this.changedByEntry.set(key, state.backend.appliedIndex);
     }
@@ -309,6 +310,19 @@ export class SalvageFixture {
     file.write(bytes, 0, bytes.length, 0);
     file.close();
   }
+}
+
+function modRevisionsOf({ store: { index } }: AppliedState): Map<string, number> {
+  const revisions = new Map<string, number>();
+  index.walk(NO_BYTES, null, {
+    visit: (slot) => {
+      const key = Buffer.allocUnsafe(index.keyLength(slot));
+      index.copyKey(slot, key, 0);
+      if (index.isLive(slot)) revisions.set(key.toString(), index.main(index.newest(slot)));
+      return true;
+    },
+  });
+  return revisions;
 }
 
 function contentsOf({ store, lessor, auth }: AppliedState): Contents {

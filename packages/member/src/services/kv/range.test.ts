@@ -23,6 +23,7 @@ import {
   TxnResponse,
 } from "@quorate/api/messages";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { FakeCall } from "../../testing/fake-call.ts";
 import { SimulatedMember } from "../../testing/simulated-member.ts";
 
@@ -60,7 +61,7 @@ test("a chunked response equals the merged small responses, for any chunk size",
     const request = { key: Buffer.from(`k${100 + i}`) };
     return simulated.call(RANGE, RangeRequest, request, RangeResponse).kvs[0]!;
   });
-  for (const pieceBytes of [1, 7, 100, 4096, 16_384, 70_000, 10_000_000]) {
+  for (const pieceBytes of [...sweep({ quick: [17], thorough: [1, 7] }), 100, 4096, 16_384, 70_000, 10_000_000]) {
     for (const limit of [0, 30]) {
       const call = new FakeCall(RANGE);
       call.isReading = false;

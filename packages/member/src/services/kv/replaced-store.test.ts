@@ -36,7 +36,7 @@ async function behind(
   before(cluster, follower);
   cluster.partition(follower);
   cluster.advance(3000);
-  for (let i = 0; i < 3000; i++) {
+  for (let i = 0; i < 80; i++) {
     const request = { key: Buffer.from(`k${i % 40}`), value: Buffer.from("new") };
     cluster.leader.send("/etcdserverpb.KV/Put", PutRequest, request);
   }

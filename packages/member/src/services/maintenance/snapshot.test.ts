@@ -157,21 +157,21 @@ const fullDisk: Storage["writeSnapshot"] = (path, done) => {
 };
 
 test("stalled clients do not block other snapshots, and get the rest of their own when they resume", async () => {
-  const simulated = await withKeys(1000, 2000);
+  const simulated = await withKeys(100, 6000);
   const stalled = stallMany(simulated, CLIENT_SNAPSHOT_FILES_USUAL + 3);
   simulated.advance(CLIENT_SNAPSHOT_IDLE_MS);
   put(simulated, "the last");
   const next = ask(simulated);
   simulated.settle();
-  assert.equal(recordsOf(next), 1000 + stalled.length + 1);
+  assert.equal(recordsOf(next), 100 + stalled.length + 1);
   for (const [i, call] of stalled.entries()) {
     resume(simulated, call);
-    assert.deepEqual([call.status!.code, recordsOf(call)], [0, 1001 + i]);
+    assert.deepEqual([call.status!.code, recordsOf(call)], [0, 101 + i]);
   }
 });
 
 test("clients share one snapshot file if nothing was written in between, or the file is still pending", async () => {
-  const simulated = await withKeys(1000, 2000);
+  const simulated = await withKeys(100, 6000);
   const { storage } = simulated;
   const write = storage.writeSnapshot.bind(storage);
   let written = 0;
@@ -191,14 +191,14 @@ test("clients share one snapshot file if nothing was written in between, or the 
   simulated.settle();
   assert.equal(written, 3);
   resume(simulated, slow);
-  for (const call of [slow, ...same]) assert.equal(recordsOf(call), 1000);
-  assert.ok(recordsOf(first) >= 1001);
-  for (const call of later) assert.equal(recordsOf(call), 1002);
+  for (const call of [slow, ...same]) assert.equal(recordsOf(call), 100);
+  assert.ok(recordsOf(first) >= 101);
+  for (const call of later) assert.equal(recordsOf(call), 102);
 });
 
 test("when disk space is short, the snapshot file that has been idle longest is deleted", async () => {
-  const simulated = await withKeys(1000, 2000);
-  simulated.databases.reportedFreeBytes = 1024 * 1024;
+  const simulated = await withKeys(100, 6000);
+  simulated.databases.reportedFreeBytes = 256 * 1024;
   const stalled = stallMany(simulated, CLIENT_SNAPSHOT_FILES_USUAL);
   put(simulated, "a");
   assert.deepEqual(ask(simulated).status, { code: 2, message: "etcdserver: too many requests" }, "all have just read");
@@ -218,7 +218,7 @@ test("when disk space is short, the snapshot file that has been idle longest is 
 });
 
 test("on a full disk, an unread snapshot file is deleted to make space for a new one", async () => {
-  const simulated = await withKeys(1000, 2000);
+  const simulated = await withKeys(100, 6000);
   const { storage } = simulated;
   const write = storage.writeSnapshot;
   const silent = stall(simulated);
@@ -231,11 +231,11 @@ test("on a full disk, an unread snapshot file is deleted to make space for a new
   await Promise.resolve();
   simulated.settle();
   assert.equal(silent.status!.code, 14);
-  assert.equal(recordsOf(next), 1001);
+  assert.equal(recordsOf(next), 101);
 });
 
 test("the number of snapshot files that are being read is limited", async () => {
-  const simulated = await withKeys(1000, 2000);
+  const simulated = await withKeys(100, 6000);
   const stalled = stallMany(simulated, CLIENT_SNAPSHOT_FILES_MAX);
   put(simulated, "a");
   assert.equal(ask(simulated).status!.code, 2);

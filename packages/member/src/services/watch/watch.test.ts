@@ -19,6 +19,7 @@ import {
 } from "@quorate/api/messages";
 import { type SharedEvents, TooManyWatchersError, type Watcher, type WatchSink } from "@quorate/mvcc";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { type FakeStream, SimulatedMember } from "../../testing/simulated-member.ts";
 
 const WATCH = "/etcdserverpb.Watch/Watch";
@@ -319,12 +320,22 @@ test("an idle watch with progress_notify gets its revision, and a busy watch onl
   assert.deepEqual(seen(stream), ["0 @3", "1 @3"]);
 });
 
+const BACKLOG_BYTES = 8 * 1024 * 1024;
+/** About a dozen values of this size fill one stream's share of {@link BACKLOG_BYTES}. */
+const LARGE_BYTES = 75_000;
+
+async function withSmallBacklog(): Promise<SimulatedMember> {
+  const simulated = new SimulatedMember();
+  await simulated.boot({ watchLimits: { backlogBytes: BACKLOG_BYTES } });
+  return simulated;
+}
+
 /** Writes large values until the stream's send queue is full. */
 function fill(simulated: SimulatedMember, stream: FakeStream): number {
   stream.call.isReading = false;
   let count = 0;
   while (simulated.member.state.hub.slowWatcherCount === 0) {
-    put(simulated, "a", `${count++}`.padEnd(600_000, "."));
+    put(simulated, "a", `${count++}`.padEnd(LARGE_BYTES, "."));
     assert.ok(count < 100);
   }
   return count;
@@ -340,12 +351,12 @@ function numbers(stream: FakeStream): number[] {
 
 // covers: WT-01, WT-07, WT-16 (etcd#17563)
 test("a client that stops reading is sent nothing more, and later gets all events once and in order", async () => {
-  const simulated = await SimulatedMember.serving();
+  const simulated = await withSmallBacklog();
   const stream = simulated.openStream(WATCH);
   create(stream, "a");
   let count = fill(simulated, stream);
   const queued = stream.call.queuedBytes;
-  for (let i = 0; i < 30; i++) put(simulated, "a", `${count++}`.padEnd(600_000, "."));
+  for (let i = 0; i < 30; i++) put(simulated, "a", `${count++}`.padEnd(LARGE_BYTES, "."));
   simulated.advance(2000);
   assert.equal(stream.call.queuedBytes, queued);
   for (let i = 0; i < 200; i++) {
@@ -360,7 +371,7 @@ test("a client that stops reading is sent nothing more, and later gets all event
 
 // covers: WT-05
 test("a progress request gets no response while events are pending for a slow client", async () => {
-  const simulated = await SimulatedMember.serving();
+  const simulated = await withSmallBacklog();
   const stream = simulated.openStream(WATCH);
   create(stream, "a");
   fill(simulated, stream);
@@ -379,11 +390,11 @@ test("a progress request gets no response while events are pending for a slow cl
 
 // covers: WT-01
 test("a slow client whose position is compacted is notified exactly once, even while it is not reading", async () => {
-  const simulated = await SimulatedMember.serving();
+  const simulated = await withSmallBacklog();
   const stream = simulated.openStream(WATCH);
   create(stream, "a");
   let count = fill(simulated, stream);
-  for (let i = 0; i < 30; i++) put(simulated, "a", `${count++}`.padEnd(600_000, "."));
+  for (let i = 0; i < 30; i++) put(simulated, "a", `${count++}`.padEnd(LARGE_BYTES, "."));
   compact(simulated, simulated.member.state.store.revision);
   simulated.advance(2000);
   for (let i = 0; i < 100; i++) {
@@ -427,15 +438,15 @@ test("a client that pauses while large values are written and history is compact
 
 // covers: WT-16
 test("the total backlog of many slow clients is bounded, and each gets all events when it resumes", async () => {
-  const simulated = await SimulatedMember.serving();
-  const streams = Array.from({ length: 300 }, () => simulated.openStream(WATCH));
+  const simulated = await withSmallBacklog();
+  const streams = Array.from({ length: 40 }, () => simulated.openStream(WATCH));
   for (const stream of streams) {
     create(stream, "a");
     stream.call.isReading = false;
   }
   const waiting = (): number => streams.reduce((sum, { call }) => sum + call.queuedBytes, 0);
   for (let i = 0; i < 30; i++) put(simulated, "a", "x".repeat(20_000));
-  assert.ok(waiting() <= 70_000_000, `${waiting()} bytes wait`);
+  assert.ok(waiting() <= BACKLOG_BYTES + 40 * 10_000, `${waiting()} bytes wait`);
   for (let i = 0; i < 40; i++) {
     for (const { call } of streams) call.take();
     simulated.advance(10);
@@ -502,7 +513,7 @@ test("streams with unread responses share one budget until their clients read", 
 });
 
 test("whatever is written, read and cancelled in whatever order, each watch gets its events once and in order", async () => {
-  for (let seed = 0; seed < 12; seed++) {
+  for (let seed = 0; seed < sweep({ quick: 2, thorough: 12 }); seed++) {
     const random = new SeededRandom(seed);
     const simulated = await SimulatedMember.serving({ seed });
     const stream = simulated.openStream(WATCH);

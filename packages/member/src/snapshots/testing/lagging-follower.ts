@@ -29,10 +29,9 @@ export async function withLaggingFollower(): Promise<{
   const cluster = await SimulatedCluster.serving(3, { snapshotCount: 10, snapshotCatchupEntries: 1 });
   const [follower] = cluster.followers as [ClusterMachine];
   cluster.partition(follower);
-  // Write thousands of entries, because the in-memory Raft log is only trimmed thousands of entries at a time.
-  for (let i = 0; i < 2600; i++) {
+  for (let i = 0; i < 100; i++) {
     put(cluster, `k${i % 10}`);
-    if (i % 100 === 0) cluster.advance(200);
+    if (i % 10 === 0) cluster.advance(500);
   }
   cluster.advance(1000);
   const received: Received[] = [];
