@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PermissionType } from "@quorate/api";
 import { SortedStringSet } from "@quorate/platform";
+import { sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { Access, AuthStore } from "./auth-store.ts";
 import { FakeTables } from "./testing/fake-tables.ts";
@@ -104,7 +105,7 @@ test("a request is allowed exactly if every key it names is granted, whatever ov
       }
     },
   );
-  fc.assert(property, { numRuns: 400 });
+  fc.assert(property, sweep({ quick: { numRuns: 200, seed: 1 }, thorough: { numRuns: 400 } }));
 });
 
 /** Asks the store with key and range end as they are in a request: within a larger buffer. */

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { type Login, NoTokens, SimpleTokens, type SimpleTokensOptions } from "./index.ts";
 
@@ -323,6 +324,7 @@ test("for any history, a token is valid exactly as long as in a plain list of lo
       }
       for (const token of issued) assert.deepEqual(resolving(tokens, token), [whose(token) ?? null]);
     }),
+    sweep({ quick: { seed: 1 }, thorough: {} }),
   );
 });
 

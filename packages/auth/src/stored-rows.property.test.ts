@@ -7,6 +7,7 @@ import { test } from "node:test";
 import { PermissionType } from "@quorate/api";
 import { Role, User } from "@quorate/api/messages";
 import { runToCompletion, unlimitedBudget } from "@quorate/platform";
+import { sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { AuthStore } from "./auth-store.ts";
 import { encodeRevision } from "./auth-tables.ts";
@@ -194,5 +195,5 @@ test("after any changes the rows equal a full re-encoding, even if the store was
     for (const step of after) step(store, model);
     assert.deepEqual(tables.hex, model.rows);
   });
-  fc.assert(property, { numRuns: 100 });
+  fc.assert(property, sweep({ quick: { numRuns: 50, seed: 1 }, thorough: { numRuns: 100 } }));
 });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import { BboltDamagedError, META_END, PageFlag, readMeta, viewOf } from "./page.ts";
 import { PAGE_RUN_BYTES_MAX } from "./page-source.ts";
 import { BboltReader } from "./reader.ts";
@@ -117,7 +118,8 @@ test("one corrupt byte causes either a rejection or pairs in ascending order", (
   const whole = fileOf(contents, { pageBytes: 2048 });
   const masks = [0x01, 0x80, 0xff, 0x10];
   let refusals = 0;
-  for (let at = 0; at < whole.bytes.length; at++) {
+  const stride = sweep({ quick: 7, thorough: 1 });
+  for (let at = 0; at < whole.bytes.length; at += stride) {
     const file = new MemoryFile(whole.bytes);
     file.bytes[at]! ^= masks[at % masks.length]!;
     try {
@@ -128,7 +130,7 @@ test("one corrupt byte causes either a rejection or pairs in ascending order", (
     }
     assert.ok(file.longestRead <= whole.bytes.length);
   }
-  assert.ok(refusals > 1000, `${refusals} refusals`);
+  assert.ok(refusals * stride > 1000, `${refusals} refusals`);
 });
 
 test("padding between page contents is ignored", () => {

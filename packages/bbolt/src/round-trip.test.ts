@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { BboltDamagedError } from "./page.ts";
 import { BboltReader } from "./reader.ts";
@@ -43,7 +43,7 @@ property("what is written is read, whatever the buckets, pairs and page size are
         assert.equal(reader.get(bytes(bucket), new Uint8Array(40).fill(7)), null);
       }
     }),
-    round.runs(150),
+    round.runs(sweep({ quick: 30, thorough: 150 })),
   );
 });
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import { encodeHardState, entrySizeBytes, writeEntry } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
 import { EtcdLogDamagedError, EtcdLogMissingError, join, RecordType, segmentName } from "./format.ts";
@@ -68,7 +68,8 @@ function putEntry(output: SegmentOutput, at: number, inTerm: number): void {
 
 test("a WAL with any random history is read back as written", () => {
   let snapshots = 0;
-  for (let seed = 0; seed < 150; seed++) {
+  const seeds = sweep({ quick: 30, thorough: 150 });
+  for (let seed = 0; seed < seeds; seed++) {
     const disk = newDisk();
     const history = historyOf(disk, seed, 30);
     const log = read(disk);
@@ -77,7 +78,7 @@ test("a WAL with any random history is read back as written", () => {
     assert.equal(log.torn, null);
     if (log.start.index > 0) snapshots++;
   }
-  assert.ok(snapshots > 35);
+  assert.ok(snapshots > seeds * 0.235);
 });
 
 test("files other than segments are ignored, and a directory without segments is rejected with a named error", () => {
@@ -90,11 +91,15 @@ test("files other than segments are ignored, and a directory without segments is
 });
 
 // covers: WA-01
+/** The distance between the bytes at which a segment is cut or corrupted. */
+const STRIDE = sweep({ quick: 11, thorough: 1 });
+
 test("a last segment that a crash truncated or zeroed from some sector on ends at the last complete record", () => {
   for (let seed = 0; seed < 2; seed++) {
     const { disk, history, path } = historyWithTail(seed);
     const whole = contentsOf(disk, path);
     for (let cut = 0; cut <= whole.length; cut++) {
+      if (cut % STRIDE !== 0 && cut % 512 !== 0 && cut < whole.length) continue;
       const last = history.ends.findLast(({ offset }) => offset <= cut);
       const shortened = whole.subarray(0, cut);
       const variants = [shortened];
@@ -133,7 +138,7 @@ test("a corrupt byte anywhere is either rejected or harmless", () => {
     const whole = asText(history.account!);
     for (const each of history.path) {
       const bytes = contentsOf(disk, each);
-      for (let at = 0; at < bytes.length; at++) {
+      for (let at = 0; at < bytes.length; at += STRIDE) {
         const damaged = Buffer.from(bytes);
         damaged[at] = damaged[at]! ^ (1 << random.below(8));
         putContents(disk, each, damaged);

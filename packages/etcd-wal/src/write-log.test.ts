@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { join, segmentName, segmentsOf } from "./format.ts";
 import { readEtcdLog } from "./read-log.ts";
 import { decodeIdentityRecord } from "./records.ts";
@@ -18,7 +19,7 @@ import {
 import { writeEtcdLog } from "./write-log.ts";
 
 test("a written WAL is read back, across any number of segments", () => {
-  for (let seed = 0; seed < 60; seed++) {
+  for (let seed = 0; seed < sweep({ quick: 10, thorough: 60 }); seed++) {
     const random = new SeededRandom(seed);
     const disk = newDisk();
     const startIndex = random.below(3) === 0 ? 0 : random.below(100_000);

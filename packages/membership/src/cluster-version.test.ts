@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import {
   clusterVersionText,
@@ -80,6 +81,7 @@ test("a cluster version is not lowered unless a downgrade is in progress", () =>
       assert.ok(compareVersions(parseVersion(decided)!, parseVersion(current)!) > 0);
       for (const server of servers) assert.ok(!isOlderThanCluster(server!, decided));
     }),
+    sweep({ quick: { seed: 1 }, thorough: {} }),
   );
 });
 

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import type { MembershipChange } from "./change.ts";
 import { MalformedDowngrade } from "./cluster-version.ts";
@@ -222,7 +223,7 @@ test("after any changes memory holds what a new load reads, and the invariants h
         assert.deepEqual(fresh.removedIds(), membership.removedIds());
       }
     }),
-    { numRuns: 200 },
+    sweep({ quick: { numRuns: 200, seed: 1 }, thorough: { numRuns: 200 } }),
   );
 });
 

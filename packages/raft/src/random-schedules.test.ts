@@ -10,9 +10,10 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import { SimulatedGroup } from "./testing/simulated-group.ts";
 
-const SEEDS = Number(process.env.RAFT_SEEDS ?? 150);
+const SEEDS = Number(process.env.RAFT_SEEDS ?? sweep({ quick: 30, thorough: 150 }));
 const FIRST_SEED = Number(process.env.RAFT_FIRST_SEED ?? 1);
 
 test(`no safety property is violated, and the group recovers, in ${SEEDS} random schedules`, () => {

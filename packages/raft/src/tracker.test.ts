@@ -1,6 +1,7 @@
 /** covers: MB-09 (counting the new member as down is counting it as 0) */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { jointCommittedIndex, jointVoteResult, majorityCommittedIndex } from "./tracker.ts";
 
@@ -25,6 +26,7 @@ test("the committed index is the highest one a majority of each half has reached
       const joint = Math.min(slowly(incoming, acked), slowly(outgoing, acked));
       assert.equal(jointCommittedIndex(incoming, outgoing, lookup), joint);
     }),
+    sweep({ quick: { seed: 1 }, thorough: {} }),
   );
 });
 
@@ -45,5 +47,6 @@ test("a vote is won, lost or pending depending on what the missing votes can sti
       const result = jointVoteResult(incoming, outgoing, given);
       assert.equal(result, isWon ? "won" : isLost ? "lost" : "pending");
     }),
+    sweep({ quick: { seed: 1 }, thorough: {} }),
   );
 });

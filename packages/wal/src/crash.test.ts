@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { type Entry, type HardState, index, term } from "@quorate/raft";
 import type { SnapshotMark } from "./records.ts";
 import type { Replay } from "./replay.ts";
@@ -128,7 +129,8 @@ function fromReplay(replay: Replay): Twin {
 test("every acknowledged save survives any sequence of crashes, kills and disk errors", () => {
   let interruptions = 0;
   let failures = 0;
-  for (let seed = 1; seed <= 60; seed++) {
+  const seeds = sweep({ quick: 8, thorough: 60 });
+  for (let seed = 1; seed <= seeds; seed++) {
     const random = new SeededRandom(seed);
     const disk = newDisk(seed + 1000);
     let wal = createWal(disk);
@@ -178,12 +180,13 @@ test("every acknowledged save survives any sequence of crashes, kills and disk e
       twin = { ...fromReplay(current.replay), lastIndex: found.lastIndex };
     }
   }
-  assert.ok(interruptions > 100 && failures > 50, `${interruptions} interruptions, ${failures} failures`);
+  assert.ok(interruptions > 2 * seeds && failures > seeds, `${interruptions} interruptions, ${failures} failures`);
 });
 
 test("closing, reopening, trimming and limiting the spares between any two background operations loses nothing", () => {
   let waits = 0;
-  for (let seed = 1; seed <= 15; seed++) {
+  const seeds = sweep({ quick: 4, thorough: 15 });
+  for (let seed = 1; seed <= seeds; seed++) {
     const random = new SeededRandom(seed);
     const pending: (() => void)[] = [];
     const runOne = (): void => {
@@ -228,7 +231,7 @@ test("closing, reopening, trimming and limiting the spares between any two backg
       wal = opened.wal;
     }
   }
-  assert.ok(waits > 10, `${waits} closes had to wait`);
+  assert.ok(waits > 0.7 * seeds, `${waits} closes had to wait`);
 });
 
 // covers: WA-08, WA-10
@@ -293,9 +296,10 @@ test("an error in any disk call makes the WAL unusable but loses nothing, and th
 // covers: WA-06
 test("after a kill before any disk call, the next process's writes survive a power failure at any time", () => {
   const killed = new Error("killed");
+  const saveCounts = [3, 12, 22, 30, 50];
   for (let killAt = 1; ; killAt++) {
     let isKilled = false;
-    for (const savesAfter of [3, 12, 22, 30, 50]) {
+    for (const savesAfter of sweep({ quick: [saveCounts[killAt % saveCounts.length]!], thorough: saveCounts })) {
       const disk = newDisk(killAt * 100 + savesAfter);
       const wal = createWal(disk);
       let calls = 0;
@@ -343,7 +347,7 @@ test("after a kill before any disk call, the next process's writes survive a pow
 });
 
 test("a power failure during concurrent releases and saves leaves no gap and loses no segment file", () => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 1, thorough: 4 }); seed++) {
     for (let steps = 0; steps < 30; steps++) {
       // The disk completes in-flight operations in random order.
       const random = new SeededRandom(seed * 100 + steps);
@@ -381,7 +385,8 @@ test("a power failure during concurrent releases and saves leaves no gap and los
 test("the WAL recovers from a power failure at any point in writing a large entry, and from another during recovery", () => {
   const power = new Error("power");
   let interrupted = 0;
-  for (let seed = 1; seed <= 60; seed++) {
+  const seeds = sweep({ quick: 12, thorough: 60 });
+  for (let seed = 1; seed <= seeds; seed++) {
     const sizeBytes = seed % 2 === 0 ? SEGMENT_BYTES / 4 : SEGMENT_BYTES;
     let isDone = false;
     for (let writes = 0; !isDone; writes++) {
@@ -412,7 +417,7 @@ test("the WAL recovers from a power failure at any point in writing a large entr
       assert.ok(isExpected, `seed ${seed}: ${replay.lastIndex} after ${writes} writes`);
     }
   }
-  assert.ok(interrupted > 100, `${interrupted}`);
+  assert.ok(interrupted > 1.7 * seeds, `${interrupted}`);
 });
 
 // covers: WA-10
@@ -469,7 +474,7 @@ test("on a full disk the WAL fills its preallocated segments, fails with a named
 // covers: WA-07 (etcd#12578)
 test("a crash at any point of creation leaves no WAL or a complete one, and creation can be retried", () => {
   const power = new Error("power");
-  for (let seed = 0; seed < 20; seed++) {
+  for (let seed = 0; seed < sweep({ quick: 6, thorough: 20 }); seed++) {
     for (let stopAt = 1; ; stopAt++) {
       const disk = newDisk(seed);
       let calls = 0;

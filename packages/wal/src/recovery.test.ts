@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import type { Entry } from "@quorate/raft";
 import { index, term } from "@quorate/raft";
 import { WalCorruptError } from "./errors.ts";
@@ -21,6 +22,8 @@ import {
 import type { Wal } from "./wal.ts";
 
 const SECTOR = 512;
+/** The distance between the bytes at which a write is torn or a segment is corrupted. */
+const STRIDE = sweep({ quick: 7, thorough: 1 });
 
 function segmentPath(sequence: number): string {
   return `${DIRECTORY}/${sequence.toString(16).padStart(16, "0")}.wal`;
@@ -177,6 +180,7 @@ test("a write torn at any byte, with any sector zeroed, loses no acknowledged da
     let recovered = 0;
     let refused = 0;
     for (let cut = from; cut <= until; cut += 1) {
+      if (cut % STRIDE !== 0 && cut % SECTOR !== 0) continue;
       const zeroedSector = cut % (scene.batch.length + 1);
       const image = Buffer.from(scene.before);
       image.set(scene.after.subarray(from, cut), from);
@@ -232,11 +236,13 @@ test("any single corrupt byte is either harmless or reported with file and offse
     }
     disk.damage(path, at, good.subarray(at, at + 1));
   };
-  for (let at = 0; at < good.length; at += at < used ? 1 : 11) attempt(at, at % 9 === 8 ? 0xff : 1 << (at % 9));
+  for (let at = 0; at < good.length; at += at < used ? STRIDE : 11 * STRIDE) {
+    attempt(at, at % 9 === 8 ? 0xff : 1 << (at % 9));
+  }
   // Flip each bit of the last batch's header, since only the header's own hash protects the length.
   for (let at = lastBatch; at < lastBatch + 12; at++) for (let bit = 0; bit < 8; bit++) attempt(at, 1 << bit);
   // The harmless bytes are the padding after a batch's last record, and blocks that were never written.
-  assert.ok(refused > 1500, `${refused} refused`);
+  assert.ok(refused * STRIDE > 1500, `${refused} refused`);
 });
 
 // covers: WA-02

@@ -1,7 +1,7 @@
 // covers: MV-08, GR-04
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import { BOUND_MAX, MalformedMessage, Writer } from "@quorate/protobuf";
 import fc from "fast-check";
 import {
@@ -139,7 +139,7 @@ for (const subject of subjects) {
         if (subject.isCanonical) assert.equal(subject.isCanonical(), true);
         if (subject.encode) assert.deepEqual(Buffer.from(subject.encode()), Buffer.from(encoded));
       }),
-      round.runs(300),
+      round.runs(sweep({ quick: 100, thorough: 300 })),
     );
   });
 
@@ -147,6 +147,7 @@ for (const subject of subjects) {
     `${subject.name}: damaged, refused or read as the reference reads it; canonical exactly when the reference would write it so`,
     (round) => {
       const doubled = fc.tuple(bytes, bytes).map(([first, second]) => Buffer.concat([first, second]));
+      const runs = sweep({ quick: 200, thorough: 600 });
       let read = 0;
       fc.assert(
         fc.property(fc.oneof(mutated(bytes), doubled, mutated(doubled)), (damaged) => {
@@ -169,9 +170,9 @@ for (const subject of subjects) {
             assert.equal(subject.isCanonical(), canonical.equals(damaged), canonical.toString("hex"));
           if (subject.encode && !saturates(ours.value)) assert.deepEqual(Buffer.from(subject.encode()), canonical);
         }),
-        round.runs(600),
+        round.runs(runs),
       );
-      assert.ok(read > 50, `enough survives: ${read}`);
+      assert.ok(read > runs / 12, `enough survives: ${read}`);
     },
   );
 

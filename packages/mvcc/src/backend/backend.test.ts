@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import { Backend } from "./backend.ts";
 import { MemoryStorage } from "./memory-storage.ts";
 import { RecordSpan, StorageFailedError, TABLE_KEY_BYTES_MAX, type Table, TableKeySizeError } from "./storage.ts";
@@ -239,7 +240,7 @@ test("nested scans, and writes or reads during a scan, are rejected", () => {
 
 test("random writes, flushes, scans and crashes agree with the reference model", () => {
   // covers: AP-01 AP-04 ST-09 ST-10
-  for (let seed = 1; seed <= 400; seed++) runAgainstReference(seed, 250);
+  for (let seed = 1; seed <= sweep({ quick: 60, thorough: 400 }); seed++) runAgainstReference(seed, 250);
 });
 
 /**

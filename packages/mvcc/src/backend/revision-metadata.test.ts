@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { sweep } from "@quorate/platform/testing";
 import { RevisionMetadataTable } from "./revision-metadata.ts";
 import { REVISION_REQUEST_KINDS, type RevisionMetadata } from "./revision-metadata-row.ts";
 
@@ -40,7 +41,7 @@ function put(revision: number, timeMs: number): RevisionMetadata {
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1);
 
 test("revision metadata matches a plain list, across gaps, backward clock jumps, compactions and restarts", () => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 3, thorough: 12 }); seed++) {
     const random = new SeededRandom(seed);
     const table = new Table();
     let stamps = table.open();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import { MemoryImage } from "./memory-storage.ts";
 import { readDatabase } from "./snapshot-file.ts";
 import { SnapshotCorruptError } from "./storage.ts";
@@ -81,7 +81,8 @@ test("a file with one altered byte is either rejected or yields ascending record
   );
   const whole = fileOf({ ...others, key: { ...key, ...records } });
   let rejections = 0;
-  for (let at = 0; at < whole.length; at++) {
+  const stride = sweep({ quick: 7, thorough: 1 });
+  for (let at = 0; at < whole.length; at += stride) {
     const bytes = Buffer.from(whole);
     bytes[at]! ^= [0x01, 0x80, 0xff, 0x10][at % 4]!;
     const image = new MemoryImage();
@@ -93,7 +94,7 @@ test("a file with one altered byte is either rejected or yields ascending record
     }
     for (let i = 1; i < image.records.length; i++) assert.ok(image.records[i - 1]!.main < image.records[i]!.main);
   }
-  assert.ok(rejections > 1000, `${rejections} rejections`);
+  assert.ok(rejections * stride > 1000, `${rejections} rejections`);
 });
 
 test("errors thrown by the target or the source propagate unchanged", () => {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { crc32 } from "node:zlib";
+import { sweep } from "@quorate/platform/testing";
 import { KeyIndex } from "./key-index.ts";
 import { KEY_BYTES_MAX, NONE } from "./limits.ts";
 import { NaiveIndex, nameOf, seededBelow } from "./testing/naive-index.ts";
@@ -176,14 +177,13 @@ describe("generations (put, put, delete, put, delete of one key, as in etcd's ke
     const index = new KeyIndex();
     for (let main = 1; main <= 100_000; main++) put(index, "counter", main);
     const slot = find(index, "counter");
-    const before = process.cpuUsage();
     for (let i = 0; i < 20_000; i++) {
       const revision = 1 + ((i * 7919) % 1000);
       assert.equal(index.main(index.nodeAt(slot, revision)), revision);
     }
-    const { user } = process.cpuUsage(before);
-    // Traversing the chain for every lookup would take more than ten seconds.
-    assert.ok(user < 2_000_000, `${user} µs`);
+    // Traversing the chain for every lookup would take two billion steps.
+    const steps = index.takeStepsBack();
+    assert.ok(steps >= 100_000 && steps <= 100_000 + 20_000 * 16, `${steps} steps`);
     assert.ok(index.memoryBytes() < 100_000 * 50);
   });
 
@@ -266,16 +266,13 @@ describe("compaction", () => {
     assert.equal(index.liveKeyCount, main - 2000);
   });
 
-  test("the compaction filter stays fast after a million newer revisions", () => {
+  test("the compaction filter traverses a key's newer revisions only once", () => {
     const index = new KeyIndex();
-    for (let main = 1; main <= 1_000_000; main++) put(index, "counter", main);
+    for (let main = 1; main <= 30_000; main++) put(index, "counter", main);
     const slot = find(index, "counter");
     const kept = index.compactionFilter(10_000);
-    const before = process.cpuUsage();
     for (let main = 1; main <= 10_000; main++) assert.equal(kept.keeps(slot, main, 0), main === 10_000);
-    const { user } = process.cpuUsage(before);
-    // Traversing the chain for every query would take more than ten seconds.
-    assert.ok(user < 2_000_000, `${user} µs`);
+    assert.equal(kept.walked, 20_000);
   });
 
   test("the memory of removed keys and revisions is reused", () => {
@@ -512,7 +509,7 @@ describe("checkpoint", () => {
     const file = saved(sample(15_000));
     assert.ok(file.length > 600_000, `${file.length} bytes`);
     const below = seededBelow(3);
-    for (let i = 0; i < 40; i++) {
+    for (let i = 0; i < sweep({ quick: 4, thorough: 40 }); i++) {
       const at = below(file.length);
       const mask = 1 + below(255);
       file[at]! ^= mask;
@@ -664,7 +661,7 @@ describe("against the reference model", () => {
   }
 
   // covers: ST-14 (etcd#10978)
-  for (let seed = 1; seed <= 5; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 1, thorough: 5 }); seed++) {
     test(`random operations, seed ${seed}`, () => {
       const below = seededBelow(seed * 7919);
       const makeKey = keyMaker(below);

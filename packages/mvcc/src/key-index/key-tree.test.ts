@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import { KeySlab } from "./key-slab.ts";
 import { KeyTree } from "./key-tree.ts";
 import { NONE } from "./limits.ts";
@@ -75,11 +76,12 @@ describe("the tree against a sorted array", () => {
       const below = seededBelow(name.length);
       const fixture = new Fixture();
       const reference = new Set<string>();
+      const scale = sweep({ quick: 200, thorough: 1000 });
       // Grow, shrink to empty, and grow again, so that pages are split, merged, freed and reused.
       for (const [steps, removals] of [
-        [30_000, 1],
-        [40_000, 9],
-        [10_000, 2],
+        [30 * scale, 1],
+        [40 * scale, 9],
+        [10 * scale, 2],
       ] as const) {
         let victims: string[] = [];
         for (let step = 0; step < steps; step++) {
@@ -95,7 +97,7 @@ describe("the tree against a sorted array", () => {
             reference.delete(key);
             assert.equal(fixture.find(key), NONE);
           }
-          if (step % 8000 !== 0) continue;
+          if (step % (8 * scale) !== 0) continue;
           const sorted = [...reference].sort();
           assert.equal(fixture.tree.verify(), sorted.length);
           assert.deepEqual(fixture.keysFrom("", sorted.length + 1), sorted);

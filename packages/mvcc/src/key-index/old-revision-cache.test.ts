@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import { KeyIndex } from "./key-index.ts";
 import { NONE } from "./limits.ts";
 import { type ChainWalk, STEP_COST } from "./old-revision-cache.ts";
@@ -50,7 +51,7 @@ describe("lookups at an old revision while keys change", () => {
   // Use key lengths from several size classes, so that freed chunks are reused with a different block size.
   const names = Array.from({ length: 12 }, (_, i) => `${String.fromCharCode(97 + i)}${"-".repeat((i % 4) * 40)}`);
 
-  for (let seed = 1; seed <= 8; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 2, thorough: 8 }); seed++) {
     test(`match a linear search, across pauses and compactions, seed ${seed}`, () => {
       const below = seededBelow(seed * 104_729);
       const index = new KeyIndex();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crc32c } from "@quorate/crc32c";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import { Rng, recordBytes } from "../backend/testing/records.ts";
 import { CompressedCrc } from "./compressed-crc.ts";
 import { Compressor, Decompressor, DICTIONARY_BYTES_MAX } from "./compression.ts";
@@ -24,7 +24,7 @@ function madeUp(rng: Rng, earlier: readonly Buffer[]): Buffer {
 }
 
 property("every record round-trips, with any later version of the dictionary and across restarts", (round) => {
-  for (const { seed } of round.cases(12)) {
+  for (const { seed } of round.cases(sweep({ quick: 2, thorough: 12 }))) {
     const rng = new Rng(seed);
     let compressor = new Compressor(new Uint8Array(0));
     const records: Buffer[] = [];

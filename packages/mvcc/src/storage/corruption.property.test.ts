@@ -3,7 +3,7 @@
  * behavior after detection.
  */
 import assert from "node:assert/strict";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import { InexactInteger, MalformedMessage } from "@quorate/protobuf";
 import { SnapshotCorruptError, type Storage, StorageCorruptError } from "../backend/storage.ts";
 import { collect } from "../backend/testing/records.ts";
@@ -53,7 +53,7 @@ async function readSnapshot(storages: SimulatedStorages): Promise<() => string[]
 }
 
 property("a corrupt manifest or revision file is either rejected or read back unchanged", async (round) => {
-  for (const chance of round.cases(60)) {
+  for (const chance of round.cases(sweep({ quick: 12, thorough: 60 }))) {
     const { storages, state } = await filled();
     const path = chance.pick([MANIFEST, chance.pick(storages.files())]);
     const good = storages.disk.contents(path);
@@ -68,7 +68,7 @@ property("a corrupt manifest or revision file is either rejected or read back un
 });
 
 property("a corrupt native snapshot is either rejected or read back unchanged", async (round) => {
-  for (const chance of round.cases(30)) {
+  for (const chance of round.cases(sweep({ quick: 6, thorough: 30 }))) {
     const { storages, state } = await filled();
     storages.disk.replace("/snapshot", chance.mutated(storages.disk.contents("/snapshot")));
     const read = round.attempt(await readSnapshot(storages), SnapshotCorruptError);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import { systemError } from "@quorate/wal/testing";
 import { RecordSpan, SnapshotCorruptError, type Storage, StorageCorruptError } from "../backend/storage.ts";
 import { collect, Rng, recordBytes } from "../backend/testing/records.ts";
@@ -69,7 +70,7 @@ test("a flipped bit anywhere in any file is either detected or harmless", async 
     for (
       let position = 0;
       position < bytes.length;
-      position += bytes[position] === 0 && bytes[position + 97] === 0 ? 97 : 3
+      position += bytes[position] === 0 && bytes[position + 97] === 0 ? 97 : sweep({ quick: 17, thorough: 3 })
     ) {
       storages.flip(path, position);
       try {
@@ -226,7 +227,7 @@ test("a native snapshot corrupted in transit is rejected and leaves no files", a
   const storages = new SimulatedStorages(1, FILE_BYTES);
   await filled(storages);
   const { sizeBytes } = await writeSnapshot(storages.open(), "/snapshot", { form: "files" });
-  for (let position = 0; position < sizeBytes; position += position < 200 ? 1 : 37) {
+  for (let position = 0; position < sizeBytes; position += position < 200 ? 1 : sweep({ quick: 211, thorough: 37 })) {
     storages.flip("/snapshot", position);
     await assert.rejects(storages.readSnapshot("/snapshot", "/copy").read, SnapshotCorruptError, `${position}`);
     storages.flip("/snapshot", position);

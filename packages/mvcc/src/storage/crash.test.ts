@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import { type SimDiskCall, systemError } from "@quorate/wal/testing";
 import { type Storage, type StorageBatch, StorageFailedError } from "../backend/storage.ts";
 import { collect } from "../backend/testing/records.ts";
@@ -85,7 +85,7 @@ function failAfter({ disk }: SimulatedStorages, count: number, failsSync = false
 property(
   "after a kill, a power failure or a failed fsync at any call, a database is at its last or its in-flight commit",
   async (round) => {
-    for (const { seed } of round.cases(40)) {
+    for (const { seed } of round.cases(sweep({ quick: 5, thorough: 40 }))) {
       const random = new SeededRandom(seed);
       const storages = new SimulatedStorages(seed, 8192);
       let possible = [EMPTY];
@@ -202,9 +202,12 @@ for (const by of ["kill", "power"] as const) {
   for (const form of ["bbolt", "files"] as const) {
     test(`a database being built from ${form} is complete or empty after a crash (${by})`, async () => {
       // covers: SN-04
+      const source = new SimulatedStorages(0);
+      const whole = await filled(source, form);
+      const snapshot = source.disk.contents("/snapshot");
       for (let count = 0, isComplete = false; !isComplete; count++) {
         const storages = new SimulatedStorages(count);
-        const whole = await filled(storages, form);
+        storages.disk.open("/snapshot", "create").write(snapshot, 0, snapshot.length, 0);
         failAfter(storages, count);
         isComplete = await storages.readSnapshot("/snapshot", "/copy").read.then(Boolean, () => false);
         storages.end(by);
@@ -216,7 +219,7 @@ for (const by of ["kill", "power"] as const) {
 
   test(`a database being removed is complete or empty after a crash (${by})`, async () => {
     // covers: SN-04 (etcd#14246)
-    for (let seed = 0; seed < 60; seed++) {
+    for (let seed = 0; seed < sweep({ quick: 15, thorough: 60 }); seed++) {
       const storages = new SimulatedStorages(seed);
       const whole = await filled(storages, "files");
       const hasEnded = failAfter(storages, seed % 15);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import { systemError } from "@quorate/wal/testing";
 import {
   DefragmentError,
@@ -475,7 +476,7 @@ test("a database on a disk with 50 % headroom runs indefinitely, and logs a warn
   await fill(storage, 2, 10_002);
   const capacityBytes = 1.5 * storage.diskBytes();
   const rng = new Rng(1);
-  for (let from = 10_002; from < 40_000; from += 500) {
+  for (let from = 10_002; from < sweep({ quick: 20_000, thorough: 40_000 }); from += 500) {
     await fill(storage, from, from + 500);
     storages.freeBytes = capacityBytes - storage.diskBytes();
     assert.ok(storages.freeBytes > 0);

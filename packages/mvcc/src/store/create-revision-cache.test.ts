@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { WorkBudget } from "@quorate/platform";
+import { sweep } from "@quorate/platform/testing";
 import { Rng } from "../backend/testing/records.ts";
 import type { RangeInput } from "./requests.ts";
 import { decodeAll, deleteRange, op, put, range, TestStore, txn } from "./testing/harness.ts";
@@ -162,7 +163,7 @@ test("a transaction sees its own changes to the queue", () => {
 });
 
 test("cached results equal a full scan after random writes, deletes and compactions", () => {
-  for (let seed = 1; seed <= 3; seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 1, thorough: 3 }); seed++) {
     const it = new TestStore();
     const rng = new Rng(seed);
     const key = (): string => `${["a/", "a/b/", "ab/", ""][rng.below(4)]}${rng.below(900)}`;

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import { Rng } from "../backend/testing/records.ts";
 import type { RangeResult, RangeScan } from "./range.ts";
 import type { ReadTxn } from "./read-txn.ts";
@@ -178,7 +179,7 @@ function rangeResult({ revision, count, more, records }: RangeResult): unknown {
   return { revision, count, more, kvs: decodeAll(records) };
 }
 
-for (let seed = 1; seed <= 30; seed++) {
+for (let seed = 1; seed <= sweep({ quick: 5, thorough: 30 }); seed++) {
   test(`an incremental read sees the state at its start, whatever happens between its steps (seed ${seed})`, () => {
     const life = new Life(seed);
     life.live(1500);

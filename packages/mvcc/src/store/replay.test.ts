@@ -5,6 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import { MemoryImage } from "../backend/memory-storage.ts";
 import { REVISION_KEY_BYTES, writeRevisionKey } from "../backend/revision-key.ts";
 import { Rng } from "../backend/testing/records.ts";
@@ -265,7 +266,7 @@ function readerOf(all: Uint8Array): (length: number) => Uint8Array {
   };
 }
 
-for (let seed = 1; seed <= 16; seed++) {
+for (let seed = 1; seed <= sweep({ quick: 5, thorough: 16 }); seed++) {
   // Every fifth seed crosses revision 2^32.
   const firstRevision = seed % 5 === 0 ? 2 ** 32 - 40 : 1;
   test(`crashing at any moment and reapplying unflushed entries gives the same state (seed ${seed})`, () => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { SortTarget } from "@quorate/api";
 import { type SlicedWork, WorkBudget } from "@quorate/platform";
-import { property } from "@quorate/platform/testing";
+import { property, sweep } from "@quorate/platform/testing";
 import { RecordSpan } from "../backend/storage.ts";
 import type { RangeResult } from "./range.ts";
 import type { CompareInput, DeleteRangeInput, OpInput, PutInput, RangeInput, TxnInput } from "./requests.ts";
@@ -398,5 +398,5 @@ function readerOf(chunks: readonly Uint8Array[]): (length: number) => Uint8Array
 }
 
 property("the store agrees with a naive one under random requests, compactions, flushes and restarts", (round) => {
-  for (const { seed } of round.cases(24)) run(seed, 250);
+  for (const { seed } of round.cases(sweep({ quick: 6, thorough: 24 }))) run(seed, 250);
 });

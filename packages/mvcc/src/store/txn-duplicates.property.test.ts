@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import type { OpInput } from "./requests.ts";
 import { deleteRange, op, put, txn } from "./testing/harness.ts";
@@ -71,6 +72,6 @@ test("the duplicate-key check agrees with etcd's algorithm", () => {
     seen.set(isTwice, (seen.get(isTwice) ?? 0) + 1);
     assert.equal(writesTwice(operations), isTwice);
   });
-  fc.assert(property, { numRuns: 5000 });
+  fc.assert(property, sweep({ quick: { numRuns: 2000, seed: 1 }, thorough: { numRuns: 5000 } }));
   assert.ok(Math.min(seen.get(true)!, seen.get(false)!) > 500, "both are tried");
 });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { IntervalTree } from "./interval-tree.ts";
 
@@ -51,7 +52,7 @@ test("a stabbing query finds the same ranges as a linear search, after any chang
       for (const [name, { start, end }] of naive) assert.equal(tree.get(start, end), name);
       assert.equal(tree.get(Buffer.from([7]), null), undefined);
     }),
-    { numRuns: 500, seed: 14 },
+    { numRuns: sweep({ quick: 100, thorough: 500 }), seed: 14 },
   );
 });
 

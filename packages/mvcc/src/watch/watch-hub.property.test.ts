@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { type NaiveChange, NaiveStore } from "./testing/naive-store.ts";
 import { RecordingSink } from "./testing/recording-sink.ts";
@@ -196,7 +197,7 @@ test("every watcher receives exactly its events, in order and without splitting 
         if (state === "compacted") assert.equal(one.sink.of(one.watcher).at(-1)!.compactRevision > one.from - 1, true);
       }
     }),
-    { numRuns: 400, seed: 5 },
+    { numRuns: sweep({ quick: 80, thorough: 400 }), seed: 5 },
   );
 });
 

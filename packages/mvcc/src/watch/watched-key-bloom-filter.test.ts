@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sweep } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { WatchedKeyBloomFilter } from "./watched-key-bloom-filter.ts";
 
@@ -29,7 +30,7 @@ test("the filter has no false negatives, for any key length and any sequence of 
         }
       }
     }),
-    { seed: 1, numRuns: 300 },
+    { seed: 1, numRuns: sweep({ quick: 100, thorough: 300 }) },
   );
 });
 
