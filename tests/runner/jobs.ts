@@ -48,6 +48,8 @@ const NEEDS_OWN_PROCESS = /"node:(child_process|worker_threads)"|\/harness\/|pro
  * `--test-force-exit` drops that queue with the last results.
  */
 const WAIT_FOR_THE_RUNNER = "process.stdout._handle?.setBlocking?.(true)";
+/** Simulated disks are buffers, which otherwise cause a full collection every few tests. This saves a fifth of the CPU time. */
+const FEWER_COLLECTIONS = ["--external-memory-accounted-in-global-limit", "--initial-old-space-size=256"];
 
 /** Groups test files into jobs. */
 export function jobsOf(paths: readonly string[]): Job[] {
@@ -92,6 +94,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<JobResult> 
       // The same V8 flags as a member uses: packages/server/src/system/v8-thread-flags.ts.
       "--no-concurrent-sparkplug",
       "--no-maglev-build-code-on-background",
+      ...(isShared(job) ? FEWER_COLLECTIONS : []),
       "--test-force-exit",
       `--import=data:text/javascript,${encodeURIComponent(WAIT_FOR_THE_RUNNER)}`,
       `--test-timeout=${options.testMinutesMax * 60_000}`,
