@@ -21,7 +21,7 @@ after(() => {
 mkdirSync("authority");
 new BuiltInCa(join(directory, "authority")).create({ wallMs: Date.now, monotonicMs: () => 0 });
 const clientFile = newClientFile(directory, { name: "app", days: 1, endpoints: ["https://10.0.0.1:2379"] });
-const token = inviteObservers(directory, ["https://10.0.0.1:2380"], Date.now() + 1000);
+const token = inviteObservers(directory, ["https://10.0.0.1:2380"], Date.now() + 3_600_000);
 
 function subjectIn(contents: string | Buffer, path = "./saved"): ReturnType<typeof subjectOf> {
   writeFileSync(path, contents);
