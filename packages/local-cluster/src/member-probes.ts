@@ -1,6 +1,8 @@
 /** HTTP probes of a member: whether it is serving, which leader it follows, and its member list. */
-import { get } from "node:http";
 import { text } from "node:stream/consumers";
+
+// An ES import of node:http would load its lazy exports too, such as WebSocket, which slows down every start.
+const { get } = process.getBuiltinModule("node:http");
 
 /** The timeout of an HTTP probe. A member that takes longer to respond is overloaded or about to be killed. */
 const RESPONSE_TIMEOUT_MS = 2000;

@@ -16,13 +16,16 @@
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type IncomingMessage, type RequestOptions, request, type ServerResponse } from "node:http";
+import type { IncomingMessage, RequestOptions, ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { text as textOf } from "node:stream/consumers";
 import { throwIfBroken } from "@quorate/platform";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import type { MemberConfig } from "./cluster-config.ts";
+
+// An ES import of node:http would load its lazy exports too, such as WebSocket, which slows down every start.
+const { createServer, request } = process.getBuiltinModule("node:http");
 
 /** The result of starting or stopping one member. */
 export interface Outcome {
