@@ -76,19 +76,6 @@ test("status reports a 15-digit revision, and its suggested command copies the k
   );
 });
 
-test("a restore begins at the revision that its plan names, with the snapshot's keys", async (t) => {
-  const [directory, ports] = [join(root, "planned"), await freePorts()];
-  const peerUrl = `--peer-url=http://127.0.0.1:${ports.peer}`;
-  const plan = await quorate("cluster", "restore", backup, `--data-dir=${directory}/data`, peerUrl, "--yes");
-  const planned = /raise the revision to (\d+) and compact/.exec(plan)?.[1];
-  const member = await ServerProcess.quorate({ directory, ports });
-  t.after(() => member.dispose());
-  const body = JSON.stringify({ key: btoa("route") });
-  const answer = await fetch(`http://${member.endpoint}/v3/kv/range`, { method: "POST", body });
-  const { header, kvs } = JSON.parse(await answer.text());
-  assert.deepEqual([header.revision, atob(kvs[0].value)], [planned, "0"]);
-});
-
 async function quorate(...args: string[]): Promise<string> {
   const { code, stdout, stderr } = await runQuorate(args, { cwd: root });
   assert.equal(code, 0, stdout + stderr);

@@ -20,7 +20,7 @@ export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
   "syncs before acknowledgements": ["disk", "member", "server-files", "command-files", "data-directories"].map(
     (name) => `durability/${name}`,
   ),
-  "snapshots and restores": ["large-revisions"],
+  "snapshots and restores": ["save-and-restore"],
   "a cluster of three, with TLS": ["join"],
   "two members and a witness": ["witness-command"],
   observers: ["observer"],

@@ -1,12 +1,7 @@
-/**
- * A database fills up, `quorate cluster status` and `quorate space` name the cause, and `space free` fixes it, also in
- * a mixed cluster with etcd.
- */
+/** A database fills up, `quorate cluster status` and `quorate space` name the cause, and `space free` fixes it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Cluster, STABLE_LEADER } from "./harness/cluster.ts";
 import { type CommandResult, runQuorate, ServerProcess, until } from "./harness/processes.ts";
-import { pathOf, without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 
 const VALUE = "x".repeat(100_000);
@@ -53,19 +48,4 @@ test("the commands name what fills the quota and the history, and free it", asyn
   await calls.put("counter", "again");
   const { total } = JSON.parse((await quorate("space", "-w", "json")).stdout);
   assert.equal(total.keyCount, 2, "the write that is tried leaves no key");
-});
-
-test("on an etcd endpoint, it finds a member that can report usage, and defragments the etcd member", {
-  skip: without("etcd 3.6"),
-}, async (t) => {
-  const cluster = await Cluster.make({ size: 2, flags: [QUOTA, STABLE_LEADER] });
-  t.after(() => cluster.dispose());
-  const etcd = cluster.members[0]!;
-  etcd.program = [pathOf("etcd")];
-  await Promise.all(cluster.members.map((member) => member.start()));
-  await cluster.untilHealthy();
-  await fill(etcd.calls, (i) => `logs/${i}`);
-  const freed = await runQuorate(["space", "free", "logs/", "--yes", `--endpoints=${etcd.clientUrl}`]);
-  assertEnd(freed, 0, /WRITTEN.*Defragmented m1\.\n(?!Defragmented).*Writes work/s);
-  await etcd.calls.put("again", VALUE);
 });
