@@ -28,7 +28,14 @@ export {
   stagedIn,
   withdraw,
 } from "./directory/staging.ts";
-export { copyTree, isMemberApart, isWalApart, layoutProblem, quarantineDirectoryOf } from "./directory/swap.ts";
+export {
+  copyTree,
+  isMemberApart,
+  isSwapUnfinished,
+  isWalApart,
+  layoutProblem,
+  quarantineDirectoryOf,
+} from "./directory/swap.ts";
 export { planWriteBack } from "./directory/write-back.ts";
 export { DivergedPeers } from "./disaster-recovery/diverged-peers.ts";
 export { type LockAnswer, RecoveryLock, takeRecoveryLocks } from "./disaster-recovery/recovery-lock.ts";

@@ -23,6 +23,7 @@ import {
   buildFollower,
   discardFollower,
   type Files,
+  isSwapUnfinished,
   layoutProblem,
   type Marker,
   type MemberPaths,
@@ -187,6 +188,11 @@ export class RecoveryTarget {
 
   get hasMember(): boolean {
     return hasMemberData(this.config);
+  }
+
+  /** True while the member replaces its files, or if it has crashed in doing so. */
+  get isSwapUnfinished(): boolean {
+    return isSwapUnfinished(this.config.dataDirectory, this.#platform.disk);
   }
 
   /** The directories in aside/, the newest first. */

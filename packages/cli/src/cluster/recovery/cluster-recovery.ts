@@ -35,6 +35,12 @@ import { hasLeaderStill, rejectIfElectable, rejectIfStartable, voterStatesOf } f
  */
 export async function recover(context: RecoveryContext, isRescue: boolean, names: readonly string[]): Promise<void> {
   const { recoveryTarget: target, cachedMembers, waitNotice, isRunning, local } = context;
+  // Half-swapped files would pass for a corrupt member or for none, and a recovery from them would replace the complete ones.
+  if (!isRunning && target.isSwapUnfinished) {
+    throw new CommandFailure(
+      `start the member here first: it was interrupted while it replaced its files in ${resolve(target.config.dataDirectory)}, and its next start finishes that`,
+    );
+  }
   await rejectIfRemoved(target, cachedMembers);
   if (isRescue && cachedMembers !== null && (await hasLeaderStill(context, cachedMembers))) return;
   const backup = isRescue ? null : await readBackup(context, names[0]!);
