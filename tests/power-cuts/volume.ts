@@ -1,0 +1,141 @@
+/**
+ * A file system that can lose power: ext4 on a loop device, which is shut down without a flush and mounted again.
+ *
+ * A killed test leaves nothing behind. The mounts exist only in the test's own mount namespace, the image is in a tmpfs
+ * below the ext4 mount, and `mount -o loop` detaches the device when it is no longer used. Only the main thread and the
+ * processes that it starts are in that namespace, so tests must use the synchronous calls of `node:fs`.
+ */
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmdirSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { until } from "../harness/processes.ts";
+import { unless } from "../harness/programs.ts";
+
+/** The image is sparse. Snapshots and backups need 256 MiB of free space. */
+const IMAGE_BYTES = 1024 ** 3;
+const MKFS = "mkfs.ext4 -q -b 4096 -J size=16 -E lazy_itable_init,lazy_journal_init".split(" ");
+/** No timer commits the journal, a commit writes no file's contents, and neither does a rename or a close. */
+const MOUNT_OPTIONS = "loop,commit=3600,data=writeback,noauto_da_alloc,noinit_itable,noatime";
+const CLONE_NEWNS = 0x20000;
+const EXT4_IOC_SHUTDOWN = 0x8004587d;
+const EXT4_GOING_FLAGS_NOLOGFLUSH = 2;
+
+/** Null without koffi's native module. */
+const system = await import("../../packages/server/src/system/libc.ts").catch(() => null);
+let hasOwnNamespace = false;
+
+export class Volume {
+  readonly path: string;
+  /** The image and its copy are hidden while ext4 is mounted. */
+  readonly #image: string;
+  readonly #saved: string;
+
+  /** Mounts an empty file system on an existing directory. */
+  constructor(path: string) {
+    this.path = path;
+    this.#image = join(path, "image");
+    this.#saved = join(path, "saved");
+    enterOwnNamespace();
+    run("mount", "-t", "tmpfs", "tmpfs", path);
+    try {
+      writeFileSync(this.#image, "");
+      truncateSync(this.#image, IMAGE_BYTES);
+      run(...MKFS, this.#image);
+      this.#mount();
+    } catch (error) {
+      run("umount", "--lazy", path);
+      throw error;
+    }
+  }
+
+  /** Drops all that was not synced, and asserts that it does. The processes that use the volume must have been killed. */
+  async losePower(): Promise<void> {
+    const canary = join(this.path, "unsynced");
+    writeFileSync(canary, "unsynced");
+    this.#shutDown();
+    await this.#remount(() => {});
+    assert.ok(!existsSync(canary) || readFileSync(canary, "latin1") !== "unsynced", "the cut drops unsynced data");
+    rmSync(canary, { force: true });
+  }
+
+  /** Keeps the volume's state for {@link revert}. No process may use the volume. */
+  save(): Promise<void> {
+    return this.#remount(() => run("cp", "--sparse=always", this.#image, this.#saved));
+  }
+
+  revert(): Promise<void> {
+    return this.#remount(() => run("cp", "--sparse=always", "--remove-destination", this.#saved, this.#image));
+  }
+
+  dispose(): void {
+    // The first call removes ext4, and the second the tmpfs.
+    for (let i = 0; i < 2; i++) spawnSync("umount", ["--lazy", this.path]);
+  }
+
+  #shutDown(): void {
+    const descriptor = openSync(this.path, "r");
+    try {
+      // On any other file system, this ioctl would take down the machine that runs the tests.
+      assert.equal(backingFileOf(descriptor), this.#image, "only the volume's own image is shut down");
+      const ioctl = system!.libc.func("int ioctl(int, unsigned long, const uint32_t *)");
+      assert.equal(ioctl(descriptor, EXT4_IOC_SHUTDOWN, Uint32Array.of(EXT4_GOING_FLAGS_NOLOGFLUSH)), 0);
+    } finally {
+      closeSync(descriptor);
+    }
+  }
+
+  async #remount(meanwhile: () => void): Promise<void> {
+    // The volume is busy until the last killed process has closed its files.
+    await until(`${this.path} is unmounted`, () => spawnSync("umount", [this.path]).status === 0);
+    meanwhile();
+    this.#mount();
+  }
+
+  #mount(): void {
+    run("mount", "-t", "ext4", "-o", MOUNT_OPTIONS, this.#image, this.path);
+  }
+}
+
+/** For the option `skip`: false if a volume can be made here, else why not. */
+export function withoutVolumes(): string | false {
+  if (process.platform !== "linux" || process.getuid!() !== 0) return "power cuts need root on Linux";
+  if (system === null) return "power cuts need koffi's native module";
+  const directory = mkdtempSync(join(tmpdir(), "quorate-volume-"));
+  try {
+    return unless(() => new Volume(directory).dispose(), "ext4 cannot be made on a loop device here");
+  } finally {
+    rmdirSync(directory);
+  }
+}
+
+function enterOwnNamespace(): void {
+  if (hasOwnNamespace) return;
+  if (system!.libc.func("int unshare(int)")(CLONE_NEWNS) !== 0) throw new Error("a mount namespace is not permitted");
+  // Without this, new mounts would propagate to the machine's namespace.
+  run("mount", "--make-rslave", "/");
+  hasOwnNamespace = true;
+}
+
+/** Returns the image of the loop device that holds an open file. Throws if the file is on no loop device. */
+function backingFileOf(descriptor: number): string {
+  const { dev } = fstatSync(descriptor);
+  const [major, minor] = [(dev >>> 8) & 0xfff, (dev & 0xff) | ((dev >>> 12) & 0xfff00)];
+  return readFileSync(`/sys/dev/block/${major}:${minor}/loop/backing_file`, "utf8").trimEnd();
+}
+
+function run(...[program, ...args]: string[]): void {
+  execFileSync(program!, args, { stdio: "pipe" });
+}
