@@ -85,7 +85,10 @@ describe("a power cut", { skip: withoutVolumes() }, () => {
         await site.revert();
         await site.start([a, b]);
         const logged = logFromNow(lagging);
-        const begin = () => lagging.start().then(() => () => logged().includes('"applied snapshot"'));
+        // The old database is removed after the install is logged.
+        const isDone = (): boolean =>
+          moment === "success" ? logged().includes('"applied snapshot"') : !existsSync(`${dataOf(lagging)}/member/db`);
+        const begin = () => lagging.start().then(() => isDone);
         await site.cutAt(moment, { begin, victims: site.oneOrAll(lagging) });
         await site.start();
         await ledger.verify(a, b, lagging);

@@ -26,7 +26,7 @@ import { withoutVolumes } from "./volume.ts";
 type Three = [ClusterMember, ClusterMember, ClusterMember];
 
 const WORK_BEGINS = optional(at(/^sync m1\/data\/recovering$/));
-const IS_STAGED = onceDurable(/^rename m1.*\/member\.(restored|rescued)$/);
+const IS_STAGED = optional(onceDurable(/^rename m1.*\/member\.(restored|rescued)$/));
 const OLD_FILES_HAVE_LEFT = onceDurable(/^rename m1\/data\/member\/wal /);
 
 describe("a power cut", { skip: withoutVolumes() }, () => {
@@ -41,7 +41,7 @@ describe("a power cut", { skip: withoutVolumes() }, () => {
       await site.run(a, ...snapshotSave(a, backup));
       const restore = ["cluster", "restore", backup, `--data-dir=${dataOf(a)}`, "--yes"];
       const followerSwaps = onceDurable(/^rename m[23]\/data\/member\/wal /);
-      for (const moment of site.moments(WORK_BEGINS, optional(IS_STAGED), OLD_FILES_HAVE_LEFT, followerSwaps)) {
+      for (const moment of site.moments(WORK_BEGINS, IS_STAGED, OLD_FILES_HAVE_LEFT, followerSwaps)) {
         const later = new Ledger();
         await later.write(a);
         const oldId = await untilOneCluster(members);
