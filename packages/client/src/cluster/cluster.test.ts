@@ -204,6 +204,21 @@ test("an unresponsive member is detected in seconds: reads fail over, and writes
   assert.match(write.error.message, /stopped answering/);
 });
 
+test("a pause of the client's process during a health check does not fail the pending calls", async () => {
+  const setup = setUp({ urls: [A] });
+  const member = await serving(setup);
+  member.answers.set("Range", "nothing");
+  const outcome = call(setup, range, { timeoutMs: 60_000 });
+  await setup.platform.passes(500);
+  // The member's machine stands still too, so the health check arrives only after the pause.
+  member.tripMs = 2500;
+  await setup.platform.passes(1600);
+  member.tripMs = 0;
+  setup.platform.nowMs += 2000;
+  await setup.platform.passes(5000);
+  assert.deepEqual([outcome, setup.platform.dials.length], [{}, 1]);
+});
+
 test("a write that was lost with the leader fails once the next leader has committed a later request", async () => {
   const setup = setUp({ urls: [A] });
   const member = await serving(setup);

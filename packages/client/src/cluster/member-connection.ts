@@ -5,7 +5,7 @@
  */
 import { Duplex } from "node:stream";
 import type { Init, ResponseHeader } from "@quorate/api/messages";
-import { NO_BYTES, type Timer } from "@quorate/platform";
+import { ioTimeout, NO_BYTES, type Timer } from "@quorate/platform";
 import { type CallOptions, type ClientCall, type Metadata, RpcClient, RpcError, StatusCode } from "@quorate/rpc";
 import type { ClientPlatform } from "./client-platform.ts";
 import type { Endpoint } from "./endpoints.ts";
@@ -297,13 +297,17 @@ class LivenessMonitor {
   }
 
   #askHealth(): void {
-    const options = { deadlineMs: this.#platform.clock.monotonicMs() + HEALTH_MS };
-    this.#rpc.unary(HEALTH, NO_BYTES, options, (error) => {
+    // A deadline would also pass while the client's own process is paused.
+    let isLate = false;
+    const timeout = ioTimeout(this.#platform.timers, HEALTH_MS, () => {
+      isLate = true;
+      call.cancel();
+    });
+    const call = this.#rpc.unary(HEALTH, NO_BYTES, {}, () => {
+      timeout.cancel();
       if (this.#timer === null) return;
-      // Any response to the health check, even an error, shows that the member is alive. A timeout of the check is
-      // ignored if other data has arrived from the member. That combination can occur after the client's own process
-      // was paused.
-      if (this.isHeard || error?.code !== StatusCode.DeadlineExceeded) this.start();
+      // Any response to the health check, even an error, shows that the member is alive, and so does other data.
+      if (this.isHeard || !isLate) this.start();
       else this.#end("the member has stopped answering");
     });
   }
