@@ -155,13 +155,9 @@ function scenes(open: OpenStorage): (test: (scene: Scene) => Promise<void>) => P
   };
 }
 
-/** The command is repeated, because a busy machine may cause an election, or make the storage seem too slow. */
 async function addWitness({ members }: Cluster, { location }: TestStorage): Promise<void> {
-  for (let i = 1; ; i++) {
-    const { code, stderr } = await runQuorate(["cluster", "witness", location, `--endpoints=${members[0]!.clientUrl}`]);
-    if (code === 0) return;
-    assert.ok(i < TRIES, stderr);
-  }
+  const { code, stderr } = await runQuorate(["cluster", "witness", location, `--endpoints=${members[0]!.clientUrl}`]);
+  assert.equal(code, 0, stderr);
 }
 
 function scenarios(open: OpenStorage): void {
