@@ -41,6 +41,8 @@ export interface Search {
   readonly seconds: number;
   /** The search's seed. */
   readonly from: number;
+  /** The only fault profile to search. By default all get the same share, unless the mutant needs one. */
+  readonly theme?: string | undefined;
 }
 
 type Copy = Pick<WorkspaceCopy, "patched" | "simulate">;
@@ -52,6 +54,7 @@ export async function searchForMutant(copy: Copy, mutant: Mutant, search: Search
   if (mutant.needsLifecycle) args.push("--theme", "lifecycle");
   if (mutant.needsPki) args.push("--theme", "pki");
   if (mutant.needsWitness) args.push("--theme", "witness");
+  if (search.theme !== undefined) args.push("--theme", search.theme);
   return judge(copy, mutant, args, search.seconds + GRACE_SECONDS);
 }
 

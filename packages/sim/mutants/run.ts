@@ -12,7 +12,7 @@ import { replayMutant, type SearchResult, searchForMutant } from "./mutant-searc
 import { lineOf, pageWith, resultsOn, totalsOf } from "./results-table.ts";
 import { WorkspaceCopy } from "./workspace-copy.ts";
 
-const HELP = `usage: npm run sim:mutants -- [ID...] [--recorded] [--seconds N] [--from N] [--jobs N] [--write]
+const HELP = `usage: npm run sim:mutants -- [ID...] [--recorded] [--seconds N] [--from N] [--theme PROFILE] [--jobs N] [--write]
        npm run sim:mutants -- ID --replay SPEC [--shrink] [-- ARGUMENTS]
        npm run sim:mutants -- --sample SEED [PATH...] [--count N] [--write]
 
@@ -22,6 +22,7 @@ Injects each known bug into a temporary copy of the code, and runs the simulator
   --recorded      first replays the run that RESULTS.md lists, and searches only if that run misses the mutant
   --seconds N     limits each search to N seconds of CPU time, if the mutant's own limit is higher
   --from N        sets the search's seed (default 1)
+  --theme PROFILE searches only runs with this fault profile, which is up to ten times as fast
   --jobs N        tests N mutants in parallel, each in its own copy (default 1)
   --write         writes the results of the searches to packages/sim/mutants/RESULTS.md
   --replay SPEC   replays that run with the mutant ID and prints its trace; ARGUMENTS are those of npm run sim
@@ -85,7 +86,11 @@ async function searchAll(bugs: readonly KnownBug[]): Promise<void> {
       let result = spec ? await replayMutant(copy, bug, spec) : null;
       if (result === null || (result.verdict !== "found" && result.verdict !== "CONTROL FAILS")) {
         if (result !== null) console.log(`${bug.id.padEnd(28)} is missed by ${spec}; searching`);
-        result = await searchForMutant(copy, bug, { seconds: Math.min(secondsMax, allowedSecondsOf(bug)), from });
+        result = await searchForMutant(copy, bug, {
+          seconds: Math.min(secondsMax, allowedSecondsOf(bug)),
+          from,
+          theme: values.theme,
+        });
         searched.set(bug.id, result);
       }
       results.set(bug.id, result);
@@ -135,6 +140,7 @@ function parsed(args: string[]) {
       options: {
         seconds: { type: "string" },
         from: { type: "string", default: "1" },
+        theme: { type: "string" },
         jobs: { type: "string", default: "1" },
         sample: { type: "string" },
         count: { type: "string", default: "100" },
