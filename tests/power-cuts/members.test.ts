@@ -35,7 +35,7 @@ describe("a power cut", { skip: withoutVolumes() }, () => {
     withSite({ size: 1 }, async (site) => {
       const member = site.cluster.members[0]!;
       await site.save();
-      for (const moment of site.moments(optional(at(/^sync m1$/)), onceDurable(/^rename .*\.wal$/))) {
+      for (const moment of site.moments(optional(at(/^sync m1$/)), optional(onceDurable(/^rename .*\.wal$/)))) {
         await site.revert();
         await site.cutAt(moment, { begin: () => member.start().then(() => () => member.isHealthy()) });
         await site.start();

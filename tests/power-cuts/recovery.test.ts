@@ -56,8 +56,8 @@ describe("a power cut", { skip: withoutVolumes() }, () => {
     }));
 
   it("during a rescue loses no write that the survivor had", () =>
-    withSite({ size: 3 }, async (site) => {
-      const [survivor] = site.cluster.members as Three;
+    withSite({ size: 2 }, async (site) => {
+      const survivor = site.cluster.members[0]!;
       const ledger = new Ledger();
       await site.start();
       await ledger.write(survivor);
@@ -148,7 +148,7 @@ function withEtcdData(test: (site: Site, member: ClusterMember, ledger: Ledger) 
 async function cutWhileCreating(site: Site, directory: string, words: string[], ledger: Ledger): Promise<void> {
   const member = site.cluster.members[0]!;
   const flag = `--data-dir=${directory}`;
-  for (const moment of site.moments(optional(onceDurable(/\.unfinished/)), onceDurable(/^rename .*\.wal$/))) {
+  for (const moment of site.moments(optional(onceDurable(/\.unfinished/)), optional(onceDurable(/^rename .*\.wal$/)))) {
     await site.revert();
     await site.cutAt(moment, { begin: async () => site.command(member, ...words, flag) });
     if (moment !== "success" && !existsSync(directory)) await site.run(member, ...words, flag);

@@ -165,7 +165,8 @@ export class Site {
 
   /** Yields these moments, and then "success". To cut at every sync, it counts from the first one. */
   *moments(...named: Breakpoint[]): Generator<Moment> {
-    yield* sweep({ quick: named.filter(({ isOptional }) => !isOptional), thorough: named });
+    const quick = named.filter(({ isOptional }) => CUTS_AT_EVERY_SYNC || !isOptional);
+    yield* sweep({ quick, thorough: named });
     for (let syncCount = 2; CUTS_AT_EVERY_SYNC && this.#wasReached; syncCount++) yield { ...named[0]!, syncCount };
     yield "success";
   }

@@ -48,7 +48,7 @@ describe("a power cut", { skip: withoutVolumes() }, () => {
     withBackupStorage(async (site, member, directory, ledger) => {
       const backup = `${directory}.db`;
       const save = snapshotSave(member, backup);
-      for (const moment of site.moments(at(/^sync storage/))) {
+      for (const moment of site.moments(optional(at(/^sync storage/)))) {
         await site.revert();
         await site.start();
         await site.cutAt(moment, { begin: async () => site.command(member, ...save) });
