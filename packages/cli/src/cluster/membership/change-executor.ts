@@ -156,14 +156,14 @@ export class ChangeExecutor {
       printLine(`${line} It counts as down in this plan.`);
     if (steps.length > 0) printLine(`Now ${quorumText(memberStates)}.\n${stepsText(steps.map(({ text }) => text))}`);
     if (refusal !== null) throw new CommandFailure(refusal);
+    let after = report;
     if (steps.length > 0) {
       joinStrategy.remarks?.forEach(printLine);
       if (movesAllVoters(change, memberStates)) printLine(ALL_NEW_WARNING);
       if (!(await confirmPlan(values))) return false;
       await joinStrategy.expect?.(change, report);
-      await this.#runSteps(change, memberStates, joinStrategy, waitMs);
+      after = await this.#runSteps(change, memberStates, joinStrategy, waitMs);
     }
-    const after = steps.length > 0 ? await this.fetchStatus() : report;
     const urls = after.members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);
     printLine(`${steps.length > 0 ? "Done" : "Nothing is left to do"}: ${quorumText(memberStatesIn(after))}.`);
     printLine(`Clients find the cluster at ${urls.join()}`);
@@ -203,13 +203,16 @@ export class ChangeExecutor {
     printLine(`${sentencesOf(advice)}\n  ${ownCommand()} cluster ${advice.clusterCommand}`);
   }
 
-  /** Runs the steps of the membership change until the change is complete. `before` is the membership at the start. */
+  /**
+   * Runs the steps of the membership change, and resolves with the status that shows it to be complete. `before` is the
+   * membership at the start.
+   */
   async #runSteps(
     wanted: Change,
     before: readonly MemberState[],
     joinStrategy: JoinStrategy,
     waitMs: number,
-  ): Promise<void> {
+  ): Promise<StatusReport> {
     const started = new Set<string>();
     let change = wanted;
     let haveClientsFollowed = false;
@@ -217,7 +220,7 @@ export class ChangeExecutor {
     for (let problem = ""; ; ) {
       const report = await this.fetchStatus().catch((error: CommandFailure) => error);
       const step = report instanceof Error ? null : nextStep(memberStatesIn(report), change);
-      if (step?.kind === "done") return;
+      if (step?.kind === "done") return report as StatusReport;
       await joinStrategy.follow?.().catch((error: Error) => this.#rollBack(change, error.message));
       if (step === null) problem = (report as Error).message;
       else if (step.kind === "refused") problem = step.why;
