@@ -35,6 +35,16 @@ test("a removed voter with the CA key is noted if any member knows of it, unless
   assert.deepEqual(findingsOf(left, { rotationCount: 2 }), []);
 });
 
+test("after a missed rotation, the advice is to rotate the CA, and then to drop the old clients", () => {
+  const commandIn = (phase: CaReport["phase"]): string | undefined => {
+    const ca = { rotationCount: 0, phase, waitingMembers: [], removedKeyHolders: [], missesRotation: true };
+    const findings = caRotationFindings([{ report: { ca } } as unknown as ReportedMember]);
+    return findings.find(({ kind }) => kind === "ca-rotation-missed")?.clusterCommand;
+  };
+  assert.equal(commandIn("none"), "certificates --rotate-ca");
+  assert.equal(commandIn("retired"), "certificates --drop-old-clients");
+});
+
 test("if every voter lacks the CA key, the advice is to copy it back instead of rotating", () => {
   const memberOf = (isHeld: boolean | undefined, isLearner = false): ReportedMember => {
     const heldKeys = isHeld === undefined ? undefined : { ca: isHeld };

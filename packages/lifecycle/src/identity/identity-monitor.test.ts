@@ -206,6 +206,18 @@ test("a rescued member that has moved and rotated its CA fences an old member, a
   assert.deepEqual([moved.records[0]?.peerUrl, moved.records[0]?.isUnverified], [urlOf(2n), true]);
 });
 
+test("a forced member that has rotated its CA fences an old member, and records its writes", async () => {
+  const network = new Map<string, IdentityMonitor>();
+  const history = { ...FORCE, atMs: RECENT.atMs };
+  const forced = memberIn(network, { id: 1n, clusterId: 0xcn, memberIds: [1n], history, hasRotated: true });
+  const old = memberIn(network, { id: 2n, clusterId: 0xcn, memberIds: [1n, 2n], history: bootstrapHistory(0xcn) });
+  await forced.monitor.ready();
+  await exchange();
+  assert.deepEqual(old.interruptions, ["historyReplaced"]);
+  const [record] = forced.records;
+  assert.deepEqual([record?.peerUrl, record?.cause, record?.isUnverified], [urlOf(2n), "force", true]);
+});
+
 test("a later recovery whose certificate is revoked stops no member, and is reported instead", async () => {
   for (const hasRotated of [false, true]) {
     const network = new Map<string, IdentityMonitor>();

@@ -65,6 +65,7 @@ test("a member counts a witness that would vote for it, and otherwise says why t
   assert.equal(textOf(2, {}), "waiting for the members to elect a leader");
   assert.match(textOf(4, {}), /one more member, .* 2 of 4 have to run before clients are served$/);
   assert.match(textOf(2, { lacksEntriesOf: 2n }), /2 of 2 .* m2 may have acknowledged writes that this member lacks$/);
+  assert.match(textOf(2, { problem: "old data" }), /data directory is an old copy, .* put the newest copy back$/);
   assert.match(textOf(2, { problem: "unreachable", error: new Error("EIO") }), /cannot use the witness \(EIO\)$/);
   assert.equal(
     textOf(1, { problem: "missing" }),
