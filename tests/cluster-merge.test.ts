@@ -11,10 +11,11 @@ import { connect } from "@quorate/client";
 import { mergeCopy } from "../packages/cli/src/cluster/recovery/merge-lost-writes.ts";
 import { Cluster, readEndpoints } from "../packages/client/src/cluster/index.ts";
 import { nodePlatform } from "../packages/client/src/machine/node-platform.ts";
-import { RecoveryTarget, readCachedMemberList } from "../packages/server/src/recovery/recovery-target.ts";
+import { RecoveryTarget } from "../packages/server/src/recovery/recovery-target.ts";
 import { type ClusterMember, withCluster } from "./harness/cluster.ts";
-import { freePorts, runQuorate, ServerProcess, until } from "./harness/processes.ts";
+import { freePorts, runQuorate, ServerProcess } from "./harness/processes.ts";
 import { enableUsers } from "./harness/rpc.ts";
+import { at, dataOf, FLAGS, has, put, quorate, untilStatus } from "./operations/commands.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
@@ -73,9 +74,9 @@ class Histories {
     let revision = 0;
     for (const each of writes.split(" ")) {
       const [key, value, lease] = each.split(/[=@]/);
-      const put = value === undefined ? {} : { value: base64(value), lease };
+      const rest = value === undefined ? {} : { value: base64(value), lease };
       const path = value === undefined ? "kv/deleterange" : "kv/put";
-      revision = Number((await this.post(path, { key: base64(key!), ...put })).header.revision);
+      revision = Number((await this.post(path, { key: base64(key!), ...rest })).header.revision);
     }
     return revision;
   }
@@ -167,150 +168,95 @@ test("after a restore, every difference waits for the operator's choice", async 
   assert.match(last, /1 change applied. Not merged: 1 key that only the cluster has/);
 });
 
-/** Resolves with all that `quorate` prints, whatever its exit code. */
-async function said(words: string, ...flags: string[]): Promise<string> {
-  const { stdout, stderr } = await runQuorate([...words.split(" "), ...flags]);
-  return stdout + stderr;
+/** Runs `cluster merge` on the machine of `holder`, for the cluster of `target`. */
+function merge(code: number, holder: ClusterMember, target: ClusterMember, ...flags: string[]): Promise<string> {
+  return quorate(code, "cluster", "merge", "--yes", `--data-dir=${dataOf(holder)}`, at(target), ...flags);
 }
 
-const dataOf = ({ directory }: ClusterMember): string => `--data-dir=${join(directory, "data")}`;
-const at = ({ clientUrl }: ClusterMember): string => `--endpoints=${clientUrl}`;
-
-function untilSaid(text: RegExp, words: string, ...flags: string[]): Promise<unknown> {
-  return until(`"${words}" prints ${text}`, async () => text.test(await said(words, ...flags)));
+async function assertNothingToMerge(member: ClusterMember): Promise<void> {
+  assert.doesNotMatch(await untilStatus(member, /leader/), /cluster merge/);
 }
 
 test("the writes that only an observer of a lost second rescue holds are named, and can be merged", () =>
-  withCluster({ size: 2 }, async (cluster) => {
+  withCluster({ size: 2, flags: FLAGS }, async (cluster) => {
     const [a, b] = cluster.members as [ClusterMember, ClusterMember];
     const observer = await cluster.observe();
     await observer.untilHealthy();
     await Promise.all([a, b].map((each) => each.end("SIGKILL")));
-    for (const each of [a, b]) assert.match(await said("cluster rescue --yes", dataOf(each)), /The data is ready/);
+    for (const each of [a, b])
+      assert.match(await quorate(0, "cluster", "rescue", "--yes", `--data-dir=${dataOf(each)}`), /The data is ready/);
     await a.start();
-    await untilSaid(/^OK/, "put only here", at(a));
-    await untilSaid(/^only\nhere/, "ctl get only", at(observer));
+    await put(a, "only");
+    assert.ok(await has(observer, "only"));
     await a.end("SIGKILL");
     await b.start();
-    await untilSaid(/made a second cluster/, "cluster status", at(b));
-    await untilSaid(/Done: 1 change applied/, "cluster merge --create-missing --yes", dataOf(observer), at(b));
-    await untilSaid(/^only\nhere/, "ctl get only", at(b));
-  }));
-
-test("a rescue says to stop a reinstalled member that leads an empty cluster under its old IDs", () =>
-  withCluster({ size: 1 }, async (cluster) => {
-    const [a, b] = [cluster.members[0]!, await cluster.add()];
-    await untilSaid(/^OK/, "put only here", at(b));
-    await until(
-      "b has cached both members",
-      () => readCachedMemberList(join(b.directory, "data"))?.members.length === 2,
-    );
-    await Promise.all([a, b].map((each) => each.end("SIGKILL")));
-    a.wipe();
-    await a.start();
-    await a.untilHealthy();
-    await b.start();
-    await untilSaid(/does not serve clients: waiting for/, "cluster status", at(b));
-    await untilSaid(/reinstalled instead.*stop its member/, "cluster rescue --dry-run", dataOf(b));
-    await a.end("SIGKILL");
-    await untilSaid(/Done: 1 of 1 voter/, "cluster rescue --yes", dataOf(b));
-    await untilSaid(/^only\nhere/, "ctl get only", at(b));
-  }));
-
-test("the writes that only an observer holds after --force-new-cluster are named, and can be merged", () =>
-  withCluster({ size: 3 }, async (cluster) => {
-    const [a, b, c] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-    const observer = await cluster.observe();
-    await observer.untilHealthy();
-    await c.end("SIGKILL");
-    await untilSaid(/^OK/, "put only here", at(a));
-    await untilSaid(/^only\nhere/, "ctl get only", at(observer));
-    await Promise.all([a, b].map((each) => each.end("SIGKILL")));
-    await c.start(["--force-new-cluster"]);
-    await untilSaid(new RegExp(`held\\s+by\\s+${observer.clientUrl}`), "cluster status", at(c));
-    await untilSaid(/Done: 1 change applied/, "cluster merge --yes", dataOf(observer), at(c));
-    await untilSaid(/^only\nhere/, "ctl get only", at(c));
-    assert.doesNotMatch(await said("cluster status", at(c)), /cluster merge/);
+    await b.untilHealthy();
+    await untilStatus(b, /made a second cluster/);
+    assert.match(await merge(0, observer, b, "--create-missing"), /Done: 1 change applied/);
+    assert.ok(await has(b, "only"));
+    await assertNothingToMerge(b);
   }));
 
 test("an observer without a history ID keeps its writes if the forced cluster has compacted meanwhile", () =>
-  withCluster({ size: 3, flags: ["--heartbeat-interval=30", "--election-timeout=300"] }, async (cluster) => {
+  withCluster({ size: 3, flags: FLAGS }, async (cluster) => {
     const [a, b, c] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-    const observer = await cluster.observe();
+    // The observer waits for 30 of its own election timeouts before it counts as diverged.
+    const observer = await cluster.observe(["--heartbeat-interval=40", "--election-timeout=200"]);
     await observer.untilHealthy();
     await c.end("SIGKILL");
-    await untilSaid(/^OK/, "put only here", at(a));
-    await untilSaid(/^only\nhere/, "ctl get only", at(observer));
+    await put(a, "only");
+    assert.ok(await has(observer, "only"));
     await observer.end("SIGTERM");
     await Promise.all([a, b].map((each) => each.end("SIGKILL")));
     // No machine has a history ID while etcd is a member.
-    for (const each of [c, observer]) rmSync(join(each.directory, "data/member/identity"), { force: true });
+    for (const each of [c, observer]) rmSync(join(dataOf(each), "member/identity"), { force: true });
     await c.start(["--force-new-cluster", "--snapshot-count=10", "--snapshot-catchup-entries=1"]);
     await c.untilHealthy();
     const store = connect(c.clientUrl);
     cluster.attach({ abandon: () => void store.close() });
     for (let i = 0; i < 100; i++) await store.put("later", "v");
-    await untilSaid(/compacted revision/, "ctl compaction 100 --physical", at(c));
+    await quorate(0, "ctl", "compaction", "100", "--physical", at(c));
     await c.end("SIGTERM");
     await c.start(["--snapshot-catchup-entries=1"]);
     await c.untilHealthy();
 
     await observer.start();
-    await untilSaid(/^later\nv/, "ctl get later", at(observer));
-    await untilSaid(new RegExp(`held\\s+by\\s+${observer.clientUrl}`), "cluster status", at(c));
-    assert.match(await said("cluster merge --create-missing --yes", dataOf(observer), at(c)), /1 change applied/);
-    await untilSaid(/^only\nhere/, "ctl get only", at(c));
+    assert.ok(await has(observer, "later"));
+    await untilStatus(c, new RegExp(`held by ${observer.clientUrl}`));
+    assert.match(await merge(0, observer, c, "--create-missing"), /1 change applied/);
+    assert.ok(await has(c, "only"));
   }));
 
 test("a machine that two forced starts have left out is named until the writes of both are merged", () =>
-  withCluster({ size: 3 }, async (cluster) => {
+  withCluster({ size: 3, flags: FLAGS }, async (cluster) => {
     const [a, b, c] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-    const loseAndRejoin = async (key: string): Promise<void> => {
+    const leaveOut = async (key: string): Promise<void> => {
       await c.end("SIGKILL");
-      await untilSaid(/^OK/, `put ${key} here`, at(a));
+      await put(a, key);
       await Promise.all([a, b].map((each) => each.end("SIGTERM")));
       await c.start(["--force-new-cluster"]);
-      await untilSaid(/^OK/, `put after-${key} v`, at(c));
-      // The flag works again only after a start without it.
-      await c.end("SIGTERM");
-      await c.start();
-      await c.untilHealthy();
+      await put(c, `after-${key}`);
       await a.start();
       await a.ended();
-      cpSync(join(a.directory, "data"), join(c.directory, key), { recursive: true });
-      for (const each of [a, b]) {
-        await cluster.addAgain(each);
-        await each.untilHealthy();
-      }
+      assert.match(a.log, /has had a start with --force-new-cluster/);
+      cpSync(dataOf(a), join(c.directory, key), { recursive: true });
+      await cluster.addAgain(a);
+      await a.untilHealthy();
     };
-    await loseAndRejoin("first");
-    await loseAndRejoin("second");
-    await untilSaid(/alongside the forced one.*alongside the forced one/s, "cluster status", at(c));
-    for (const key of ["first", "second"])
-      cpSync(join(c.directory, key), join(a.directory, "data/aside", key), { recursive: true });
-    assert.match(await said("cluster merge --yes", dataOf(a), at(c)), /1 change applied, but .* other unmerged/);
-    assert.match(await said("cluster status", at(c)), /cluster merge/);
-    assert.match(await said("cluster merge --yes", dataOf(a), at(c)), /Done: 1 change applied/);
-    assert.match(await said("ctl get --from-key first", at(c)), /^first\nhere\nsecond\nhere/);
-    assert.doesNotMatch(await said("cluster status", at(c)), /cluster merge/);
-  }));
-
-test("the advised merge finds the writes that a rescue has left out, after their machine has rejoined", () =>
-  withCluster({ size: 3 }, async (cluster) => {
-    const [a, b, c] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+    await leaveOut("first");
+    await cluster.addAgain(b);
+    await b.untilHealthy();
+    // The flag works again only after a start without it.
     await c.end("SIGTERM");
-    await untilSaid(/^OK/, "put only here", at(a));
-    await Promise.all([a, b].map((each) => each.end("SIGTERM")));
-    assert.match(await said("cluster rescue --yes", dataOf(c)), /The data is ready/);
     await c.start();
     await c.untilHealthy();
-    await a.start();
-    await a.ended();
-    cpSync(join(a.directory, "data"), join(a.directory, "old"), { recursive: true });
-    await cluster.addAgain(a);
-    await a.untilHealthy();
-    cpSync(join(a.directory, "old"), join(a.directory, "data/aside/old"), { recursive: true });
-    assert.match(await said("cluster merge --yes", dataOf(c), at(c)), /takes part in the cluster: run this on/);
-    assert.match(await said("cluster merge --yes", dataOf(a), at(c)), /Done: 1 change applied/);
-    assert.doesNotMatch(await said("cluster status", at(c)), /cluster merge/);
+    await leaveOut("second");
+    await untilStatus(c, /alongside the forced one.*alongside the forced one/);
+    for (const key of ["first", "second"])
+      cpSync(join(c.directory, key), join(dataOf(a), "aside", key), { recursive: true });
+    assert.match(await merge(1, a, c), /1 change applied, but .* other unmerged/);
+    await untilStatus(c, /cluster merge/);
+    assert.match(await merge(0, a, c), /Done: 1 change applied/);
+    assert.deepEqual([await has(c, "first"), await has(c, "second")], [true, true]);
+    await assertNothingToMerge(c);
   }));

@@ -3,13 +3,16 @@ import assert from "node:assert/strict";
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
+import { isServing } from "@quorate/local-cluster/member-probes";
 import { withPage } from "./console/browser.ts";
+import { STABLE_LEADER } from "./harness/cluster.ts";
 import { ClusterUpProcess, freshDirectory } from "./harness/cluster-up.ts";
 import { MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { WITNESS } from "./monitoring/series.ts";
+import { untilReported } from "./operations/commands.ts";
 
-const FLAGS = ["--members=2", "--base-port=0", "--", "--heartbeat-interval=50", "--election-timeout=500"];
+const FLAGS = ["--members=2", "--base-port=0", "--", "--heartbeat-interval=300", STABLE_LEADER];
 const WELL = /leads 2 voting members and a witness; the cluster survives 1 failure\./;
 
 test("two members and a witness are diagnosed, restarted, replaced and removed", async (t) => {
@@ -23,13 +26,14 @@ test("two members and a witness are diagnosed, restarted, replaced and removed",
     assert.equal(code, 0, `${args.join(" ")}\n${stdout}${stderr}`);
     return stdout;
   };
-  const statusWith = async (text: RegExp): Promise<string> => {
-    let output = "";
-    await until(`the status has ${text}`, async () => {
-      output = (await runQuorate(["cluster", "status"], options)).stdout;
-      return text.test(output);
-    }).catch(() => assert.match(output, text));
-    return output;
+  const statusWith = (text: RegExp): Promise<string> =>
+    untilReported(() => runQuorate(["cluster", "status"], options), text);
+  /** Stops a member, and waits until the other serves with the witness. */
+  const stop = async (name: "m1" | "m2"): Promise<string> => {
+    const said = await run("cluster", "stop", name);
+    const other = options.environment.ETCDCTL_ENDPOINTS.split(",")[name === "m1" ? 1 : 0]!;
+    await until("the other member serves", () => isServing(other.replace(/^(http:..)?/, "http://")));
+    return said;
   };
   const followAdvice = (status: string): Promise<string> =>
     run(.../^ {2}.* (cluster witness .*)$/m.exec(status)![1]!.split(" "));
@@ -59,7 +63,7 @@ test("two members and a witness are diagnosed, restarted, replaced and removed",
   });
 
   await t.test("a rolling restart begins with the stopped member, and keeps the quorum", async () => {
-    assert.match(await run("cluster", "stop", "m2"), /1 of 2 voters answers, the witness counts/);
+    assert.match(await stop("m2"), /1 of 2 voters answers, the witness counts/);
     assert.doesNotMatch(await statusWith(/m1 has engaged the witness/), /rescue|DOWN/);
     // Without --yes, `cluster stop` fails for a leader that has not released the witness.
     const restart = ["stop", "start"].map((verb) => `'${NODE}' '${MAIN}' cluster ${verb} {name}`).join(" && ");
@@ -67,7 +71,7 @@ test("two members and a witness are diagnosed, restarted, replaced and removed",
   });
 
   await t.test("the status says why a restarted member refuses to lead", async () => {
-    await run("cluster", "stop", "m2");
+    await stop("m2");
     await statusWith(/m1 has engaged the witness/);
     await run("put", "k", "only on m1");
     await up.dispose();
@@ -88,7 +92,7 @@ test("two members and a witness are diagnosed, restarted, replaced and removed",
   });
 
   await t.test("after a removal, the advised command frees the last member from the witness", async () => {
-    await run("cluster", "stop", "m1");
+    await stop("m1");
     await statusWith(/m2 has engaged the witness/);
     assert.match(await run("cluster", "remove", "m1", "--yes"), /depends on the witness/);
     await followAdvice(await statusWith(/depends on the witness/));

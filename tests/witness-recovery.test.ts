@@ -8,25 +8,7 @@ import { readCachedMemberList } from "../packages/server/src/data-directory/memb
 import { type Cluster, type ClusterMember, withCluster } from "./harness/cluster.ts";
 import { runQuorate, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
-
-const dataOf = ({ directory }: ClusterMember): string => join(directory, "data");
-const at = ({ clientUrl }: ClusterMember): string => `--endpoints=${clientUrl}`;
-
-async function quorate(expectedCode: number, ...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await runQuorate(args);
-  assert.equal(code, expectedCode, stdout + stderr);
-  return stdout + stderr;
-}
-
-async function put(member: ClusterMember, key: string): Promise<void> {
-  await member.untilHealthy();
-  await until(`${key} is written`, async () => (await runQuorate(["put", key, "v", at(member)])).code === 0);
-}
-
-async function has(member: ClusterMember, key: string): Promise<boolean> {
-  await member.untilHealthy();
-  return (await quorate(0, "get", key, at(member))).includes(key);
-}
+import { at, dataOf, FLAGS, has, put, quorate, untilStatus } from "./operations/commands.ts";
 
 function copyOf(member: ClusterMember, name: string): string {
   const path = join(member.directory, name);
@@ -42,7 +24,7 @@ interface Site {
 }
 
 function withSite(run: (site: Site) => Promise<void>): Promise<void> {
-  return withCluster({ size: 2, flags: ["--strict-reconfig-check=false"] }, async (cluster) => {
+  return withCluster({ size: 2, flags: FLAGS }, async (cluster) => {
     const [a, b] = cluster.members as [ClusterMember, ClusterMember];
     const share = join(dirname(a.directory), "share");
     mkdirSync(share);
@@ -84,7 +66,7 @@ describe("two members with a witness", { concurrency: 2 }, () => {
       assert.deepEqual([readdirSync(share), await has(a, "shared"), await has(a, "alone")], [[], true, false]);
       await b.start();
       await until("m2 exits", () => b.hasExited);
-      assert.match((await runQuorate(["cluster", "status", at(a)])).stdout, /cluster merge/);
+      await untilStatus(a, /cluster merge/);
       await quorate(0, "cluster", "merge", `--data-dir=${dataOf(b)}`, at(a), "--yes");
       assert.ok(await has(a, "alone"));
       await (await cluster.add()).untilHealthy();
@@ -117,7 +99,7 @@ describe("two members with a witness", { concurrency: 2 }, () => {
       assert.deepEqual(readdirSync(share), []);
       await b.start();
       await until("m2 exits", () => b.hasExited);
-      assert.match((await runQuorate(["cluster", "status", at(a)])).stdout, /cluster merge/);
+      await untilStatus(a, /cluster merge/);
       await quorate(0, "cluster", "merge", `--data-dir=${dataOf(b)}`, at(a), "--yes");
       assert.ok(await has(a, "alone"));
     }));

@@ -4,30 +4,26 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { readdirSync, renameSync } from "node:fs";
-import { basename, join } from "node:path";
-import { describe, it, type TestContext } from "node:test";
+import { readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { describe, it } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { NODE } from "../harness/processes.ts";
-import { type Machine, Machines } from "./simulated-machines.ts";
+import { move } from "./data-directory-faults.ts";
+import { type Machine, type Machines, READY, untilHealthy, withMachines } from "./simulated-machines.ts";
 
-const READY = /ready to serve client requests/;
 /** Reserved for documentation. Nothing is sent there. */
 const PUBLIC = "192.0.2.1";
 
-function scene(name: string, play: (machines: Machines, t: TestContext) => Promise<void>): void {
-  it(name, async (t) => {
-    const machines = new Machines();
-    t.after(() => machines.dispose());
-    await machines.during(() => play(machines, t));
-  });
+function scene(name: string, play: (machines: Machines) => Promise<void>): void {
+  it(name, (t) => withMachines(t, play));
 }
 
 /** Stops the member, and moves its files to a machine with another address. */
 async function renumber(machines: Machines, old: Machine): Promise<Machine> {
   await old.kill();
   const next = await machines.add();
-  renameSync(old.dataDirectory, join(next.directory, basename(old.dataDirectory)));
+  move(old, next);
   return next;
 }
 
@@ -63,6 +59,12 @@ describe("addresses", { skip: withoutNamespaces(), timeout: 240_000, concurrency
       new RegExp(`https://${next.address}:2380, https://${next.address}:2379`),
     );
     assert.deepEqual(readdirSync(next.directory), [`${first.address}.etcd`]);
+
+    // Without data, the member must not bootstrap a cluster, although it has the CA key.
+    await next.kill();
+    rmSync(join(next.dataDirectory, "member"), { recursive: true });
+    const log = await next.serve([...next.flags, ...flags]).untilExited();
+    assert.match(log, /has been a member, and its data is gone/);
   });
 
   scene("containers that share a working directory leave each other's data alone", async (machines) => {
@@ -102,7 +104,7 @@ describe("addresses", { skip: withoutNamespaces(), timeout: 240_000, concurrency
         /but the member list has/,
       );
       await next.run(/ctl .*member update .*/.exec(await next.run("cluster status", 1))![0]);
-      await next.run("cluster status");
+      await untilHealthy(next);
     },
   );
 

@@ -6,17 +6,15 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { sleep, until } from "../harness/processes.ts";
-import { expectExit, type Machine, Machines } from "./simulated-machines.ts";
-import { Pods } from "./simulated-pods.ts";
+import { expectExit, type Machine, Machines, READY, VOTES } from "./simulated-machines.ts";
 
-const VOTES = /this member votes now/;
+/** By default, a cluster rejects a change until its members have been connected for 5 seconds. */
+const NO_WAIT = "--strict-reconfig-check=false";
 
-type Voter = Pick<Machine, "dataDirectory">;
-
-const keyOf = ({ dataDirectory }: Voter): string => join(dataDirectory, "authority", "authority.key");
+const keyOf = ({ dataDirectory }: Machine): string => join(dataDirectory, "authority", "authority.key");
 
 /** Deletes a voter's CA key, and makes it fail to store the key again until the returned function is called. */
-function withholdKey(machine: Voter): () => void {
+function withholdKey(machine: Machine): () => void {
   const temporaryFile = `${keyOf(machine)}.new`;
   mkdirSync(join(temporaryFile, "occupied"), { recursive: true });
   rmSync(keyOf(machine));
@@ -30,15 +28,15 @@ describe("the removal of the CA key's last holder", { skip: withoutNamespaces(),
   let otherVoter: Machine;
   const scene = (name: string, play: () => Promise<void>): unknown => it(name, () => machines.during(play));
   const addVoter = async (): Promise<Machine> => {
-    const added = await (await machines.add()).serveWithPrintedCommand(holder.type("cluster", "invite"));
-    await added.untilLogged(VOTES);
+    const added = await machines.add();
+    await added.serve(["--join", holder.token(), NO_WAIT]).untilLogged(VOTES);
     return added;
   };
 
   before(async () => {
     machines = new Machines();
     holder = await machines.add();
-    await holder.serve(["--address", holder.address]).untilLogged(/ready to serve client requests/);
+    await holder.serve(["--address", holder.address, NO_WAIT]).untilLogged(READY);
   });
   after(() => machines.dispose());
 
@@ -53,7 +51,7 @@ describe("the removal of the CA key's last holder", { skip: withoutNamespaces(),
       keys.map((path) => readFileSync(path)),
       before,
     );
-    await holder.serve(["--address", holder.address]).untilLogged(/ready to serve client requests/);
+    await holder.serve().untilLogged(READY);
   });
 
   scene("waits in `cluster remove` until the remaining voter has fetched the key", async () => {
@@ -80,12 +78,11 @@ describe("the removal of the CA key's last holder", { skip: withoutNamespaces(),
       .split("\n")
       .find((line) => line.includes(`//${holder.address}:`))!
       .split(",");
-    // The cluster rejects the removal until its members have been connected for 5 seconds.
-    await until("the voter is removed", async () => (await next.type("ctl", "member", "remove", id!).end()).code === 0);
+    await next.run(`ctl member remove ${id}`);
     const log = await holder.untilExited();
     const [, files] = /this removed member keeps the CA key.*"files": ?"([^"]+)"/.exec(log) ?? assert.fail(log);
     assert.doesNotMatch(log, /data-dir used by this member must be removed/);
-    assert.match(await next.run("cluster status", 1), /No voter holds the CA key/);
+    await next.untilStatus(/No voter holds the CA key/, 1);
     execFileSync("sh", ["-c", `cp ${files} "$0"`, join(next.dataDirectory, "authority")], { cwd: holder.directory });
     assert.ok(existsSync(keyOf(next)));
     release();
@@ -100,29 +97,5 @@ describe("the removal of the CA key's last holder", { skip: withoutNamespaces(),
     const output = await otherVoter.run(`cluster remove ${holder.address} --yes`);
     assert.match(output, /No voter holds the CA key.* before you wipe its disk/s);
     assert.doesNotMatch(output, /--rotate-ca/);
-  });
-});
-
-describe("a StatefulSet's scale-down", { skip: withoutNamespaces(), timeout: 150_000 }, () => {
-  it("deletes a leaving pod's CA key only if a remaining pod holds it", async (t) => {
-    const pods = new Pods();
-    t.after(() => pods.dispose());
-    const voterAt = (ordinal: number): Voter => ({ dataDirectory: pods.volumeOf(ordinal) });
-    const holders = (): number[] => [0, 1, 2].filter((ordinal) => existsSync(keyOf(voterAt(ordinal))));
-    const scaleDownTo = async (replicas: number): Promise<void> => {
-      pods.replicas = replicas;
-      await pods.end("SIGTERM", replicas);
-      assert.match(pods.at(replicas).process.log, /this member has left the cluster/);
-    };
-    await pods.during(async () => {
-      await pods.start(0, 1, 2);
-      for (const ordinal of [0, 1, 2]) await pods.untilLogged(ordinal, /this member votes now|created a CA/);
-      withholdKey(voterAt(0));
-      await scaleDownTo(2);
-      assert.deepEqual(holders(), [1]);
-      await scaleDownTo(1);
-      assert.deepEqual(holders(), [1]);
-      assert.equal(pods.at(1).process.log.match(/this removed member keeps the CA key/g)?.length, 1);
-    });
   });
 });

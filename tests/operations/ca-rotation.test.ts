@@ -16,10 +16,8 @@ import { linesOf } from "../audit-log/lines.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { RunningCommand, sleep, until } from "../harness/processes.ts";
 import { pathOf, without } from "../harness/programs.ts";
-import { expectExit, type Machine, Machines } from "./simulated-machines.ts";
+import { expectExit, type Machine, Machines, READY, VOTES } from "./simulated-machines.ts";
 
-const READY = /ready to serve client requests/;
-const VOTES = /this member votes now/;
 const [CLIENT_PORT, PEER_PORT] = [2379, 2380];
 const clock = new MachineClock();
 
@@ -105,10 +103,9 @@ describe("a rotation of the built-in CA", { skip: withoutNamespaces(), timeout: 
     for (const each of [a, b, sleeper, observer]) each.settings = { ...each.settings, ETCD_ELECTION_TIMEOUT: "10000" };
     await machines.during(async () => {
       await a.serve(["--address", a.address, "--audit-log", file("audit.log")]).untilLogged(READY);
-      const invite = (): string => caOf(a).invite([`https://${a.address}:${PEER_PORT}`], Date.now() + 3_600_000);
       for (const each of [b, sleeper])
-        await each.serve(["--address", each.address, "--join", invite()]).untilLogged(VOTES);
-      oldToken = invite();
+        await each.serve(["--address", each.address, "--join", a.token()]).untilLogged(VOTES);
+      oldToken = a.token();
       await observer.serve(["--address", observer.address, "--observer", "--join", oldToken]).untilLogged(READY);
       for (const name of ["app", "stolen"]) await a.run(`cluster client ${name}`);
       copyFileSync(file("app.pem"), file("old.pem"));

@@ -11,18 +11,20 @@ import { alternativeNames, basicConstraints, buildCertificate } from "@quorate/c
 import { decodeClientFile, encodeClientFile } from "@quorate/client/client-file";
 import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
-import { MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";
+import { MAIN, NODE, RunningCommand } from "../harness/processes.ts";
 import { pathOf, without } from "../harness/programs.ts";
-import { expectExit, type Machine, Machines, QUORATE, Writer } from "./simulated-machines.ts";
+import { untilReported } from "./commands.ts";
+import { expectExit, type Machine, Machines, QUORATE, READY, VOTES, Writer } from "./simulated-machines.ts";
 
-const READY = /ready to serve client requests/;
 const DAY_MS = 86_400_000;
 const LAST_YEAR = { wallMs: () => Date.now() - 366 * DAY_MS, monotonicMs: () => 0 };
 
 /** Runs a shell command line on the machine. */
 function shell({ host, directory }: Machine, line: string, code = 0): Promise<string> {
   const script = `quorate() { "${NODE}" "${MAIN}" "$@"; }; ${line}`;
-  return expectExit(new RunningCommand(...host.command("sh", ["-c", script]), { cwd: directory }), code);
+  // A pause of the machine would use up the default timeouts.
+  const env = { ...process.env, ETCDCTL_COMMAND_TIMEOUT: "30s", ETCDCTL_DIAL_TIMEOUT: "30s" };
+  return expectExit(new RunningCommand(...host.command("sh", ["-c", script]), { cwd: directory, env }), code);
 }
 
 describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 300_000 }, () => {
@@ -42,11 +44,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 3
     await machines.during(async () => {
       await a.serve(["--address", a.address]).untilLogged(READY);
       await a.run("cluster client early --days 30");
-      const resize = a.type("cluster", "resize", a.address, b.address, c.address, "--yes");
-      await Promise.all(
-        [b, c].map(async (each) => (await each.serveWithPrintedCommand(resize)).untilLogged(/this member votes now/)),
-      );
-      await expectExit(resize);
+      for (const each of [b, c]) await each.serve(["--join", a.token()]).untilLogged(VOTES);
       writeFileSync(fileOn(app), await b.run("cluster client app --out -"));
       writer = new Writer([`${a.address}:2379`], { file: fileOn(app) });
     });
@@ -233,7 +231,7 @@ for (const kind of ["Quorate", "etcd"] as const) {
       const bare = `cluster certificates --endpoints=${a.address}:2379`;
       const asked = `${bare} --cacert=ca.pem --cert=own.pem --key=own.pem`;
       const untilSaid = (text: RegExp): Promise<unknown> =>
-        until(`it says ${text}`, async () => text.test((await desk.type(...asked.split(" ")).end()).stdout));
+        untilReported(() => desk.type(...asked.split(" ")).end(), text);
       assert.match(await desk.run(asked), /\nown.pem +members .* 99 +you\nCA "ours" .*\n\nAll are valid/);
 
       for (const machine of [a, b]) provide(machine, -1);

@@ -1,6 +1,6 @@
-/** Reverts and corrupts the data directory of a stopped member. */
+/** Clones, moves, reverts and corrupts the data directory of a member. */
 import { closeSync, cpSync, openSync, readdirSync, renameSync, rmSync, writeSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import type { Machine } from "./simulated-machines.ts";
 
 /** Copies the data directory of a stopped member. Returns a function that restores the copy. */
@@ -11,6 +11,21 @@ export function snapshotOf(machine: Machine, name = "snapshot"): () => void {
     rmSync(directory, { recursive: true });
     renameSync(copy, directory);
   };
+}
+
+/** Copies the disk of a running machine at one moment, as a hypervisor does. */
+export function clone(original: Machine, copy: Machine): void {
+  process.kill(original.member.pid!, "SIGSTOP");
+  try {
+    cpSync(original.directory, copy.directory, { recursive: true });
+  } finally {
+    process.kill(original.member.pid!, "SIGCONT");
+  }
+}
+
+/** Moves the data directory of a stopped member to another machine. */
+export function move(from: Machine, to: Machine): void {
+  renameSync(from.dataDirectory, join(to.directory, basename(from.dataDirectory)));
 }
 
 export function corruptWal({ dataDirectory }: Machine): void {

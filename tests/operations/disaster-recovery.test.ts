@@ -5,30 +5,30 @@
  */
 import assert from "node:assert/strict";
 import { createPublicKey, X509Certificate } from "node:crypto";
-import {
-  closeSync,
-  cpSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-  writeSync,
-} from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it, type TestContext } from "node:test";
 import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { addressesOf, expectExit, type Machine, Machines, untilHealthy, Writer } from "./simulated-machines.ts";
+import {
+  addressesOf,
+  expectExit,
+  type Machine,
+  Machines,
+  READY,
+  untilHealthy,
+  VOTES,
+  Writer,
+} from "./simulated-machines.ts";
 
-const VOTES = /this member votes now/;
 const DAY_MS = 86_400_000;
 
 describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 480_000 }, () => {
   let machines: Machines;
   let writer: Writer;
+  /** The Raft term at the end of the previous scenario. */
+  let term: number;
   /** The machines, in the order in which they were added. */
   let a: Machine, b: Machine, c: Machine, d: Machine, e: Machine;
   before(async () => {
@@ -56,24 +56,22 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
   ) {
     it(name, (t) =>
       machines.during(async () => {
-        const { term } = await untilHealthy(at());
         await scene(t);
-        const evening = await untilHealthy(at());
-        assert.deepEqual(evening.voters, addressesOf(voters()));
-        assert.ok(evening.term - term <= elections, `from term ${term} to ${evening.term}`);
         await writer.verify(t);
+        const [termBefore, state] = [term, await untilHealthy(at())];
+        term = state.term;
+        assert.deepEqual(state.voters, addressesOf(voters()));
+        assert.ok(term - termBefore <= elections, `from term ${termBefore} to ${term}`);
       }),
     );
   }
 
   it("grows from one machine to three by one command", (t) =>
     machines.during(async () => {
-      await a.serve(["--address", a.address]).untilLogged(/ready to serve client requests/);
-      const file = (name: string): string => readFileSync(join(a.dataDirectory, "authority", name), "latin1");
-      const tls = { ca: file("authority.pem"), cert: file("member.pem"), key: file("member.key") };
+      await a.serve(["--address", a.address]).untilLogged(READY);
       writer = new Writer(
         [a, b, c, d, e].map(({ address }) => `https://${address}:2379`),
-        { tls },
+        a.certificates,
       );
       await writer.untilWritten();
       const resize = a.type("cluster", "resize", ...addressesOf([a, b, c]), "--yes");
@@ -84,6 +82,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
       );
       await Promise.all([b.untilLogged(VOTES), c.untilLogged(VOTES)]);
       await writer.verify(t);
+      ({ term } = await untilHealthy(b));
     }));
 
   scenario(
@@ -122,49 +121,6 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
       assert.match(await expectExit(second), new RegExp(`Clients find the cluster at .*${d.address}:2379`));
       assert.match(await expectExit(b.type(...words, "--yes")), /^Nothing is left to do/);
       await d.untilLogged(VOTES);
-    },
-  );
-
-  scenario(
-    "makes a member with a corrupt WAL quarantine it and resync from the other members",
-    () => b,
-    () => [b, c, d],
-    1,
-    async () => {
-      await c.member.end("SIGTERM");
-      const wal = join(c.dataDirectory, "member/wal");
-      const segment = openSync(join(wal, readdirSync(wal).find((name) => name.endsWith(".wal"))!), "r+");
-      writeSync(segment, "rot", 10);
-      closeSync(segment);
-      await c.serve().untilLogged(VOTES);
-      assert.match(readdirSync(join(c.dataDirectory, "aside")).join(), /^\d+T[\d.]+Z-damaged$/);
-    },
-  );
-
-  scenario(
-    "does not let a member vote that was reverted to an old copy, and repairs it",
-    () => b,
-    () => [b, c, d],
-    1,
-    async () => {
-      const { leader } = await untilHealthy(b);
-      const machine = leader === c.address ? d : c;
-      const [member, old] = ["member", "old"].map((name) => join(machine.dataDirectory, name)) as [string, string];
-      await machine.member.end("SIGTERM");
-      cpSync(member, old, { recursive: true });
-      await machine.serve().untilLogged(/ready to serve client requests/);
-      await writer.untilWritten();
-      await machine.kill();
-      rmSync(member, { recursive: true });
-      // Without data, the member must not bootstrap a cluster, although it has the CA key.
-      const flags = machine.flags;
-      assert.match(
-        await machine.serve(["--address", machine.address]).untilExited(),
-        /has been a member, and its data is gone/,
-      );
-      renameSync(old, member);
-      await machine.serve(flags).untilLogged(VOTES);
-      assert.match(machine.member.log, /has acknowledged and no longer has/);
     },
   );
 
@@ -217,7 +173,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
 
       for (const log of await Promise.all([c.serve().untilExited(), d.serve().untilExited()])) {
         assert.match(log, /the cluster was rescued at .* goes on without this member. Keep its data directory/);
-        assert.doesNotMatch(log, /ready to serve client requests/);
+        assert.doesNotMatch(log, READY);
       }
       assert.match(await d.serve().untilExited(), /cannot start: the cluster was rescued/);
       assert.match(await d.run("cluster rescue --yes", 1), /already recovered without this member, at/);
@@ -248,7 +204,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
       assert.match(await e.run(`watch day --rev ${revision + 1}`, 5), /required revision has been compacted/);
       // Its unit file still has the join token of the previous cluster.
       await e.member.end("SIGTERM");
-      await e.serve().untilLogged(/ready to serve client requests/);
+      await e.serve().untilLogged(READY);
     },
   );
 
@@ -264,27 +220,4 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
       for (const log of await Promise.all([b.untilExited(), c.untilExited()])) assert.match(log, /removed from/);
     },
   );
-});
-
-describe("a sole surviving member without the CA key", {
-  skip: withoutNamespaces(),
-  timeout: 120_000,
-}, () => {
-  it("is rescued with a CA through which others can join", async (t) => {
-    const machines = new Machines();
-    t.after(() => machines.dispose());
-    const [a, b, c] = [await machines.add(), await machines.add(), await machines.add()];
-    await machines.during(async () => {
-      await a.serve(["--address", a.address]).untilLogged(/ready to serve client requests/);
-      await a.run("put k v");
-      await b.serveWithPrintedCommand(a.type("cluster", "invite"));
-      await b.untilLogged(/ready to serve client requests/);
-      await Promise.all([a.kill(), b.kill()]);
-      rmSync(join(b.dataDirectory, "authority/authority.key"), { force: true });
-      assert.match(await b.run("cluster rescue --yes"), /create a new CA/);
-      await b.serve(["--address", b.address]).untilLogged(/ready to serve client requests/);
-      await (await c.serveWithPrintedCommand(b.type("cluster", "invite"))).untilLogged(VOTES);
-      assert.equal(await c.run("get k --print-value-only"), "v\n");
-    });
-  });
 });

@@ -1,27 +1,25 @@
 /** Machines that are reverted to an earlier snapshot, or lose power, while a client writes. */
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { readCachedMemberList } from "@quorate/server/recovery";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
+import { untilReported } from "./commands.ts";
 import { corruptWal, snapshotOf } from "./data-directory-faults.ts";
-import { addressesOf, expectExit, type Machine, Machines, untilHealthy, Writer } from "./simulated-machines.ts";
+import {
+  addressesOf,
+  formCluster,
+  type Machine,
+  Machines,
+  READY,
+  untilHealthy,
+  VOTES,
+  Writer,
+} from "./simulated-machines.ts";
 
-const VOTES = /this member votes now/;
-const READY = /ready to serve client requests/;
 const PROBE_PORT = 2381;
-
-/** Repeats a write that an election has interrupted. */
-function acknowledged(write: () => Promise<unknown>): Promise<boolean> {
-  return until("a write is acknowledged", () =>
-    write().then(
-      () => true,
-      () => false,
-    ),
-  );
-}
 
 describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 480_000 }, () => {
   let machines: Machines;
@@ -30,17 +28,11 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 48
   before(async () => {
     machines = new Machines();
     [a, b, c] = [await machines.add(), await machines.add(), await machines.add()];
-    await a.serve(["--address", a.address]).untilLogged(READY);
-    const file = (name: string): string => readFileSync(join(a.dataDirectory, "authority", name), "latin1");
-    const tls = { ca: file("authority.pem"), cert: file("member.pem"), key: file("member.key") };
+    await machines.during(() => formCluster([a, b, c]));
     writer = new Writer(
       [a, b, c].map(({ address }) => `https://${address}:2379`),
-      { tls },
+      a.certificates,
     );
-    const resize = a.type("cluster", "resize", ...addressesOf([a, b, c]), "--yes");
-    await Promise.all([b.serveWithPrintedCommand(resize), c.serveWithPrintedCommand(resize)]);
-    await Promise.all([b.untilLogged(VOTES), c.untilLogged(VOTES)]);
-    await expectExit(resize);
     // A member whose WAL is corrupt knows the voters from this file alone.
     await until(
       "c has recorded the voters",
@@ -65,44 +57,42 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 48
       a.serve();
       b.serve();
       await c.untilLogged(VOTES);
+      assert.match(readdirSync(join(c.dataDirectory, "aside")).join(), /^\d+T[\d.]+Z-damaged$/);
       await writer.verify(t);
     }));
 
   it("keeps the only copy of writes that a reverted member has lost, and recovers them as status says", (t) =>
     machines.during(async () => {
-      await acknowledged(() => writer.store.put("both", "before"));
-      await acknowledged(() => writer.store.put("deleted", "before"));
+      await writer.store.put("both", "before");
+      await writer.store.put("deleted", "before");
       await writer.untilWritten();
       // a lags, c is reverted, and b is off meanwhile.
       await Promise.all([a.member.end("SIGTERM"), c.member.end("SIGTERM")]);
       const revert = snapshotOf(c);
       await c.serve().untilLogged(READY);
       await writer.untilWritten();
-      await acknowledged(() => writer.store.put("both", "lost"));
-      await acknowledged(() => writer.store.delete("deleted"));
-      await acknowledged(() => writer.store.put("job", "lost"));
+      await writer.store.put("both", "lost");
+      await writer.store.delete("deleted");
+      await writer.store.put("job", "lost");
       await writer.untilWritten(50);
       await Promise.all([b.kill(), c.kill()]);
       revert();
       await Promise.all([a.serve().untilLogged(READY), c.serve().untilLogged(READY)]);
       await writer.untilWritten();
-      await acknowledged(() => writer.store.put("both", "later"));
-      await acknowledged(() => writer.store.put("job", "later"));
-      await acknowledged(() => writer.store.delete("job"));
+      await writer.store.put("both", "later");
+      await writer.store.put("job", "later");
+      await writer.store.delete("job");
 
       await b.serve().untilLogged(/holds committed entries that the leader lacks/);
       for (const other of [a, c]) await other.untilLogged(/holds committed entries that this member lacks/);
       // The other members remember the rollback while the member is down.
       await Promise.all([b.kill(), a.kill()]);
       await a.serve().untilLogged(READY);
-      const status = await until("the cluster has a leader", async () => {
-        const { code, stdout } = await a.type("cluster", "status").end();
-        return code === 1 && stdout;
-      });
+      const status = await untilReported(() => a.type("cluster", "status").end(), /holds acknowledged writes/, 1);
       assert.match(status, /holds acknowledged writes that the cluster has lost.*Keep its data directory/s);
       assert.doesNotMatch(status, /cluster replace|replace it/);
       await b.serve().untilLogged(/holds committed entries that the leader lacks/);
-      assert.match(await b.run("cluster status", 1), /Keep its data directory/);
+      await b.untilStatus(/Keep its data directory/, 1);
 
       const merge = /^ {2}.* (cluster merge.*)$/m.exec(status)![1]!;
       const plan = await b.run(`${merge} --dry-run`);

@@ -7,7 +7,7 @@ import { pathToFileURL } from "node:url";
 import { withoutNamespaces } from "../harness/network.ts";
 import { libraryModule, NODE, RunningCommand, until } from "../harness/processes.ts";
 import { stepsOf } from "../manual/page.ts";
-import { type Machine, Machines } from "./simulated-machines.ts";
+import { type Machine, Machines, READY } from "./simulated-machines.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const IS_COMPILED = libraryModule("index").endsWith(".js");
@@ -98,9 +98,8 @@ test("a program stops waiting for other members, joins with a join token, and ke
   const machines = new Machines();
   t.after(() => machines.dispose());
   const [first, second] = [await machines.add(), await machines.add()];
-  await first.serve(["--address", first.address]).untilLogged(/ready to serve client requests/);
-  const [code] = /q1-\S+/.exec(await first.run("cluster invite"))!;
-  using program = launch(second, INVITED, { JOIN: code });
+  await first.serve(["--address", first.address]).untilLogged(READY);
+  using program = launch(second, INVITED, { JOIN: first.token() });
   const directory = join(second.directory, `${second.address}.etcd`);
   assert.deepEqual(await program.end(), { code: 0, stdout: `given up\n${directory}\n`, stderr: "" });
   assert.ok(existsSync(join(directory, "member/wal")));

@@ -14,11 +14,10 @@ import {
   type Machine,
   Machines,
   QUORATE,
+  READY,
   untilHealthy,
   Writer,
 } from "./simulated-machines.ts";
-
-const READY = /ready to serve client requests/;
 
 /** Starts the first three as a, b and c. */
 async function begin(all: readonly Machine[], more: readonly string[] = []): Promise<Writer> {
@@ -97,25 +96,6 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       await writer.whilePaused(async () => void (await a.run(`cluster restore ${aside} --wal-dir log --yes`)));
       assert.equal((await writer.store.get("later")).value, "yes");
       assert.deepEqual((await untilHealthy(c, at(c))).voters, addressesOf([a, b, c]));
-    }));
-
-  it("runs only one of two concurrent restores", (t) =>
-    machines.during(async () => {
-      const words = ["cluster", "restore", join(a.directory, "backup.db"), "--wal-dir=log", "--yes"];
-      const ends = await Promise.all([a, b].map((machine) => machine.type(...words).end()));
-      // The second is rejected, unless it is so slow that the first has finished.
-      assert.match(
-        ends
-          .map(({ code }) => code)
-          .sort()
-          .join(),
-        /^0,[01]$/,
-        JSON.stringify(ends),
-      );
-      assert.deepEqual((await untilHealthy(c, at(c))).voters, addressesOf([a, b, c]));
-      await writer.untilWritten();
-      for (const { code, stdout } of ends) if (code === 0) writer.restored(stdout);
-      await writer.verify(t);
     }));
 
   it("is not rescued while the local member would complete a quorum", () =>

@@ -7,15 +7,16 @@ import assert from "node:assert/strict";
 import { createPublicKey, X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { ROUTES } from "../../packages/server/src/peers/routes.ts";
 import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { type Machine, Machines } from "./simulated-machines.ts";
+import { untilReported } from "./commands.ts";
+import { clone } from "./data-directory-faults.ts";
+import { type Machine, Machines, READY } from "./simulated-machines.ts";
 
-const READY = /ready to serve client requests/;
 const DAY_MS = 86_400_000;
 const SECRET = "--join-secret=0123456789abcdef";
 
@@ -35,11 +36,8 @@ describe("an observer of a cluster with a built-in CA", {
   const scenario = (name: string, scene: () => Promise<void>): void => void it(name, () => machines.during(scene));
   const fileOf = ({ dataDirectory }: Machine, name: string): string => join(dataDirectory, "authority", name);
   const readyCount = ({ member }: Machine): number => member.log.split(READY).length - 1;
-  const untilReads = (machine: Machine, value: string): Promise<boolean> =>
-    until(`${machine.address} reads ${value}`, async () => {
-      const { stdout } = await machine.type("ctl", "get", "key", "--print-value-only").end();
-      return stdout.trim() === value;
-    });
+  const untilReads = (machine: Machine, value: string): Promise<string> =>
+    untilReported(() => machine.type("ctl", "get", "key", "--print-value-only").end(), new RegExp(`^${value}\n$`));
 
   scenario("waits for the cluster of its join secret, and does not bootstrap one", async () => {
     const joining = ["--join", voter.address, SECRET, "--join-count=1"];
@@ -69,6 +67,17 @@ describe("an observer of a cluster with a built-in CA", {
       await observer.run("cluster rescue --yes", 1),
       /is an observer's, which follows a new cluster by itself/,
     );
+  });
+
+  scenario("gets an ID of its own if it is a clone", async () => {
+    const copy = await machines.add();
+    clone(observer, copy);
+    const flags = [...observer.flags, "--data-dir", basename(copy.dataDirectory)];
+    await copy.serve(flags).untilLogged(/this observer is a clone.*ready to serve client requests/s);
+    await voter.untilStatus(new RegExp(`^(?=.*${observer.address})(?=.*${copy.address})`));
+    assert.match(await copy.run("get key"), /first/);
+    assert.doesNotMatch(observer.member.log, /this observer is a clone/);
+    await copy.kill();
   });
 
   scenario("can neither fetch the CA key nor send Raft messages, even from a voter's address", async () => {

@@ -6,9 +6,8 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { withoutMounts } from "../harness/cluster.ts";
 import { withoutNamespaces } from "../harness/network.ts";
-import { expectExit, type Machine, Machines, Writer } from "./simulated-machines.ts";
+import { etcdFlagsOf, expectExit, type Machine, Machines, READY, Writer } from "./simulated-machines.ts";
 
-const READY = /ready to serve client requests/;
 const skip = withoutNamespaces() || withoutMounts();
 
 test("members with volumes and links in their data directories are restored in place", { skip }, async (t) => {
@@ -33,15 +32,7 @@ test("members with volumes and links in their data directories are restored in p
   const hasWal = (path: string): boolean => readdirSync(path).some((name) => name.endsWith(".wal"));
 
   await machines.during(async () => {
-    const cluster = [a, b].map(({ address }) => `${address}=http://${address}:2380`).join();
-    for (const each of [a, b]) {
-      const [peer, client] = [`http://${each.address}:2380`, `http://${each.address}:2379`];
-      each.serve([
-        ...["--name", each.address, "--data-dir", "data", "--initial-cluster", cluster],
-        ...["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],
-        ...["--listen-client-urls", "http://0.0.0.0:2379", "--advertise-client-urls", client],
-      ]);
-    }
+    for (const each of [a, b]) each.serve([...etcdFlagsOf(each, [a, b]), "--data-dir", "data"]);
     await Promise.all([a.untilLogged(READY), b.untilLogged(READY)]);
     const writer = new Writer([a, b].map(({ address }) => `http://${address}:2379`));
     t.after(() => writer.stop());

@@ -6,15 +6,15 @@ import { test } from "node:test";
 import { connect } from "@quorate/client";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { Machines, Writer } from "./simulated-machines.ts";
+import { untilReported } from "./commands.ts";
+import { expectExit, Machines, READY, VOTES, Writer } from "./simulated-machines.ts";
 
-const READY = /ready to serve client requests/;
 const SERVICE_UID = 4321;
 
 test("a restore on a new machine keeps the owner and the backup settings", { skip: withoutNamespaces() }, async (t) => {
   const machines = new Machines();
   t.after(() => machines.dispose());
-  const [old, fresh] = [await machines.add(), await machines.add()];
+  const [old, fresh, second] = [await machines.add(), await machines.add(), await machines.add()];
   await machines.during(async () => {
     const folder = join(old.directory, "backups");
     mkdirSync(folder);
@@ -37,6 +37,7 @@ test("a restore on a new machine keeps the owner and the backup settings", { ski
     await fresh.run(`cluster restore copy.db ${start} --dry-run`);
     assert.deepEqual(readdirSync(home), []);
     const said = await fresh.run(`cluster restore copy.db ${start} --yes`);
+    assert.match(said, /create a new CA/);
     assert.ok(
       said.includes(`The files belong to uid ${SERVICE_UID}.`) && said.endsWith(` serve ${start} ${flags}\n`),
       said,
@@ -57,15 +58,19 @@ test("a restore on a new machine keeps the owner and the backup settings", { ski
       "cluster",
       "resize",
       fresh.address,
-      old.address,
+      second.address,
       "--data-dir",
       "service/lib/data",
       "--yes",
     );
     await resize.until("it passes the flags on", () => resize.printed.find((line) => line.endsWith(flags)));
-    await fresh.kill();
-
-    await fresh.serve(`${start} ${flags}`.split(" ")).untilLogged(READY);
-    assert.doesNotMatch(await fresh.run("cluster status"), /makes no backups/);
+    await (await second.serveWithPrintedCommand(resize)).untilLogged(VOTES);
+    await expectExit(resize);
+    const status = await untilReported(
+      () => fresh.type("cluster", "status", "--data-dir=service/lib/data").end(),
+      /leader/,
+      0,
+    );
+    assert.doesNotMatch(status, /makes no backups/);
   });
 });

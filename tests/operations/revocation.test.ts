@@ -6,14 +6,12 @@ import { join } from "node:path";
 import { json, text } from "node:stream/consumers";
 import { after, before, describe, it, type TestContext } from "node:test";
 import { signatureOf } from "../../packages/server/src/join/observer-certificate-request.ts";
-import { invite, inviteObservers } from "../../packages/server/src/pki/local-ca.ts";
+import { inviteObservers } from "../../packages/server/src/pki/local-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { clientOf, type Identity, isOnRecord, post, requestOver, revoke, verdictAt } from "./certificate-probe.ts";
-import { type Machine, Machines } from "./simulated-machines.ts";
+import { formCluster, type Machine, Machines, READY } from "./simulated-machines.ts";
 
-const READY = /ready to serve client requests/;
-const VOTES = /this member votes now/;
 const REVOKED = /has been revoked$/;
 
 describe("revocation in a cluster of three voters and an observer", {
@@ -45,10 +43,8 @@ describe("revocation in a cluster of three voters and an observer", {
     machines = new Machines();
     [a, b, c, observer] = [await machines.add(), await machines.add(), await machines.add(), await machines.add()];
     await machines.during(async () => {
-      await a.serve(["--address", a.address]).untilLogged(READY);
-      const seeds = [[`https://${a.address}:2380`], Date.now() + 3_600_000] as const;
-      for (const each of [b, c]) await each.serve(["--join", invite(a.dataDirectory, ...seeds)]).untilLogged(VOTES);
-      observerToken = inviteObservers(a.dataDirectory, ...seeds);
+      await formCluster([a, b, c]);
+      observerToken = a.token(inviteObservers);
       await observer.serve(["--join", observerToken, "--observer", "--name=edge"]).untilLogged(READY);
       [kept, first, second, third] = [
         clientOf(a, "kept"),
@@ -56,7 +52,7 @@ describe("revocation in a cluster of three voters and an observer", {
         clientOf(a, "second"),
         clientOf(a, "third"),
       ];
-      await until("a put succeeds", async () => (await call(a, "kv/put", { key: "a2V5" })).header);
+      assert.ok((await call(a, "kv/put", { key: "a2V5" })).header);
       await until("all credentials are on record everywhere", () =>
         [a, b].every((each) => ["first", "edge"].every((name) => isOnRecord(each, name))),
       );
@@ -115,7 +111,8 @@ describe("revocation in a cluster of three voters and an observer", {
 
   scenario("shuts an observer out of both ports and of renewal, and its token out of joining", async () => {
     const identity = observer.certificates.tls as Identity;
-    // A voter waits only briefly for a restarted member to which it has not reconnected.
+    // A voter waits only briefly for a restarted member to which it has not reconnected. This revocation exists
+    // already, so the request only collects the confirmations.
     for (const each of [a, b]) await until("all confirm", async () => (await revoke(each, "second")).length === 0);
     assert.deepEqual(await revoke(b, "edge"), []);
     assert.match(await observer.untilExited(), /the observer's certificate has been revoked: to run an observer here/);
@@ -151,7 +148,7 @@ describe("revocation in a cluster of three voters and an observer", {
 
   scenario("is not forgotten by a sole member that loses its registry, which `cluster status` reports", async (t) => {
     const load = machines.load([b], { tls: kept });
-    await load.untilWritten(100);
+    await load.untilWritten();
     await b.kill();
     const intact = readFileSync(fileOf(b, "registry"));
     writeFileSync(fileOf(b, "registry"), "corrupt");

@@ -3,21 +3,29 @@
  * writer puts numbered keys and records which writes were acknowledged.
  */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { get as getPlain, type IncomingMessage } from "node:http";
+import { get as getSecure } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { type ConnectOptions, connect, type Store } from "@quorate/client";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
+import { invite } from "../../packages/server/src/pki/local-ca.ts";
 import { type Host, NamespacedNetwork } from "../harness/network.ts";
-import { MAIN, NODE, RunningCommand, sleep, until, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
+import { CTL_TIMEOUTS, MAIN, NODE, RunningCommand, sleep, until, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
+import { oneLine, untilReported } from "./commands.ts";
 
 /**
  * fsync is unnecessary because only processes are killed. The election timeout is long because tests count elections,
- * and a leader on a busy machine may stall for a second.
+ * and a leader on a busy machine may stall for two seconds.
  */
-const SETTINGS = { ETCD_UNSAFE_NO_FSYNC: "true", ETCD_ELECTION_TIMEOUT: "2000" };
+const SETTINGS = { ETCD_UNSAFE_NO_FSYNC: "true", ETCD_ELECTION_TIMEOUT: "3000" };
+/** The default ratio. Heartbeats are half of the CPU time of an idle member. */
+const HEARTBEATS_PER_ELECTION = 10;
 export const QUORATE: readonly string[] = [NODE, MAIN, "serve"];
+export const READY: RegExp = /ready to serve client requests/;
+export const VOTES: RegExp = /this member votes now/;
 const LOG_CHARACTERS_SHOWN = 1500;
 
 export class Machine {
@@ -52,12 +60,19 @@ export class Machine {
     return join(this.directory, readdirSync(this.directory).find((name) => name.endsWith(".etcd"))!);
   }
 
+  /** Issues a join token from this voter's files, without the CPU time that `cluster invite` takes. */
+  token(issue: typeof invite = invite): string {
+    return issue(this.dataDirectory, [`https://${this.address}:2380`], Date.now() + 3_600_000);
+  }
+
   /** Starts the member. By default it reuses the previous flags, as a systemd unit would. */
   serve(flags: readonly string[] = this.flags): this {
     this.flags = flags;
     this.member = new MemberProcess(this.address, { keptLogCharacters: 300_000 });
     const [program, args] = this.host.command(this.server[0]!, [...this.server.slice(1), ...flags]);
-    this.member.launch({ program, args, directory: this.directory, environment: { ...process.env, ...this.settings } });
+    const heartbeatMs = Number(this.settings.ETCD_ELECTION_TIMEOUT ?? 1000) / HEARTBEATS_PER_ELECTION;
+    const environment = { ...process.env, ETCD_HEARTBEAT_INTERVAL: String(heartbeatMs), ...this.settings };
+    this.member.launch({ program, args, directory: this.directory, environment });
     return this;
   }
 
@@ -80,6 +95,25 @@ export class Machine {
     });
   }
 
+  /** Waits until the member passes its health check, which needs a leader that a quorum confirms. */
+  async untilServing(): Promise<void> {
+    const hasCa = existsSync(join(this.dataDirectory, "authority"));
+    const options = { host: this.address, port: 2379, path: "/health", agent: false };
+    const isHealthy = (resolve: (isOk: boolean) => void): void => {
+      const read = (response: IncomingMessage): void => resolve(response.resume().statusCode === 200);
+      const sent = hasCa
+        ? getSecure({ ...options, ...(this.certificates.tls as object) }, read)
+        : getPlain(options, read);
+      sent.on("error", () => resolve(false));
+    };
+    await until(`${this.address} serves`, () => new Promise(isHealthy));
+  }
+
+  /** Waits until `cluster status` here prints `text` and exits with `code`. Resolves with its output on one line. */
+  async untilStatus(text: RegExp, code?: number): Promise<string> {
+    return oneLine(await untilReported(() => this.type("cluster", "status").end(), text, code));
+  }
+
   async untilExited(): Promise<string> {
     await until(`${this.address} ends`, () => this.member.hasExited);
     return this.member.log;
@@ -92,13 +126,10 @@ export class Machine {
     return command;
   }
 
-  /**
-   * Resolves with the command's output. Throws unless it exits with `code`. An etcdctl command that must succeed gets a
-   * long timeout, because an election here can take longer than the default of five seconds.
-   */
+  /** Resolves with the command's output. Throws unless it exits with `code`. */
   async run(words: string, code = 0): Promise<string> {
     const isPatient = code === 0 && /^(ctl|put|get|del|snapshot) /.test(words);
-    const timeout = isPatient ? [`--command-timeout=${WAIT_TIMEOUT_MS}ms`] : [];
+    const timeout = isPatient ? CTL_TIMEOUTS : [];
     return expectExit(this.type(...words.split(" "), ...timeout), code);
   }
 
@@ -173,14 +204,40 @@ export class Machines {
   }
 }
 
+/** Runs a scenario on machines of its own. */
+export async function withMachines(t: TestContext, scenario: (machines: Machines) => Promise<void>): Promise<void> {
+  const machines = new Machines();
+  t.after(() => machines.dispose());
+  await machines.during(() => scenario(machines));
+}
+
+/** Starts a cluster with the built-in CA on the first machine, and lets the others join it. All get `flags`. */
+export async function formCluster(
+  [first, ...others]: readonly Machine[],
+  flags: readonly string[] = [],
+): Promise<void> {
+  await first!.serve(["--address", first!.address, ...flags]).untilLogged(READY);
+  for (const each of others) await each.serve(["--join", first!.token(), ...flags]).untilLogged(VOTES);
+}
+
+/** Returns etcd's flags for a member of the initial cluster `among`. The first six words also suit `utl snapshot restore`. */
+export function etcdFlagsOf({ address }: Machine, among: readonly Machine[]): string[] {
+  const cluster = among.map((each) => `${each.address}=http://${each.address}:2380`).join();
+  return [
+    ...["--name", address, "--initial-cluster", cluster, "--initial-advertise-peer-urls", `http://${address}:2380`],
+    ...["--listen-peer-urls", "http://0.0.0.0:2380", "--listen-client-urls", "http://0.0.0.0:2379"],
+    ...["--advertise-client-urls", `http://${address}:2379`],
+  ];
+}
+
 /** The timeout of the calls that a {@link Writer} repeats anyway. */
 const ATTEMPT_TIMEOUT = "2s";
 /** The pause between writes. Each write costs every member CPU time, and a writer runs for minutes. */
-const PAUSE_MS = 40;
+const PAUSE_MS = 200;
 /** The pause between writes while a test waits for them. */
 const AWAITED_PAUSE_MS = 5;
 /** The number of concurrent writes of {@link Machines.load}. */
-const LOAD_CONCURRENCY = 8;
+const LOAD_CONCURRENCY = 4;
 
 /** A client that writes continuously and stays connected through all scenarios. */
 export class Writer {
@@ -309,10 +366,8 @@ interface MemberReport {
 
 /** Waits until `cluster status` on this machine reports a healthy cluster. */
 export async function untilHealthy(machine: Machine, ...flags: string[]): Promise<ClusterState> {
-  const { members }: { members: MemberReport[] } = await until("all is well", async () => {
-    const { code, stdout } = await machine.type("cluster", "status", "-w", "json", ...flags).end();
-    return code === 0 && JSON.parse(stdout);
-  });
+  const status = () => machine.type("cluster", "status", "-w", "json", ...flags).end();
+  const { members }: { members: MemberReport[] } = JSON.parse(await untilReported(status, /"members"/, 0));
   const addressOf = ({ endpoint }: MemberReport): string =>
     endpoint.replace("127.0.0.1", machine.address).replace(/:\d+$/, "");
   const leader = members.find(({ role }) => role === "leader")!;

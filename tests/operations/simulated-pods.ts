@@ -27,7 +27,7 @@ const IN_POD = `mount --bind "$0/hosts" /etc/hosts && mount -t tmpfs tmpfs /var/
   ln -s "$0/account" /var/run/secrets/kubernetes.io/serviceaccount && exec "$@"`;
 
 /** The pod with this ordinal runs an embedded member instead of `quorate serve`. */
-const PROGRAM_ORDINAL = 3;
+const PROGRAM_ORDINAL = 2;
 const PROGRAM = `
   const { startMember } = await import(${JSON.stringify(libraryModule("index"))});
   const options = { ...JSON.parse(process.argv[1]), joinSecret: process.env.ETCD_JOIN_SECRET, logOutputs: ["stderr"] };
@@ -73,6 +73,9 @@ export class Pods {
         dataDir: this.volumeOf(ordinal),
         listenMetricsUrls: ["http://0.0.0.0:2381"],
         unsafeNoFsync: true,
+        // A busy machine may stall for two seconds.
+        electionTimeout: 3000,
+        heartbeatInterval: 300,
       };
       const flags = [...settingsOfFields(options)].map(([flag, value]) => `--${flag}=${value}`);
       const isProgram = ordinal === PROGRAM_ORDINAL;

@@ -1,13 +1,13 @@
 /**
- * Tests the lifecycle of a StatefulSet whose pods all run the same command: they form, grow, shrink and heal one
+ * Tests the lifecycle of a StatefulSet whose pods all run the same command: they form, grow and shrink one
  * cluster.
  */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
-import { until } from "../harness/processes.ts";
+import { CTL_TIMEOUTS, until } from "../harness/processes.ts";
 import { Pods, SECRET, SERVICE } from "./simulated-pods.ts";
 
 describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
@@ -30,6 +30,10 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
       ({ status }) => status,
       () => null,
     );
+  async function ifLeader(ordinal: number): Promise<number[]> {
+    const metrics = await (await fetch(`http://${pods.at(ordinal).host.address}:2381/metrics`)).text();
+    return metrics.includes("etcd_server_is_leader 1") ? [ordinal] : [];
+  }
   async function untilVote(...ordinals: number[]): Promise<void> {
     for (const ordinal of ordinals) await pods.untilLogged(ordinal, /this member votes now|created a CA/);
   }
@@ -48,7 +52,8 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
     assert.deepEqual([await statusOf(1, 2381, "/livez"), await statusOf(1, 2381, "/readyz")], [200, 503]);
     await pods.start(0);
     await untilVote(0, 1, 2);
-    await until("a write", () => pods.run(2, "ctl", "put", "greeting", "hello"));
+    await until("the pod is ready", async () => (await statusOf(2, 2381, "/readyz")) === 200);
+    assert.equal(await pods.run(2, "ctl", "put", "greeting", "hello", ...CTL_TIMEOUTS), "OK\n");
     await assertMembers(0, 1, 2);
     await until("all is well", () => pods.run(2, "cluster", "status"));
     assert.equal(await statusOf(1, 2381, "/readyz"), 200);
@@ -58,40 +63,29 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
     assert.ok(!pods.at(1).process.log.includes(SECRET));
   });
 
-  scenario("bootstrap no second cluster while the pods with data are down, and replace a lost volume", async () => {
-    pods.replicas = 0;
-    await pods.end("SIGTERM", 0, 1, 2);
-    rmSync(pods.volumeOf(0), { recursive: true });
-    pods.replicas = 5;
-    await pods.start(0, 3, 4);
-    for (const ordinal of [0, 3, 4]) await pods.untilLogged(ordinal, /no cluster begins without db-1, db-2/);
-    await pods.start(1, 2);
-    await untilVote(0, 3, 4);
-    await assertMembers(0, 1, 2, 3, 4);
-  });
-
   scenario("leave the cluster on a scale-down, several at a time, and are removed if they were killed", async () => {
+    pods.replicas = 4;
+    await pods.start(3);
+    await untilVote(3);
     pods.replicas = 1;
-    await pods.end("SIGKILL", 4);
-    await assertMembers(0, 1, 2, 3);
-    const [, id] = /^(\w+), started, db-2,/m.exec(await until("a list", () => pods.run(0, "ctl", "member", "list")))!;
-    await until("one that is about to leave leads", async () => {
-      for (const ordinal of [0, 1, 2, 3])
-        if ((await pods.run(ordinal, "ctl", "move-leader", id!)) !== null) return true;
-      return false;
-    });
-    await pods.end("SIGTERM", 1, 2, 3);
-    for (const ordinal of [1, 2, 3]) assert.match(pods.at(ordinal).process.log, /this member has left the cluster/);
-    assert.equal((await pods.at(3).process.ended()).code, 0, "close() resolves");
+    await pods.end("SIGKILL", 3);
+    await assertMembers(0, 1, 2);
+    // One that is about to leave has to lead.
+    const [, id] = /^(\w+), started, db-1,/m.exec((await pods.run(0, "ctl", "member", "list"))!)!;
+    const leader = await until("a pod leads", async () => (await Promise.all([0, 1, 2].map(ifLeader))).flat()[0]);
+    assert.notEqual(await pods.run(leader, "ctl", "move-leader", id!, ...CTL_TIMEOUTS), null);
+    await pods.end("SIGTERM", 1, 2);
+    for (const ordinal of [1, 2]) assert.match(pods.at(ordinal).process.log, /this member has left the cluster/);
+    assert.equal((await pods.at(2).process.ended()).code, 0, "close() resolves");
     const hasKey = (ordinal: number): boolean => existsSync(`${pods.volumeOf(ordinal)}/authority/authority.key`);
-    assert.deepEqual([0, 1, 2, 3].filter(hasKey), [0]);
+    assert.deepEqual([0, 1, 2].filter(hasKey), [0]);
     await assertMembers(0);
   });
 
   scenario("stay out of the cluster while scaled down, and rejoin with their old volumes", async () => {
-    await pods.start(1, 4);
-    for (const ordinal of [1, 4]) await pods.untilLogged(ordinal, /has 1 replicas, and this pod is none of them/);
-    await pods.end("SIGTERM", 4);
+    await pods.start(1, 3);
+    for (const ordinal of [1, 3]) await pods.untilLogged(ordinal, /has 1 replicas, and this pod is none of them/);
+    await pods.end("SIGTERM", 3);
     pods.replicas = 2;
     await untilVote(1);
     await assertMembers(0, 1);

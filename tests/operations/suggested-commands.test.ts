@@ -8,9 +8,8 @@ import { suggestedCtlCommand } from "../../packages/cli/src/cluster/suggested-co
 import { diagnoseMembers, member } from "../../packages/health/src/testing/reports.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { MAIN, NODE, RunningCommand } from "../harness/processes.ts";
-import { expectExit, type Machine, Machines, untilHealthy, Writer } from "./simulated-machines.ts";
-
-const VOTES = /this member votes now/;
+import { untilReported } from "./commands.ts";
+import { expectExit, formCluster, type Machine, Machines, VOTES, Writer } from "./simulated-machines.ts";
 
 describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 240_000 }, () => {
   let machines: Machines;
@@ -18,11 +17,7 @@ describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), 
   before(async () => {
     machines = new Machines();
     [a, b, c] = [await machines.add(), await machines.add(), await machines.add()];
-    await machines.during(async () => {
-      await a.serve(["--address", a.address]).untilLogged(/ready to serve client requests/);
-      await (await b.serveWithPrintedCommand(a.type("cluster", "invite"))).untilLogged(VOTES);
-      await untilHealthy(a);
-    });
+    await machines.during(() => formCluster([a, b]));
   });
   after(() => machines.dispose());
 
@@ -32,9 +27,10 @@ describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), 
     assert.match(said, /nothing was changed.*\n.*unknown authority.*\n.*--data-dir/);
     assert.doesNotMatch(said, /rescue|restore/);
     const status = a.host.command(NODE, [MAIN, "cluster", "status", "--data-dir", a.dataDirectory]);
-    assert.match(
-      await expectExit(new RunningCommand(...status, { cwd: tmpdir() })),
+    await untilReported(
+      () => new RunningCommand(...status, { cwd: tmpdir() }).end(),
       /env ETCD_DATA_DIR=\S+ .* cluster roll/,
+      0,
     );
   });
 
@@ -73,7 +69,7 @@ describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), 
       }
       await b.member.end("SIGTERM");
       await b.serve(flags).untilLogged(/ready to serve client/);
-      await untilHealthy(a);
+      await b.untilServing();
     }));
 
   it("lets a running client follow a resize to all new machines, and tells how to update client files", (t) =>

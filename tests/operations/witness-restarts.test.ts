@@ -1,28 +1,22 @@
-/** Two members with the built-in CA and a witness restart alone, from an old copy, and with corrupt files. */
+/** Two members with the built-in CA and a witness restart alone and with corrupt files, and one loses its network. */
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, describe, it } from "node:test";
+import { after, before, describe, it, type TestContext } from "node:test";
 import { readCachedMemberList } from "@quorate/server/recovery";
-import { invite, inviteObservers } from "../../packages/server/src/pki/local-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { clientOf, type Identity, verdictAt } from "./certificate-probe.ts";
 import { corruptWal, snapshotOf } from "./data-directory-faults.ts";
-import { type Machine, Machines } from "./simulated-machines.ts";
-
-const READY = /ready to serve client requests/;
-const VOTES = /this member votes now/;
+import { formCluster, type Machine, Machines, READY, untilHealthy } from "./simulated-machines.ts";
 
 describe("two members with the built-in CA and a witness", { skip: withoutNamespaces(), timeout: 480_000 }, () => {
   let machines: Machines;
-  let a: Machine, b: Machine, observer: Machine;
+  let a: Machine, b: Machine;
   let kept: Identity, revoked: Identity;
-  let revertB: () => void;
 
-  const scenario = (name: string, scene: () => Promise<void>): void => void it(name, () => machines.during(scene));
-  const tokenOf = ({ dataDirectory, address }: Machine, issue = invite): string =>
-    issue(dataDirectory, [`https://${address}:2380`], Date.now() + 3_600_000);
+  const scenario = (name: string, scene: (t: TestContext) => Promise<void>): void =>
+    void it(name, (t) => machines.during(() => scene(t)));
   const assertServes = async (machine: Machine): Promise<void> => {
     assert.equal(await verdictAt(machine, kept), "admitted");
     assert.match(await verdictAt(machine, revoked), /has been revoked$/);
@@ -31,10 +25,9 @@ describe("two members with the built-in CA and a witness", { skip: withoutNamesp
 
   before(async () => {
     machines = new Machines();
-    [a, b, observer] = [await machines.add(), await machines.add(), await machines.add()];
+    [a, b] = [await machines.add(), await machines.add()];
     await machines.during(async () => {
-      await a.serve(["--address", a.address]).untilLogged(READY);
-      await b.serve(["--join", tokenOf(a)]).untilLogged(VOTES);
+      await formCluster([a, b]);
       const share = join(a.directory, "../share");
       mkdirSync(share);
       await a.run(`cluster witness ${share}`);
@@ -47,47 +40,49 @@ describe("two members with the built-in CA and a witness", { skip: withoutNamesp
   });
   after(() => machines.dispose());
 
-  scenario("after a power failure, one member and a new observer serve, and enforce the revocations", async () => {
+  scenario("after a power failure, one member serves, and enforces the revocations", async () => {
     await Promise.all([a.kill(), b.kill()]);
-    revertB = snapshotOf(b, "old");
     await b.serve().untilLogged(READY);
     await b.run("put key alone");
-    await observer.serve(["--join", tokenOf(b, inviteObservers), "--observer"]).untilLogged(READY);
-    for (const machine of [b, observer]) await assertServes(machine);
-    await Promise.all([b.kill(), observer.kill()]);
+    await assertServes(b);
+    await b.kill();
+    await a.serve().untilLogged(/waiting for one more member.* may have acknowledged writes that this member lacks/);
   });
-
-  scenario(
-    "neither the member that missed a write nor an old copy of the other is elected, and both say why",
-    async () => {
-      const restore = snapshotOf(b, "newest");
-      revertB();
-      // Without pre-vote, the copy's campaigns raise its stored term, which must not hide it at the next start.
-      for (const flags of [[...b.flags, "--pre-vote=false"], b.flags]) {
-        await b.serve(flags).untilLogged(/waiting for one more member.* is an old copy/);
-        await b.untilLogged(/became (pre-)?candidate/);
-        await b.kill();
-      }
-      restore();
-      await a.serve().untilLogged(/waiting for one more member.* may have acknowledged writes that this member lacks/);
-    },
-  );
 
   scenario("a member with a corrupt WAL keeps the only copy of a write", async () => {
     const restore = snapshotOf(b, "intact");
     corruptWal(b);
     const advice = /may be the only copy of writes.*? (cluster rescue[^"]*)/.exec(await b.serve().untilExited())!;
     assert.match(await b.run(`${advice[1]} --dry-run`), /It is salvaged/);
-    await Promise.all([a.kill(), b.kill()]);
     assert.ok(!existsSync(join(b.dataDirectory, "aside")));
     restore();
   });
 
-  scenario("the survivor restarts alone, and the other rejoins with a corrupt WAL", async () => {
-    corruptWal(a);
-    await a.serve().untilLogged(/waiting for the other members to elect a leader/);
-    b.serve();
-    await a.untilLogged(VOTES);
-    await assertServes(a);
+  scenario("a leader that reaches only the witness is named on both machines, and its data is rescued", async (t) => {
+    // Only b has every write, so it is elected.
+    await Promise.all([b.serve(), a].map((each) => each.untilLogged(READY)));
+    const load = machines.load([a, b], a.certificates);
+    await load.untilWritten();
+    await untilHealthy(a);
+    const logged = b.member.log.length;
+    machines.network.unplug(b.host);
+    await until("the leader goes on alone", () => b.member.log.includes("engaged the witness", logged));
+    await b.run("put key unplugged");
+    const countBefore = load.acknowledged.length;
+    const advice =
+      /has lost only its network, .* stop it, copy its data directory .* run "quorate (cluster rescue COPY)"/;
+    const [status] = await Promise.all([
+      a.untilStatus(advice, 2),
+      b.untilStatus(/that has lost its network, clients elsewhere cannot write/, 1),
+    ]);
+    assert.equal(load.acknowledged.length, countBefore);
+
+    await b.kill();
+    const copy = join(a.directory, "copy");
+    cpSync(b.dataDirectory, copy, { recursive: true });
+    await a.run(`${advice.exec(status)![1]!.replace("COPY", copy)} --yes`);
+    assert.match(await a.run("get key"), /unplugged/);
+    // A client follows a new cluster ID only at an endpoint that it has used before.
+    await machines.verifyLoad(t, machines.load([a], a.certificates));
   });
 });

@@ -7,16 +7,11 @@ import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { it, type TestContext } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
-import { MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";
+import { MAIN, NODE, RunningCommand } from "../harness/processes.ts";
 import { pathOf, without } from "../harness/programs.ts";
-import { release, withoutReleases } from "../upgrades/release-builder.ts";
-import { expectExit, type Machine, Machines, QUORATE } from "./simulated-machines.ts";
+import { expectExit, type Machine, READY, VOTES, withMachines } from "./simulated-machines.ts";
 
-const READY = /ready to serve client requests/;
-const VOTES = /this member votes now/;
 const DAY_MS = 86_400_000;
-/** The last release whose certificates started a day before the time of the issuing machine's clock. */
-const EARLIER = "f942494b";
 
 /** A preload script that shifts a program's clock by the milliseconds in the file `offset` of its working directory. */
 const WRONG_CLOCK = `--import=data:text/javascript,${encodeURIComponent(`
@@ -40,13 +35,13 @@ function hand(name: string, from: Machine, to: Machine): void {
   copyFileSync(join(from.directory, name), join(to.directory, name));
 }
 
-/** Starts a cluster on `a` by the program `main` with a wrong clock, writes app.pem, sets the clock right, and resolves with a join token. */
-async function beginWrongly(a: Machine, main: string, offsetMs: number): Promise<string> {
+/** Starts a cluster on `a` with a wrong clock, writes app.pem, sets the clock right, and resolves with a join token. */
+async function beginWrongly(a: Machine, offsetMs: number): Promise<string> {
   setClock(a, offsetMs);
-  a.server = [NODE, WRONG_CLOCK, main, "serve"];
+  a.server = [NODE, WRONG_CLOCK, MAIN, "serve"];
   await a.serve(["--address", a.address]).untilLogged(READY);
-  await runOn(a, NODE, WRONG_CLOCK, main, "cluster", "client", "app", "--days", "90");
-  const invitation = await runOn(a, NODE, WRONG_CLOCK, main, "cluster", "invite");
+  await runOn(a, NODE, WRONG_CLOCK, MAIN, "cluster", "client", "app", "--days", "90");
+  const invitation = await runOn(a, NODE, WRONG_CLOCK, MAIN, "cluster", "invite");
   setClock(a, 0);
   return /q1-\S+/.exec(invitation)![0];
 }
@@ -73,74 +68,34 @@ async function clientsGetIn(t: TestContext, app: Machine, member: Machine): Prom
   });
 }
 
-function scenario(
-  name: string,
-  skip: string | false,
-  play: (t: TestContext, a: Machine, b: Machine) => Promise<void>,
-): void {
-  it(name, { skip: withoutNamespaces() || skip, timeout: 300_000 }, async (t) => {
-    const machines = new Machines();
-    t.after(() => machines.dispose());
-    const [a, b] = [await machines.add(), await machines.add()];
-    await machines.during(() => play(t, a, b));
-  });
-}
-
-scenario(
+it(
   "a first start with the clock a year ahead locks nobody out, and another cluster's client file is not valid",
-  false,
-  async (t, a, b) => {
-    const token = await beginWrongly(a, MAIN, 365 * DAY_MS);
-    hand("app.pem", a, b);
-    await clientsGetIn(t, b, a);
-    const text = readFileSync(join(b.directory, "app.pem"), "utf8");
-    writeFileSync(join(b.directory, "windows.pem"), `\ufeff${text.replaceAll("\n", "\r\n")}`);
-    assert.match(await b.run("cluster certificates windows.pem"), /All are valid/);
+  { skip: withoutNamespaces() },
+  (t) =>
+    withMachines(t, async (machines) => {
+      const [a, b] = [await machines.add(), await machines.add()];
+      const token = await beginWrongly(a, 365 * DAY_MS);
+      hand("app.pem", a, b);
+      await clientsGetIn(t, b, a);
+      const text = readFileSync(join(b.directory, "app.pem"), "utf8");
+      writeFileSync(join(b.directory, "windows.pem"), `\ufeff${text.replaceAll("\n", "\r\n")}`);
+      assert.match(await b.run("cluster certificates windows.pem"), /All are valid/);
 
-    await b.serve(["--address", b.address]).untilLogged(READY);
-    await b.run("cluster client other");
-    hand("other.pem", b, a);
-    assert.match(
-      await a.run("cluster certificates other.pem", 1),
-      /other.pem is of another cluster than the member in/,
-    );
-    const named = `cluster certificates other.pem --endpoints https://${a.address}:2379`;
-    assert.match(await a.run(named, 1), /other.pem is of another cluster: it is not signed by this cluster's CA/);
-    const KEY = /-----BEGIN PRIVATE KEY-----[^-]*/;
-    const otherKey = KEY.exec(readFileSync(join(a.directory, "other.pem"), "utf8"))![0];
-    writeFileSync(join(a.directory, "mixed.pem"), text.replace(KEY, otherKey));
-    assert.match(await a.run("cluster certificates mixed.pem", 2), /no certificate that fits its key/);
+      await b.serve(["--address", b.address]).untilLogged(READY);
+      await b.run("cluster client other");
+      hand("other.pem", b, a);
+      assert.match(
+        await a.run("cluster certificates other.pem", 1),
+        /other.pem is of another cluster than the member in/,
+      );
+      const named = `cluster certificates other.pem --endpoints https://${a.address}:2379`;
+      assert.match(await a.run(named, 1), /other.pem is of another cluster: it is not signed by this cluster's CA/);
+      const KEY = /-----BEGIN PRIVATE KEY-----[^-]*/;
+      const otherKey = KEY.exec(readFileSync(join(a.directory, "other.pem"), "utf8"))![0];
+      writeFileSync(join(a.directory, "mixed.pem"), text.replace(KEY, otherKey));
+      assert.match(await a.run("cluster certificates mixed.pem", 2), /no certificate that fits its key/);
 
-    await b.loseDisk();
-    await b.serve(["--join", token]).untilLogged(VOTES);
-  },
-);
-
-scenario(
-  "an earlier release's first start with the clock three days ahead is reported, and an upgrade repairs it",
-  withoutReleases(EARLIER),
-  async (t, a, b) => {
-    const earlier = release(EARLIER);
-    const token = await beginWrongly(a, earlier, 3 * DAY_MS);
-    hand("app.pem", a, b);
-    await b.run("cluster client --split app.pem");
-    assert.match(await a.run("cluster certificates", 1), /not yet valid(.|\n)*restart each with this release/);
-    assert.match(await a.run("cluster status", 1), /The CA certificate in \S+ is not valid until/);
-
-    await a.kill();
-    a.server = QUORATE;
-    await a.serve().untilLogged(READY);
-    await until("all are good", async () => (await a.type("cluster", "certificates").end()).code === 0);
-    const advice = /On the machine of a voter: .* (cluster certificates --renew app.pem)\n/;
-    const [, renewal] = advice.exec(await b.run("cluster certificates app.pem", 1))!;
-    assert.match(await a.run(`${renewal} --yes`), /valid for 90 days/);
-    assert.match(await a.run(`${renewal} --dry-run`), /valid for 90 days/);
-    hand("app.pem", a, b);
-    await clientsGetIn(t, b, a);
-
-    // The join token predates the repair, and the new member runs the earlier release.
-    b.server = [NODE, earlier, "serve"];
-    await b.serve(["--join", token]).untilLogged(VOTES);
-    assert.match(await a.run("cluster certificates"), /All are valid/);
-  },
+      await b.loseDisk();
+      await b.serve(["--join", token]).untilLogged(VOTES);
+    }),
 );
