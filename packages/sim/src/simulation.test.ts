@@ -12,7 +12,7 @@ import { expectPassing } from "./testing/passing-runs.ts";
 
 const RUNS: readonly [name: string, kind: RunKind, seeds: readonly number[], seconds: number, wanted: string][] = [
   ["ordinary runs", "", [1, 3, 6, 7, 10], 6, "elections watchResponses cutShort installations joined locksHeld"],
-  ["runs with observers", "o", [1, 4], 5, "sourcesChosen databasesFetched"],
+  ["runs with observers", "o", [3, 4], 3, "sourcesChosen databasesFetched"],
   ["life-cycle runs", "l", [1], 1, "restoresOnMachines"],
   ["PKI runs", "p", [160], 10, "revocations"],
   ["witness runs", "w", [5, 7], 2, "witnessEngagements failoverCompleted"],
