@@ -34,6 +34,7 @@ export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
 
 /** The files in tests/ that .ci/run adds, by their subject. */
 export const CHIEF_LONG_TESTS: Readonly<Record<string, readonly string[]>> = {
+  "power cuts": ["power-cuts/members", "power-cuts/recovery", "power-cuts/storage"],
   "system calls": ["durability/kernel", "durability/backup-worker"],
   faults: ["faults/processes", "faults/network"],
   upgrades: ["upgrades/upgrade", "stored-data"],

@@ -49,7 +49,9 @@ const { arch } = process;
 
 export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [ALL, debian("git tar")],
-  [BOTH, debian("curl openssl iproute2 procps python3 e2fsprogs")],
+  [BOTH, debian("curl openssl iproute2 procps python3")],
+  // The power cuts' file systems, and the virtual machines' disks.
+  [BOTH, debian("e2fsprogs mount util-linux")],
   [TESTS, debian("age bind9-dnsutils haproxy logrotate nghttp2-client strace systemd")],
   [TESTS, debian("chromium chromium-headless-shell")],
   // Other people's clients of the JSON API.
