@@ -29,8 +29,11 @@ import { runInParallel } from "./runner/scheduler.ts";
 import { ON_PLATFORMS, TIERS, testFiles } from "./selection.ts";
 
 /** Test files that are small but slow, and so must start first. */
-const LONG =
-  "tests/{differential,etcdctl-parity,examples,kill,manual/*,stored-data,operations/*,faults/*,kubernetes/{rollout,scaling,witness},upgrades/*}.test.ts";
+const LONG = [
+  "tests/{differential,etcdctl-parity,examples,kill,stored-data}.test.ts",
+  "tests/{faults,kubernetes,manual,operations,power-cuts,upgrades}/*",
+  "{site/site.test.ts,**/*.long.test.ts}",
+];
 /** How many times longer the time limits are for the platform tests, which build releases and start virtual machines. */
 const PLATFORMS_SLOWDOWN = 6;
 const TEST_MINUTES_MAX = 5;
@@ -101,7 +104,7 @@ function looksForPrograms(path: string): boolean {
 
 /** Estimates a job's duration, so that slow jobs start first. The size of the files is usually a good proxy. */
 function lengthOf({ name, files }: Job): number {
-  return files.reduce((sum, path) => sum + statSync(path).size, matchesGlob(name, LONG) ? 1e9 : 0);
+  return files.reduce((sum, path) => sum + statSync(path).size, LONG.some((glob) => matchesGlob(name, glob)) ? 1e9 : 0);
 }
 
 /** The jobs are dealt out in turn, so that each shard gets long and short ones. */

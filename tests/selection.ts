@@ -2,15 +2,13 @@
 import { globSync } from "node:fs";
 import { matchesGlob } from "node:path";
 
-export const UNIT_TESTS = "packages/*/src/**/*.test.ts";
+const UNIT_TESTS = "packages/*/src/**/*.test.ts";
 const OF_TOOLS_AND_EXAMPLES = "{bench,build,checks,docs/scripts,examples,packages/sim/mutants}/**/*.test.ts";
 const WITH_REAL_PROCESSES = "tests/**/*.test.ts";
 /** Tests beside the code that are too slow for `npm test`. */
 export const LONG_TESTS = "**/*.long.test.ts";
 /** The tests that run the files of a release on their platforms. */
 export const ON_PLATFORMS = "tests/platforms/**/*.test.ts";
-/** Slow unit test files that start many processes. */
-const LONG_UNIT_TESTS = ["packages/sim/mutants/commands.test.ts"];
 
 /** The files in tests/ that `npm test` runs, by the feature that they stand for. */
 export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
@@ -38,6 +36,7 @@ export const CHIEF_LONG_TESTS: Readonly<Record<string, readonly string[]>> = {
   "system calls": ["durability/kernel", "durability/backup-worker"],
   faults: ["faults/processes", "faults/network"],
   upgrades: ["upgrades/upgrade", "stored-data"],
+  recovery: ["operations/partitioned-rescue", "operations/restore-on-new-machine"],
   Kubernetes: ["kubernetes/failover", "kubernetes/chart"],
   "the manual": ["manual/chief"],
 };
@@ -64,8 +63,7 @@ export function testFiles(...tiers: readonly Tier[]): string[] {
 function tierOf(path: string): Tier {
   if (path.startsWith("site/")) return "site";
   if (matchesGlob(path, ON_PLATFORMS)) return "platforms";
-  if (!path.startsWith("tests/"))
-    return [LONG_TESTS, ...LONG_UNIT_TESTS].some((glob) => matchesGlob(path, glob)) ? "rest" : "main";
+  if (!path.startsWith("tests/")) return matchesGlob(path, LONG_TESTS) ? "rest" : "main";
   const isIn = (list: typeof MAIN_FEATURES): boolean =>
     Object.values(list).some((names) => names.some((name) => path === `tests/${name}.test.ts`));
   if (isIn(MAIN_FEATURES)) return "main";

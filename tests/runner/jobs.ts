@@ -12,12 +12,12 @@ import { join, matchesGlob, resolve } from "node:path";
 import { run } from "node:test";
 import type { TestEvent } from "node:test/reporters";
 import { pathToFileURL } from "node:url";
-import { LONG_TESTS, UNIT_TESTS } from "../selection.ts";
+import { LONG_TESTS } from "../selection.ts";
 import type { Environment } from "./environment.ts";
 import { exitedChildrenCpuSeconds, killTree } from "./process-tree.ts";
 
 export interface Job {
-  /** The path of its only file, or the directory of its package. */
+  /** The path of its only file, or the directory of its package or tool. */
   readonly name: string;
   /** Paths from the repository's root. */
   readonly files: readonly string[];
@@ -53,7 +53,7 @@ const FEWER_COLLECTIONS = ["--external-memory-accounted-in-global-limit", "--ini
 
 /** Groups test files into jobs. */
 export function jobsOf(paths: readonly string[]): Job[] {
-  const nameOf = (path: string): string => (mayShare(path) ? path.split("/", 2).join("/") : path);
+  const nameOf = (path: string): string => (mayShare(path) ? /^(packages\/)?[^/]+/.exec(path)![0] : path);
   return [...Map.groupBy(paths, nameOf)].map(([name, files]) => ({ name, files }));
 }
 
@@ -63,7 +63,7 @@ export function isShared({ name, files }: Job): boolean {
 }
 
 function mayShare(path: string): boolean {
-  if (!matchesGlob(path, UNIT_TESTS) || matchesGlob(path, LONG_TESTS)) return false;
+  if (/^(tests|site)\//.test(path) || matchesGlob(path, LONG_TESTS)) return false;
   return !NEEDS_OWN_PROCESS.test(readFileSync(path, "utf8"));
 }
 
