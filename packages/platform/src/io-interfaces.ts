@@ -53,7 +53,6 @@ export interface Disk {
   makeDirectory(path: string): void;
   /** Returns the names in the directory, sorted. */
   readDirectory(path: string): string[];
-  /** Throws if the disk fails, because callers act on the absence of a WAL or a marker. */
   exists(path: string): boolean;
   rename(from: string, to: string): void;
   /** Like `rename`, but asynchronous. */

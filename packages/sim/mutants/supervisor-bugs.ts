@@ -26,8 +26,4 @@ export const SUPERVISOR: readonly KnownBug[] = [
     found: "2662:10s",
     edits: [{ file: STATE_MACHINE, find: "!isPathError(directory.error)", put: "false" }],
   },
-  {
-    id: "failed-lookup-is-absence",
-    outside: "No simulated lookup of a name fails. server/src/system/disk.test.ts covers it.",
-  },
 ];

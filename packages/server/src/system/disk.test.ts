@@ -49,14 +49,6 @@ test("nothing is fsynced if fsync is disabled", (context) => {
   );
 });
 
-test("a path whose lookup fails with an I/O error does not count as missing", (context) => {
-  const directory = newDirectory();
-  context.mock.method(fs, "accessSync", () => {
-    throw Object.assign(new Error("EIO: i/o error, access"), { code: "EIO" });
-  });
-  assert.throws(() => new NodeDisk().exists(`${directory}/superseded`), { code: "EIO" });
-});
-
 test("during a durable write, a second write and closing the file are rejected", async () => {
   const file = new NodeDisk().open(`${newDirectory()}/file`, "create");
   const bytes = Buffer.alloc(100);

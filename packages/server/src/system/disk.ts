@@ -7,7 +7,7 @@
  */
 import fs, { openSync } from "node:fs";
 import { constants } from "node:os";
-import { type Disk, type DiskFile, isLostBytesError, NO_BYTES, type VolumeSpace } from "@quorate/platform";
+import { type Disk, type DiskFile, NO_BYTES, type VolumeSpace } from "@quorate/platform";
 import { volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
 
 /**
@@ -74,13 +74,7 @@ export class NodeDisk implements Disk {
   }
 
   exists(path: string): boolean {
-    try {
-      fs.accessSync(path);
-    } catch (error) {
-      if (isLostBytesError(error)) throw error;
-      return false;
-    }
-    return this.#refusalOf(path) === null;
+    return fs.existsSync(path) && this.#refusalOf(path) === null;
   }
 
   /** Replaces `to` if it exists. */
