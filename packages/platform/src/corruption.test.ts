@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { getSystemErrorName } from "node:util";
 import { crc32 } from "node:zlib";
-import { findFlippedBit, flipBit } from "./corruption.ts";
+import { findFlippedBit, flipBit, isLostBytesError } from "./corruption.ts";
 
 const MESSAGE_BYTES = 40;
 
@@ -18,4 +19,9 @@ test("each flipped bit of a message or its checksum is located, and two flips ar
     assert.equal(flipped(bit), bit);
     for (let other = 0; other < bit; other += 7) assert.equal(flipped(bit, other), -1);
   }
+});
+
+test("the codes that Node gives to EIO, EBADMSG and EUCLEAN mean lost data, and that of EACCES does not", () => {
+  const isLost = (errno: number): boolean => isLostBytesError({ code: getSystemErrorName(-errno) });
+  assert.deepEqual([5, 74, 117, 13].map(isLost), [true, true, true, false]);
 });

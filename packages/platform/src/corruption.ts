@@ -62,9 +62,15 @@ export function flippedBitText(what: string, messageBytes: number): string {
   return `one bit of ${what} is flipped, and the checksum tells which (1 in ${odds} wider corruptions would look the same)`;
 }
 
+/** Node has no names for Linux's EBADMSG (74) and EUCLEAN (117), with which ext4 and XFS report corruption. */
+const LOST_BYTES_CODES: readonly unknown[] = [
+  ...["EIO", "EBADMSG", "EUCLEAN"],
+  ...["Unknown system error -74", "Unknown system error -117"],
+];
+
 /** True if this error means that the disk or the file system has lost data. */
 export function isLostBytesError(error: unknown): boolean {
-  return ["EIO", "EBADMSG", "EUCLEAN"].includes((error as { code?: string } | null)?.code ?? "");
+  return LOST_BYTES_CODES.includes((error as { code?: string } | null)?.code);
 }
 
 /** Reads `length` bytes into a new buffer. Bytes beyond the end of the file, and pages that the disk has lost, read as zeroes. */

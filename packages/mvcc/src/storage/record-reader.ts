@@ -8,7 +8,7 @@
  * Hot path: see bench/cold-reads.ts.
  */
 import { crc32 } from "node:zlib";
-import { type Clock, type Disk, type DiskFile, NO_BYTES } from "@quorate/platform";
+import { type Clock, type Disk, type DiskFile, isLostBytesError, NO_BYTES } from "@quorate/platform";
 import { type RecordSpan, type RecordVisitor, StorageCorruptError } from "../backend/storage.ts";
 import { BlockCursor, isIntact } from "./block.ts";
 import { Decompressor } from "./compression.ts";
@@ -48,8 +48,6 @@ const RUN_BLOCKS = 4;
 const CACHED_SHARE_MAX = 1 / 16;
 /** How much longer than the previous record's head the next one may be, without decompressing the record twice. */
 const HEAD_SLACK_BYTES = 12;
-/** The error codes with which a disk or file system reports data loss. */
-const DATA_LOSS_CODES: readonly unknown[] = ["EIO", "EBADMSG", "EUCLEAN", "ENOENT"];
 
 /** What is cached of a file. It outlives the file's descriptor, because reopening is far cheaper than rebuilding it. */
 interface CachedFile {
@@ -380,6 +378,6 @@ export class RecordReader {
 
   #asCorruption(error: unknown, file: RevisionFile, block?: number): unknown {
     const { code, message } = error as { code?: unknown; message: string };
-    return DATA_LOSS_CODES.includes(code) ? file.corruptionError(this.#directory, message, block) : error;
+    return isLostBytesError(error) || code === "ENOENT" ? file.corruptionError(this.#directory, message, block) : error;
   }
 }
