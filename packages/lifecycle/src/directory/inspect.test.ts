@@ -47,3 +47,7 @@ test("a member that is to join another cluster is not exported to etcd, and an o
   assert.match(exportObstacle({ kind: "switchRequested" })!, /cluster rejoin/);
   assert.equal(exportObstacle({ kind: "member" }), null);
 });
+
+test("a member whose markers could not be read is not exported to etcd", () => {
+  assert.match(exportObstacle({ kind: "unreadable", error: new Error("EIO") })!, /cannot be read: EIO/);
+});

@@ -49,7 +49,8 @@ export function inspect(disk: Disk, paths: MemberPaths): Inspection {
  * When a member's data is stale or about to be replaced, Quorate records that in separate files in the data directory.
  * After an export, etcd would ignore those files, and would serve and vote with the stale data.
  */
-export function exportObstacle({ kind }: Contents): string | null {
+export function exportObstacle(contents: Contents): string | null {
+  if (contents.kind === "unreadable") return `its directory cannot be read: ${contents.error.message}`;
   const start = 'start "quorate serve" on it, which repairs it or says why';
   const merge = 'Keep the directory: "quorate cluster merge" lists its writes that the cluster lacks';
   const obstacles: Partial<Record<Contents["kind"], string>> = {
@@ -61,7 +62,7 @@ export function exportObstacle({ kind }: Contents): string | null {
     switchRequested: `"quorate cluster rejoin" has told it to leave its cluster; ${start}`,
     repairUnfinished: `the repair of its database was interrupted; ${start}`,
   };
-  return obstacles[kind] ?? null;
+  return obstacles[contents.kind] ?? null;
 }
 
 function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): Contents {
