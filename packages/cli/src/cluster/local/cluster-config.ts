@@ -125,7 +125,12 @@ function makeDirectory(disk: Disk, directory: string): void {
   if (existsSync(directory)) return;
   makeDirectory(disk, dirname(directory));
   disk.makeDirectory(directory);
-  disk.syncDirectory(dirname(directory));
+  try {
+    disk.syncDirectory(dirname(directory));
+  } catch (error) {
+    // A user may be allowed to write to a directory but not to read it, and then cannot fsync it.
+    if ((error as NodeJS.ErrnoException).code !== "EACCES") throw error;
+  }
 }
 
 /**
