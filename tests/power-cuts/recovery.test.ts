@@ -77,9 +77,11 @@ describe("a power cut", { skip: withoutVolumes() }, () => {
           };
         };
         await site.cutAt(moment, { begin });
-        if (existsSync(join(dataOf(survivor), "member/swap")))
+        if (existsSync(join(dataOf(survivor), "member/swap"))) {
           await assert.rejects(site.run(survivor, ...rescue), /start the member here first/);
-        else if (moment !== "success") await site.run(survivor, ...rescue);
+          const fromCopy = [...rescue, dataOf(survivor), `--data-dir=${dataOf(survivor)}-other`];
+          await assert.rejects(site.run(survivor, ...fromCopy), /start the member of \S+ first/);
+        } else if (moment !== "success") await site.run(survivor, ...rescue);
         await site.start([survivor]);
         await ledger.verify(survivor);
       }

@@ -190,9 +190,9 @@ export class RecoveryTarget {
     return hasMemberData(this.config);
   }
 
-  /** True while the member replaces its files, or if it has crashed in doing so. */
-  get isSwapUnfinished(): boolean {
-    return isSwapUnfinished(this.config.dataDirectory, this.#platform.disk);
+  /** True while the member of a data directory replaces its files, or if it has crashed in doing so. Default: the local one. */
+  isSwapUnfinished(dataDirectory: string = this.config.dataDirectory): boolean {
+    return isSwapUnfinished(dataDirectory, this.#platform.disk);
   }
 
   /** The directories in aside/, the newest first. */

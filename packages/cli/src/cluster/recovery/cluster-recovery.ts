@@ -36,7 +36,7 @@ import { hasLeaderStill, rejectIfElectable, rejectIfStartable, voterStatesOf } f
 export async function recover(context: RecoveryContext, isRescue: boolean, names: readonly string[]): Promise<void> {
   const { recoveryTarget: target, cachedMembers, waitNotice, isRunning, local } = context;
   // Half-swapped files would pass for a corrupt member or for none, and a recovery from them would replace the complete ones.
-  if (!isRunning && target.isSwapUnfinished) {
+  if (!isRunning && target.isSwapUnfinished()) {
     throw new CommandFailure(
       `start the member here first: it was interrupted while it replaced its files in ${resolve(target.config.dataDirectory)}, and its next start finishes that`,
     );

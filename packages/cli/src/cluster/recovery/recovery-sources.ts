@@ -32,6 +32,12 @@ export async function readCopies(context: RecoveryContext, named: readonly strin
   const here = [...(local?.members.values() ?? [])].map((each) => each.dataDirectory);
   const paths = new Set([...here.filter((path) => existsSync(named ? path : join(path, "member"))), ...(named ?? [])]);
   const others = [...paths].filter((path) => resolve(path) !== resolve(dataDirectory));
+  const halfSwapped = named === null ? undefined : others.find((path) => target.isSwapUnfinished(path));
+  if (halfSwapped !== undefined) {
+    throw new CommandFailure(
+      `start the member of ${halfSwapped} first: it was interrupted while it replaced its files, and its next start finishes that`,
+    );
+  }
   const intact: Copy[] = [];
   const corrupt: CorruptDirectory[] = [];
   const unreadPaths: string[] = [];
