@@ -63,6 +63,7 @@ const jobs = jobsOf(paths)
   .filter((job) => !flags.quick || isShared(job))
   .sort((a, b) => lengthOf(b) - lengthOf(a))
   .filter(inShard(flags.shard ?? "1/1"));
+if (jobs.length === 0) refuse("no test file is selected");
 
 const scratchDirectory = mkdtempSync(join(tmpdir(), "quorate-tests-"));
 process.once("exit", () => rmSync(scratchDirectory, { recursive: true, force: true }));
@@ -80,6 +81,8 @@ if (isOnPlatforms) for (const job of jobs) await runAndReport(job);
 else await runInParallel(jobs, runAndReport);
 report.finish();
 if (report.hasFailed) process.exitCode = 1;
+else if (flags.name !== undefined && !report.hasTestNamed(flags.name))
+  refuse(`no test has "${flags.name}" in its name`);
 
 async function runAndReport(job: Job): Promise<void> {
   const result = await runJob(job, {

@@ -36,6 +36,8 @@ export interface JobOptions {
 export interface JobResult {
   readonly job: Job;
   readonly events: readonly TestEvent[];
+  /** False if the process exited before its last test had ended. */
+  readonly isComplete: boolean;
   readonly seconds: number;
   /** The CPU time of the job and of the processes that it has waited for. NaN outside Linux. */
   readonly cpuSeconds: number;
@@ -101,7 +103,9 @@ export async function runJob(job: Job, options: JobOptions): Promise<JobResult> 
     ],
     env: options.environment,
   }).toArray();
-  return { job, events, seconds: (performance.now() - startMs) / 1000, cpuSeconds };
+  // Node's runner counts a file that exits with 0 in the middle as passed. Only a file that reaches its end sends a summary.
+  const isComplete = events.some(({ type, data }) => type === "test:summary" && data.file !== undefined);
+  return { job, events, isComplete, seconds: (performance.now() - startMs) / 1000, cpuSeconds };
 }
 
 /** Writes a test file that runs the job's files in one process, and returns its path. */

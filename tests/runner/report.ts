@@ -29,6 +29,7 @@ const OUTPUT_CHARACTERS_SHOWN = 8000;
 export class Report {
   readonly #options: ReportOptions;
   readonly #counts = new Map<string, number>();
+  readonly #names: string[] = [];
   readonly #skipCounts = new Map<string, number>();
   /** A line for each failure, with the command that repeats it. */
   readonly #repeats: string[] = [];
@@ -41,6 +42,11 @@ export class Report {
     return this.#repeats.length > 0;
   }
 
+  /** Whether a test or suite with this text in its name has run or was skipped. */
+  hasTestNamed(text: string): boolean {
+    return this.#names.some((name) => name.includes(text));
+  }
+
   /** Prints the result of a job. */
   async add(result: JobResult): Promise<void> {
     const { job, events, seconds, cpuSeconds } = result;
@@ -51,17 +57,22 @@ export class Report {
     if (this.#options.isVerbose) lines.push(await listOfTests(events));
     const skipped = counts.get("skipped") ? `, ${counts.get("skipped")} skipped` : "";
     const cpu = Number.isNaN(cpuSeconds) ? "" : `, ${cpuSeconds.toFixed(1)} s of CPU`;
-    const mark = failures.length === 0 ? "✔" : "✖";
+    const mark = failures.length === 0 && result.isComplete ? "✔" : "✖";
     lines.push(`${mark} ${job.name} (${counts.get("pass")} passed${skipped}; ${seconds.toFixed(1)} s${cpu})`);
     for (const { type, data } of events) {
       if (type !== "test:pass" && type !== "test:fail") continue;
+      this.#names.push(data.name);
       if (data.skip) this.#skipCounts.set(`${data.skip}`, (this.#skipCounts.get(`${data.skip}`) ?? 0) + 1);
       const { duration_ms: ms } = data.details;
       if (this.#options.hasTimes && ms > SLOW_MS)
         lines.push(`${"  ".repeat(data.nesting)}${(ms / 1000).toFixed(1).padStart(7)} s ${data.name}`);
     }
     for (const { failure, names } of failures) lines.push(this.#describe(result, failure, names));
-    if (failures.length > 0 && !this.#options.isVerbose) lines.push(outputOf(events));
+    if (failures.length === 0 && !result.isComplete) {
+      this.#counts.set("fail", this.#counts.get("fail")! + 1);
+      this.#repeats.push(`✖ ${job.name} exited before its tests had ended\n    ${this.#commandOf(job.name)}`);
+    }
+    if (mark === "✖" && !this.#options.isVerbose) lines.push(outputOf(events));
     process.stdout.write(`${lines.filter(Boolean).join("\n")}\n`);
   }
 
@@ -76,15 +87,17 @@ export class Report {
     process.stdout.write(`${lines.join("\n")}\n`);
   }
 
+  #commandOf(selection: string): string {
+    return ["npm test --", ...this.#options.repeatFlags, selection].join(" ");
+  }
+
   /** `names`: those of the enclosing suites and tests, and then the failed test's own. */
   #describe({ job }: JobResult, { file, line, details }: Failure, names: readonly string[]): string {
     // A shared process wraps each file in a suite of the file's name.
     const [path, ...inner] = job.files.includes(names[0]!) ? names : [job.files[0]!, ...names];
     const isWholeJob = isShared(job) && !job.files.includes(names[0]!);
     const pattern = inner.length === 0 || isWholeJob ? "" : ` --name ${quoted(inner[0]!)}`;
-    const command = ["npm test --", ...this.#options.repeatFlags, `${isWholeJob ? job.name : path}${pattern}`].join(
-      " ",
-    );
+    const command = this.#commandOf(`${isWholeJob ? job.name : path}${pattern}`);
     const title = `✖ ${isWholeJob ? job.name : [path, ...inner].join(" › ")}`;
     this.#repeats.push(`${title}\n    ${command}`);
     const place = file === undefined ? "" : `at ${relative(".", file)}:${line}\n`;

@@ -72,6 +72,16 @@ test("the command that a failure prints runs that test again, in the same mode, 
   }
 });
 
+test("a run fails if it selects no test, or if a file exits with 0 before its end", (context) => {
+  const early = `${GOOD} test("exit", () => process.exit(0)); test("never", () => {});`;
+  const directory = repositoryWith(context, { "tests/a.test.ts": GOOD, "tests/b.test.ts": early, "docs/a.md": "" });
+  const selections = ["tests/a.test.ts --name goo", "tests/a.test.ts --name gone", "docs", "tests/b.test.ts"];
+  assert.deepEqual(
+    selections.map((words) => run(directory, words).status),
+    [0, 2, 2, 1],
+  );
+});
+
 test("the shards run every file once", (context) => {
   const names = ["a", "b", "c"].map((name) => `tests/${name}.test.ts`);
   const directory = repositoryWith(context, Object.fromEntries(names.map((name) => [name, GOOD])));
