@@ -3,8 +3,8 @@
  * same member, and no two clusters as the same cluster.
  */
 import assert from "node:assert/strict";
-import { rmSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync, rmSync } from "node:fs";
+import { basename, join } from "node:path";
 import { after, before, describe, it, type TestContext } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { clone, move } from "./data-directory-faults.ts";
@@ -16,6 +16,7 @@ import {
   Machines,
   READY,
   untilHealthy,
+  VOTES,
   Writer,
 } from "./simulated-machines.ts";
 
@@ -60,6 +61,18 @@ describe("a cluster with a built-in CA", { skip }, () => {
     assert.match(await copy.serve(c.flags).untilExited(), new RegExp(`cannot start: .* runs at .*${c.address}:2380`));
     machines.network.heal();
     assert.equal(c.member.hasExited, false);
+  });
+
+  scenario("lets a clone join with a token, as a new member with a key of its own", async () => {
+    const copy = await machines.add();
+    clone(c, copy);
+    await copy.serve(["--join", a.token(), "--data-dir", basename(copy.dataDirectory)]).untilLogged(VOTES);
+    const keyOf = ({ dataDirectory }: Machine): string =>
+      readFileSync(join(dataDirectory, "authority/member.key"), "utf8");
+    assert.notEqual(keyOf(copy), keyOf(c));
+    assert.deepEqual((await untilHealthy(a)).voters, addressesOf([a, b, c, copy]));
+    await a.run(`cluster remove ${copy.address} --yes`);
+    await copy.untilExited();
   });
 
   scenario("lets a member move once its old copy could find no quorum", async () => {

@@ -61,6 +61,22 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 48
       await writer.verify(t);
     }));
 
+  it("a member that was reverted to an old copy does not vote with it, and repairs itself", (t) =>
+    machines.during(async () => {
+      const { leader } = await untilHealthy(a);
+      // The last test expects one quarantine at b.
+      const machine = leader === c.address ? a : c;
+      await machine.member.end("SIGTERM");
+      const revert = snapshotOf(machine);
+      await machine.serve().untilLogged(READY);
+      await writer.untilWritten();
+      await machine.kill();
+      revert();
+      await machine.serve().untilLogged(VOTES);
+      assert.match(machine.member.log, /has acknowledged and no longer has/);
+      await writer.verify(t);
+    }));
+
   it("keeps the only copy of writes that a reverted member has lost, and recovers them as status says", (t) =>
     machines.during(async () => {
       await writer.store.put("both", "before");
