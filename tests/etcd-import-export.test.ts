@@ -55,6 +55,7 @@ import {
   freePorts,
   MAIN,
   NODE,
+  repeatWhile,
   runQuorate,
   ServerProcess,
   sleep,
@@ -62,7 +63,7 @@ import {
   WAIT_TIMEOUT_MS,
 } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
-import { Calls } from "./harness/rpc.ts";
+import { Calls, isTransient } from "./harness/rpc.ts";
 
 /** An older etcd can neither take an exported member nor share a cluster with one of ours. */
 const TOO_OLD = without("etcd 3.6");
@@ -399,17 +400,9 @@ function fingerprint(directory: string): string[] {
   });
 }
 
-/** Retries until the request succeeds, because a follower may not have the revision yet. */
-async function untilAnswered<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
-  const deadline = Date.now() + WAIT_TIMEOUT_MS;
-  for (;;) {
-    try {
-      return await ask();
-    } catch (error) {
-      if (Date.now() > deadline) throw error;
-      await sleep(20);
-    }
-  }
+/** Repeats a request that meets an election, or a follower that does not have the revision yet. */
+function untilAnswered<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
+  return repeatWhile((error) => isTransient(error) || /future revision/.test(error.message), "it is answered", ask);
 }
 
 describe("data that cannot be migrated", { skip: without("etcd") }, () => {

@@ -45,14 +45,14 @@ import {
   freePorts,
   type InitialMember,
   RunningCommand,
+  repeatWhile,
   runQuorate,
   ServerProcess,
   sleep,
   until,
-  WAIT_TIMEOUT_MS,
 } from "./harness/processes.ts";
 import { pathOf, SNAPSHOT_TOOL, without } from "./harness/programs.ts";
-import { Calls, send } from "./harness/rpc.ts";
+import { Calls, LEARNER_LAGS, send } from "./harness/rpc.ts";
 
 /** The state that a snapshot must preserve, one item per line for readable diffs. */
 interface Contents {
@@ -332,16 +332,14 @@ describe("a Quorate snapshot", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
       const peerUrl = `http://127.0.0.1:${fourth.ports.peer}`;
       const change = (...args: string[]): Promise<CommandResult> =>
         run(pathOf("etcdctl"), [`--endpoints=${servers[0]!.endpoint}`, "member", ...args]);
-      const retried = async (attempt: () => Promise<CommandResult>): Promise<CommandResult> => {
-        const deadline = Date.now() + WAIT_TIMEOUT_MS;
-        for (;;) {
-          const end = await attempt();
-          if (end.code === 0 || Date.now() > deadline) return end;
-          await sleep(250);
-        }
-      };
+      const changeAfter = (notYet: RegExp, ...args: string[]): Promise<CommandResult> =>
+        repeatWhile(notYet, args.join(" "), async () => {
+          const end = await change(...args);
+          assert.equal(end.code, 0, end.stderr);
+          return end;
+        });
       // Members count as healthy when they have been in touch for five seconds.
-      const added = await retried(() => change("add", "m4", "--learner", `--peer-urls=${peerUrl}`));
+      const added = await changeAfter(/unhealthy cluster/, "add", "m4", "--learner", `--peer-urls=${peerUrl}`);
       const [, id] = /^Member +([0-9a-f]+) added/.exec(added.stdout)!;
       const flags = ["--initial-cluster-state=existing", "--initial-cluster-token=restored"];
       servers.push(await start("quorate", fourth, [...members, fourth], flags));
@@ -349,7 +347,7 @@ describe("a Quorate snapshot", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
         revision: number;
       };
       assert.equal(ofLearner.revision, contents.revision + 1, "a learner gives snapshots, too");
-      assert.equal((await retried(() => change("promote", id!))).code, 0);
+      await changeAfter(LEARNER_LAGS, "promote", id!);
       const [first, last] = [await contentsOf(servers[0]!), await contentsOf(servers.at(-1)!)];
       assert.deepEqual(last, first);
       assert.equal(last.revision, contents.revision + 1);

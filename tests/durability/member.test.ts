@@ -43,8 +43,10 @@ async function assertWaitsForWal({ disk, member }: Subject, send: () => void, is
   // Each response takes a turn of the member's event loop, so whatever it has sent before has arrived by the last.
   for (let i = 0; i < 3; i++) await (await fetch(`http://127.0.0.1:${member.ports.peer}/version`)).text();
   await setImmediate();
-  assert.ok(!isAcknowledged(), "the acknowledgement has not waited for the WAL");
+  const isEarly = isAcknowledged();
+  // The later tests share this member.
   disk.release();
+  assert.ok(!isEarly, "the acknowledgement has not waited for the WAL");
   await until("the acknowledgement arrives", isAcknowledged);
 }
 

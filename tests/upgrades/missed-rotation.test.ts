@@ -65,8 +65,8 @@ for (const [name, recover] of Object.entries(RECOVERIES)) {
         cpSync(data, copy, { recursive: true, filter: (path) => !statSync(path).isSocket() });
         await survivor.serve().untilLogged(READY);
       }
-      const rotate = ["cluster", "certificates", "--rotate-ca", "--drop-old-clients", "--yes"];
-      await until("the CA is rotated", async () => (await old[0].type(...rotate).end()).code === 0);
+      await Promise.all(old.map((each) => each.untilServing()));
+      await old[0].run("cluster certificates --rotate-ca --drop-old-clients --yes");
       for (const each of old) await each.kill();
       if (name === FROM_COPY) {
         await survivor.kill();
