@@ -166,6 +166,8 @@ export function checkAgainst(
     witness: hasWitness ? PRESUMED_WITNESS : undefined,
   }));
   if (hasMajority(memberStates)) return;
+  // Only its start finishes a member's interrupted swap, and a rescue is rejected until then.
+  if (config.members.some(({ name }) => existsSync(join(directory, name, "member/swap")))) return;
   const lost = memberStates.filter(({ isReachable }) => !isReachable).map(({ name }) => name);
   const command = (words: string): string => `${ownCommand()} cluster ${words}${directoryFlag(directory)}`;
   const way =
