@@ -91,7 +91,9 @@ export async function runJob(job: Job, options: JobOptions): Promise<JobResult> 
   });
   const events: TestEvent[] = await run({
     files: [path],
-    ...(options.name === undefined ? {} : { testNamePatterns: [options.name.replaceAll(/[^\w ]/g, ".")] }),
+    ...(options.name === undefined
+      ? {}
+      : { testNamePatterns: [options.name.replaceAll(/[\\^$.*+?()[\]{}|/]/g, "\\$&")] }),
     execArgv: [
       // The same V8 flags as a member uses: packages/server/src/system/v8-thread-flags.ts.
       "--no-concurrent-sparkplug",
