@@ -135,7 +135,7 @@ it("neither the package nor its dependencies have install scripts, over which pn
 it("every script that runs sources or a developer's tool installs them first, also on a fresh clone", () => {
   for (const [name, script] of Object.entries<string>(SETTINGS.scripts)) {
     if (!/^(node .*\.ts|biome|tsc)\b/.test(script)) continue;
-    const install = `node build/install.js${name.endsWith("site") ? " --site" : ""}`;
+    const install = `node build/install.js${/site$|^test:all$/.test(name) ? " --site" : ""}`;
     assert.ok([install, `${install} && node build/build.js`].includes(SETTINGS.scripts[`pre${name}`]), name);
   }
 });

@@ -346,7 +346,7 @@ export async function until<Found>(
 
 /**
  * Repeats `attempt` for as long as it fails with the expected error, or with a message that matches it. Any other error
- * is thrown at once, so that the repetition hides no fault.
+ * is thrown at once and unchanged, so that the repetition hides no fault.
  */
 export async function repeatWhile<Result>(
   expected: RegExp | ((error: Error) => boolean),
@@ -355,15 +355,14 @@ export async function repeatWhile<Result>(
 ): Promise<Result> {
   let cause: Error | undefined;
   const failed = (error: Error): null => {
-    if (!(expected instanceof RegExp ? expected.test(error.message) : expected(error))) throw error;
-    cause = error;
+    const isExpected = expected instanceof RegExp ? expected.test(error.message) : expected(error);
+    cause = isExpected ? error : undefined;
+    if (!isExpected) throw error;
     return null;
   };
   const { result } = await until(claim, async () => attempt().then((result) => ({ result }), failed)).catch(
     (error: Error) => {
-      throw cause === undefined
-        ? error
-        : new Error(`${error.message}; an earlier attempt: ${cause.message}`, { cause });
+      throw cause === undefined ? error : new Error(`${error.message}; the last attempt: ${cause.message}`, { cause });
     },
   );
   return result;

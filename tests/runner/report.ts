@@ -92,11 +92,15 @@ export class Report {
   }
 
   /** `names`: those of the enclosing suites and tests, and then the failed test's own. */
-  #describe({ job }: JobResult, { file, line, details }: Failure, names: readonly string[]): string {
+  #describe({ job, events }: JobResult, { file, line, details }: Failure, names: readonly string[]): string {
     // A shared process wraps each file in a suite of the file's name.
     const [path, ...inner] = job.files.includes(names[0]!) ? names : [job.files[0]!, ...names];
     const isWholeJob = isShared(job) && !job.files.includes(names[0]!);
-    const pattern = inner.length === 0 || isWholeJob ? "" : ` --name ${quoted(inner[0]!)}`;
+    // A test inside a suite can be selected, but not one inside another test.
+    const isSuite = (name: string): boolean =>
+      events.some(({ type, data }) => type === "test:fail" && data.name === name && data.details.type === "suite");
+    const selectable = inner.find((name) => !isSuite(name)) ?? inner.at(-1);
+    const pattern = selectable === undefined || isWholeJob ? "" : ` --name ${quoted(selectable)}`;
     const command = this.#commandOf(`${isWholeJob ? job.name : path}${pattern}`);
     const title = `✖ ${isWholeJob ? job.name : [path, ...inner].join(" › ")}`;
     this.#repeats.push(`${title}\n    ${command}`);

@@ -61,7 +61,10 @@ test("a run that passes prints one line for each process, and ends with the coun
 });
 
 test("the command that a failure prints runs that test again, in the same mode, and no other", (context) => {
-  const bad = `${GOOD} test("it's (very) bad?", () => { throw new Error("mode " + process.env.QUORATE_TEST_THOROUGH); });`;
+  const bad = `${GOOD} test.suite("all", () => {
+    test("good", () => {});
+    test("it's (very) bad?", () => { throw new Error("mode " + process.env.QUORATE_TEST_THOROUGH); });
+  });`;
   const directory = repositoryWith(context, { "packages/one/src/a.test.ts": bad, "tests/b.test.ts": bad });
   const repeats = [...run(directory, "--all").stdout.matchAll(/Repeat it with: npm test -- (.*)/g)];
   assert.equal(repeats.length, 2);
