@@ -182,19 +182,31 @@ function promtool(...words: readonly string[]): void {
   assert.equal(status, 0, stdout + stderr);
 }
 
-/** `rules`: those to evaluate, every `interval`. */
-function testRules(rules: readonly Rule[], tests: readonly object[], interval = "1m"): void {
+/** A test file of promtool. */
+interface RuleTests {
+  /** Those to evaluate, every `interval`. */
+  readonly rules: readonly Rule[];
+  readonly tests: readonly object[];
+  /** Default: a minute. */
+  readonly interval?: string;
+}
+
+/** Runs all files in one process, because promtool takes longer to start than to run most of them. */
+function testRules(...files: readonly RuleTests[]): void {
   const directory = mkdtempSync(join(tmpdir(), "quorate-rules-"));
   try {
-    const [rulesFile, testsFile] = [join(directory, "rules.yml"), join(directory, "tests.yml")];
-    const file = {
-      rule_files: [rulesFile],
-      evaluation_interval: interval,
-      tests: tests.map((each) => ({ interval, ...each })),
-    };
-    writeFileSync(rulesFile, stringify({ groups: [{ name: "quorate", rules }] }));
-    writeFileSync(testsFile, JSON.stringify(file));
-    promtool("test", "rules", testsFile);
+    const paths = files.map(({ rules, tests, interval = "1m" }, at) => {
+      const [rulesFile, testsFile] = [join(directory, `rules-${at}.yml`), join(directory, `tests-${at}.yml`)];
+      const file = {
+        rule_files: [rulesFile],
+        evaluation_interval: interval,
+        tests: tests.map((each) => ({ interval, ...each })),
+      };
+      writeFileSync(rulesFile, stringify({ groups: [{ name: "quorate", rules }] }));
+      writeFileSync(testsFile, JSON.stringify(file));
+      return testsFile;
+    });
+    promtool("test", "rules", ...paths);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
@@ -228,10 +240,11 @@ describe("promtool", { skip: without("promtool") }, () => {
 
     it(`fires each alert for its cause alone, with ${layout.name}`, () => {
       const healthy = [...inputOf(HEALTHY, target), ...inputOf(HEALTHY, neighbour)];
-      testRules(RULES, [
-        { input_series: healthy, alert_rule_test: RULES.map(({ alert }) => expectation(alert, null)) },
-      ]);
-      for (const { alert, fires, quiet, labels, value } of CASES) {
+      testRules({
+        rules: RULES,
+        tests: [{ input_series: healthy, alert_rule_test: RULES.map(({ alert }) => expectation(alert, null)) }],
+      });
+      const files = CASES.map(({ alert, fires, quiet, labels, value }) => {
         const rule = RULES.find((each) => each.alert === alert)!;
         // Each near miss runs as another cluster in the same Prometheus, so getting exactly one alert proves that none
         // of them fires.
@@ -245,8 +258,9 @@ describe("promtool", { skip: without("promtool") }, () => {
         const input = [...inputOf({ ...HEALTHY, ...fires }, target), ...others.flat()];
         const firing = expectation(alert, labels === null ? layout.cluster : scraped(labels, target), { value });
         const input_series = input.filter(({ series }) => rule.expr.includes(series.split("{")[0]!));
-        testRules([rule], [{ input_series, alert_rule_test: [firing] }]);
-      }
+        return { rules: [rule], tests: [{ input_series, alert_rule_test: [firing] }] };
+      });
+      testRules(...files);
     });
 
     it(`shows the chosen cluster and no other in each panel, with ${layout.name}`, () => {
@@ -263,10 +277,13 @@ describe("promtool", { skip: without("promtool") }, () => {
           exp_samples: hasData ? [{ labels: "{}", value: 1 }] : [],
         }));
       const observer = inputOf({ ...HEALTHY, ...OBSERVER }, neighbour);
-      testRules(RULES.slice(0, 1), [
-        { input_series: [...inputOf(HEALTHY, target), ...observer], promql_expr_test: checks(true) },
-        { input_series: inputOf(HEALTHY, neighbour), promql_expr_test: checks(false) },
-      ]);
+      testRules({
+        rules: RULES.slice(0, 1),
+        tests: [
+          { input_series: [...inputOf(HEALTHY, target), ...observer], promql_expr_test: checks(true) },
+          { input_series: inputOf(HEALTHY, neighbour), promql_expr_test: checks(false) },
+        ],
+      });
     });
   }
 
@@ -281,7 +298,7 @@ describe("promtool", { skip: without("promtool") }, () => {
       ...inputOf({ up: 0 }, { ...moved, instance: "m3", pod: "another-program" }),
     ];
     const alert_rule_test = [expectation("QuorateMemberDown", moved), expectation("QuorateClusterUnreachable", null)];
-    testRules(RULES, [{ input_series, alert_rule_test }]);
+    testRules({ rules: RULES, tests: [{ input_series, alert_rule_test }] });
   });
 
   it("has no critical alert while one of two members continues with the witness", () => {
@@ -290,7 +307,8 @@ describe("promtool", { skip: without("promtool") }, () => {
       ...inputOf({ ...HEALTHY, quorate_witness_engaged: 1 }, targetOf(operator)),
     ];
     const critical = RULES.filter(({ labels }) => labels.severity === "critical");
-    testRules(critical, [{ input_series, alert_rule_test: critical.map(({ alert }) => expectation(alert, null)) }]);
+    const alert_rule_test = critical.map(({ alert }) => expectation(alert, null));
+    testRules({ rules: critical, tests: [{ input_series, alert_rule_test }] });
   });
 
   it("has a critical alert for a cluster that has been down for over a day, or was never scraped", () => {
@@ -306,15 +324,15 @@ describe("promtool", { skip: without("promtool") }, () => {
         expectation("QuorateMetricsAbsent", absent, at),
       ],
     });
-    testRules(
-      RULES.slice(0, 2),
-      [
+    testRules({
+      rules: RULES.slice(0, 2),
+      tests: [
         scene([...input({ ...FAILS, up: "1+0x10 0+0x450" }), ...neighbour], operator.cluster, null),
         scene([...input(VANISHES), ...neighbour], null, null),
         scene(input(VANISHES), null, {}),
         scene([], null, {}),
       ],
-      "4m",
-    );
+      interval: "4m",
+    });
   });
 });
