@@ -5,6 +5,9 @@
  * client writes two keys per transaction. Watchers follow all keys from revision 1, and resume where they left off
  * after a disconnect.
  *
+ * The clients run at full speed while a test waits for their operations, and for some operations more, so that the
+ * fault that follows finds requests in flight. At other times they are slow, which saves most of a test's CPU time.
+ *
  * A failed write definitely had no effect if it was never sent or was rejected before being proposed. Any other
  * failure, such as a timeout or a lost connection, leaves the outcome unknown. Failed reads are ignored.
  */
@@ -47,11 +50,14 @@ function newSpace(): KeySpace {
 }
 
 const DEADLINE_MS = 1000;
-/** How long a client waits between two operations; longer after one that failed. */
-const PAUSE_MS = 4;
+/** The interval between a client's operations at full speed, and at other times. */
+const FAST_INTERVAL_MS = 4;
+const SLOW_INTERVAL_MS = 150;
+/** The number of operations for which the clients stay at full speed. */
+const FAST_OPERATIONS = 30;
 const PAUSE_AFTER_FAILURE_MS = 100;
 /** The interval between a watcher's progress requests. */
-const PROGRESS_MS = 50;
+const PROGRESS_MS = 100;
 /** The interval between the reads of `readsEverywhere` at one member. */
 const READ_INTERVAL_MS = 50;
 
@@ -78,6 +84,8 @@ export class Load {
   readonly watchers: readonly Watcher[];
   readonly #running: Promise<void>[] = [];
   #acknowledged = 0;
+  /** The clients run at full speed until this many operations are answered. */
+  #fastUntil = 0;
   #isStopped = false;
 
   constructor(cluster: Cluster, options: LoadOptions = {}) {
@@ -101,10 +109,17 @@ export class Load {
   /** Waits until `count` more operations succeed, which shows that the cluster is making progress. */
   async untilAnswered(count: number): Promise<void> {
     const goal = this.#acknowledged + count;
+    this.speedUp(count);
     while (this.#acknowledged < goal) {
       const before = this.#acknowledged;
       await until(`one of ${goal - before} more operations is answered`, () => this.#acknowledged > before);
     }
+    this.speedUp();
+  }
+
+  /** Runs the clients at full speed for `count` operations and some more. */
+  speedUp(count = 0): void {
+    this.#fastUntil = Math.max(this.#fastUntil, this.#acknowledged + count + FAST_OPERATIONS);
   }
 
   /** Stops the clients, but not the watchers. Rejects if a response was invalid. */
@@ -119,6 +134,10 @@ export class Load {
     for (const watcher of this.watchers) watcher.stop();
   }
 
+  get #intervalMs(): number {
+    return this.#acknowledged < this.#fastUntil ? FAST_INTERVAL_MS : SLOW_INTERVAL_MS;
+  }
+
   async #work(client: LoadClient): Promise<void> {
     while (!this.#isStopped) {
       const input = client.nextInput();
@@ -127,7 +146,7 @@ export class Load {
         const output = await client.carryOut(input);
         this.history.push({ client: client.number, call, return: performance.now(), input, output });
         this.#acknowledged++;
-        await sleep(PAUSE_MS);
+        await untilNextInterval(this.#intervalMs);
       } catch (error) {
         if (!hadNoEffect(error) && input.kind !== "get") {
           this.history.push({ client: client.number, call, return: null, input, output: null });
@@ -148,7 +167,7 @@ export class Load {
       const record = (output: KvOutput): unknown =>
         this.history.push({ client: client.number, call, return: performance.now(), input, output });
       reads.push(client.carryOut(input).then(record, hadNoEffect));
-      await sleep(READ_INTERVAL_MS);
+      await untilNextInterval(READ_INTERVAL_MS);
     }
     await Promise.all(reads);
     client.close();
@@ -158,7 +177,7 @@ export class Load {
     for (let i = 0; !this.#isStopped; i++) {
       try {
         this.pairs.set(await client.putPair(`${i}`), `${i}`);
-        await sleep(PAUSE_MS * 4);
+        await untilNextInterval(this.#intervalMs * 4);
       } catch (error) {
         hadNoEffect(error);
         client.moveOn();
@@ -167,6 +186,11 @@ export class Load {
     }
     client.close();
   }
+}
+
+/** Waits for the next multiple of the interval. Requests that start together overlap, and members can batch them. */
+function untilNextInterval(intervalMs: number): Promise<void> {
+  return sleep(Math.ceil(intervalMs - (performance.now() % intervalMs)));
 }
 
 /** Rethrows an error that comes neither from a server nor from the network: it is a bug of the test. */

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import { type Cluster, SharedCluster, STABLE_LEADER, withCluster } from "../harness/cluster.ts";
-import { sleep } from "../harness/processes.ts";
+import { sleep, until } from "../harness/processes.ts";
 import { throughElections } from "../harness/rpc.ts";
 import { Load } from "./load.ts";
 import { verify, withoutElection } from "./verify.ts";
 
 /** Several of the election timeouts the harness sets. */
-const LONGER_THAN_AN_ELECTION_MS = 2500;
+const LONGER_THAN_AN_ELECTION_MS = 2000;
 
 /** More than --raft-read-timeout, after which a member closes a silent stream. */
 const LONGER_THAN_THE_READ_TIMEOUT_MS = 6000;
@@ -20,11 +20,12 @@ describe("members that fail", { timeout: 600_000 }, () => {
   it("a leader killed under load is replaced and comes back", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
-      for (let round = 0; round < 2; round++) {
-        await load.untilAnswered(200);
+      // The old leader catches up from the Raft log, and then from a snapshot.
+      for (const missedCount of [20, 200]) {
+        await load.untilAnswered(50);
         const leader = await cluster.leader();
         await leader.end("SIGKILL");
-        await load.untilAnswered(200);
+        await load.untilAnswered(missedCount);
         await leader.start();
         await cluster.untilHealthy();
       }
@@ -34,16 +35,16 @@ describe("members that fail", { timeout: 600_000 }, () => {
   it("a follower killed under load barely affects clients, and catches up", () =>
     withCluster({ size: 3, flags: [STABLE_LEADER] }, async (cluster) => {
       const load = new Load(cluster);
-      await load.untilAnswered(100);
+      await load.untilAnswered(50);
       await withoutElection(cluster, async (leader) => {
         const follower = cluster.members.find((member) => member !== leader)!;
         await follower.end("SIGKILL");
         // Write more than the Raft log keeps, so that the follower needs a snapshot.
-        await load.untilAnswered(700);
+        await load.untilAnswered(250);
         await follower.start();
         await follower.untilHealthy();
+        await until("the follower logs the snapshot", () => follower.log.includes('"applied snapshot"'));
       });
-      await load.untilAnswered(100);
       await verify(cluster, load);
     }));
 
@@ -52,14 +53,14 @@ describe("members that fail", { timeout: 600_000 }, () => {
     shared.with(async (cluster) => {
       const load = new Load(cluster, { readsEverywhere: true });
       for (let round = 0; round < 2; round++) {
-        await load.untilAnswered(200);
+        await load.untilAnswered(50);
         const leader = await cluster.leader();
         leader.pause();
         await cluster.leader(leader);
         // Reads wait at the paused leader while the new one changes the keys.
         await load.untilAnswered(100);
         leader.resume();
-        await load.untilAnswered(300);
+        await load.untilAnswered(50);
       }
       await verify(cluster, load);
     }));
@@ -67,12 +68,12 @@ describe("members that fail", { timeout: 600_000 }, () => {
   it("a follower paused for longer than an election timeout catches up", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
-      await load.untilAnswered(200);
+      await load.untilAnswered(50);
       const follower = await cluster.follower();
       follower.pause();
-      await sleep(LONGER_THAN_AN_ELECTION_MS);
+      await Promise.all([load.untilAnswered(100), sleep(LONGER_THAN_AN_ELECTION_MS)]);
       follower.resume();
-      await load.untilAnswered(500);
+      load.speedUp();
       await verify(cluster, load);
     }));
 
@@ -93,12 +94,11 @@ describe("members that fail", { timeout: 600_000 }, () => {
     shared.with(async (cluster) => {
       const load = new Load(cluster);
       for (let round = 0; round < 2; round++) {
-        await load.untilAnswered(400);
+        await load.untilAnswered(100);
         await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
         await Promise.all(cluster.members.map((member) => member.start()));
         await cluster.untilHealthy();
       }
-      await load.untilAnswered(100);
       await verify(cluster, load);
     }));
 });
@@ -131,9 +131,9 @@ describe("graceful shutdown", { timeout: 600_000 }, () => {
     shared.with(async (cluster) => {
       const load = new Load(cluster);
       for (const member of cluster.members) {
-        await load.untilAnswered(150);
+        await load.untilAnswered(50);
         await member.end("SIGTERM");
-        await load.untilAnswered(150);
+        await load.untilAnswered(50);
         await member.start();
         await cluster.untilHealthy();
       }

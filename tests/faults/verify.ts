@@ -7,16 +7,18 @@ import { throughElections } from "../harness/rpc.ts";
 import { checkWithPorcupine, withoutPorcupine } from "../porcupine/porcupine.ts";
 import { eventsOf, type KeySpace, type Load } from "./load.ts";
 
-/** The minimum number of successful operations for a meaningful check. */
+/** The minimum number of successful operations for a meaningful check: in all, and after the cluster has recovered. */
 const ANSWERS_MIN = 200;
+const ANSWERS_AFTER_RECOVERY_MIN = 50;
 
 /**
- * Stops the workload and checks the cluster: every acknowledged write is on all members, all members have the same
- * history and hash, the clients' history is linearizable, and every watcher saw every event once and in order. All
- * members must be running or about to respond. Returns the workload's events.
+ * Lets the recovered cluster serve the workload, stops that, and checks the cluster: every acknowledged write is on all
+ * members, all members have the same history and hash, the clients' history is linearizable, and every watcher saw every
+ * event once and in order. All members must be running or about to respond. Returns the workload's events.
  */
 export async function verify(cluster: Cluster, load: Load): Promise<WatchEvent[]> {
   await cluster.untilHealthy();
+  await load.untilAnswered(Math.max(ANSWERS_AFTER_RECOVERY_MIN, ANSWERS_MIN - load.acknowledged));
   await load.stop();
   const { space } = load;
   const through = await putLast(cluster, space);
@@ -31,7 +33,6 @@ export async function verify(cluster: Cluster, load: Load): Promise<WatchEvent[]
     assert.deepEqual(await stateOf(member, space, through), expected, `keys of ${member.name}`);
   await sameHash(cluster, through);
 
-  assert.ok(load.acknowledged >= ANSWERS_MIN, `only ${load.acknowledged} operations were answered`);
   const ok = { kind: "ok" };
   assert.deepEqual(checkRevisions(load.history), ok);
   const ofHistory = events.filter(({ key }) => key.startsWith(space.keys));
