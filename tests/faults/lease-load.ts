@@ -27,7 +27,8 @@ import { type Calls, throughElections } from "../harness/rpc.ts";
 
 const TTL_SECONDS = 1;
 const DEADLINE_MS = 500;
-const PAUSE_MS = 50;
+/** How long a client waits between two steps. A holder waits too, so that most faults find the lock taken. */
+const PAUSE_MS = 150;
 const LEASE = "etcdserverpb.Lease";
 
 let loadCount = 0;
@@ -94,6 +95,7 @@ export class LeaseLoad {
       const request = { name: Buffer.from(`${this.#prefix}lock`), lease };
       const { key } = await calls.unary("v3lockpb.Lock/Lock", LockRequest, LockResponse, request, soon());
       const count = Number((await calls.get(this.#counter, soon())) ?? 0) + 1;
+      await sleep(PAUSE_MS);
       const txn = {
         compare: [{ key, target: CompareTarget.LEASE, lease }],
         success: [{ requestPut: { key: Buffer.from(this.#counter), value: Buffer.from(`${count}`) } }],

@@ -62,6 +62,8 @@ class Scene {
       const follower = this.#otherThan(leader);
       const { raftTerm: term } = await leader.status();
       if ((await this.#engagerSince(term)) !== undefined) return null;
+      // The next fault must find the clients at full speed.
+      await this.load.untilAnswered(20);
       await throughElections("the follower has caught up", (options) => follower.calls.get("x", options));
       return { leader, follower, term };
     });
@@ -93,7 +95,7 @@ class Scene {
   }
 
   async untilServing(): Promise<void> {
-    await Promise.all([this.load.untilAnswered(100), this.leases.untilLocked()]);
+    await Promise.all([this.load.untilAnswered(50), this.leases.untilLocked()]);
   }
 
   async #engagerSince(term: number): Promise<ClusterMember | undefined> {
@@ -141,10 +143,9 @@ function scenes(open: OpenStorage): (test: (scene: Scene) => Promise<void>) => P
       const { shared, storage } = site!;
       await shared.with(async (cluster) => {
         const scene = new Scene(cluster, storage);
-        await scene.untilServing();
+        await scene.leases.untilLocked();
         await test(scene).finally(storage.heal);
         await scene.recover();
-        await scene.load.untilAnswered(100);
         await scene.leases.verify();
         await verify(cluster, scene.load);
       });
