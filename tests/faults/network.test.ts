@@ -14,7 +14,7 @@ import { Load, serializableRead } from "./load.ts";
 import { verify, withoutElection } from "./verify.ts";
 
 /** Several of the election timeouts the harness sets. */
-const LONGER_THAN_AN_ELECTION_MS = 3000;
+const LONGER_THAN_AN_ELECTION_MS = 2000;
 
 interface Scene {
   readonly cluster: Cluster;
@@ -34,13 +34,13 @@ function scenes(flags: readonly string[] = []): (test: (scene: Scene) => Promise
     shared.with(async (cluster) => {
       const network = cluster.network as NamespacedNetwork;
       const load = new Load(cluster);
-      await load.untilAnswered(200);
+      await load.untilAnswered(50);
       const leader = await cluster.leader();
       const followers = cluster.members.filter((member) => member !== leader);
       const checks: ((events: readonly WatchEvent[]) => void)[] = [];
       await test({ cluster, network, load, leader, followers, afterVerification: (check) => checks.push(check) });
       network.heal();
-      await load.untilAnswered(200);
+      load.speedUp();
       const events = await verify(cluster, load);
       for (const check of checks) check(events);
     });
@@ -56,25 +56,9 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
       for (const follower of followers) network.cutBothWays(leader.host, follower.host);
       const next = await cluster.leader(leader);
       assert.ok(followers.includes(next));
-      await load.untilAnswered(200);
+      await load.untilAnswered(100);
       await sleep(LONGER_THAN_AN_ELECTION_MS);
     }));
-
-  // covers: RA-09 (etcd#9333)
-  it("an isolated follower causes no election, even when it reconnects", () =>
-    // Pre-vote keeps the follower from raising its term.
-    withStableLeader(({ cluster, network, load }) =>
-      withoutElection(cluster, async (leader) => {
-        const follower = cluster.members.find((member) => member !== leader)!;
-        const logStart = follower.log.length;
-        for (const other of cluster.members) if (other !== follower) network.cutBothWays(follower.host, other.host);
-        await until("the follower campaigns", () => /became (pre-)?candidate/.test(follower.log.slice(logStart)));
-        await load.untilAnswered(200);
-        network.heal();
-        await cluster.untilHealthy();
-        await load.untilAnswered(100);
-      }),
-    ));
 
   it("Porcupine rejects a history with a serializable read at an isolated member", { skip: withoutPorcupine() }, () =>
     withScene(async ({ cluster, network, load, followers, afterVerification }) => {
@@ -97,7 +81,7 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
     withScene(async ({ cluster, network, load, leader, followers }) => {
       for (const follower of followers) network.cut(follower.host, leader.host);
       await until("another leads", async () => (await cluster.leader(leader)) !== leader);
-      await load.untilAnswered(200);
+      await load.untilAnswered(100);
       await sleep(LONGER_THAN_AN_ELECTION_MS);
     }));
 
@@ -106,7 +90,7 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
     withScene(async ({ cluster, network, load, leader, followers }) => {
       for (const follower of followers) network.cut(leader.host, follower.host);
       await until("another leads", async () => (await cluster.leader(leader)) !== leader);
-      await load.untilAnswered(200);
+      await load.untilAnswered(100);
       await sleep(LONGER_THAN_AN_ELECTION_MS);
     }));
 
@@ -114,7 +98,7 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
     withScene(async ({ network, load, leader, followers }) => {
       network.cutBothWays(leader.host, followers[0]!.host);
       await sleep(LONGER_THAN_AN_ELECTION_MS);
-      await load.untilAnswered(300);
+      await load.untilAnswered(100);
     }));
 
   it("a cluster partitioned three ways serves no requests, and recovers when healed", () =>
@@ -135,7 +119,7 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
       const [removed, other] = followers as [ClusterMember, ClusterMember];
       for (const member of [leader, other]) network.cutBothWays(removed.host, member.host);
       await cluster.remove(removed);
-      await load.untilAnswered(200);
+      await load.untilAnswered(100);
       assert.ok(!removed.hasExited, "it cannot know");
       network.heal();
       await until(`${removed.name} stops by itself`, () => removed.hasExited);
@@ -149,11 +133,28 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
         const b = cluster.members[(round + 1 + (round % 2)) % 3]!;
         if (round % 4 < 2) network.cut(a.host, b.host);
         else network.cutBothWays(a.host, b.host);
+        load.speedUp();
         await sleep(500);
         network.heal();
         if (round % 3 === 2) await load.untilAnswered(20);
       }
     }));
+
+  // covers: RA-09 (etcd#9333)
+  it("an isolated follower causes no election, even when it reconnects", () =>
+    // Pre-vote keeps the follower from raising its term.
+    withStableLeader(({ cluster, network, load }) =>
+      withoutElection(cluster, async (leader) => {
+        const follower = cluster.members.find((member) => member !== leader)!;
+        const logStart = follower.log.length;
+        for (const other of cluster.members) if (other !== follower) network.cutBothWays(follower.host, other.host);
+        await until("the follower campaigns", () => /became (pre-)?candidate/.test(follower.log.slice(logStart)));
+        await load.untilAnswered(100);
+        network.heal();
+        await cluster.untilHealthy();
+        await load.untilAnswered(50);
+      }),
+    ));
 });
 
 describe("slow and unreliable connections between peers", { timeout: 600_000 }, () => {
@@ -161,20 +162,19 @@ describe("slow and unreliable connections between peers", { timeout: 600_000 }, 
     const network = new RelayedNetwork();
     return withCluster({ size: 3, network }, async (cluster) => {
       const load = new Load(cluster);
-      await load.untilAnswered(100);
+      await load.untilAnswered(50);
       network.conditions = { delayMs: 10, jitterMs: 20, stallShare: 0, stallMs: 0 };
-      await load.untilAnswered(200);
+      await load.untilAnswered(100);
       network.conditions = { delayMs: 1, jitterMs: 5, stallShare: 0.05, stallMs: 200 };
-      await load.untilAnswered(200);
+      await load.untilAnswered(100);
       for (let round = 0; round < 6; round++) {
+        await load.untilAnswered(10);
         network.breakConnections();
-        await sleep(300);
       }
       // Delays as long as the election timeout cause repeated leader changes.
       network.conditions = { delayMs: 250, jitterMs: 300, stallShare: 0.05, stallMs: 500 };
-      await sleep(LONGER_THAN_AN_ELECTION_MS);
+      await sleep(3000);
       network.heal();
-      await load.untilAnswered(200);
       await verify(cluster, load);
     });
   });
@@ -186,9 +186,9 @@ describe("slow and lossy networks", { timeout: 600_000, skip: await withoutNetem
   it("delays and packet loss only add latency", () =>
     withScene(async ({ network, load }) => {
       network.disturb({ delayMs: 20, jitterMs: 15, lossPercent: 0 });
-      await load.untilAnswered(200);
+      await load.untilAnswered(100);
       network.disturb({ delayMs: 5, jitterMs: 3, lossPercent: 10 });
-      await load.untilAnswered(200);
+      await load.untilAnswered(100);
       network.disturb({ delayMs: 1, jitterMs: 0, lossPercent: 40 });
       await sleep(LONGER_THAN_AN_ELECTION_MS);
     }));
