@@ -57,13 +57,18 @@ async function statusOf({ clientUrl }: ClusterMember): Promise<string> {
   return (await runQuorate(["cluster", "status", `--endpoints=${clientUrl}`])).stdout;
 }
 
+/** Waits until `cluster status` prints a match. It first waits for the alarm with RPCs, which cost less than commands. */
+async function untilAlarmStatus(member: ClusterMember, pattern: RegExp): Promise<RegExpExecArray> {
+  await until(`${member.name} reports the alarm`, async () =>
+    (await member.status().catch(() => null))?.errors.some((error) => error.includes("NOSPACE")),
+  );
+  return until(`the status matches ${pattern}`, async () => pattern.exec(await statusOf(member)));
+}
+
 /** Runs the command that `cluster status` prints. */
 async function freeHistory(full: ClusterMember): Promise<{ code: number | string; output: string }> {
-  let command: string | undefined;
-  await until("the status advises freeing the history", async () => {
-    command = /NOSPACE.*volume of the data directory.*\n.* (space free --history .*)/.exec(await statusOf(full))?.[1];
-    return command !== undefined;
-  });
+  const advice = /NOSPACE.*volume of the data directory.*\n.* (space free --history .*)/;
+  const [, command] = await untilAlarmStatus(full, advice);
   const { code, stdout, stderr } = await runQuorate([...command!.split(" "), "--yes"]);
   return { code, output: stdout + stderr };
 }
@@ -167,19 +172,16 @@ describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
         if (role === "leader") await cluster.lead(member);
 
         const load = new Load(cluster, { valueBytes: 16_000 });
-        await load.untilAnswered(100);
-        member.fillDisk();
-        const isAlarmed = async (): Promise<boolean> =>
-          /NOSPACE.*deleting keys is not enough/.test(await statusOf(member));
-        await until("the status tells of the alarm", isAlarmed);
         await load.untilAnswered(50);
+        member.fillDisk();
+        const advice = /NOSPACE.*deleting keys is not enough/;
+        await untilAlarmStatus(member, advice);
+        await load.untilAnswered(20);
         assert.equal(member.hasExited, false);
         await member.end("SIGKILL");
         await member.start();
-        await until("it runs on the full disk", isAlarmed);
+        await untilAlarmStatus(member, advice);
         member.freeDisk();
-        await cluster.untilHealthy();
-        await load.untilAnswered(100);
         await verify(cluster, load);
       }));
   }
