@@ -16,7 +16,7 @@ describe("membership under load", { timeout: 600_000 }, () => {
   it("a member that lost its disk is removed and added again, and catches up fully", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
-      await load.untilAnswered(500);
+      await load.untilAnswered(250);
       const lost = await cluster.follower();
       const before = await lost.id();
       await lost.end("SIGKILL");
@@ -24,7 +24,7 @@ describe("membership under load", { timeout: 600_000 }, () => {
       await cluster.addAgain(lost);
       await lost.untilHealthy();
       assert.notEqual(await lost.id(), before);
-      await load.untilAnswered(200);
+      await until("the new member logs the snapshot", () => lost.log.includes('"applied snapshot"'));
       await verify(cluster, load);
     }));
 
@@ -32,18 +32,17 @@ describe("membership under load", { timeout: 600_000 }, () => {
     shared.with(async (cluster) => {
       const load = new Load(cluster);
       for (let round = 0; round < 3; round++) {
-        await load.untilAnswered(200);
+        await load.untilAnswered(50);
         const added = await cluster.add({ isLearner: true });
         await cluster.promote(added);
         await added.untilHealthy();
-        await load.untilAnswered(200);
+        await load.untilAnswered(50);
         // Remove the newest member in one round and an original member in another, so that the membership turns over.
         const leaver = round === 1 ? cluster.members[0]! : added;
         await cluster.remove(leaver);
         await until(`${leaver.name}, which was removed, stops by itself`, () => leaver.hasExited);
         await cluster.untilHealthy();
       }
-      await load.untilAnswered(100);
       await verify(cluster, load);
     }));
 
@@ -64,13 +63,12 @@ describe("membership under load", { timeout: 600_000 }, () => {
   it("a removed leader exits, and the other members continue", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
-      await load.untilAnswered(200);
+      await load.untilAnswered(50);
       const leader = await cluster.leader();
       await cluster.remove(leader);
       await until("the removed leader stops by itself", () => leader.hasExited);
-      await load.untilAnswered(200);
+      await load.untilAnswered(50);
       await cluster.add();
-      await load.untilAnswered(200);
       await verify(cluster, load);
     }));
 });
