@@ -20,6 +20,7 @@
 import { Buffer } from "node:buffer";
 import { posix } from "node:path";
 import { type Disk, type DiskFile, type Random, UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/platform";
+import { type SectorRange, SectorSet } from "./sector-set.ts";
 import { SparseBytes } from "./sparse-bytes.ts";
 
 export const SECTOR_BYTES = 512;
@@ -55,9 +56,9 @@ interface Inode {
   sizeBytes: number;
   mediumSizeBytes: number;
   /** The sectors that were written in the simulated page cache and have not reached stable storage yet. */
-  readonly dirty: Set<number>;
+  readonly dirty: SectorSet;
   /** The sectors that a failed write or fsync has marked clean, although they never reached stable storage. */
-  readonly abandoned: Set<number>;
+  readonly abandoned: SectorSet;
   isDamaged: boolean;
 }
 
@@ -155,7 +156,9 @@ export class SimDisk implements Disk {
 
   #usedBytesOf(device: number): number {
     let total = 0;
-    for (const [path, { sizeBytes }] of this.#files()) if (this.#deviceOf(path) === device) total += sizeBytes;
+    this.#forEachFile((path, { sizeBytes }) => {
+      if (this.#deviceOf(path) === device) total += sizeBytes;
+    });
     return total;
   }
 
@@ -167,7 +170,9 @@ export class SimDisk implements Disk {
     for (const change of survivors(changes, () => this.#flip())) applyChange(change);
     revert(this.#root);
     this.#indexDirectories();
-    for (const inode of new Set(this.#files().values())) this.#crashInode(inode);
+    const inodes = new Set<Inode>();
+    this.#forEachFile((_path, inode) => inodes.add(inode));
+    for (const inode of inodes) this.#crashInode(inode);
   }
 
   /**
@@ -299,8 +304,8 @@ export class SimDisk implements Disk {
         medium: new SparseBytes(),
         sizeBytes: 0,
         mediumSizeBytes: 0,
-        dirty: new Set(),
-        abandoned: new Set(),
+        dirty: new SectorSet(),
+        abandoned: new SectorSet(),
         isDamaged: false,
       };
       this.#change({ from: null, to: this.#location(path, "open"), entry });
@@ -319,7 +324,7 @@ export class SimDisk implements Disk {
   /** For tests: true if all data written to this file has reached stable storage. */
   isSynced(path: string): boolean {
     const { dirty, abandoned } = this.#inode(path, "damage");
-    return dirty.size + abandoned.size === 0;
+    return dirty.isEmpty && abandoned.isEmpty;
   }
 
   /** For tests: true if the name is in stable storage, whether or not the names of the directories above it are. */
@@ -335,7 +340,11 @@ export class SimDisk implements Disk {
 
   /** For tests: returns the current paths of all files, or of those that {@link damage} has corrupted. */
   paths(which: "all" | "damaged" = "all"): string[] {
-    return [...this.#files()].flatMap(([path, { isDamaged }]) => (isDamaged || which === "all" ? [path] : [])).sort();
+    const paths: string[] = [];
+    this.#forEachFile((path, { isDamaged }) => {
+      if (isDamaged || which === "all") paths.push(path);
+    });
+    return paths.sort();
   }
 
   /** For tests: durably replaces a file's contents with `bytes`, of any length. */
@@ -408,9 +417,7 @@ export class SimDisk implements Disk {
         if (sizeBytes - inode.sizeBytes > this.spaceOf(path).freeBytes) {
           throw systemError("ENOSPC", "ftruncate", path);
         }
-        for (let sector = Math.floor(sizeBytes / SECTOR_BYTES); sector * SECTOR_BYTES < inode.sizeBytes; sector++) {
-          inode.dirty.add(sector);
-        }
+        inode.dirty.add(...sectorsOf(sizeBytes, inode.sizeBytes));
         if (sizeBytes < inode.sizeBytes) inode.memory.clearFrom(sizeBytes);
         inode.sizeBytes = sizeBytes;
       },
@@ -433,19 +440,16 @@ export class SimDisk implements Disk {
       inode.sizeBytes = last;
     }
     inode.memory.write(from, start, end, position);
-    for (let sector = Math.floor(position / SECTOR_BYTES); sector * SECTOR_BYTES < last; sector++) {
-      inode.dirty.add(sector);
-      inode.abandoned.delete(sector);
-    }
+    const sectors = sectorsOf(position, last);
+    inode.dirty.add(...sectors);
+    inode.abandoned.take(...sectors);
   }
 
-  /** Returns all files that are currently visible in a directory, durable or not, keyed by path. */
-  #files(): Map<string, Inode> {
-    const files = new Map<string, Inode>();
+  /** Visits all files that are currently visible in a directory, durable or not. */
+  #forEachFile(visit: (path: string, inode: Inode) => void): void {
     for (const [path, { memory }] of this.#directories) {
-      for (const [name, entry] of memory) if (!(entry instanceof Directory)) files.set(pathIn(path, name), entry);
+      for (const [name, entry] of memory) if (!(entry instanceof Directory)) visit(pathIn(path, name), entry);
     }
-    return files;
   }
 
   #change(change: NameChange): void {
@@ -486,16 +490,13 @@ export class SimDisk implements Disk {
 
   #crashInode(inode: Inode): void {
     for (const sector of inode.dirty) {
-      if (this.#flip()) copySector(inode.memory, inode.medium, sector);
+      if (this.#flip()) copySectors(inode.memory, inode.medium, [[sector, sector + 1]]);
     }
     if (this.#flip()) inode.mediumSizeBytes = inode.sizeBytes;
     inode.medium.clearFrom(inode.mediumSizeBytes);
-    for (const sector of inode.dirty) copySector(inode.medium, inode.memory, sector);
-    for (const sector of inode.abandoned) copySector(inode.medium, inode.memory, sector);
+    copySectors(inode.medium, inode.memory, [...inode.dirty.take(), ...inode.abandoned.take()]);
     inode.memory.clearFrom(inode.mediumSizeBytes);
     inode.sizeBytes = inode.mediumSizeBytes;
-    inode.dirty.clear();
-    inode.abandoned.clear();
   }
 
   #directory(path: string, call: string): Directory {
@@ -602,10 +603,9 @@ function revert({ memory, medium }: Directory): void {
 }
 
 function flush(inode: Inode): void {
-  for (const sector of inode.dirty) copySector(inode.memory, inode.medium, sector);
+  copySectors(inode.memory, inode.medium, inode.dirty.take());
   if (inode.sizeBytes < inode.mediumSizeBytes) inode.medium.clearFrom(inode.sizeBytes);
   inode.mediumSizeBytes = inode.sizeBytes;
-  inode.dirty.clear();
 }
 
 /**
@@ -613,17 +613,19 @@ function flush(inode: Inode): void {
  * bytes, not earlier writes to the file.
  */
 function flushRange(inode: Inode, from: number, until: number): void {
-  for (let sector = Math.floor(from / SECTOR_BYTES); sector * SECTOR_BYTES < until; sector++) {
-    if (inode.dirty.delete(sector)) copySector(inode.memory, inode.medium, sector);
-  }
+  copySectors(inode.memory, inode.medium, inode.dirty.take(...sectorsOf(from, until)));
   inode.mediumSizeBytes = Math.max(inode.mediumSizeBytes, Math.min(until, inode.sizeBytes));
 }
 
 function abandon(inode: Inode): void {
-  for (const sector of inode.dirty) inode.abandoned.add(sector);
-  inode.dirty.clear();
+  for (const range of inode.dirty.take()) inode.abandoned.add(...range);
 }
 
-function copySector(from: SparseBytes, to: SparseBytes, sector: number): void {
-  to.copyWithinPage(from, sector * SECTOR_BYTES, SECTOR_BYTES);
+/** Returns the sectors that the byte range [from, until) touches. */
+function sectorsOf(from: number, until: number): SectorRange {
+  return [Math.floor(from / SECTOR_BYTES), Math.ceil(until / SECTOR_BYTES)];
+}
+
+function copySectors(from: SparseBytes, to: SparseBytes, ranges: readonly SectorRange[]): void {
+  for (const [first, until] of ranges) to.copyFrom(from, first * SECTOR_BYTES, until * SECTOR_BYTES);
 }
