@@ -16,7 +16,7 @@ import { ProcessEnded } from "./cluster/process.ts";
 import { createActors } from "./cluster-actors.ts";
 import { describeRunConfig } from "./engine/run-config.ts";
 import { formatRunSpec, type RunSpec } from "./engine/run-spec.ts";
-import { OPENING_MICROTASKS } from "./engine/simulated-time.ts";
+import { runMicrotasks } from "./engine/simulated-time.ts";
 import { SimRun, type Step } from "./engine/simulation-run.ts";
 import type { TraceListener } from "./engine/trace.ts";
 import { Deployment } from "./lifecycle/deployment.ts";
@@ -136,7 +136,7 @@ class Simulation implements ActiveCluster {
       } catch (error) {
         if (!(error instanceof ProcessEnded)) this.serviceManager.uncaught(error);
       }
-      while (time.takeMicrotasks()) for (let i = 0; i < OPENING_MICROTASKS; i++) await null;
+      while (time.takeMicrotasks()) await runMicrotasks();
       if (verdict.violation !== null) throw verdict.violation;
       if (++this.events % EVENTS_PER_MS_MAX > 0) continue;
       if (time.nowMs < checkedMs + 1)

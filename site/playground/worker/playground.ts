@@ -1,6 +1,6 @@
 /** Drives one simulated cluster: it runs the events, applies the visitor's actions, and describes the result. */
 import type { Cluster } from "../../../packages/sim/src/cluster/cluster.ts";
-import { OPENING_MICROTASKS } from "../../../packages/sim/src/engine/simulated-time.ts";
+import { runMicrotasks } from "../../../packages/sim/src/engine/simulated-time.ts";
 import { WitnessCommands } from "../../../packages/sim/src/operator/witness-commands.ts";
 import { HISTORY_MAX } from "../limits.ts";
 import type { Action, Frame, Topology } from "../protocol.ts";
@@ -130,7 +130,7 @@ export class Playground {
         if (time.process instanceof CommandProcess) time.process.fail(error);
         else verdict.violate("no-failure", "nothing is thrown", `${error}`, { cause: error });
       }
-      while (time.takeMicrotasks()) for (let i = 0; i < OPENING_MICROTASKS; i++) await null;
+      while (time.takeMicrotasks()) await runMicrotasks();
     }
   }
 

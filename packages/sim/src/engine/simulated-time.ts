@@ -8,7 +8,19 @@ import { assert } from "@quorate/platform";
  * The number of microtask rounds to run after a simulated event. Opening a member is asynchronous. This many rounds are
  * more than enough for that code to reach the point where it waits for the next event.
  */
-export const OPENING_MICROTASKS = 50;
+const OPENING_MICROTASKS = 50;
+
+/**
+ * Resolves after {@link OPENING_MICROTASKS} rounds of microtasks. Resolving a promise with a thenable takes one round.
+ * An `await` for each round would create a promise, and Node's test runner tracks every promise, which is slow.
+ */
+export function runMicrotasks(): Promise<void> {
+  // The caller's `await` is the last round.
+  let left = OPENING_MICROTASKS - 1;
+  // biome-ignore lint/suspicious/noThenProperty: the object is meant to be a thenable.
+  const round = { then: (resolve: (next: unknown) => void): void => resolve(--left > 0 ? round : undefined) };
+  return Promise.resolve<unknown>(round) as Promise<void>;
+}
 
 export interface SimEvent {
   readonly atMs: number;
