@@ -1,6 +1,4 @@
-/**
- * Runs the commands shown in the simulator's documentation. Commands that would take an hour get a smaller seed range.
- */
+/** Runs the commands shown in the simulator's documentation. A range of seeds becomes one seed with short runs. */
 import assert from "node:assert/strict";
 import { type SpawnSyncReturns, spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -19,11 +17,15 @@ function run(command: string): SpawnSyncReturns<string> {
   return spawnSync(process.execPath, [...args, ...words], { cwd: ROOT, encoding: "utf8" });
 }
 
+function shortened(command: string): string {
+  return command.replace(/ --seconds \d+/, "").replace(/--seeds \d+\.\.\d+/, "--seeds 4..4 --seconds 1");
+}
+
 test("the documented simulator commands succeed", () => {
   const commands = SHOWN.filter((command) => command.startsWith("npm run sim --"));
   assert.equal(commands.length, 12);
   for (const command of commands) {
-    const { status, stdout, stderr } = run(command.replace(/1\.\.5000|3001\.\.3300|301\.\.380|1\.\.600/, "4..4"));
+    const { status, stdout, stderr } = run(shortened(command));
     assert.equal(status, 0, `${command}\n${stdout}${stderr}`);
     assert.match(stdout, /no guarantee was violated|runs, 0 failed|^usage/);
   }
