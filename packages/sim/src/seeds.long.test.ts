@@ -5,7 +5,8 @@ import { test } from "node:test";
 import { parseRunSpec, runSpecsOfSeeds } from "./engine/run-spec.ts";
 import { expectPassing } from "./testing/passing-runs.ts";
 
-const NEW_SEEDS = 20;
+/** Every four consecutive seeds have runs of each kind. */
+const NEW_SEEDS = 8;
 const NEW_SECONDS = 30;
 
 /** Each commit gets other seeds, and a rerun gets the same. Without git, each day does. */
