@@ -3,6 +3,7 @@ import {
   constants,
   createHmac,
   createPrivateKey,
+  createSecretKey,
   generateKeyPairSync,
   type KeyObject,
   sign,
@@ -38,6 +39,7 @@ const p384 = generateKeyPairSync("ec", { namedCurve: "P-384" });
 const p521 = generateKeyPairSync("ec", { namedCurve: "P-521" });
 const ed = generateKeyPairSync("ed25519");
 const SECRET = "a secret of which the last newline is a part\n";
+const secretKey = createSecretKey(SECRET, "utf8");
 
 const publicPem = (key: KeyObject): string => key.export({ type: "spki", format: "pem" }).toString();
 const privatePem = (key: KeyObject): string => key.export({ type: "pkcs8", format: "pem" }).toString();
@@ -94,7 +96,7 @@ function made(
 
 function signatureOf(method: SignMethod, signed: string, key: KeyObject | null): string {
   const hash = `sha${method.slice(2)}`;
-  if (key === null) return createHmac(hash, SECRET).update(signed).digest("base64url");
+  if (key === null) return createHmac(hash, secretKey).update(signed).digest("base64url");
   if (method === "EdDSA") return sign(null, Buffer.from(signed), key).toString("base64url");
   return sign(hash, Buffer.from(signed), { key, ...encodingOf(method) }).toString("base64url");
 }

@@ -8,7 +8,6 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from "node:http";
 import { createServer as createSecureServer, type ServerOptions } from "node:https";
 import type { AddressInfo } from "node:net";
-import { buffer } from "node:stream/consumers";
 import type { TestContext } from "node:test";
 import "./no-aws.ts";
 
@@ -76,7 +75,7 @@ export class FakeS3 {
       request,
       response,
       count: this.operations.filter((each) => each === operation).length + 1,
-      serve: async (body) => this.#serve(call, body ?? (await buffer(request))),
+      serve: async (body) => this.#serve(call, body ?? Buffer.concat(await request.toArray())),
       async answer(status, body, headers) {
         if (!request.readableEnded) await once(request.resume(), "end");
         response.writeHead(status, { "content-length": Buffer.byteLength(body), ...headers }).end(body);

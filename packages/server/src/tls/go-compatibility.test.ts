@@ -4,14 +4,14 @@ import { type AddressInfo, connect, createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
-import { createServer as createTlsServer } from "node:tls";
+import { TLSSocket } from "node:tls";
 import type { BuiltCertificate } from "@quorate/certificates/testing";
 import { acceptedAs, chainPem, rows, trustedPem } from "@quorate/certificates/testing/table";
 import { silentLog } from "@quorate/platform";
 import { ManualTime } from "@quorate/platform/testing";
 import { MachineClock } from "../system/clock.ts";
 import { tlsConfigFrom } from "../testing/certificates.ts";
-import { requestWithCertificate } from "../testing/tls-test-client.ts";
+import { contextOf, requestWithCertificate } from "../testing/tls-test-client.ts";
 import { TlsAcceptor } from "./acceptor.ts";
 import { Credentials } from "./credentials.ts";
 import { dialMember } from "./dial.ts";
@@ -59,9 +59,9 @@ describe("certificates are accepted exactly where etcd accepts them", () => {
   test("presented by a dialed member, which receives no data if it is rejected", async () => {
     const dialling = credentials("peer");
     const hears = async (presented: readonly BuiltCertificate[]): Promise<boolean> => {
-      const tls = { cert: chainPem(presented), key: presented[0]!.keyPem, ciphers: "DEFAULT@SECLEVEL=0" };
       let isHeard = false;
-      const server = createTlsServer(tls, (socket) => {
+      const server = createServer((plain) => {
+        const socket = new TLSSocket(plain, { isServer: true, secureContext: contextOf(presented) });
         socket.on("error", () => {});
         socket.on("data", () => {
           isHeard = true;
@@ -69,7 +69,6 @@ describe("certificates are accepted exactly where etcd accepts them", () => {
         });
       });
       const isOver = new Promise((resolve) => {
-        server.on("tlsClientError", () => {});
         server.on("connection", (socket) => socket.on("close", resolve));
       });
       const socket = dialMember(dialling, "127.0.0.1", connect(await portOf(server), "127.0.0.1"));

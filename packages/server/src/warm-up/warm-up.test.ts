@@ -73,7 +73,8 @@ test("a warm-up leaves no file, no timer, no open handle and no line in the log"
 test("startup waits at most waitMs, and the rest of the warm-up runs only while there are no clients", async () => {
   let isIdle = true;
   const run = begin(Number.POSITIVE_INFINITY, 1, () => isIdle);
-  await turns(run, 100);
+  // A turn takes at least 5 ms.
+  await turns(run, WAIT_MS / 5 + 1);
   assert.ok(run.isEnded, "the start goes on");
   assert.ok(run.platform.runTurn(), "so does the warm-up");
   isIdle = false;
