@@ -7,11 +7,13 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type Server } from "node:http";
 import { Agent, request } from "node:https";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { json } from "node:stream/consumers";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { ServerProcess, until } from "../harness/processes.ts";
 import { pathOf } from "../harness/programs.ts";
+import type { Metadata } from "./objects.ts";
 
 const CONTROLLERS = [
   "statefulset",
@@ -21,6 +23,9 @@ const CONTROLLERS = [
   "garbagecollector",
   "namespace",
 ];
+
+/** Leaves out what only a large cluster needs. */
+const LEAN_API_SERVER = ["--watch-cache=false", "--enable-priority-and-fairness=false"];
 
 /** The admission plugins that need a kube-apiserver. */
 const ADMISSION_PLUGINS = [
@@ -62,7 +67,7 @@ export class ControlPlane {
 
   async start(): Promise<void> {
     this.#store = await ServerProcess.quorate({ flags: ["--unsafe-no-fsync"] });
-    await this.startApiServer(`http://${this.#store.endpoint}`);
+    await this.startApiServer(`http://${this.#store.endpoint}`, LEAN_API_SERVER);
     this.#controllers.launch({
       program: pathOf("kube-controller-manager"),
       args: [
@@ -167,6 +172,20 @@ export class ControlPlane {
 
   async list<Item>(path: string): Promise<Item[]> {
     return (await this.call<{ items: Item[] }>("GET", path))!.items;
+  }
+
+  /** Resolves with the objects at `path` by their UIDs. A watch keeps the map current, at far less cost than polling. */
+  async mirror<Item extends { readonly metadata: Metadata }>(path: string): Promise<ReadonlyMap<string, Item>> {
+    const items = new Map<string, Item>();
+    createInterface({ input: await this.open("GET", `${path}?watch`) })
+      // The watch breaks when the API server is killed.
+      .on("error", () => {})
+      .on("line", (line) => {
+        const { type, object } = JSON.parse(line) as { type: string; object: Item };
+        if (type === "DELETED") items.delete(object.metadata.uid);
+        else items.set(object.metadata.uid, object);
+      });
+    return items;
   }
 
   async stop(): Promise<void> {

@@ -15,6 +15,8 @@ import { DOMAIN, Services } from "./services.ts";
 
 const NODE_NAME = "node";
 const POLL_INTERVAL_MS = 250;
+/** Each readiness probe costs the cluster a linearizable read, and a ready pod seldom stops being ready. */
+const READY_PROBE_INTERVAL_MS = 2000;
 const RESTART_AFTER_MS = 1000;
 const ADMISSION_ATTEMPTS = 100;
 /** The IDs assigned to a pod that specifies none, as OpenShift's restricted SCC does. */
@@ -50,6 +52,8 @@ export class Kubelet {
   readonly #tasks: Promise<unknown>[] = [];
   /** The number of failed admissions, by pod UID. */
   readonly #failedAdmissions = new Map<string, number>();
+  /** The UIDs of the pods that this kubelet has removed from the API server. */
+  readonly #forgotten = new Set<string>();
   readonly #atExit = (): void => this.#killAll();
   #isStopped = false;
 
@@ -86,9 +90,10 @@ export class Kubelet {
 
   async #follow(): Promise<void> {
     await this.#plane.call("POST", "/api/v1/nodes", { metadata: { name: NODE_NAME } });
+    await this.services.start();
+    const pods = await this.#plane.mirror<Pod>("/api/v1/pods");
     for (; !this.#isStopped; await sleep(POLL_INTERVAL_MS)) {
-      await this.services.refresh();
-      for (const pod of await this.#plane.list<Pod>("/api/v1/pods")) {
+      for (const pod of pods.values()) {
         const running = [...this.pods, ...this.hooks].find((each) => each.pod.metadata.uid === pod.metadata.uid);
         const isDeleted = pod.metadata.deletionTimestamp !== undefined;
         if (running === undefined) await (isDeleted ? this.#forget(pod) : this.#tryToAdmit(pod));
@@ -145,7 +150,7 @@ export class Kubelet {
     for (const each of env)
       environment[each.name] = each.valueFrom ? await this.#valueOf(pod, each) : expanded(each.value ?? "");
     const bound = await this.#plane.call("POST", `${pathOf(pod)}/binding`, {
-      metadata: { name: metadata.name },
+      metadata: { name: metadata.name, uid: metadata.uid },
       target: { name: NODE_NAME },
     });
     // A pod that is deleted before it has a node vanishes at once.
@@ -237,8 +242,10 @@ export class Kubelet {
     };
     await this.#report(running, false);
     while (goesOn() && !(await passes(startupProbe))) await sleep(POLL_INTERVAL_MS);
-    for (let wasReady = false; goesOn(); await sleep(POLL_INTERVAL_MS)) {
+    for (let wasReady = false, dueMs = 0; goesOn(); await sleep(POLL_INTERVAL_MS)) {
+      if (performance.now() < dueMs) continue;
       const isReady = await passes(readinessProbe);
+      if (isReady) dueMs = performance.now() + READY_PROBE_INTERVAL_MS;
       if (isReady !== wasReady) await this.#report(running, isReady);
       wasReady = isReady;
     }
@@ -252,7 +259,11 @@ export class Kubelet {
   }
 
   async #forget(pod: Pod): Promise<void> {
-    await this.#plane.call("DELETE", pathOf(pod), { gracePeriodSeconds: 0, preconditions: { uid: pod.metadata.uid } });
+    const { uid } = pod.metadata;
+    // The watch may still show a pod whose successor exists, and the API server would report a conflict.
+    if (this.#forgotten.has(uid)) return;
+    this.#forgotten.add(uid);
+    await this.#plane.call("DELETE", pathOf(pod), { gracePeriodSeconds: 0, preconditions: { uid } });
   }
 
   async #claimId(pod: Pod, claimName: string): Promise<string | null> {

@@ -23,8 +23,8 @@ export const CHART = "packaging/helm/quorate";
 export const IMAGE = "--set image=quorate";
 /** A command that prints packaging/kubernetes.yaml with its image filled in. */
 export const MANIFEST = `sed 's/image: ""/image: quorate/' packaging/kubernetes.yaml`;
-/** Disables fsync, which is safe because only processes are killed. */
-export const QUICK = "--set env.ETCD_UNSAFE_NO_FSYNC=true";
+/** Disables fsync, which is safe because only processes are killed, and halves the heartbeats, which idle members pay for. */
+export const QUICK = "--set env.ETCD_UNSAFE_NO_FSYNC=true,env.ETCD_HEARTBEAT_INTERVAL=200";
 
 /** Asserts that the Kubernetes guide or the chart's reference contains this command, and returns it. */
 export function shown(command: string): string {

@@ -11,6 +11,9 @@ import { without } from "../harness/programs.ts";
 import { Writer } from "../operations/simulated-machines.ts";
 import { CHART, IMAGE, Kubernetes, MANIFEST, QUICK, shown, withoutKubernetes } from "./kubernetes.ts";
 
+/** Pods use the checkout's compile cache, because each new volume would get its own. rollout.test.ts keeps that default. */
+const CACHED = "--set env.NODE_COMPILE_CACHE=/opt/checkout/node_modules/.cache/quorate";
+
 describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 480_000 }, () => {
   let kubernetes: Kubernetes;
   let writer: Writer;
@@ -132,7 +135,9 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     3,
     [0, 1, 2],
     async () => {
-      await type(`${shown(`helm install quorate ${CHART} --set image=registry.example.com/quorate:1.2.0`)} ${QUICK}`);
+      await type(
+        `${shown(`helm install quorate ${CHART} --set image=registry.example.com/quorate:1.2.0`)} ${QUICK} ${CACHED}`,
+      );
       await kubernetes.untilSettled("quorate");
       assert.match(await type(shown("kubectl exec quorate-0 -- quorate cluster status")), /3 voting members/);
       await type(shown("kubectl exec quorate-0 -- quorate cluster client app --out - > app.pem"));
@@ -226,7 +231,9 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
 
   it("runs a single member for clients without certificates, next to the other cluster", () =>
     kubernetes.during(async () => {
-      await type(`helm install plain ${CHART} ${IMAGE} ${shown("--set clients.tls=false")} --set replicas=1 ${QUICK}`);
+      await type(
+        `helm install plain ${CHART} ${IMAGE} ${shown("--set clients.tls=false")} --set replicas=1 ${QUICK} ${CACHED}`,
+      );
       await kubernetes.untilSettled("plain-quorate");
       const port = await kubernetes.kubelet.services.proxy("plain-quorate", "default", 2379);
       await using store = connect(`http://127.0.0.1:${port}`, { discover: false, timeout: "1m" });
@@ -241,7 +248,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
 
   it("does not delay the deletion of its namespace", () =>
     kubernetes.during(async () => {
-      await type(`helm install doomed ${CHART} ${IMAGE} --namespace doomed --create-namespace ${QUICK}`);
+      await type(`helm install doomed ${CHART} ${IMAGE} --namespace doomed --create-namespace ${QUICK} ${CACHED}`);
       await kubernetes.untilSettled("doomed-quorate", "doomed");
       await type("kubectl delete namespace doomed --wait=false");
       await type(

@@ -16,7 +16,7 @@ export class Services {
   readonly #dns: UdpSocket = createSocket("udp4");
   readonly #proxies: Server[] = [];
   readonly #connections: Set<Socket> = new Set();
-  #addresses: ReadonlyMap<string, readonly string[]> = new Map();
+  #slices: ReadonlyMap<string, EndpointSlice> = new Map();
   #turn = 0;
 
   constructor(plane: ControlPlane) {
@@ -25,26 +25,25 @@ export class Services {
     this.#dns.bind(53, plane.address);
   }
 
-  async refresh(): Promise<void> {
-    const addresses = new Map<string, string[]>();
-    for (const { metadata, endpoints } of await this.#plane.list<EndpointSlice>(
-      "/apis/discovery.k8s.io/v1/endpointslices",
-    )) {
+  async start(): Promise<void> {
+    this.#slices = await this.#plane.mirror("/apis/discovery.k8s.io/v1/endpointslices");
+  }
+
+  /** Returns the ready addresses of a Service or of one of its pods, by its full name. */
+  #addressesOf(name: string): string[] {
+    return [...this.#slices.values()].flatMap(({ metadata, endpoints }) => {
       const service = `${metadata.labels!["kubernetes.io/service-name"]}.${metadata.namespace}.svc.${DOMAIN}`;
-      for (const { addresses: own, hostname, conditions } of endpoints ?? []) {
-        if (!conditions.ready) continue;
-        addresses.set(service, [...(addresses.get(service) ?? []), ...own]);
-        if (hostname !== undefined) addresses.set(`${hostname}.${service}`, [...own]);
-      }
-    }
-    this.#addresses = addresses;
+      return (endpoints ?? [])
+        .filter(({ hostname, conditions }) => conditions.ready && [service, `${hostname}.${service}`].includes(name))
+        .flatMap(({ addresses }) => addresses);
+    });
   }
 
   /** Resolves with a port of 127.0.0.1 that leads to `port` of the Service's ready pods, each connection to the next one. */
   async proxy(service: string, namespace: string, port: number): Promise<number> {
     const proxy = createServer({ noDelay: true }, (client) => {
-      const ready = this.#addresses.get(`${service}.${namespace}.svc.${DOMAIN}`);
-      if (ready === undefined) return void client.destroy();
+      const ready = this.#addressesOf(`${service}.${namespace}.svc.${DOMAIN}`);
+      if (ready.length === 0) return void client.destroy();
       const host = ready[this.#turn++ % ready.length]!;
       const pod = connect({ host, port, noDelay: true });
       this.#connections.add(pod);
@@ -75,10 +74,10 @@ export class Services {
     const labels: string[] = [];
     let at = HEADER_BYTES;
     for (; query[at]! > 0; at += query[at]! + 1) labels.push(query.toString("latin1", at + 1, at + 1 + query[at]!));
-    const known = this.#addresses.get(labels.join(".").toLowerCase());
-    const addresses = query.readUInt16BE(at + 1) === TYPE_A ? (known ?? []) : [];
+    const known = this.#addressesOf(labels.join(".").toLowerCase());
+    const addresses = query.readUInt16BE(at + 1) === TYPE_A ? known : [];
     const head = Buffer.from(query.subarray(0, at + 5)).fill(0, 6, HEADER_BYTES);
-    head.writeUInt16BE(ANSWER | (known === undefined ? NO_SUCH_NAME : 0), 2);
+    head.writeUInt16BE(ANSWER | (known.length === 0 ? NO_SUCH_NAME : 0), 2);
     head.writeUInt16BE(addresses.length, 6);
     // The answer record: a pointer to the question's name, type A, class IN, TTL 0, and 4 bytes of data.
     const record = [0xc0, HEADER_BYTES, 0, TYPE_A, 0, 1, 0, 0, 0, 0, 0, 4];
