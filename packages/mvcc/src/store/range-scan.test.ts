@@ -196,13 +196,13 @@ test("a limited range over more rows than the sort buffer holds returns the righ
   const all = decodeAll(it.store.range(range("\0", "\0")).records);
   for (const sortTarget of [0, 1, 2, 3, 4]) {
     for (const sortOrder of [1, 2]) {
+      const sorted = select(all, range("\0", "\0", { sortTarget, sortOrder })).kvs;
       for (const limit of [1, 100, 5000]) {
         const scan = it.store.startRange(range("\0", "\0", { sortTarget, sortOrder, limit }));
         while (scan.step(1000)) {
           // Step until the range is complete.
         }
-        const expected = select(all, range("\0", "\0", { sortTarget, sortOrder, limit }));
-        assert.deepEqual(decodeAll(scan.result.records), expected.kvs);
+        assert.deepEqual(decodeAll(scan.result.records), sorted.slice(0, limit));
         assert.deepEqual([scan.result.more, scan.result.count], [true, all.length]);
       }
     }

@@ -328,9 +328,9 @@ test("a keep-alive that waited at the old leader is answered by the next", async
 
 // covers: LE-05
 test("a renewal clears a shorter checkpoint before it responds", async () => {
-  const cluster = await SimulatedCluster.serving(3, { leaseCheckpointMs: 300_000 });
+  const cluster = await SimulatedCluster.serving(3, { leaseCheckpointMs: 60_000 });
   grant(cluster, cluster.leader, 7, 3600);
-  cluster.advance(301_000);
+  cluster.advance(61_000);
   const old = cluster.leader;
   const stream = old.openStream(KEEP_ALIVE);
   const indexBefore = old.member.consensus.appliedIndex;
@@ -346,13 +346,13 @@ test("a renewal clears a shorter checkpoint before it responds", async () => {
 });
 
 test("without a renewal, a checkpoint survives a leader change", async () => {
-  const cluster = await SimulatedCluster.serving(3, { leaseCheckpointMs: 300_000 });
+  const cluster = await SimulatedCluster.serving(3, { leaseCheckpointMs: 60_000 });
   grant(cluster, cluster.leader, 7, 3600);
-  cluster.advance(301_000);
+  cluster.advance(61_000);
   cluster.partition(cluster.leader);
   cluster.advance(5000);
   const { TTL } = timeToLive(cluster, cluster.leader, 7);
-  assert.ok(TTL < 3310 && TTL > 3280, `${TTL} s are left after a change of leader`);
+  assert.ok(TTL < 3550 && TTL > 3520, `${TTL} s are left after a change of leader`);
 });
 
 test("a known lease is renewed immediately while the leader's disk lags the quorum; with the feature gate off it waits", async () => {
