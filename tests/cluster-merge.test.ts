@@ -7,7 +7,6 @@ import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { connect } from "@quorate/client";
 import { mergeCopy } from "../packages/cli/src/cluster/recovery/merge-lost-writes.ts";
 import { Cluster, readEndpoints } from "../packages/client/src/cluster/index.ts";
 import { nodePlatform } from "../packages/client/src/machine/node-platform.ts";
@@ -35,8 +34,7 @@ class Histories {
 
   async start(): Promise<void> {
     const ports = this.server?.ports ?? (await freePorts());
-    const flags = ["--heartbeat-interval=10", "--election-timeout=100"];
-    this.server = await ServerProcess.quorate({ directory: this.directory, ports, flags });
+    this.server = await ServerProcess.quorate({ directory: this.directory, ports });
   }
 
   /** Stops the member, copies its directory to `to`, replaces it by `from` if that is given, and starts it. */
@@ -212,9 +210,7 @@ test("an observer without a history ID keeps its writes if the forced cluster ha
     for (const each of [c, observer]) rmSync(join(dataOf(each), "member/identity"), { force: true });
     await c.start(["--force-new-cluster", "--snapshot-count=10", "--snapshot-catchup-entries=1"]);
     await c.untilHealthy();
-    const store = connect(c.clientUrl);
-    cluster.attach({ abandon: () => void store.close() });
-    for (let i = 0; i < 100; i++) await store.put("later", "v");
+    for (let i = 0; i < 100; i++) await c.calls.put("later", "v");
     await quorate(0, "ctl", "compaction", "100", "--physical", at(c));
     await c.end("SIGTERM");
     await c.start(["--snapshot-catchup-entries=1"]);

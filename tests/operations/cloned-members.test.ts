@@ -97,6 +97,7 @@ describe("a cluster with a built-in CA", { skip }, () => {
 
   scenario("lets all members move with one command on each, even to each other's addresses", async (t) => {
     await Promise.all([a, b, c].map((each) => each.kill()));
+    await writer.stop();
     a = await moved(a);
     const spare = await moved(b);
     move(c, b);

@@ -9,8 +9,9 @@ import { type CommandResult, runQuorate, sleep, until } from "../harness/process
 
 /** The flags of members on loopback. Without the last one, a cluster waits five seconds before it adds a member. */
 export const FLAGS: readonly string[] = [STABLE_LEADER, "--heartbeat-interval=300", "--strict-reconfig-check=false"];
-/** A status costs the command and the members half a second of CPU time. */
-const STATUS_PAUSE_MS = 1000;
+/** A status costs the command and the members half a second of CPU time, so each pause is this much longer than the last. */
+const STATUS_PAUSE_STEP_MS = 1000;
+const STATUS_PAUSE_MS_MAX = 4000;
 
 export const dataOf = ({ directory }: ClusterMember): string => join(directory, "data");
 export const at = ({ clientUrl }: ClusterMember): string => `--endpoints=${clientUrl}`;
@@ -24,12 +25,12 @@ export async function quorate(expectedCode: number, ...args: string[]): Promise<
 
 export async function put(member: ClusterMember, key: string): Promise<void> {
   await member.untilHealthy();
-  await quorate(0, "put", key, "v", at(member));
+  await member.calls.put(key, "v");
 }
 
 export async function has(member: ClusterMember, key: string): Promise<boolean> {
   await member.untilHealthy();
-  return (await quorate(0, "get", key, at(member))).includes(key);
+  return (await member.calls.get(key)) !== undefined;
 }
 
 /**
@@ -42,8 +43,9 @@ export async function untilReported(
   code?: number,
 ): Promise<string> {
   let last: CommandResult | undefined;
+  let count = 0;
   return until(`the report has ${text}`, async () => {
-    if (last !== undefined) await sleep(STATUS_PAUSE_MS);
+    await sleep(Math.min(count++ * STATUS_PAUSE_STEP_MS, STATUS_PAUSE_MS_MAX));
     last = await report();
     const matches = text.test(last.stdout) || text.test(oneLine(last.stdout));
     return matches && last.code === (code ?? last.code) && last.stdout;

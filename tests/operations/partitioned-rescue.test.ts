@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { formCluster, type Machine, Machines, READY, untilHealthy, VOTES, Writer } from "./simulated-machines.ts";
+import { formCluster, Machines, READY, untilHealthy, VOTES, Writer } from "./simulated-machines.ts";
 
 test("writes of the old side are reported until one command has merged them", {
   skip: withoutNamespaces(),
@@ -17,11 +17,6 @@ test("writes of the old side are reported until one command has merged them", {
     await formCluster(all);
     // The first member leads, so the old side has to elect another.
     const [rescued, ...old] = all;
-    const write = async (machine: Machine, ...commands: string[]): Promise<void> => {
-      await machine.untilServing();
-      for (const words of commands) await machine.run(`ctl ${words}`);
-    };
-    await write(rescued, ...["changed", "deleted", "both", "kept"].map((key) => `put ${key} before`));
     // Each client stays on its side of the partition. Its keys sort after those that the test lists.
     const [oldSide, newSide] = [old, [rescued]].map((side, i) => {
       const urls = side.map(({ address }) => `https://${address}:2379`);
@@ -29,24 +24,22 @@ test("writes of the old side are reported until one command has merged them", {
       t.after(() => writer.stop());
       return writer;
     }) as [Writer, Writer];
+    for (const key of ["changed", "deleted", "both", "kept"]) await newSide.store.put(key, "before");
     await Promise.all([oldSide.untilWritten(), newSide.untilWritten()]);
 
     for (const machine of old) machines.network.cutBothWays(rescued.host, machine.host);
     await oldSide.untilWritten();
-    await write(
-      old[0],
-      "put created old",
-      "put changed old",
-      "del deleted",
-      "put both old",
-      "put job old",
-      "role add r",
-    );
+    for (const key of ["created", "changed"]) await oldSide.store.put(key, "old");
+    await oldSide.store.delete("deleted");
+    for (const key of ["both", "job"]) await oldSide.store.put(key, "old");
+    await old[0].run("ctl role add r");
     await rescued.run("cluster rescue --yes");
-    await write(rescued, "put both new", "put other new", "put job new", "del job");
     await Promise.all([oldSide.untilWritten(), newSide.untilWritten()]);
+    for (const key of ["both", "other", "job"]) await newSide.store.put(key, "new");
+    await newSide.store.delete("job");
     machines.network.heal();
     await Promise.all(old.map((machine) => machine.untilExited()));
+    await oldSide.stop();
 
     await rescued.kill();
     await rescued.serve().untilLogged(READY);
@@ -71,7 +64,8 @@ test("writes of the old side are reported until one command has merged them", {
     await (await holder.serveWithPrintedCommand(rescued.type("cluster", "invite"))).untilLogged(VOTES);
     await until("a new member has copied the finding", () => existsSync(join(holder.dataDirectory, "unmerged.json")));
     await rescued.untilStatus(/The old cluster kept running/, 1);
-    await write(rescued, "role add r");
+    await rescued.untilServing();
+    await rescued.run("ctl role add r");
     assert.match(await holder.run(`${merge} --overwrite --yes`), /Done: 2 changes applied/);
     assert.equal(await contents(), "both old changed old created old job old kept before other new");
     await untilHealthy(rescued);

@@ -232,8 +232,8 @@ export function etcdFlagsOf({ address }: Machine, among: readonly Machine[]): st
 
 /** The timeout of the calls that a {@link Writer} repeats anyway. */
 const ATTEMPT_TIMEOUT = "2s";
-/** The pause between writes. Each write costs every member CPU time, and a writer runs for minutes. */
-const PAUSE_MS = 200;
+/** The pause between writes. A write costs new members 8 ms of CPU time, and a writer runs for minutes. */
+const PAUSE_MS = 500;
 /** The pause between writes while a test waits for them. */
 const AWAITED_PAUSE_MS = 5;
 /** The number of concurrent writes of {@link Machines.load}. */
@@ -285,7 +285,8 @@ export class Writer {
     return this.#acknowledged;
   }
 
-  async untilWritten(count = 20): Promise<void> {
+  /** The default exceeds the number of writes in flight, so some of them have begun after this call. */
+  async untilWritten(count = 2 * LOAD_CONCURRENCY): Promise<void> {
     const goal = this.#acknowledged.length + count;
     this.#goal = goal;
     await until("writes are acknowledged", () => this.#acknowledged.length >= goal);
