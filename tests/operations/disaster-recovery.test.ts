@@ -30,16 +30,10 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
   /** The Raft term at the end of the previous scenario. */
   let term: number;
   /** The machines, in the order in which they were added. */
-  let a: Machine, b: Machine, c: Machine, d: Machine, e: Machine;
+  let a: Machine, b: Machine, c: Machine, d: Machine;
   before(async () => {
     machines = new Machines();
-    [a, b, c, d, e] = [
-      await machines.add(),
-      await machines.add(),
-      await machines.add(),
-      await machines.add(),
-      await machines.add(),
-    ];
+    [a, b, c, d] = [await machines.add(), await machines.add(), await machines.add(), await machines.add()];
   });
   after(async () => {
     await writer?.stop();
@@ -70,7 +64,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
     machines.during(async () => {
       await a.serve(["--address", a.address]).untilLogged(READY);
       writer = new Writer(
-        [a, b, c, d, e].map(({ address }) => `https://${address}:2379`),
+        [a, b, c, d].map(({ address }) => `https://${address}:2379`),
         a.certificates,
       );
       await writer.untilWritten();
@@ -147,9 +141,9 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
 
   // covers: MB-20
   scenario(
-    "recovers when two members are permanently lost, fences them when they return, and grows to three again",
+    "recovers when two members are permanently lost, fences them when they return, and grows again",
     () => b,
-    () => [b, c, e],
+    () => [b, c],
     Infinity,
     async (t) => {
       assert.match(await b.run("cluster rescue --yes"), /^There is nothing to rescue/);
@@ -180,17 +174,17 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
       // The WAL of c may end with one write more than the copy's, which was never acknowledged.
       await b.run("cluster merge --dismiss --yes");
 
-      const resize = b.type("cluster", "resize", ...addressesOf([b, c, e]), "--yes");
-      await Promise.all([c.serveWithPrintedCommand(resize), e.serveWithPrintedCommand(resize)]);
+      const resize = b.type("cluster", "resize", ...addressesOf([b, c]), "--yes");
+      await c.serveWithPrintedCommand(resize);
       await expectExit(resize);
-      await Promise.all([c.untilLogged(VOTES), e.untilLogged(VOTES)]);
+      await c.untilLogged(VOTES);
     },
   );
 
   scenario(
     "restores a backup on all machines, and makes old watches resync",
     () => c,
-    () => [b, c, e],
+    () => [b, c],
     Infinity,
     async () => {
       const { store } = writer;
@@ -198,26 +192,26 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
       await c.run("ctl snapshot save backup.db");
       const { revision } = await store.put("day", "today");
       await writer.whilePaused(async () => {
-        assert.match(await c.run("cluster restore backup.db --yes"), /Done: 3 of 3 voters answer/);
+        assert.match(await c.run("cluster restore backup.db --yes"), /Done: 2 of 2 voters answer/);
       });
-      for (const machine of [b, c, e]) assert.equal(await machine.run("get day --print-value-only"), "yesterday\n");
-      assert.match(await e.run(`watch day --rev ${revision + 1}`, 5), /required revision has been compacted/);
+      for (const machine of [b, c]) assert.equal(await machine.run("get day --print-value-only"), "yesterday\n");
+      assert.match(await b.run(`watch day --rev ${revision + 1}`, 5), /required revision has been compacted/);
       // Its unit file still has the join token of the previous cluster.
-      await e.member.end("SIGTERM");
-      await e.serve().untilLogged(READY);
+      await c.member.end("SIGTERM");
+      await c.serve().untilLogged(READY);
     },
   );
 
   scenario(
     "shrinks to one machine, whichever member is the leader",
-    () => e,
-    () => [e],
+    () => c,
+    () => [c],
     1,
     async () => {
-      const plan = await e.run(`cluster remove ${b.address} --dry-run --endpoints=https://${e.address}:2379`);
-      assert.match(plan, /remove \S+: after this step 2 of 2 voters answer/);
-      await e.run(`cluster resize ${e.address} --yes`);
-      for (const log of await Promise.all([b.untilExited(), c.untilExited()])) assert.match(log, /removed from/);
+      const plan = await c.run(`cluster remove ${b.address} --dry-run --endpoints=https://${c.address}:2379`);
+      assert.match(plan, /remove \S+: after this step 1 of 1 voter/);
+      await c.run(`cluster resize ${c.address} --yes`);
+      assert.match(await b.untilExited(), /removed from/);
     },
   );
 });

@@ -1,4 +1,4 @@
-/** The first machine is reinstalled and starts a cluster of its own while the other members are down. Clients write to both clusters. */
+/** The first machine is reinstalled and starts a cluster of its own while the other members are down or partitioned. Clients write to both clusters. */
 import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
@@ -50,11 +50,13 @@ function printedFor({ address }: Machine, replace: RunningCommand): Promise<stri
   );
 }
 
-/** Starts the first machine with an empty disk while the others are down, and waits until both clusters have met. */
-async function reinstallFirst([a, b, c]: Three, flags: readonly string[]): Promise<void> {
-  await Promise.all([a.loseDisk(), b.kill(), c.kill()]);
+/** Starts the first machine with an empty disk during a partition, and waits until both clusters have met. */
+async function reinstallFirst([a, b, c]: Three, { network }: Machines, flags: readonly string[]): Promise<void> {
+  await a.loseDisk();
+  for (const other of [b, c]) network.cutBothWays(a.host, other.host);
   await a.serve(flags).untilLogged(READY);
-  await Promise.all([b.serve(), c.serve(), a].map((each) => each.untilLogged(LOGGED)));
+  network.heal();
+  await Promise.all([a, b, c].map((each) => each.untilLogged(LOGGED)));
   await b.untilServing();
 }
 
@@ -92,6 +94,7 @@ describe("a reinstalled machine that has started a second cluster", { skip: with
       assert.match(await a.run(`${forged} --yes`, 1), /nothing was changed/);
       await stray.untilWritten();
       const said = await a.run(`${rejoin} --yes`);
+      await stray.stop();
       assert.doesNotMatch(await expectExit(replace), /cacert/);
       await a.untilLogged(VOTES);
       const [, count, merge] = /It holds (\d+) changes.* (cluster merge .*)/.exec(said)!;
@@ -121,10 +124,10 @@ describe("a reinstalled machine that has started a second cluster", { skip: with
 
   it("rejoins by one command with etcd's flags and plain HTTP, and keeps its flags", (t) =>
     scenario(t, async (all, machines) => {
-      const [a, b, c] = all;
+      const [a, b] = all;
       await Promise.all(all.map((each) => each.serve(etcdFlagsOf(each, all)).untilLogged(READY)));
       await b.run("put side many");
-      await reinstallFirst(all, etcdFlagsOf(a, [a]));
+      await reinstallFirst(all, machines, etcdFlagsOf(a, [a]));
       const [many, lone] = await Promise.all([splitSeenFrom(b), splitSeenFrom(a)]);
       assert.match(many, /says that it has 1 member and has taken no writes/);
       await a.run("put stray 1");
@@ -143,11 +146,7 @@ describe("a reinstalled machine that has started a second cluster", { skip: with
       assert.equal(await b.run("ctl get s t"), "side\nmany\nstray\n1\n");
 
       // Repeat with the command that `replace` prints. The stray cluster accepts no write, so no finding remains.
-      await a.loseDisk();
-      for (const other of [b, c]) machines.network.cutBothWays(a.host, other.host);
-      await a.serve().untilLogged(READY);
-      machines.network.heal();
-      await a.untilLogged(LOGGED);
+      await reinstallFirst(all, machines, a.flags);
       const replace = b.type(.../ (cluster replace \S+) /.exec(await splitSeenFrom(b))![1]!.split(" "), "--yes");
       assert.match(await a.run(`${await printedFor(a, replace)} --yes`), /It holds no change/);
       await expectExit(replace);
@@ -155,7 +154,7 @@ describe("a reinstalled machine that has started a second cluster", { skip: with
     }));
 
   it("rejoins by one command with --join-secret, and keeps its flags", (t) =>
-    scenario(t, async (all) => {
+    scenario(t, async (all, machines) => {
       const [a, b] = all;
       const flagsOf = ({ address }: Machine, among: readonly Machine[]): string[] => [
         ...["--address", address, "--join-secret", "shared-by-all-these-machines"],
@@ -163,7 +162,7 @@ describe("a reinstalled machine that has started a second cluster", { skip: with
       ];
       await Promise.all(all.map((each) => each.serve(flagsOf(each, all)).untilLogged(/member votes now|created a CA/)));
       await b.run("put side many");
-      await reinstallFirst(all, flagsOf(a, [a]));
+      await reinstallFirst(all, machines, flagsOf(a, [a]));
       await a.run("put stray 1");
       const rejoin = REJOIN.exec(await splitSeenFrom(a))![1]!;
       assert.match(await a.run(`${rejoin.replace(/[\d.]{7,}/, a.address)} --yes`, 1), /own cluster|no join token/);
