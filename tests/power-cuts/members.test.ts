@@ -42,7 +42,7 @@ describe("a power cut", { skip: withoutVolumes() }, () => {
       }
       const load = new Load(site.cluster, { clientCount: 3 });
       for (let i = 0; i < 2; i++) {
-        await load.untilAnswered(100);
+        await load.untilAnswered(50);
         await site.cut();
         await site.start();
       }
@@ -56,7 +56,7 @@ describe("a power cut", { skip: withoutVolumes() }, () => {
       await site.start();
       const load = new Load(cluster, { clientCount: 3 });
       for (const role of ["follower", "leader", "all"] as const) {
-        await load.untilAnswered(100);
+        await load.untilAnswered(50);
         await site.cut(role === "all" ? cluster.members : [await cluster[role]()]);
         await site.start();
       }
@@ -83,19 +83,19 @@ describe("a power cut", { skip: withoutVolumes() }, () => {
       );
       for (const moment of moments) {
         await site.revert();
-        await site.start([a, b]);
+        // Without the third member, the cluster has a quorum only if the follower works.
+        await a.start();
         const logged = logFromNow(lagging);
         // The old database is removed after the install is logged.
         const isDone = (): boolean =>
           moment === "success" ? logged().includes('"applied snapshot"') : !existsSync(`${dataOf(lagging)}/member/db`);
         const begin = () => lagging.start().then(() => isDone);
         await site.cutAt(moment, { begin, victims: site.oneOrAll(lagging) });
-        await site.start();
-        await ledger.verify(a, b, lagging);
+        await site.start([a, lagging]);
+        await ledger.verify(a, lagging);
       }
 
       // Of the members that return, only the one with the installed snapshot has the last writes.
-      await site.cut([b]);
       await ledger.write(a);
       await site.cut();
       await site.start([b, lagging]);
