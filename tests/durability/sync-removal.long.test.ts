@@ -5,8 +5,10 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { globSync, readFileSync } from "node:fs";
+import { stripTypeScriptTypes } from "node:module";
 import { join } from "node:path";
 import { test } from "node:test";
+import { pathToFileURL } from "node:url";
 import { isTestFile } from "../../checks/repository.ts";
 import { syncSitesIn } from "./sync-sites.ts";
 
@@ -50,13 +52,17 @@ test("exactly the files with a sync have a guard", () => {
   assert.deepEqual(sources.map(({ path }) => path).sort(), Object.keys(GUARDS).sort());
 });
 
-/** Runs the tests that guard a source file, without the sync at the offset `removed`, if there is one. */
-function runGuard(path: string, removed?: number): { readonly status: number | null; readonly output: string } {
+/** Runs the tests that guard a source file, with `replacement` as its text if there is one. */
+function runGuard(path: string, replacement?: string): { readonly status: number | null; readonly output: string } {
   const [file, names] = GUARDS[path]!;
-  // With this variable, the child would report to Node's runner in a binary format.
-  const { NODE_TEST_CONTEXT: _, ...env } = process.env;
-  if (removed !== undefined) env.QUORATE_REMOVED_SYNC = `${join(PACKAGES, path)}:${removed}`;
-  const flags = [`--import=${import.meta.resolve("./sync-sites.ts")}`, `--test-name-pattern=${names}`];
+  // With these variables, the child would report in a binary format, and run longer sweeps than `npm test` does.
+  const { NODE_TEST_CONTEXT: _context, QUORATE_TEST_THOROUGH: _thorough, ...env } = process.env;
+  if (replacement !== undefined) {
+    env.QUORATE_REPLACED_MODULE = pathToFileURL(join(PACKAGES, path)).href;
+    // The child finds all other modules in the compile cache, so this saves it from loading the TypeScript parser.
+    env.QUORATE_REPLACEMENT = stripTypeScriptTypes(replacement);
+  }
+  const flags = [`--import=${import.meta.resolve("./replace-module.ts")}`, `--test-name-pattern=${names}`];
   const args = [...flags, join(import.meta.dirname, `${file}.test.ts`)];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { env, encoding: "utf8" });
   return { status, output: stdout + stderr };
@@ -68,9 +74,9 @@ for (const { path, text, sites } of sources.filter((source) => source.path in GU
     assert.equal(status, 0, output);
   });
 
-  for (const { offset } of sites) {
+  for (const { offset, without } of sites) {
     test(`a test fails without the sync at ${path}:${text.slice(0, offset).split("\n").length}`, () => {
-      assert.match(runGuard(path, offset).output, /AssertionError/);
+      assert.match(runGuard(path, without).output, /AssertionError/);
     });
   }
 }

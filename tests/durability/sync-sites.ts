@@ -1,9 +1,4 @@
-/**
- * Finds the syncs in source text, and removes one of them. As a preload with $QUORATE_REMOVED_SYNC set to "PATH:OFFSET",
- * it removes that sync from the module as Node loads it. The file stays as it is.
- */
-import { registerHooks } from "node:module";
-import { fileURLToPath } from "node:url";
+/** Finds the syncs in source text, and returns the text without each of them. */
 
 const NOTHING = "(async () => {})(";
 
@@ -35,16 +30,4 @@ export function syncSitesIn(source: string): SyncSite[] {
   )
     .filter(({ offset }) => !isComment(offset))
     .sort((a, b) => a.offset - b.offset);
-}
-
-const [, path, offset] = /^(.*):(\d+)$/.exec(process.env.QUORATE_REMOVED_SYNC ?? "") ?? [];
-if (path !== undefined) {
-  registerHooks({
-    load(url, context, nextLoad) {
-      const loaded = nextLoad(url, context);
-      if (!url.startsWith("file:") || fileURLToPath(url) !== path) return loaded;
-      const site = syncSitesIn(String(loaded.source)).find((each) => each.offset === Number(offset))!;
-      return { ...loaded, source: site.without };
-    },
-  });
 }
