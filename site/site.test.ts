@@ -102,7 +102,7 @@ describe("the site", () => {
     page.until(condition, () => page.run(`!!(${condition})`));
   async function open(page: Page, path: string): Promise<void> {
     await page.open(url + path);
-    await until(page, "document.querySelector('#app').__vue_app__");
+    await until(page, "document.querySelector('#app')?.__vue_app__");
   }
 
   it("has no hidden comment in a page, the search index or the Markdown", () => {
@@ -142,21 +142,26 @@ describe("the site", () => {
     }),
   );
 
-  for (const [query, guide] of Object.entries(EMERGENCIES)) {
-    it(`finds a guide first for "${query}"`, inBrowser, () =>
-      withPage(async (page) => {
-        await open(page, "");
-        await page.click("Search", "button");
+  it("finds a guide first for each emergency, and opens it", inBrowser, () =>
+    withPage(async (page) => {
+      const selected = "document.querySelector('.result.selected')";
+      await open(page, "");
+      // The search stays open, because it parses its whole index each time that it opens.
+      await page.click("Search", "button");
+      let found = "";
+      for (const [query, guide] of Object.entries(EMERGENCIES)) {
+        await page.type("Search", "");
+        await until(page, `!${selected}`);
         await page.type("Search", query);
-        await until(page, "document.querySelector('.result.selected')");
-        await page.press("Enter");
-        await until(page, "document.querySelector('.VPDoc')");
-        const found = await page.run<string>("location.href");
-        assert.ok(found.startsWith(`${url}docs/guides/`), found);
-        assert.match(found, guide);
-      }),
-    );
-  }
+        await until(page, selected);
+        found = await page.run<string>(`${selected}.href`);
+        assert.ok(found.startsWith(`${url}docs/guides/`) && guide.test(found), `"${query}" finds ${found}`);
+      }
+      await page.press("Enter");
+      await until(page, "document.querySelector('.VPDoc')");
+      assert.equal(await page.run("location.href"), found);
+    }),
+  );
 
   it("copies the commands of one machine, without prompts or output", inBrowser, () =>
     withPage(async (page) => {
@@ -204,14 +209,22 @@ describe("the site", () => {
   it("fits the manual's pages into the width of a phone", inBrowser, () =>
     withPage(
       async (page) => {
-        // The pages are rendered at build time, and load several times faster without their scripts.
+        // The pages are rendered at build time and share one style sheet, so one document without scripts can lay out
+        // all of them. That is several times faster than loading each.
         await page.send("Emulation.setScriptExecutionDisabled", { value: true });
+        await page.open(url);
+        const isTooWide = async (body: string): Promise<boolean> => {
+          await page.run(`void (document.body.innerHTML = ${JSON.stringify(body)})`);
+          await until(page, "[...document.images].every((image) => image.complete)");
+          return page.run("document.documentElement.scrollWidth > 360");
+        };
         const tooWide: string[] = [];
         for (const path of globSync(["*.html", "{docs,bench}/**/*.html", "api/**/Store.html"], { cwd: OUTPUT })) {
-          await page.open(url + path);
-          if (await page.run("document.documentElement.scrollWidth > 360")) tooWide.push(path);
+          const [, body] = /<body>(.*)<\/body>/s.exec(readFileSync(join(OUTPUT, path), "utf8"))!;
+          if (await isTooWide(body!)) tooWide.push(path);
         }
         assert.deepEqual(tooWide, []);
+        assert.ok(await isTooWide('<p style="width: 361px">wide</p>'));
       },
       { width: 360, height: 740 },
     ),
