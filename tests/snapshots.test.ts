@@ -324,30 +324,25 @@ describe("a Quorate snapshot", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
   it("bootstraps a three-member cluster that continues from it and adds a fourth member", async () => {
     const members = await Promise.all(["m1", "m2", "m3"].map((name) => freshMember(name)));
     for (const member of members) await restore("quorate", path, member, members);
-    const servers = await Promise.all(members.map((member) => start("quorate", member, members)));
+    // With the check, a member can be added only when the others have been connected for five seconds.
+    const unchecked = ["--strict-reconfig-check=false"];
+    const servers = await Promise.all(members.map((member) => start("quorate", member, members, unchecked)));
     try {
       for (const server of servers) assert.deepEqual(await contentsOf(server), contents);
       await ok(pathOf("etcdctl"), [`--endpoints=${servers[1]!.endpoint}`, "put", "new", "1"]);
       const fourth = await freshMember("m4");
       const peerUrl = `http://127.0.0.1:${fourth.ports.peer}`;
-      const change = (...args: string[]): Promise<CommandResult> =>
-        run(pathOf("etcdctl"), [`--endpoints=${servers[0]!.endpoint}`, "member", ...args]);
-      const changeAfter = (notYet: RegExp, ...args: string[]): Promise<CommandResult> =>
-        repeatWhile(notYet, args.join(" "), async () => {
-          const end = await change(...args);
-          assert.equal(end.code, 0, end.stderr);
-          return end;
-        });
-      // Members count as healthy when they have been in touch for five seconds.
-      const added = await changeAfter(/unhealthy cluster/, "add", "m4", "--learner", `--peer-urls=${peerUrl}`);
-      const [, id] = /^Member +([0-9a-f]+) added/.exec(added.stdout)!;
+      const change = (...args: string[]): Promise<string> =>
+        ok(pathOf("etcdctl"), [`--endpoints=${servers[0]!.endpoint}`, "member", ...args]);
+      const added = await change("add", "m4", "--learner", `--peer-urls=${peerUrl}`);
+      const [, id] = /^Member +([0-9a-f]+) added/.exec(added)!;
       const flags = ["--initial-cluster-state=existing", "--initial-cluster-token=restored"];
       servers.push(await start("quorate", fourth, [...members, fourth], flags));
       const ofLearner = JSON.parse(await utl(["snapshot", "status", await save(servers.at(-1)!), "-w", "json"])) as {
         revision: number;
       };
       assert.equal(ofLearner.revision, contents.revision + 1, "a learner gives snapshots, too");
-      await changeAfter(LEARNER_LAGS, "promote", id!);
+      await repeatWhile(LEARNER_LAGS, "the learner is promoted", () => change("promote", id!));
       const [first, last] = [await contentsOf(servers[0]!), await contentsOf(servers.at(-1)!)];
       assert.deepEqual(last, first);
       assert.equal(last.revision, contents.revision + 1);
@@ -422,17 +417,19 @@ async function membersOf(server: ServerProcess): Promise<string> {
 }
 
 describe("an etcd snapshot", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL) }, () => {
-  let etcd: ServerProcess;
   let path: string;
   let contents: Contents;
 
   before(async () => {
-    etcd = await ServerProcess.etcd();
-    await fill(etcd);
-    contents = await contentsOf(etcd);
-    path = await save(etcd);
+    const etcd = await ServerProcess.etcd();
+    try {
+      await fill(etcd);
+      contents = await contentsOf(etcd);
+      path = await save(etcd);
+    } finally {
+      await etcd.dispose();
+    }
   });
-  after(() => etcd.dispose());
 
   it("survives a round trip through Quorate with the same keys, revisions, leases and hash", async () => {
     const back = await served("quorate", path, async (ours) => {

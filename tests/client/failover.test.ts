@@ -75,7 +75,8 @@ async function connected(
   return { store, mark: mark! };
 }
 
-onBothStores({ size: 3 }, (clusters) => {
+// With the check, a removal waits until the restarted members have been connected for five seconds, under full load.
+onBothStores({ size: 3, flags: ["--strict-reconfig-check=false"] }, (clusters) => {
   test("a client uses discovered members only if they know its lease", () =>
     clusters.with(async (cluster) => {
       const member = cluster.members[0]!;
