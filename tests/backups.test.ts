@@ -85,8 +85,8 @@ async function untilValue(member: ServerProcess, value: string): Promise<void> {
 
 const madeBy = (member: ServerProcess): string[] => member.logged("made a backup").map(({ name }) => String(name));
 
-// These tests run concurrently, because they mostly wait for intervals and backoffs.
-describe("members with --backup-to", { concurrency: true }, () => {
+// These tests run one at a time: a member keeps making backups, each in a new process, for as long as its test takes.
+describe("members with --backup-to", () => {
   test("failed backups are reported with their cause, resume once it is fixed, and restore the data", async (t) => {
     const { root, start } = bench(t);
     const place = join(root, "backups");
