@@ -79,7 +79,7 @@ import {
 import type { Metadata } from "@quorate/rpc";
 import { ServerProcess, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import { Connection } from "./connection.ts";
-import { both, type DifferentialOptions, type Pair, Steps, startBoth } from "./differential-runner.ts";
+import { both, type DifferentialOptions, type Pair, Steps, startBoth, UNSYNCED } from "./differential-runner.ts";
 import { corrected, isBefore } from "./known-differences.ts";
 import { type Operation, operation, show, showOperation } from "./operation.ts";
 import { type Answer, comparable, comparableHeader, decodeAnswer } from "./response-comparison.ts";
@@ -123,7 +123,7 @@ export class AuthDifferentialRunner {
   /** Runs the test. At the first differing response, throws an Error with replay instructions. */
   static async run(options: Pick<DifferentialOptions, "connect" | "seed" | "steps">): Promise<void> {
     const { connect = (endpoint: string) => new Connection(endpoint) } = options;
-    const servers = await startBoth(() => [ServerProcess.etcd(), ServerProcess.quorate()]);
+    const servers = await startBoth(() => [ServerProcess.etcd(UNSYNCED), ServerProcess.quorate(UNSYNCED)]);
     const runner = new AuthDifferentialRunner(options.seed, [
       connect(servers[0].endpoint),
       connect(servers[1].endpoint),

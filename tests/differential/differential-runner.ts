@@ -22,7 +22,7 @@ import {
   StatusRequest,
   StatusResponse,
 } from "@quorate/api/messages";
-import { ServerProcess, until, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
+import { ServerProcess, type StartOptions, until, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import { Connection, type Stream } from "./connection.ts";
 import { askedOfReference, corrected, isBefore, knownDifferences, reduced } from "./known-differences.ts";
 import { History, KnownState } from "./known-state.ts";
@@ -40,6 +40,8 @@ const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
 const WRITES = ["KV/Put", "KV/DeleteRange", "KV/Txn", "Lease/LeaseRevoke"].map((name) => `/etcdserverpb.${name}`);
 const SETTLE_EVERY_STEPS = 50;
 const REMEMBERED_STEPS = 25;
+/** Syncs change no response of a server that is never restarted, and cost CPU time at each step. */
+export const UNSYNCED: StartOptions = { flags: ["--unsafe-no-fsync"] };
 
 export type Pair<T> = readonly [T, T];
 
@@ -75,7 +77,8 @@ export class DifferentialRunner {
 
   /** Starts both servers, runs all steps and compares the responses. Throws at the first difference. */
   static async run(options: DifferentialOptions): Promise<void> {
-    const servers = await startBoth(() => [ServerProcess.etcd(), ServerProcess.quorate()]);
+    const start = options.restartEvery === undefined ? UNSYNCED : {};
+    const servers = await startBoth(() => [ServerProcess.etcd(start), ServerProcess.quorate(start)]);
     const runner = new DifferentialRunner(options, servers);
     try {
       await runner.#run();
