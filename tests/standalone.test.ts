@@ -95,17 +95,18 @@ describe("the standalone archive", { skip: !isPossible || without("tar"), timeou
     const volumes = join(scratch, "volumes");
 
     /** Runs the entry point with --print-config. `variables` are the container's environment variables. */
-    function enter(words: readonly string[], variables: Readonly<Record<string, string>>): ReturnType<typeof run> {
+    function enter(words: readonly string[], variables: NodeJS.ProcessEnv): ReturnType<typeof run> {
       const [program, ...args] = words;
       return spawnSync(join(scratch, "image", program!), [...args, "--print-config"], {
         cwd: join(volumes, "quorate"),
-        env: { PATH: process.env.PATH, ...variables },
+        // A new volume has no compiled code, and only a member that serves saves the server's.
+        env: { PATH: process.env.PATH, NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE, ...variables },
         encoding: "utf8",
       });
     }
 
     /** Returns a member's effective settings by flag name. */
-    function settings(words: readonly string[], variables: Readonly<Record<string, string>> = {}): Map<string, string> {
+    function settings(words: readonly string[], variables: NodeJS.ProcessEnv = {}): Map<string, string> {
       const { status, stdout, stderr } = enter(words, variables);
       assert.equal(status, 0, stderr);
       return new Map(
@@ -162,13 +163,14 @@ describe("the standalone archive", { skip: !isPossible || without("tar"), timeou
 
     it("keeps compiled code in the volume, but not behind a link that another user may have made", () => {
       const cache = join(volumes, "quorate/compile-cache");
-      settings(["quorate", "serve"]);
+      const unset = { NODE_COMPILE_CACHE: undefined };
+      settings(["quorate", "serve"], unset);
       assert.equal(statSync(cache).mode & 0o777, 0o700);
       assert.notDeepEqual(readdirSync(cache), []);
       rmSync(cache, { recursive: true });
       mkdirSync(join(volumes, "elsewhere"));
       symlinkSync(join(volumes, "elsewhere"), cache);
-      settings(["quorate", "serve"]);
+      settings(["quorate", "serve"], unset);
       assert.deepEqual(readdirSync(cache), []);
     });
 

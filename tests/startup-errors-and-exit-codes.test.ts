@@ -18,6 +18,7 @@ import {
   readFileSync,
   readSync,
   rmSync,
+  statfsSync,
   statSync,
   writeFileSync,
   writeSync,
@@ -158,6 +159,7 @@ describe("the process", () => {
       const server = await start({ flags: ["--memory-mlock"] });
       const warnings = server.log.split("\n").filter((line) => line.includes('"level":"warn"'));
       assert.equal(warnings.filter((line) => line.includes("--memory-mlock has no effect")).length, 1);
+      await server.kill("SIGKILL");
     });
 
     it("a setting both as flag and in the environment exits 1 and names the variable", async () => {
@@ -489,7 +491,7 @@ describe("the process", () => {
       const acknowledged: string[] = [];
       const value = randomBytes(375_000).toString("base64");
       const calls = new Calls(server.ports.client);
-      await fillExcept(mount, 24 * 1024 * 1024);
+      fillExcept(mount, 24 * 1024 * 1024);
       for (let i = 0; ; i++) {
         assert.ok(i < 1000, "the disk never filled");
         try {
@@ -513,7 +515,7 @@ describe("the process", () => {
     });
 
     it("that leaves no space for a WAL is named, with what to do", { skip }, async () => {
-      await fillExcept(mount, 2 * 1024 * 1024);
+      fillExcept(mount, 2 * 1024 * 1024);
       const { code, stderr } = await runQuorate(["serve", ...(await flags(join(mount, "new")))]);
       assert.equal(code, 1);
       assert.match(stderr, /cannot start: no space left.*Free 20 MB and 16 inodes for .*new/);
@@ -556,12 +558,8 @@ function mountSmall(directory: string, size: string): void {
   execFileSync("mount", ["-t", "tmpfs", "-o", `size=${size}`, "tmpfs", directory], { stdio: "pipe" });
 }
 
-/** Leaves about `spareBytes` free. */
-async function fillExcept(directory: string, spareBytes: number): Promise<void> {
-  const chunk = Buffer.alloc(1024 * 1024);
-  const file = openSync(join(directory, "ballast"), "w");
-  const free = (): number =>
-    Number(execFileSync("df", ["--output=avail", "-B1", directory]).toString().trim().split("\n").at(-1));
-  while (free() > spareBytes) writeSync(file, chunk);
-  closeSync(file);
+/** Leaves `spareBytes` free. */
+function fillExcept(directory: string, spareBytes: number): void {
+  const { bavail, bsize } = statfsSync(directory);
+  writeFileSync(join(directory, "ballast"), Buffer.alloc(bavail * bsize - spareBytes));
 }
