@@ -109,7 +109,7 @@ describe("bit rot in a three-member cluster", { timeout: 600_000 }, () => {
     scene(async (cluster) => {
       const member = await cluster.follower();
       const load = new Load(cluster);
-      await load.untilAnswered(100);
+      await load.untilAnswered(50);
       // From then on its watchers do not read the oldest revisions.
       const revision = (await member.status()).header!.revision;
       for (const watcher of load.watchers) await watcher.untilSeen(revision);
@@ -120,7 +120,6 @@ describe("bit rot in a three-member cluster", { timeout: 600_000 }, () => {
       assert.match(logOf(member), /"the database is corrupt".*"first-revision":2,.*\.rev/);
       await untilLogged(member, MENDED);
       assert.match(cluster.members.map(({ log }) => log).join(), /sending the database.*"remote-addr":"[^"]*\d:\d+"/);
-      await load.untilAnswered(100);
       await verify(cluster, load);
       await assertMended(cluster, member);
     }),

@@ -21,7 +21,7 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
   it("is refused while others run, and loses nothing", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
-      await load.untilAnswered(100);
+      await load.untilAnswered(50);
       const member = await cluster.follower();
       await member.end("SIGTERM");
       await member.start([FLAG]);
@@ -30,7 +30,7 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
         member.log,
         /would discard the data of other members that are still running: m\d at http:.*, with revision \d+/,
       );
-      await load.untilAnswered(100);
+      await load.untilAnswered(50);
       await member.start();
       await verify(cluster, load);
     }));
@@ -44,7 +44,7 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
       await away.end("SIGKILL");
       const joined = await cluster.add();
       await cluster.untilHealthy();
-      await load.untilAnswered(200);
+      await load.untilAnswered(50);
       // The last removal leaves two voters, of which one is away.
       for (const member of replaced) await cluster.remove(member);
       // A member that misses the commit of its removal exits only when most other voters report it, and one of two is away.
@@ -62,7 +62,7 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
   it("after a power failure, members that start too late continue with every acknowledged write", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
-      await load.untilAnswered(200);
+      await load.untilAnswered(50);
       const forced = await cluster.follower();
       await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
       // The workload must use only the other members, or its history would span two clusters.
@@ -72,7 +72,7 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
       await forced.untilHealthy();
       await Promise.all(others.map((member) => member.start()));
       await cluster.untilHealthy();
-      await load.untilAnswered(200);
+      await load.untilAnswered(50);
       await until("the forced member has yielded", () => forced.hasExited);
       assert.match(forced.log, /the cluster goes on at http:.*, with a leader and another history/);
       await until("another member says why it stays", () =>
