@@ -22,7 +22,7 @@ export const WATCHERS: number = CLIENTS * WATCHERS_PER_CLIENT;
 const CLIENTS_OF_ONE_OBSERVER = 4;
 const GROUPS = 50;
 const KEYS_PER_GROUP = 10;
-const WRITE_PAUSE_MS = 10;
+const WRITE_PAUSE_MS = 25;
 const WRITE_TIMEOUT: Duration = "5s";
 /** Every key gets this value after all other writes. */
 const LAST = "last";

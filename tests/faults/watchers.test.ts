@@ -17,7 +17,7 @@ import { ROLES, type Role, WATCHERS, WatcherLoad } from "./watcher-load.ts";
 const SEED = Number(process.env.QUORATE_WATCHERS_SEED ?? Date.now() % 2 ** 31);
 const LEAST_MS = Number(process.env.QUORATE_WATCHERS_SECONDS ?? 0) * 1000;
 /** The Raft log keeps less than a second of writes, and a member may be added right after a fault. */
-const FLAGS = ["--snapshot-count=40", "--snapshot-catchup-entries=10", "--strict-reconfig-check=false"];
+const FLAGS = ["--snapshot-count=20", "--snapshot-catchup-entries=10", "--strict-reconfig-check=false"];
 const FAULTS = ["killed", "paused", "cut off", "replaced"] as const;
 type Fault = (typeof FAULTS)[number];
 const FETCHED = /^.*fetching a member's database.*$/gm;
