@@ -15,7 +15,14 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from "@quorate/api/messages";
+import {
+  CompactionRequest,
+  CompactionResponse,
+  RangeRequest,
+  RangeResponse,
+  TxnRequest,
+  TxnResponse,
+} from "@quorate/api/messages";
 import { DICTIONARY_BYTES_MAX } from "../packages/mvcc/src/storage/compression.ts";
 import { type ClusterMember, withCluster, withoutMounts } from "./harness/cluster.ts";
 import { CHEAP_PASSWORDS, type CommandResult, runQuorate, until } from "./harness/processes.ts";
@@ -47,7 +54,11 @@ async function fill(member: ClusterMember): Promise<void> {
     member,
     Array.from({ length: KEY_COUNT }, (_, i) => [keyAt(i), valueAt(i)]),
   );
-  assert.equal((await ctl(member, "compact", "--physical", "1")).code, 0);
+  await compact(member, 1);
+}
+
+function compact({ calls }: ClusterMember, revision: number): Promise<unknown> {
+  return calls.unary("etcdserverpb.KV/Compact", CompactionRequest, CompactionResponse, { revision, physical: true });
 }
 
 async function keyCountOf({ calls }: ClusterMember): Promise<number> {
@@ -89,13 +100,21 @@ function fingerprintOf(directory: string): string[] {
 }
 
 /** Restores the member from a backup, so that its WAL does not contain the keys. */
-async function restoreFromBackup(member: ClusterMember): Promise<string> {
+async function restoreFromBackup(member: ClusterMember): Promise<void> {
   const backup = join(member.directory, "backup.db");
   assert.equal((await ctl(member, "snapshot", "save", backup)).code, 0);
   const restored = await runQuorate(["cluster", "restore", backup, "--data-dir", dataOf(member), "--yes"]);
   assert.equal(restored.code, 0, restored.stderr);
   await member.untilHealthy();
-  return backup;
+}
+
+/** Restarts the member with scheduled backups, and waits for the first. Returns their directory. */
+async function startBackups(member: ClusterMember): Promise<string> {
+  const backups = join(member.directory, "backups");
+  await member.end("SIGTERM");
+  await member.start([`--backup-to=${backups}`]);
+  await until("there is a backup", () => member.log.includes('"made a backup"'));
+  return backups;
 }
 
 test("after one flipped bit and kill -9, every tool suggests the rescue, which loses nothing and keeps the corrupt files", () =>
@@ -160,10 +179,7 @@ test("a rescue reports what is missing from both the database and the WAL, and r
     assert.ok(member !== undefined);
     await fill(member);
     await restoreFromBackup(member);
-    await member.end("SIGTERM");
-    const backups = join(member.directory, "backups");
-    await member.start([`--backup-to=${backups}`]);
-    await until("there is a backup", async () => /\.db\b/.test((await runQuorate(["backup", "list", backups])).stdout));
+    const backups = await startBackups(member);
     await member.calls.put("after the backup", "1");
     await member.end("SIGKILL");
     corrupt(member, zeroBytes);
@@ -202,9 +218,8 @@ test("a store that has lost its manifest, and with it its users, opens only to t
     const password = /password of root, which is shown only now: +(\S+)/.exec(stdout)?.[1];
     assert.ok(password !== undefined, stdout + stderr);
     await member.start();
-    await until("root reads", async () =>
-      (await ctl(member, `--user=root:${password}`, "get", keyAt(7))).stdout.includes(valueAt(7)),
-    );
+    await member.untilHealthy();
+    assert.ok((await ctl(member, `--user=root:${password}`, "get", keyAt(7))).stdout.includes(valueAt(7)));
     await assert.rejects(member.calls.get(keyAt(7)), /user name is empty/);
     const disable = /ctl (--user root auth disable)/.exec(stdout)![1]!;
     assert.equal((await ctl(member, ...disable.split(" "), `--password=${password}`)).code, 0);
@@ -221,9 +236,8 @@ test("a member is healthy again once the keys named in its log output are overwr
     await member.untilHealthy();
     const gauge = async (): Promise<string | undefined> =>
       /^quorate_database_damaged (\d)$/m.exec(await (await fetch(`${member.clientUrl}/metrics`)).text())?.[1];
-    const compact = async (): Promise<CommandResult> =>
-      ctl(member, "compact", "--physical", `${(await member.status()).header!.revision}`);
-    assert.match((await compact()).stderr, /damaged at revision 2/);
+    const compactAll = async (): Promise<unknown> => compact(member, (await member.status()).header!.revision);
+    await assert.rejects(compactAll(), /damaged at revision 2/);
     assert.equal(await gauge(), "1");
     assert.match((await rescue(member, "--yes")).stderr, /stop the member and run this command again/);
     const line = await until("the keys are named", () =>
@@ -236,7 +250,7 @@ test("a member is healthy again once the keys named in its log output are overwr
       member,
       keys.map((key) => [key, "new"]),
     );
-    assert.equal((await compact()).code, 0);
+    await compactAll();
     await until("the gauge is 0", async () => (await gauge()) === "0");
     assert.doesNotMatch((await runQuorate(["cluster", "status", `--endpoints=${member.clientUrl}`])).stdout, /corrupt/);
     await member.end("SIGKILL");
@@ -250,7 +264,7 @@ test("a member is healthy again once the keys named in its log output are overwr
   }));
 
 test("among several members' directories, an intact one is preferred to an incomplete salvage", () =>
-  withCluster({ size: 3 }, async (cluster) => {
+  withCluster({ size: 2 }, async (cluster) => {
     const [first, second] = cluster.members as [ClusterMember, ClusterMember];
     await fill(first);
     await until("the second has all keys", async () => (await keyCountOf(second)) === KEY_COUNT);
@@ -274,7 +288,9 @@ test("a salvage that lacks a few keys is preferred to the intact directory of a 
     const at = bytes.indexOf("key/0000");
     writeFileSync(segment, bytes.fill(0, at, at + 8));
 
+    const logStart = lagging.log.length;
     await lagging.start();
+    await until("the lagging member campaigns", () => lagging.log.includes("became pre-candidate", logStart));
     await until("the rescue asks for the lagging member's directory", async () =>
       (await rescue(first, "--dry-run")).stderr.includes("an intact but older copy: stop it"),
     );
@@ -287,7 +303,7 @@ test("a salvage that lacks a few keys is preferred to the intact directory of a 
   }));
 
 test("corrupt directories that have lost different blocks complete each other", () =>
-  withCluster({ size: 3 }, async (cluster) => {
+  withCluster({ size: 2 }, async (cluster) => {
     const [first, second] = cluster.members as [ClusterMember, ClusterMember];
     await fill(first);
     await restoreFromBackup(first);
@@ -329,12 +345,7 @@ test(
       await fill(member);
       // The salvage needs the backup, so that it is incomplete if the step that reads the backup is skipped.
       await restoreFromBackup(member);
-      await member.end("SIGTERM");
-      const backups = join(member.directory, "backups");
-      await member.start([`--backup-to=${backups}`]);
-      await until("there is a backup", async () =>
-        /\.db\b/.test((await runQuorate(["backup", "list", backups])).stdout),
-      );
+      const backups = await startBackups(member);
       await member.end("SIGKILL");
       const away = `${member.directory}-backups`;
       renameSync(backups, away);
