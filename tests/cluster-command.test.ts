@@ -12,6 +12,7 @@ import { ClusterUpProcess, freshDirectory, isRunning } from "./harness/cluster-u
 import { MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
+import { untilReported } from "./operations/commands.ts";
 
 test("a cluster stops with its command, and restarts with the same data and ports", async (t) => {
   const directory = freshDirectory(t);
@@ -108,7 +109,7 @@ test("members can be stopped by name, restarted one at a time, and stopped toget
   const directory = freshDirectory(t);
   const inDirectory = (command: string, ...args: string[]) =>
     runQuorate(["cluster", command, `--data-dir=${directory}`, ...args]);
-  const up = new ClusterUpProcess(directory, ["--base-port=0", "--restart"]);
+  const up = new ClusterUpProcess(directory, ["--base-port=0", "--restart", "--", "--heartbeat-interval=200"]);
   await up.untilReady();
   assert.deepEqual(await inDirectory("stop", "m2"), {
     code: 0,
@@ -132,10 +133,7 @@ test("members can be stopped by name, restarted one at a time, and stopped toget
     [undone.code, undone.stderr],
     [1, "quorate cluster roll: a member did not come back, so the change was rolled back\n"],
   );
-  await until(
-    "all is well",
-    async () => (await runQuorate(["cluster", "status", `--endpoints=${up.endpoints}`])).code === 0,
-  );
+  await untilReported(() => runQuorate(["cluster", "status", `--endpoints=${up.endpoints}`]), /leader/, 0);
   assert.match(
     (await roll("--dry-run")).stdout,
     /first a snapshot: before-roll-\d+T\d+\.db\n {2}1\. m\d: .*\n {2}2\. m\d: .*\n {2}3\. m\d/,
