@@ -38,7 +38,7 @@ for (const { title, name, readsOurFormat, shownAs } of RELEASES) {
 
   describe(`upgrades from ${title}`, { skip, timeout: 300_000 }, () => {
     const before: Program = [process.execPath, main, "serve"];
-    const shared = new SharedCluster(() => ({ size: 3, program: before }));
+    const shared = new SharedCluster(() => ({ size: 3, program: before, flags: ["--heartbeat-interval=100"] }));
     after(() => shared.dispose());
 
     it("to this release and back, no write is lost, members agree, and watches and leases continue", () =>
@@ -52,7 +52,10 @@ for (const { title, name, readsOurFormat, shownAs } of RELEASES) {
           // The leader is restarted last, and transfers leadership to a member of the other release.
           const leader = await cluster.leader();
           for (const member of [...cluster.members.filter((each) => each !== leader), leader]) {
+            load.speedUp();
             await member.end("SIGTERM");
+            // The member misses more entries than the leader usually keeps, so the releases also exchange snapshots.
+            await load.untilAnswered(150);
             if (mustConvert) await takeBack(member, main);
             member.program = program;
             await member.start();
