@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { copyFileSync, globSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -108,18 +108,23 @@ function addPrograms(release: string, folder: string): void {
   rewrite(PACKAGE_TEST, (text) => /^const TYPED_PROGRAM = `(.*?)^`;$/ms.exec(text)![1]!);
 }
 
-/** Returns the examples of all releases, without duplicates that have identical programs. */
+/**
+ * Returns enough examples to run each version of each example, and each version of the harness that a release's examples share, at
+ * least once.
+ */
 function distinctExamples(project: string): { release: string; name: string; folder: string }[] {
-  const byDigest = new Map<string, { release: string; name: string; folder: string }>();
-  for (const release of RELEASES) {
+  const seen = new Set<string>();
+  return RELEASES.flatMap((release) => {
     const examples = join(project, release, "examples");
-    for (const name of globSync("*/show.ts", { cwd: examples }).map(dirname)) {
-      const hash = createHash("sha256");
-      const programs = globSync(["*.ts", `${name}/*.ts`], { cwd: examples, exclude: ["**/*.test.ts"] });
-      for (const path of programs.sort()) hash.update(readFileSync(join(examples, path)));
-      const digest = hash.digest("hex");
-      if (!byDigest.has(digest)) byDigest.set(digest, { release, name, folder: join(examples, name) });
-    }
-  }
-  return [...byDigest.values()];
+    const digestOf = (pattern: string): string => {
+      const programs = globSync(pattern, { cwd: examples, exclude: ["**/*.test.ts"] }).sort();
+      return hash("sha256", Buffer.concat(programs.map((path) => readFileSync(join(examples, path)))));
+    };
+    const names = globSync("*/show.ts", { cwd: examples }).map(dirname).sort();
+    return names.flatMap((name) => {
+      const count = seen.size;
+      seen.add(digestOf("*.ts")).add(digestOf(`${name}/*.ts`));
+      return seen.size > count ? [{ release, name, folder: join(examples, name) }] : [];
+    });
+  });
 }
