@@ -296,11 +296,10 @@ test("etcd starts on the directory after a downgrade to 3.6", { skip: without("e
   await machine.run("etcd", [], "a");
   await machine.run("quorate", ["a"], "b", IMPORT);
   const member = await machine.start("quorate");
-  const ctl = (...words: string[]) => runQuorate(["ctl", `--endpoints=${member.endpoint}`, ...words]);
   const hasStorageVersion = async (version: string): Promise<boolean> =>
-    (await ctl("endpoint", "status", "--cluster", "-w", "json")).stdout.includes(`"storageVersion":"${version}"`);
+    (await (await fetch(`http://${member.endpoint}/version`)).text()).includes(`"storage":"${version}"`);
   await until("the version has risen", () => hasStorageVersion("3.7.0"));
-  assert.equal((await ctl("downgrade", "enable", "3.6")).code, 0);
+  assert.equal((await runQuorate(["ctl", `--endpoints=${member.endpoint}`, "downgrade", "enable", "3.6"])).code, 0);
   await until("the version is lowered", () => hasStorageVersion("3.6.0"));
   await member.kill("SIGTERM");
   await machine.goBack();

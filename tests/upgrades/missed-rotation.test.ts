@@ -83,6 +83,7 @@ for (const [name, recover] of Object.entries(RECOVERIES)) {
       await old[1].serve().untilExited();
       await startJoining(old[1]).untilLogged(/this member votes now/);
       await assert.rejects(dropped.store.put("key", "", { timeout: "2s" }));
+      await dropped.stop();
       await follow(/has missed a rotation.*?(cluster certificates --rotate-ca)/);
       await startJoining(old[0]).untilLogged(/this member votes now/);
       await since.verify(t);
