@@ -57,7 +57,7 @@ const BUSY_SETTINGS = { snapshotCount: 6, snapshotCatchupEntries: 3, flushOperat
 
 // covers: AP-01, AP-04, AP-06, AP-13, SN-01, WA-13, WA-18
 test("after a crash or kill at any step, no acknowledged write is lost and none is applied twice", async () => {
-  for (let seed = 0; seed < sweep({ quick: 8, thorough: 25 }); seed++) {
+  for (let seed = 0; seed < sweep({ quick: 8, thorough: 50 }); seed++) {
     const random = new SeededRandom(seed);
     const simulated = await SimulatedMember.serving({ seed, settings: BUSY_SETTINGS, segmentBytes: 16 * 1024 });
     const attempted = new Map<string, string>();

@@ -16,7 +16,7 @@ const ROUNDS = 12;
 
 /** `quick` is a short range of seeds that reaches all the situations that the test asserts. */
 function* scenes(quick: string): Generator<[seed: number, random: SeededRandom]> {
-  const seeds = process.env.SALVAGE_SEEDS ?? sweep({ quick, thorough: "1-4" });
+  const seeds = process.env.SALVAGE_SEEDS ?? sweep({ quick, thorough: "1-8" });
   const [first, last] = seeds.split("-").map(Number) as [number, number];
   for (let seed = first; seed <= last; seed++) yield [seed, new SeededRandom(seed)];
 }

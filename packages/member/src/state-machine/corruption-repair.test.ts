@@ -129,7 +129,7 @@ test("a key with a lease can be overwritten although its record is unreadable, a
 });
 
 test("with random writes, compactions and kills around a flipped bit, no key is lost and no deleted key comes back", async () => {
-  const [firstSeed, lastSeed] = (process.env.SALVAGE_SEEDS ?? sweep({ quick: "3-4", thorough: "1-6" }))
+  const [firstSeed, lastSeed] = (process.env.SALVAGE_SEEDS ?? sweep({ quick: "3-4", thorough: "1-10" }))
     .split("-")
     .map(Number) as [number, number];
   let repairCount = 0;

@@ -114,7 +114,7 @@ test("requests queued behind a delete of many keys complete after it, however lo
 // covers: AP-01, AP-08
 test("a member that crashes, is killed or is stopped during a delete has either all of the keys or none afterwards", async () => {
   const seen = new Set<number>();
-  for (let seed = 0; seed < sweep({ quick: 12, thorough: 30 }); seed++) {
+  for (let seed = 0; seed < sweep({ quick: 12, thorough: 60 }); seed++) {
     const random = new SeededRandom(seed);
     const simulated = await filled({ seed });
     const { revision } = simulated.member.state.store;

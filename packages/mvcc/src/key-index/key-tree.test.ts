@@ -76,7 +76,7 @@ describe("the tree against a sorted array", () => {
       const below = seededBelow(name.length);
       const fixture = new Fixture();
       const reference = new Set<string>();
-      const scale = sweep({ quick: 200, thorough: 500 });
+      const scale = sweep({ quick: 200, thorough: 1000 });
       // Grow, shrink to empty, and grow again, so that pages are split, merged, freed and reused.
       for (const [steps, removals] of [
         [30 * scale, 1],

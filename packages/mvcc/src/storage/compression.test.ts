@@ -24,7 +24,7 @@ function madeUp(rng: Rng, earlier: readonly Buffer[]): Buffer {
 }
 
 property("every record round-trips, with any later version of the dictionary and across restarts", (round) => {
-  for (const { seed } of round.cases(sweep({ quick: 2, thorough: 6 }))) {
+  for (const { seed } of round.cases(sweep({ quick: 2, thorough: 12 }))) {
     const rng = new Rng(seed);
     let compressor = new Compressor(new Uint8Array(0));
     const records: Buffer[] = [];

@@ -57,7 +57,7 @@ function noise(random: SeededRandom, length: number): string {
 }
 
 test("compactions by digests keep the same records, and compute the same hashes, as compactions that read every record", async () => {
-  for (let seed = 1; seed <= sweep({ quick: 2, thorough: 4 }); seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 2, thorough: 8 }); seed++) {
     const random = new SeededRandom(seed);
     const it = open(seed % 2 === 0 ? 64 * 1024 : 1024 * 1024);
     const twin = open(64 * 1024, false);

@@ -210,7 +210,7 @@ test("for any requests and read pattern, each watch gets all its events exactly 
   // covers: WT-01, WT-05, WT-07 (etcd#15274), WT-08, WT-19
   let ended = 0;
   let fragmented = 0;
-  for (let seed = 1; seed <= sweep({ quick: 1, thorough: 2 }); seed++) {
+  for (let seed = 1; seed <= sweep({ quick: 1, thorough: 4 }); seed++) {
     const simulated = await SimulatedMember.serving({ seed, settings: { maxRequestBytes: 400000 } });
     const model = new Model(simulated, new SeededRandom(seed));
     for (let i = 0; i < 4; i++) {
