@@ -30,10 +30,16 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
   /** The Raft term at the end of the previous scenario. */
   let term: number;
   /** The machines, in the order in which they were added. */
-  let a: Machine, b: Machine, c: Machine, d: Machine;
+  let a: Machine, b: Machine, c: Machine, d: Machine, e: Machine;
   before(async () => {
     machines = new Machines();
-    [a, b, c, d] = [await machines.add(), await machines.add(), await machines.add(), await machines.add()];
+    [a, b, c, d, e] = [
+      await machines.add(),
+      await machines.add(),
+      await machines.add(),
+      await machines.add(),
+      await machines.add(),
+    ];
   });
   after(async () => {
     await writer?.stop();
@@ -64,7 +70,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
     machines.during(async () => {
       await a.serve(["--address", a.address]).untilLogged(READY);
       writer = new Writer(
-        [a, b, c, d].map(({ address }) => `https://${address}:2379`),
+        [a, b, c, d, e].map(({ address }) => `https://${address}:2379`),
         a.certificates,
       );
       await writer.untilWritten();
@@ -141,9 +147,9 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
 
   // covers: MB-20
   scenario(
-    "recovers when two members are permanently lost, fences them when they return, and grows again",
+    "recovers when two members are permanently lost, fences them when they return, and grows to three again",
     () => b,
-    () => [b, c],
+    () => [b, c, e],
     Infinity,
     async (t) => {
       assert.match(await b.run("cluster rescue --yes"), /^There is nothing to rescue/);
@@ -174,17 +180,17 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
       // The WAL of c may end with one write more than the copy's, which was never acknowledged.
       await b.run("cluster merge --dismiss --yes");
 
-      const resize = b.type("cluster", "resize", ...addressesOf([b, c]), "--yes");
-      await c.serveWithPrintedCommand(resize);
+      const resize = b.type("cluster", "resize", ...addressesOf([b, c, e]), "--yes");
+      await Promise.all([c.serveWithPrintedCommand(resize), e.serveWithPrintedCommand(resize)]);
       await expectExit(resize);
-      await c.untilLogged(VOTES);
+      await Promise.all([c.untilLogged(VOTES), e.untilLogged(VOTES)]);
     },
   );
 
   scenario(
     "restores a backup on all machines, and makes old watches resync",
     () => c,
-    () => [b, c],
+    () => [b, c, e],
     Infinity,
     async () => {
       const { store } = writer;
@@ -192,26 +198,26 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
       await c.run("ctl snapshot save backup.db");
       const { revision } = await store.put("day", "today");
       await writer.whilePaused(async () => {
-        assert.match(await c.run("cluster restore backup.db --yes"), /Done: 2 of 2 voters answer/);
+        assert.match(await c.run("cluster restore backup.db --yes"), /Done: 3 of 3 voters answer/);
       });
-      for (const machine of [b, c]) assert.equal(await machine.run("get day --print-value-only"), "yesterday\n");
-      assert.match(await b.run(`watch day --rev ${revision + 1}`, 5), /required revision has been compacted/);
+      for (const machine of [b, c, e]) assert.equal(await machine.run("get day --print-value-only"), "yesterday\n");
+      assert.match(await e.run(`watch day --rev ${revision + 1}`, 5), /required revision has been compacted/);
       // Its unit file still has the join token of the previous cluster.
-      await c.member.end("SIGTERM");
-      await c.serve().untilLogged(READY);
+      await e.member.end("SIGTERM");
+      await e.serve().untilLogged(READY);
     },
   );
 
   scenario(
     "shrinks to one machine, whichever member is the leader",
-    () => c,
-    () => [c],
+    () => e,
+    () => [e],
     1,
     async () => {
-      const plan = await c.run(`cluster remove ${b.address} --dry-run --endpoints=https://${c.address}:2379`);
-      assert.match(plan, /remove \S+: after this step 1 of 1 voter/);
-      await c.run(`cluster resize ${c.address} --yes`);
-      assert.match(await b.untilExited(), /removed from/);
+      const plan = await e.run(`cluster remove ${b.address} --dry-run --endpoints=https://${e.address}:2379`);
+      assert.match(plan, /remove \S+: after this step 2 of 2 voters answer/);
+      await e.run(`cluster resize ${e.address} --yes`);
+      for (const log of await Promise.all([b.untilExited(), c.untilExited()])) assert.match(log, /removed from/);
     },
   );
 });
