@@ -56,6 +56,10 @@ const SLOW_INTERVAL_MS = 150;
 /** The number of operations for which the clients stay at full speed. */
 const FAST_OPERATIONS = 30;
 const PAUSE_AFTER_FAILURE_MS = 100;
+/** The writes among this many operations exceed the Raft log that a test cluster keeps. */
+const MORE_THAN_THE_RAFT_LOG = 250;
+/** How often a member flushes its database. */
+const FLUSH_INTERVAL_MS = 1000;
 /** The interval between a watcher's progress requests. */
 const PROGRESS_MS = 100;
 /** The interval between the reads of `readsEverywhere` at one member. */
@@ -115,6 +119,16 @@ export class Load {
       await until(`one of ${goal - before} more operations is answered`, () => this.#acknowledged > before);
     }
     this.speedUp();
+  }
+
+  /**
+   * Waits until the leader has dropped entries that a stopped follower lacks, so that the follower needs a snapshot. The
+   * leader keeps them until a quorum check has found the follower silent, and until its next flush.
+   */
+  async untilLogTrimmed(electionTimeoutMs: number): Promise<void> {
+    await this.untilAnswered(MORE_THAN_THE_RAFT_LOG);
+    // In short steps, a pause of the machine does not count.
+    for (let leftMs = electionTimeoutMs + 2 * FLUSH_INTERVAL_MS; leftMs > 0; leftMs -= 100) await sleep(100);
   }
 
   /** Runs the clients at full speed for `count` operations and some more. */

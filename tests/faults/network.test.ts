@@ -14,7 +14,7 @@ import { Load, serializableRead } from "./load.ts";
 import { verify, withoutElection } from "./verify.ts";
 
 /** Several of the election timeouts the harness sets. */
-const LONGER_THAN_AN_ELECTION_MS = 2000;
+const LONGER_THAN_AN_ELECTION_MS = 3000;
 
 interface Scene {
   readonly cluster: Cluster;
@@ -173,7 +173,7 @@ describe("slow and unreliable connections between peers", { timeout: 600_000 }, 
       }
       // Delays as long as the election timeout cause repeated leader changes.
       network.conditions = { delayMs: 250, jitterMs: 300, stallShare: 0.05, stallMs: 500 };
-      await sleep(3000);
+      await sleep(LONGER_THAN_AN_ELECTION_MS);
       network.heal();
       await verify(cluster, load);
     });

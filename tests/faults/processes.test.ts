@@ -1,14 +1,21 @@
 /** Kills, pauses and stops members under client load. verify.ts checks the invariants after each test. */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
-import { type Cluster, SharedCluster, STABLE_LEADER, withCluster } from "../harness/cluster.ts";
+import {
+  type Cluster,
+  ELECTION_TIMEOUT_MS,
+  SharedCluster,
+  STABLE_ELECTION_TIMEOUT_MS,
+  STABLE_LEADER,
+  withCluster,
+} from "../harness/cluster.ts";
 import { sleep, until } from "../harness/processes.ts";
 import { throughElections } from "../harness/rpc.ts";
 import { Load } from "./load.ts";
 import { verify, withoutElection } from "./verify.ts";
 
 /** Several of the election timeouts the harness sets. */
-const LONGER_THAN_AN_ELECTION_MS = 2000;
+const LONGER_THAN_AN_ELECTION_MS = 2500;
 
 /** More than --raft-read-timeout, after which a member closes a silent stream. */
 const LONGER_THAN_THE_READ_TIMEOUT_MS = 6000;
@@ -20,12 +27,11 @@ describe("members that fail", { timeout: 600_000 }, () => {
   it("a leader killed under load is replaced and comes back", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
-      // The old leader catches up from the Raft log, and then from a snapshot.
-      for (const missedCount of [20, 200]) {
+      for (const needsSnapshot of [false, true]) {
         await load.untilAnswered(50);
         const leader = await cluster.leader();
         await leader.end("SIGKILL");
-        await load.untilAnswered(missedCount);
+        await (needsSnapshot ? load.untilLogTrimmed(ELECTION_TIMEOUT_MS) : load.untilAnswered(20));
         await leader.start();
         await cluster.untilHealthy();
       }
@@ -39,8 +45,7 @@ describe("members that fail", { timeout: 600_000 }, () => {
       await withoutElection(cluster, async (leader) => {
         const follower = cluster.members.find((member) => member !== leader)!;
         await follower.end("SIGKILL");
-        // Write more than the Raft log keeps, so that the follower needs a snapshot.
-        await load.untilAnswered(250);
+        await load.untilLogTrimmed(STABLE_ELECTION_TIMEOUT_MS);
         await follower.start();
         await follower.untilHealthy();
         await until("the follower logs the snapshot", () => follower.log.includes('"applied snapshot"'));

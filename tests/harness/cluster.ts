@@ -47,6 +47,9 @@ export type Program = readonly [string, ...string[]];
 /** The program under test. Nothing else depends on which it is. */
 export const THIS_PROGRAM: Program = process.env.FAULTS_PROGRAM === "etcd" ? [pathOf("etcd")] : [NODE, MAIN, "serve"];
 
+export const ELECTION_TIMEOUT_MS = 500;
+export const STABLE_ELECTION_TIMEOUT_MS = 3000;
+
 /**
  * Short election timeouts, and a Raft log so short that a member that was down needs a snapshot. fsync is off, which
  * saves a third of the CPU time and is safe because only processes are killed, never the machine.
@@ -54,7 +57,7 @@ export const THIS_PROGRAM: Program = process.env.FAULTS_PROGRAM === "etcd" ? [pa
 const FLAGS: readonly string[] = [
   "--unsafe-no-fsync",
   "--heartbeat-interval=50",
-  "--election-timeout=500",
+  `--election-timeout=${ELECTION_TIMEOUT_MS}`,
   "--snapshot-count=200",
   "--snapshot-catchup-entries=50",
   CHEAP_PASSWORDS,
@@ -71,7 +74,7 @@ export const LONG_RAFT_LOG = "--snapshot-catchup-entries=5000";
  * The flag for tests that expect the leader to stay, and seldom wait for an election. With the short election timeout,
  * a leader that a busy machine stalls for half a second is replaced, and the writes in flight fail.
  */
-export const STABLE_LEADER = "--election-timeout=3000";
+export const STABLE_LEADER: string = `--election-timeout=${STABLE_ELECTION_TIMEOUT_MS}`;
 
 /** The timeout of a status request that is repeated anyway, and may go to a paused member. */
 const POLL_TIMEOUT_MS = 2000;

@@ -286,7 +286,7 @@ export class Writer {
   }
 
   /** The default exceeds the number of writes in flight, so some of them have begun after this call. */
-  async untilWritten(count = 2 * LOAD_CONCURRENCY): Promise<void> {
+  async untilWritten(count: number = 2 * LOAD_CONCURRENCY): Promise<void> {
     const goal = this.#acknowledged.length + count;
     this.#goal = goal;
     await until("writes are acknowledged", () => this.#acknowledged.length >= goal);

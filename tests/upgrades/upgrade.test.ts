@@ -17,7 +17,14 @@ import {
 import { VERSIONS } from "@quorate/membership";
 import { Load } from "../faults/load.ts";
 import { sameHash, verify } from "../faults/verify.ts";
-import { type Cluster, type ClusterMember, type Program, SharedCluster, THIS_PROGRAM } from "../harness/cluster.ts";
+import {
+  type Cluster,
+  type ClusterMember,
+  ELECTION_TIMEOUT_MS,
+  type Program,
+  SharedCluster,
+  THIS_PROGRAM,
+} from "../harness/cluster.ts";
 import { MAIN, NODE, RunningCommand, runQuorate, until } from "../harness/processes.ts";
 import { send } from "../harness/rpc.ts";
 import { FIRST_RELEASE, LAST_RELEASE, RELEASE_1_0_0, release, withoutReleases } from "./release-builder.ts";
@@ -51,15 +58,20 @@ for (const { title, name, readsOurFormat, shownAs } of RELEASES) {
           if (mustConvert) await failToRoll(cluster, before, load);
           // The leader is restarted last, and transfers leadership to a member of the other release.
           const leader = await cluster.leader();
-          for (const member of [...cluster.members.filter((each) => each !== leader), leader]) {
+          const followers = cluster.members.filter((each) => each !== leader);
+          for (const member of [...followers, leader]) {
+            // The first member gets a snapshot from a leader of the other release.
+            const needsSnapshot = member === followers[0];
             load.speedUp();
             await member.end("SIGTERM");
-            // The member misses more entries than the leader usually keeps, so the releases also exchange snapshots.
-            await load.untilAnswered(150);
+            await (needsSnapshot ? load.untilLogTrimmed(ELECTION_TIMEOUT_MS) : load.untilAnswered(20));
             if (mustConvert) await takeBack(member, main);
             member.program = program;
+            const logStart = member.log.length;
             await member.start();
             await cluster.untilHealthy();
+            if (needsSnapshot)
+              await until("the member logs the snapshot", () => member.log.includes("applied snapshot", logStart));
             await load.untilAnswered(50);
             await sameHash(cluster);
             await checkLease(member);
