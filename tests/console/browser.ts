@@ -21,6 +21,7 @@ import { promisify } from "node:util";
 import { sleep, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import { type ProgramName, pathOf, without } from "../harness/programs.ts";
 import { FIND, type Role } from "./element-locators.ts";
+import "./own-network.ts";
 
 const FLAGS = [
   "--headless=new",
