@@ -10,7 +10,7 @@ import { MAIN, NODE, RunningCommand, runQuorate } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 
 /** Disables the strict reconfiguration check, which would add seconds before each change. */
-const QUICK = ["--", "--strict-reconfig-check=false", "--heartbeat-interval=50", "--election-timeout=500"];
+const QUICK = ["--", "--strict-reconfig-check=false", "--election-timeout=500"];
 
 /** A cluster in the default directory below `cwd`, so that commands find it without flags. */
 function place(t: TestContext) {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { freePorts, runQuorate, ServerProcess, until } from "./harness/processes.ts";
 
-const FLAGS = ["--unsafe-no-fsync", "--heartbeat-interval=50", "--election-timeout=500"] as const;
+const FLAGS = ["--unsafe-no-fsync", "--election-timeout=500"] as const;
 const NAME = "o1\n\x1b[2J";
 
 describe("a member and its observer", () => {

@@ -44,7 +44,7 @@ import { Calls, isTransient, LEARNER_LAGS, throughElections } from "./harness/rp
 import { release, withoutReleases } from "./upgrades/release-builder.ts";
 
 /** Without the strict check, a member need not have been connected for five seconds before the next change. */
-const FLAGS = ["--heartbeat-interval=100", "--election-timeout=500", "--strict-reconfig-check=false"];
+const FLAGS = ["--election-timeout=500", "--strict-reconfig-check=false"];
 const SNAPSHOTS = "--snapshot-count=1";
 
 type Program = ProgramName | "quorate";

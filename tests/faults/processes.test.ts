@@ -111,7 +111,7 @@ describe("members that fail", { timeout: 600_000 }, () => {
 describe("graceful shutdown", { timeout: 600_000 }, () => {
   it("a leader transfers leadership first: the term rises by one and it exits within 1.5 s", () =>
     // With this election timeout, only a leadership transfer can finish in time.
-    withCluster({ size: 3, flags: ["--heartbeat-interval=100", "--election-timeout=5000"] }, async (cluster) => {
+    withCluster({ size: 3, flags: ["--election-timeout=5000"] }, async (cluster) => {
       let soonestMs = Number.POSITIVE_INFINITY;
       let soonestNextMs = Number.POSITIVE_INFINITY;
       for (let round = 0; round < 3; round++) {

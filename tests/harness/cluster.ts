@@ -56,7 +56,6 @@ export const STABLE_ELECTION_TIMEOUT_MS = 3000;
  */
 const FLAGS: readonly string[] = [
   "--unsafe-no-fsync",
-  "--heartbeat-interval=50",
   `--election-timeout=${ELECTION_TIMEOUT_MS}`,
   "--snapshot-count=200",
   "--snapshot-catchup-entries=50",

@@ -24,7 +24,7 @@ test(
   "the API server keeps its watch caches and watchers while leaders are killed",
   { skip: without("kube-apiserver") },
   (t) =>
-    withCluster({ size: 3, flags: ["--heartbeat-interval=100", "--election-timeout=1000"] }, async (cluster) => {
+    withCluster({ size: 3, flags: ["--election-timeout=1000"] }, async (cluster) => {
       const directory = mkdtempSync(join(tmpdir(), "quorate-kubernetes-"));
       const plane = new ControlPlane("127.0.0.1", directory);
       t.after(async () => {

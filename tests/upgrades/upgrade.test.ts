@@ -20,9 +20,10 @@ import { sameHash, verify } from "../faults/verify.ts";
 import {
   type Cluster,
   type ClusterMember,
-  ELECTION_TIMEOUT_MS,
   type Program,
   SharedCluster,
+  STABLE_ELECTION_TIMEOUT_MS,
+  STABLE_LEADER,
   THIS_PROGRAM,
 } from "../harness/cluster.ts";
 import { MAIN, NODE, RunningCommand, runQuorate, until } from "../harness/processes.ts";
@@ -45,7 +46,11 @@ for (const { title, name, readsOurFormat, shownAs } of RELEASES) {
 
   describe(`upgrades from ${title}`, { skip, timeout: 300_000 }, () => {
     const before: Program = [process.execPath, main, "serve"];
-    const shared = new SharedCluster(() => ({ size: 3, program: before, flags: ["--heartbeat-interval=100"] }));
+    const shared = new SharedCluster(() => ({
+      size: 3,
+      program: before,
+      flags: [STABLE_LEADER, "--heartbeat-interval=300"],
+    }));
     after(() => shared.dispose());
 
     it("to this release and back, no write is lost, members agree, and watches and leases continue", () =>
@@ -53,18 +58,20 @@ for (const { title, name, readsOurFormat, shownAs } of RELEASES) {
         await grant(cluster.members[0]!);
         const load = new Load(cluster);
         await load.untilAnswered(100);
+        const leader = await cluster.leader();
+        const followers = cluster.members.filter((each) => each !== leader);
         for (const program of [THIS_PROGRAM, before]) {
           const mustConvert = program === before && !readsOurFormat;
           if (mustConvert) await failToRoll(cluster, before, load);
+          // A leader that has just sent a snapshot does not trim its log, and this one has sent none since its start.
+          await cluster.lead(leader);
           // The leader is restarted last, and transfers leadership to a member of the other release.
-          const leader = await cluster.leader();
-          const followers = cluster.members.filter((each) => each !== leader);
           for (const member of [...followers, leader]) {
             // The first member gets a snapshot from a leader of the other release.
             const needsSnapshot = member === followers[0];
             load.speedUp();
             await member.end("SIGTERM");
-            await (needsSnapshot ? load.untilLogTrimmed(ELECTION_TIMEOUT_MS) : load.untilAnswered(20));
+            await (needsSnapshot ? load.untilLogTrimmed(STABLE_ELECTION_TIMEOUT_MS) : load.untilAnswered(20));
             if (mustConvert) await takeBack(member, main);
             member.program = program;
             const logStart = member.log.length;
@@ -145,7 +152,8 @@ async function checkLease({ calls }: ClusterMember): Promise<void> {
   const request = { ID: LEASE.ID, keys: true };
   const method = "etcdserverpb.Lease/LeaseTimeToLive";
   const { TTL, keys } = await calls.unary(method, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, request);
-  assert.ok(TTL > 0 && TTL <= LEASE.TTL, `${TTL} s are left`);
+  // A new leader extends every lease by the election timeout.
+  assert.ok(TTL > 0 && TTL <= LEASE.TTL + STABLE_ELECTION_TIMEOUT_MS / 1000, `${TTL} s are left`);
   assert.deepEqual(
     keys.map((key) => Buffer.from(key)),
     [Buffer.from(KEY)],
