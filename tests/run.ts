@@ -30,7 +30,7 @@ import { ON_PLATFORMS, TIERS, testFiles } from "./selection.ts";
 
 /** Test files that are small but slow, and so must start first. */
 const LONG = [
-  "tests/{differential,etcdctl-parity,examples,join,kill,stored-data}.test.ts",
+  "tests/{differential,etcdctl-parity,examples,join,kill,stored-data,witness-seaweedfs}.test.ts",
   "tests/{faults,kubernetes,manual,operations,power-cuts,upgrades}/*",
   "{site/site.test.ts,**/*.long.test.ts}",
 ];

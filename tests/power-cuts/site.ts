@@ -27,7 +27,7 @@ import { Volume } from "./volume.ts";
 
 /** A process that outlived a killed test would keep the test's mounts. */
 export const DIES_WITH_TEST: Program = ["setpriv", "--pdeathsig=KILL"];
-/** These override the harness's flags. Heartbeats are much of the CPU time of a member that waits. */
+/** These override the harness's flags. */
 const FLAGS = ["--unsafe-no-fsync=false"];
 const STEPS_SHOWN = 15;
 const CUTS_AT_EVERY_SYNC = process.env.QUORATE_POWER_CUTS === "all";
