@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
+import { UnknownOutcomeError } from "@quorate/client";
 import { nodePlatform } from "@quorate/client/machine";
 import { Etcd3, type IKeyValue, isRecoverableError } from "@quorate/etcd3-api";
 import { Namespace } from "../../../packages/etcd3-api/src/client.ts";
@@ -11,6 +12,9 @@ import { repeatWhile } from "../../harness/processes.ts";
 import { endpointsOf, onBothStores } from "../test-clusters.ts";
 
 const WRITES = 60;
+
+/** A write that a follower has forwarded to the killed leader has an unknown outcome, which the client does not retry. */
+const isLost = (error: Error): boolean => isRecoverableError(error) || error.cause instanceof UnknownOutcomeError;
 
 onBothStores({ size: 3 }, (clusters) => {
   test("a watch, a lease and a campaign survive the loss of the Raft leader", () =>
@@ -29,8 +33,7 @@ onBothStores({ size: 3 }, (clusters) => {
 
       const leader = await cluster.leader();
       for (let i = 0; i < WRITES; i++) {
-        // A write whose response was lost may or may not be applied, and is not retried automatically.
-        await repeatWhile(isRecoverableError, `log/${i} is written`, () => client.put(`log/${i}`).value(i).exec());
+        await repeatWhile(isLost, `log/${i} is written`, () => client.put(`log/${i}`).value(i).exec());
         if (i === WRITES / 2) await leader.end("SIGKILL");
       }
       while (told.at(-1)?.value.toString() !== String(WRITES - 1)) await once(watcher, "data");
