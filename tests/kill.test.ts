@@ -1,7 +1,7 @@
 /**
  * Repeatedly kills a real member with SIGKILL under load, on a real disk. Every acknowledged write must survive at its
  * reported revision, and watchers must see it once. Kill times and the workload come from a seed that failures print.
- * QUORATE_KILL_SEED replays it, apart from the machine's timing; set QUORATE_TEST_THOROUGH=1 too if the run had it.
+ * `--seed` replays it, apart from the machine's timing.
  *
  *   writers ──put──▶ member ──ack──▶ ledger: key → revision
  *                      ╳ kill -9 at a random moment
@@ -31,23 +31,22 @@ import {
 } from "@quorate/api/messages";
 import { sweep } from "@quorate/platform/testing";
 import { RpcError } from "@quorate/rpc";
-import { freePorts, type Ports, ServerProcess, sleep, until } from "./harness/processes.ts";
+import { freePorts, type Ports, RUN_SEED, ServerProcess, sleep, until } from "./harness/processes.ts";
 import { Calls, send } from "./harness/rpc.ts";
 
-const SEED = Number(process.env.QUORATE_KILL_SEED ?? sweep({ quick: 1, thorough: Date.now() % 2 ** 31 }));
 const ROUNDS = sweep({ quick: 2, thorough: 6 });
 const UNSYNCED_ROUNDS = sweep({ quick: 2, thorough: 3 });
 const COMPACTION_ROUNDS = sweep({ quick: 1, thorough: 2 });
 const WRITERS = 16;
 const FIRST_BOOTS = sweep({ quick: 1, thorough: 5 });
 
-describe(`kill -9, seed ${SEED}`, () => {
+describe(`kill -9, seed ${RUN_SEED}`, () => {
   // Avoid the temporary directory, which may be a tmpfs and so would not test a real disk.
   const disk = join(import.meta.dirname, "../node_modules/.cache");
   mkdirSync(disk, { recursive: true });
   const root = mkdtempSync(join(disk, "kill-"));
   const running: Set<ServerProcess> = new Set();
-  const random = seeded(SEED);
+  const random = seeded(RUN_SEED);
 
   after(async () => {
     for (const server of running) await server.kill("SIGKILL");

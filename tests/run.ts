@@ -13,11 +13,13 @@
  *   --name TEXT   only the tests with this in their name
  *   --shard 2/4   only the second of four parts
  *   --thorough    runs sweeps in full and draws new seeds, as --all and --rest do
+ *   --seed N      the seed of the tests that kill members at random; default: 1, or a new one with --thorough
  *   --node NODE   runs the members and commands on this Node, such as node-26
  *   --bare        hides every program but Node, and runs only the files that could notice
  *   --verbose     lists every test, as is done for a single file
  *   --times       lists the tests that take more than half a second
  */
+import { randomInt } from "node:crypto";
 import { globSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, matchesGlob } from "node:path";
@@ -45,7 +47,8 @@ const TEXT = { type: "string" } as const;
 const { values: flags, positionals: named } = parseArgs({
   options: {
     ...{ all: FLAG, chief: FLAG, rest: FLAG, platforms: FLAG, site: FLAG },
-    ...{ quick: FLAG, name: TEXT, shard: TEXT, thorough: FLAG, node: TEXT, bare: FLAG, verbose: FLAG, times: FLAG },
+    ...{ quick: FLAG, name: TEXT, shard: TEXT, thorough: FLAG, seed: TEXT, node: TEXT, bare: FLAG },
+    ...{ verbose: FLAG, times: FLAG },
   },
   allowPositionals: true,
 });
@@ -55,6 +58,8 @@ const paths = (named.length > 0 ? named.flatMap(filesAt) : testFiles(...tiers)).
   (path) => !flags.bare || looksForPrograms(path),
 );
 const isThorough = flags.thorough || tiers.includes("rest");
+const seed = flags.seed ?? (isThorough ? `${randomInt(1e9)}` : undefined);
+if (seed !== undefined && !/^\d{1,9}$/.test(seed)) refuse(`--seed ${seed} is not a number of up to nine digits`);
 const node =
   flags.node === undefined ? undefined : (programPath(flags.node) ?? refuse(`${flags.node} is not installed`));
 const isOnPlatforms = paths.some((path) => matchesGlob(path, ON_PLATFORMS));
@@ -73,6 +78,7 @@ const report = new Report({
   hasTimes: flags.times,
   repeatFlags: [
     isThorough && "--thorough",
+    seed !== undefined && `--seed ${seed}`,
     flags.bare && "--bare",
     node !== undefined && `--node ${flags.node}`,
   ].filter((flag) => flag !== false),
@@ -90,7 +96,7 @@ async function runAndReport(job: Job): Promise<void> {
     name: flags.name,
     testMinutesMax: TEST_MINUTES_MAX * slowdown,
     fileMinutesMax: FILE_MINUTES_MAX * slowdown,
-    environment: { ...environmentOf(job.files[0]!, { isThorough, node }), ...machine },
+    environment: { ...environmentOf(job.files[0]!, { isThorough, seed, node }), ...machine },
   });
   await report.add(result);
 }

@@ -6,6 +6,7 @@ import { witnessDirectory } from "../packages/server/src/testing/witness-records
 import { withCluster } from "./harness/cluster.ts";
 import { runQuorate } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
+import { throughElections } from "./harness/rpc.ts";
 import { startSeaweedFs } from "./harness/seaweedfs.ts";
 
 test("a witness on SeaweedFS is accepted, and lets one member continue", { skip: without("weed") }, async (t) => {
@@ -19,7 +20,7 @@ test("a witness on SeaweedFS is accepted, and lets one member continue", { skip:
       await cluster.lead(leader!);
       await leader!.end("SIGKILL");
       assert.equal(await cluster.leader(), survivor);
-      await survivor!.calls.put("a", "b");
+      await throughElections("the survivor writes", (options) => survivor!.calls.put("a", "b", options));
     });
   } finally {
     await server.stop();

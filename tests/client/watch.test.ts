@@ -2,7 +2,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CompactionRequest, CompactionResponse } from "@quorate/api/messages";
-import { CompactedError, compare, connect, put, type Store, UnknownOutcomeError } from "@quorate/client";
+import {
+  CompactedError,
+  compare,
+  connect,
+  put,
+  type Store,
+  TimeoutError,
+  UnavailableError,
+  UnknownOutcomeError,
+} from "@quorate/client";
 import type { Cluster } from "../harness/cluster.ts";
 import { sleep, until } from "../harness/processes.ts";
 import { endpointsOf, onBothStores } from "./test-clusters.ts";
@@ -31,8 +40,9 @@ async function writePairs(store: Store, prefix: string, isStopped: () => boolean
         .then(put(`${prefix}a`, number), put(`${prefix}b`, number))
         .commit();
       count++;
-    } catch {
+    } catch (error) {
       // Whether or not the write was applied, the watches must match the store.
+      if (![UnknownOutcomeError, UnavailableError, TimeoutError].some((kind) => error instanceof kind)) throw error;
     }
   }
 }

@@ -3,7 +3,7 @@
  * watcher-load.ts checks the invariants. Each round injects a fault into one voter and one observer, and four rounds
  * cover every kind of fault for both.
  *
- * QUORATE_WATCHERS_SECONDS runs more rounds for that long. QUORATE_WATCHERS_SEED replays the faults and keys, but not
+ * QUORATE_WATCHERS_SECONDS runs more rounds for that long. `--seed` replays the faults and keys, but not
  * the timing or the clients' choice of members, which decides the victims until watchers have failed over in each role.
  */
 import assert from "node:assert/strict";
@@ -11,10 +11,9 @@ import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { type Cluster, type ClusterMember, withCluster } from "../harness/cluster.ts";
 import { NamespacedNetwork, withoutNamespaces } from "../harness/network.ts";
-import { sleep, until } from "../harness/processes.ts";
+import { RUN_SEED, sleep, until } from "../harness/processes.ts";
 import { ROLES, type Role, WATCHERS, WatcherLoad } from "./watcher-load.ts";
 
-const SEED = Number(process.env.QUORATE_WATCHERS_SEED ?? Date.now() % 2 ** 31);
 const LEAST_MS = Number(process.env.QUORATE_WATCHERS_SECONDS ?? 0) * 1000;
 /** The Raft log keeps less than a second of writes, and a member may be added right after a fault. */
 const FLAGS = ["--snapshot-count=20", "--snapshot-catchup-entries=10", "--strict-reconfig-check=false"];
@@ -23,16 +22,16 @@ type Fault = (typeof FAULTS)[number];
 const FETCHED = /^.*fetching a member's database.*$/gm;
 const SNAPSHOTS = "etcd_debugging_snap_save_total_duration_seconds_count";
 
-test(`${WATCHERS} watchers get every event once and in order through faults, seed ${SEED}`, {
+test(`${WATCHERS} watchers get every event once and in order through faults, seed ${RUN_SEED}`, {
   skip: withoutNamespaces(),
   timeout: LEAST_MS + 240_000,
 }, (t) => {
-  assert.ok(Number.isInteger(SEED) && LEAST_MS >= 0, "the seed and the seconds are numbers");
+  assert.ok(LEAST_MS >= 0, "the seconds are a number");
   const network = new NamespacedNetwork();
   return withCluster({ size: 3, network, flags: FLAGS }, async (cluster) => {
     for (let i = 0; i < 2; i++) await cluster.observe();
     for (const observer of cluster.observers) await observer.untilHealthy();
-    const watcherLoad = new WatcherLoad(cluster, new SeededRandom(SEED + 1));
+    const watcherLoad = new WatcherLoad(cluster, new SeededRandom(RUN_SEED + 1));
     const rounds = new Rounds(cluster, network, watcherLoad);
     await rounds.untilAllWatch();
     for (const member of rounds.everybody) assert.ok((await watchersAt(member)) > 0, `${member.name} has watchers`);
@@ -71,7 +70,7 @@ class Rounds {
   readonly #cluster: Cluster;
   readonly #network: NamespacedNetwork;
   readonly #audience: WatcherLoad;
-  readonly #random = new SeededRandom(SEED);
+  readonly #random = new SeededRandom(RUN_SEED);
   /** The cluster's own list changes its order when a member is replaced. */
   readonly #voters: readonly ClusterMember[];
 

@@ -27,6 +27,10 @@ export function libraryModule(name: "index" | "testing"): string {
   const path = COMMAND.endsWith(".ts") ? `packages/library/src/${name}.ts` : `dist/${name}.js`;
   return join(import.meta.dirname, "../..", path);
 }
+
+/** The seed of the tests that choose faults at random. The command that a failure prints has it, as `--seed`. */
+export const RUN_SEED: number = Number(process.env.QUORATE_TEST_SEED ?? 1);
+
 /**
  * The default timeout for waiting on a condition. Only failing tests wait this long, so it is generous enough for a
  * machine that runs many test files in parallel.

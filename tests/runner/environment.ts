@@ -9,6 +9,8 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 export interface EnvironmentOptions {
   /** Whether sweeps run in full, and tests draw new seeds. */
   readonly isThorough: boolean;
+  /** The value of `RUN_SEED` in harness/processes.ts. Default: 1. */
+  readonly seed: string | undefined;
   /** The path of the Node that runs the members and commands. Default: this one. */
   readonly node: string | undefined;
 }
@@ -17,7 +19,7 @@ export interface EnvironmentOptions {
 const USUAL_COMMANDS = "sh env cat cp df dirname grep ls mkdir mkfifo readlink rm sed sleep true uname".split(" ");
 
 /** Returns the environment of a test file, whose path is from the repository's root. */
-export function environmentOf(file: string, { isThorough, node }: EnvironmentOptions): Environment {
+export function environmentOf(file: string, { isThorough, seed, node }: EnvironmentOptions): Environment {
   return {
     // With this variable, the tests run the compiled build, which starts in a third of the CPU time.
     QUORATE_TEST_NODE: process.execPath,
@@ -27,6 +29,7 @@ export function environmentOf(file: string, { isThorough, node }: EnvironmentOpt
     ...(WITH_WARM_UP.some((glob) => matchesGlob(file, glob)) ? {} : { QUORATE_WARM_UP: "0" }),
     ...process.env,
     ...(isThorough ? { QUORATE_TEST_THOROUGH: "1" } : {}),
+    ...(seed === undefined ? {} : { QUORATE_TEST_SEED: seed }),
     ...(node === undefined ? {} : { QUORATE_TEST_NODE: node }),
   };
 }

@@ -106,7 +106,8 @@ export class Report {
     this.#repeats.push(`${title}\n    ${command}`);
     const place = file === undefined ? "" : `at ${relative(".", file)}:${line}\n`;
     const error = inspect(details.error.cause ?? details.error, { depth: 6, maxStringLength: null });
-    return `\n${title}\n${`${place}${error}\nRepeat it with: ${command}`.replaceAll(/^/gm, "  ")}\n`;
+    const inOrder = pattern === "" ? "" : `\nIf it needs the tests before it: ${this.#commandOf(path!)}`;
+    return `\n${title}\n${`${place}${error}\nRepeat it with: ${command}${inOrder}`.replaceAll(/^/gm, "  ")}\n`;
   }
 }
 

@@ -75,6 +75,17 @@ test("the command that a failure prints runs that test again, in the same mode, 
   }
 });
 
+test("a failure prints commands with the run's seed, one of them for a test that needs the one before it", (context) => {
+  const ordered = `${GOOD} let seed = "unset";
+    test("first", () => { seed = process.env.QUORATE_TEST_SEED; });
+    test("second " + process.env.QUORATE_TEST_SEED, () => { throw new Error("seed " + seed); });`;
+  const directory = repositoryWith(context, { "tests/b.test.ts": ordered });
+  const { stdout } = run(directory, "--all");
+  const [error] = /Error: seed \d+\n/.exec(stdout)!;
+  assert.match(run(directory, /Repeat it with: npm test -- (.*)/.exec(stdout)![1]!).stdout, /Error: seed unset/);
+  assert.ok(run(directory, /before it: npm test -- (.*)/.exec(stdout)![1]!).stdout.includes(error));
+});
+
 test("a run fails if it selects no test, or if a file exits with 0 before its end", (context) => {
   const early = `${GOOD} test("exit", () => process.exit(0)); test("never", () => {});`;
   const directory = repositoryWith(context, { "tests/a.test.ts": GOOD, "tests/b.test.ts": early, "docs/a.md": "" });
