@@ -16,7 +16,7 @@ describe("membership under load", { timeout: 600_000 }, () => {
   it("a member that lost its disk is removed and added again, and catches up fully", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
-      await load.untilAnswered(250);
+      await load.untilLogTrimmed(0);
       const lost = await cluster.follower();
       const before = await lost.id();
       await lost.end("SIGKILL");

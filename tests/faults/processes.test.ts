@@ -32,8 +32,10 @@ describe("members that fail", { timeout: 600_000 }, () => {
         const leader = await cluster.leader();
         await leader.end("SIGKILL");
         await (needsSnapshot ? load.untilLogTrimmed(ELECTION_TIMEOUT_MS) : load.untilAnswered(20));
+        const logStart = leader.log.length;
         await leader.start();
         await cluster.untilHealthy();
+        if (needsSnapshot) await until("it logs the snapshot", () => leader.log.includes("applied snapshot", logStart));
       }
       await verify(cluster, load);
     }));

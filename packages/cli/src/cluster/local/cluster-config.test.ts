@@ -106,11 +106,11 @@ test("a cluster starts if a quorum has its data, or if it has never formed", (t)
 test("a cluster without a quorum starts to finish an interrupted swap, for which a rescue waits", (t) => {
   const directory = freshDirectory(t);
   const config = { ...newClusterConfig(3, 4000), hasFormed: true };
-  const check = (): void => checkAgainst(config, directory, { memberCount: undefined, basePort: undefined });
+  const check = () => checkAgainst(config, directory, { memberCount: undefined, basePort: undefined });
   mkdirSync(join(directory, "m1/member"), { recursive: true });
   assert.throws(check, / cluster rescue /);
   mkdirSync(join(directory, "m1/member/swap"));
-  check();
+  assert.match(check()!, /m1 starts to finish replacing its files.* cluster rescue /);
 });
 
 test("a removed member's name and ports are kept as a vacancy, outside the file's member list", (t) => {

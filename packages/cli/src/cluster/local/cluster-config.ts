@@ -135,14 +135,15 @@ function makeDirectory(disk: Disk, directory: string): void {
 
 /**
  * Throws {@link CommandFailure} if the flags contradict the existing cluster, or if the members that still have
- * their data are not a quorum, even with the vote of a witness.
+ * their data are not a quorum, even with the vote of a witness. Returns a warning instead if a member has to start
+ * before the cluster can be recovered, and otherwise null.
  */
 export function checkAgainst(
   config: ClusterConfig,
   directory: string,
   asked: { readonly memberCount: number | undefined; readonly basePort: number | undefined },
   hasWitness = false,
-): void {
+): string | null {
   const count = config.members.length;
   const instead = "leave the flag out, or choose another --data-dir";
   if (asked.memberCount !== undefined && asked.memberCount !== count) {
@@ -158,25 +159,26 @@ export function checkAgainst(
       `the cluster in ${directory} has its ports from ${first} on, not from ${asked.basePort}: ${instead}`,
     );
   }
-  if (!config.hasFormed) return;
+  if (!config.hasFormed) return null;
   const memberStates = config.members.map((each) => ({
     ...each,
     isLearner: each.isLearner === true,
     isReachable: hasData(directory, each),
     witness: hasWitness ? PRESUMED_WITNESS : undefined,
   }));
-  if (hasMajority(memberStates)) return;
-  // Only its start finishes a member's interrupted swap, and a rescue is rejected until then.
-  if (config.members.some(({ name }) => existsSync(join(directory, name, "member/swap")))) return;
+  if (hasMajority(memberStates)) return null;
   const lost = memberStates.filter(({ isReachable }) => !isReachable).map(({ name }) => name);
   const command = (words: string): string => `${ownCommand()} cluster ${words}${directoryFlag(directory)}`;
   const way =
     lost.length < count
       ? `recover from the remaining data: ${command("rescue")}`
       : `choose another --data-dir, or restore a backup: ${command("restore BACKUP")}`;
-  throw new CommandFailure(
-    `the data of ${lost.join(" and ")} is gone from ${directory}, so ${quorumText(memberStates)}. Put it back, or ${way}`,
-  );
+  const problem = `the data of ${lost.join(" and ")} is gone from ${directory}, so ${quorumText(memberStates)}`;
+  // Only its start finishes a member's interrupted swap, and a rescue is rejected until then.
+  const swapping = config.members.find(({ name }) => existsSync(join(directory, name, "member/swap")));
+  if (swapping === undefined) throw new CommandFailure(`${problem}. Put it back, or ${way}`);
+  const start = `${swapping.name} starts to finish replacing its files`;
+  return `${problem}. ${start}. If the cluster then keeps waiting, stop this command and ${way}`;
 }
 
 /**

@@ -121,7 +121,8 @@ async function loadOrCreateConfig(
   const found = readClusterConfig(directory);
   if (found !== null) {
     await rejectIfRunning(directory);
-    checkAgainst(found, directory, asked, listWithWitness(directory, found.members) !== undefined);
+    const warning = checkAgainst(found, directory, asked, listWithWitness(directory, found.members) !== undefined);
+    if (warning !== null) process.stderr.write(`quorate cluster up: ${warning}\n`);
   }
   let config = found ?? (await newConfig(memberCount, basePort));
   if (observerCount !== undefined) config = await withObservers(config, observerCount);
