@@ -51,8 +51,10 @@ export class Report {
   async add(result: JobResult): Promise<void> {
     const { job, events, seconds, cpuSeconds } = result;
     const counts = new Map(events.flatMap(countOf));
-    for (const [name, count] of counts) this.#counts.set(name, (this.#counts.get(name) ?? 0) + count);
     const failures = failuresOf(events);
+    // Node counts no failure for a suite that fails by itself, as that of a file that does not load.
+    if (failures.length > 0 && !counts.get("fail") && !counts.get("cancelled")) counts.set("fail", failures.length);
+    for (const [name, count] of counts) this.#counts.set(name, (this.#counts.get(name) ?? 0) + count);
     const lines: string[] = [];
     if (this.#options.isVerbose) lines.push(await listOfTests(events));
     const skipped = counts.get("skipped") ? `, ${counts.get("skipped")} skipped` : "";

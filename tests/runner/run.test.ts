@@ -86,6 +86,11 @@ test("a failure prints commands with the run's seed, one of them for a test that
   assert.ok(run(directory, /before it: npm test -- (.*)/.exec(stdout)![1]!).stdout.includes(error));
 });
 
+test("a file that does not load is counted as a failure", (context) => {
+  const { status, stdout } = runTests(context, { "packages/one/src/a.test.ts": "const a, a;" });
+  assert.deepEqual([status, /ℹ fail (\d+)/.exec(stdout)?.[1]], [1, "1"]);
+});
+
 test("a run fails if it selects no test, or if a file exits with 0 before its end", (context) => {
   const early = `${GOOD} test("exit", () => process.exit(0)); test("never", () => {});`;
   const directory = repositoryWith(context, { "tests/a.test.ts": GOOD, "tests/b.test.ts": early, "docs/a.md": "" });
