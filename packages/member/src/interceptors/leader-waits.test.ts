@@ -14,7 +14,7 @@ import { NO_NODE } from "@quorate/raft";
 import { memberStatusOf } from "../services/maintenance/member-status.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
-import { LEADER_WAITS_MAX } from "./leader-waits.ts";
+import { LEADER_WAITS_MAX, LeaderWaits } from "./leader-waits.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
 const RANGE = "/etcdserverpb.KV/Range";
@@ -122,6 +122,24 @@ test("two election timeouts after losing the leader, all waiting calls fail, and
     assert.deepEqual(read(follower).status, NO_LEADER, "failed elections do not prolong the wait");
     cluster.advance(700);
   }
+});
+
+test("a pause of the machine during a failover does not use up the wait", () => {
+  let nowMs = 0;
+  const consensus = { leader: 1n };
+  const options = { clock: { monotonicMs: () => nowMs }, electionTicks: 10, heartbeatMs: 100 };
+  const waits = new LeaderWaits(consensus as never, options as never, () => {});
+  waits.leaderChanged();
+  consensus.leader = NO_NODE;
+  waits.leaderChanged();
+  const heard: boolean[] = [];
+  waits.whenDecided((hasLeader) => heard.push(hasLeader));
+  nowMs += 5000;
+  waits.whenDecided((hasLeader) => heard.push(hasLeader));
+  for (; nowMs < 6900; nowMs += 100) waits.tick();
+  assert.deepEqual(heard, []);
+  waits.tick();
+  assert.deepEqual(heard, [false, false]);
 });
 
 test("a call fails with no leader while half of the time to its deadline is left", async () => {

@@ -10,7 +10,7 @@
  *
  * The time counts from the loss of the leader, not from the call, so a partitioned member sends its clients elsewhere
  * without delay. A call waits at most half the time until its deadline, which leaves the client time to try another
- * member.
+ * member. A pause of the process does not count, because it halts the election too.
  */
 import { NO_NODE } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
@@ -32,7 +32,7 @@ export const LEADER_WAITS_MAX = 10_000;
 interface Wait {
   /** The waiting call; null for a health check. */
   readonly call: ServerCall | null;
-  /** Monotonic time at which the wait fails. */
+  /** Monotonic time at which the wait fails, unless all waits fail earlier. */
   readonly untilMs: number;
   readonly done: (hasLeader: boolean) => void;
 }
@@ -50,6 +50,8 @@ export class LeaderWaits {
    * leader is known, the time is in the past, so no call waits.
    */
   #untilMs = Number.NEGATIVE_INFINITY;
+  /** The monotonic time at which this process was last seen to run. */
+  #runningMs = 0;
 
   /** `flush` sends buffered client responses. It is needed for responses written outside the Raft processing loop. */
   constructor(consensus: Pick<Consensus, "leader">, options: LeaderWaitsOptions, flush: () => void) {
@@ -72,7 +74,7 @@ export class LeaderWaits {
       if (hasLeader) resume(copy!);
       else buffered.refuse();
     };
-    this.#waits.push({ call, untilMs: Math.min(this.#untilMs, halfwayMs), done });
+    this.#waits.push({ call, untilMs: halfwayMs, done });
   }
 
   /**
@@ -81,15 +83,16 @@ export class LeaderWaits {
    */
   whenDecided(done: (hasLeader: boolean) => void): void {
     if (this.#consensus.leader !== NO_NODE) done(true);
-    else if (this.#mayWait) this.#waits.push({ call: null, untilMs: this.#untilMs, done });
+    else if (this.#mayWait) this.#waits.push({ call: null, untilMs: Number.POSITIVE_INFINITY, done });
     else done(false);
   }
 
   /** Call when the leader or this member's role has changed. */
   leaderChanged(): void {
-    const { clock, electionTicks, heartbeatMs } = this.#options;
+    const { electionTicks, heartbeatMs } = this.#options;
+    const nowMs = this.#nowMs();
     if (this.#consensus.leader !== NO_NODE) this.#untilMs = Number.POSITIVE_INFINITY;
-    else this.#untilMs = Math.min(this.#untilMs, clock.monotonicMs() + ELECTION_TIMEOUTS * electionTicks * heartbeatMs);
+    else this.#untilMs = Math.min(this.#untilMs, nowMs + ELECTION_TIMEOUTS * electionTicks * heartbeatMs);
   }
 
   /**
@@ -102,12 +105,12 @@ export class LeaderWaits {
 
   /** Fails the waits that have timed out. Call once per heartbeat interval. */
   tick(): void {
+    const nowMs = this.#nowMs();
     if (this.#waits.length === 0) return;
-    const nowMs = this.#options.clock.monotonicMs();
     const waits = this.#waits;
     this.#waits = [];
     for (const wait of waits) {
-      if (nowMs >= wait.untilMs || wait.call?.isOpen === false) wait.done(false);
+      if (nowMs >= Math.min(wait.untilMs, this.#untilMs) || wait.call?.isOpen === false) wait.done(false);
       else this.#waits.push(wait);
     }
     this.#flush();
@@ -119,7 +122,17 @@ export class LeaderWaits {
   }
 
   get #mayWait(): boolean {
-    return this.#options.clock.monotonicMs() < this.#untilMs && this.#waits.length < LEADER_WAITS_MAX;
+    return this.#nowMs() < this.#untilMs && this.#waits.length < LEADER_WAITS_MAX;
+  }
+
+  /** Returns the monotonic time. If a tick is overdue, it first prolongs the wait by the pause. */
+  #nowMs(): number {
+    const { clock, heartbeatMs } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const gapMs = nowMs - this.#runningMs;
+    if (gapMs > 2 * heartbeatMs) this.#untilMs += gapMs - heartbeatMs;
+    this.#runningMs = nowMs;
+    return nowMs;
   }
 
   #endAll(hasLeader: boolean): void {
