@@ -110,7 +110,7 @@ test("a cluster without a quorum starts to finish an interrupted swap, for which
   mkdirSync(join(directory, "m1/member"), { recursive: true });
   assert.throws(check, / cluster rescue /);
   mkdirSync(join(directory, "m1/member/swap"));
-  assert.match(check()!, /m1 starts to finish replacing its files.* cluster rescue /);
+  assert.match(check()!, /Starting m1 anyway, so that it finishes replacing its files.* cluster rescue /);
 });
 
 test("a removed member's name and ports are kept as a vacancy, outside the file's member list", (t) => {

@@ -177,7 +177,7 @@ export function checkAgainst(
   // Only its start finishes a member's interrupted swap, and a rescue is rejected until then.
   const swapping = config.members.find(({ name }) => existsSync(join(directory, name, "member/swap")));
   if (swapping === undefined) throw new CommandFailure(`${problem}. Put it back, or ${way}`);
-  const start = `${swapping.name} starts to finish replacing its files`;
+  const start = `Starting ${swapping.name} anyway, so that it finishes replacing its files`;
   return `${problem}. ${start}. If the cluster then keeps waiting, stop this command and ${way}`;
 }
 
