@@ -47,6 +47,21 @@ test("the timeout applies separately to connecting and responding, so a member o
   assert.equal(await ask(), "unreachable");
 });
 
+test("periodic requests share a connection, and are repeated if the peer has closed it", async (t) => {
+  const ports = [];
+  const server = createServer(({ socket }, response) => {
+    if (ports.push(socket.remotePort) === 20) socket.destroy();
+    else response.end('{"etcdserver":"3.7.1"}');
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  t.after(() => server.close().closeAllConnections());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new ManualTime() });
+  for (let i = 0; i < 20; i++) assert.equal((await client.version([url], 1000)).kind, "answered");
+  assert.equal(new Set(ports.slice(0, 20)).size, 1);
+  assert.equal(ports.length, 21);
+});
+
 test("a connection and a response that arrived during a pause are used, although their timeouts are due", async (t) => {
   const timers = new ManualTime();
   // Node's timers, too, run after this phase of the event loop, and before sockets are read again.

@@ -11,11 +11,18 @@ import { connect, type OnReadOpts, Socket } from "node:net";
 import { FEATURES, FEATURES_HEADER, OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { ioTimeout, nullOnError, type Timers } from "@quorate/platform";
+import { BoundedCache } from "../system/bounded-cache.ts";
 import { KEEP_ALIVE_MS, keepAlive } from "../system/sockets.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { dialAnonymously, dialMember, type ServerCheck, transportTo } from "../tls/dial.ts";
 import { FeatureNegotiation } from "./feature-negotiation.ts";
-import { DIAL_EXTRA_MS, IDLE_CONNECTION_MS, SMALL_BODY_BYTES, TLS_HANDSHAKE_MS } from "./limits.ts";
+import {
+  DIAL_EXTRA_MS,
+  IDLE_CONNECTION_MS,
+  RENEWAL_CONNECTIONS,
+  SMALL_BODY_BYTES,
+  TLS_HANDSHAKE_MS,
+} from "./limits.ts";
 import type { RequestTracker } from "./request-hooks.ts";
 import { ResponseSocket } from "./response-socket.ts";
 
@@ -40,8 +47,12 @@ export interface DialerOptions {
   readonly acceptsRevoked?: boolean;
 }
 
+/** The maximum number of URLs with a shared pool. No cluster has that many members. */
+const SHARED_POOLS = 32;
+
 export class Dialer {
   readonly timers: Timers;
+  readonly #sharedPools = new BoundedCache<Agent>(SHARED_POOLS);
   readonly #tls: Credentials | ServerCheck;
   readonly #dialMs: number;
   readonly #tracker: RequestTracker | null;
@@ -115,6 +126,17 @@ export class Dialer {
   }
 
   /**
+   * Returns the agent that periodic requests to the URL share. The probes keep one of its connections open, so idle
+   * members make no TLS handshakes, whose garbage only a full collection frees.
+   */
+  sharedPool(url: ServiceUrl): Agent {
+    const agent = this.#sharedPools.get(url.text) ?? this.keepAlive(url, RENEWAL_CONNECTIONS);
+    // This evicts the least recently used agent. Its connections are closed by their idle timeout.
+    this.#sharedPools.add(url.text, agent);
+    return agent;
+  }
+
+  /**
    * Opens a connection to the URL. Only plaintext connections use `onread`; TLS connections emit "data" events instead.
    */
   #connect(url: ServiceUrl, onread?: OnReadOpts): Socket {
@@ -153,6 +175,13 @@ export function urlsOf(texts: readonly string[]): ServiceUrl[] | null {
 
 function hostOf(url: ServiceUrl): string {
   return url.host === "" ? "localhost" : url.host;
+}
+
+/** Calls `connected` when the request's connection is established, and again after its TLS handshake, if it is new. */
+export function whenConnected(request: ClientRequest, connected: () => void): void {
+  request.on("socket", (socket) => {
+    if (socket.bytesRead === 0) socket.once("connect", connected).once("secureConnect", connected);
+  });
 }
 
 type BodyProblem = "too large" | "truncated";

@@ -5,16 +5,14 @@
  * limited.
  */
 
-import type { Agent, IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from "node:http";
+import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from "node:http";
 import type { TLSSocket } from "node:tls";
 import type { Unreachable } from "@quorate/member";
 import { parseUrls, type ServiceUrl } from "@quorate/membership";
 import { ioTimeout, type Timers, throwIfBroken } from "@quorate/platform";
-import { BoundedCache } from "../system/bounded-cache.ts";
 import type { ServerCheck } from "../tls/dial.ts";
-import { Dialer, readSmallBody } from "./dialer.ts";
+import { Dialer, readSmallBody, whenConnected } from "./dialer.ts";
 import { lackedFeatures } from "./feature-negotiation.ts";
-import { RENEWAL_CONNECTIONS } from "./lease-renewals.ts";
 import { ROUTES, type RouteName } from "./routes.ts";
 
 export interface RequestSpec {
@@ -48,14 +46,11 @@ export interface BufferedResponse {
 /** The idle timeout while a response body is being read. */
 const RESPONSE_IDLE_TIMEOUT_MS = 5_000;
 const RESPONSE_BYTES = 4 * 1024 * 1024;
-/** The maximum number of URLs with a connection pool. No cluster has that many members. */
-const AGENTS = 32;
+const STALE_CODES: readonly unknown[] = ["ECONNRESET", "EPIPE"];
 
 export class HttpClient {
   readonly dialer: Dialer;
   readonly timers: Timers;
-  /** The keep-alive agents for frequent requests, by URL, with the most recently used one last. */
-  readonly #agents = new BoundedCache<Agent>(AGENTS);
 
   constructor(dialer: Dialer) {
     this.dialer = dialer;
@@ -117,7 +112,7 @@ export class HttpClient {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       const length = body === undefined && method === "GET" ? {} : { "Content-Length": body?.length ?? 0 };
-      const agent = spec.isFrequent ? { agent: this.#agentFor(url) } : {};
+      const agent = spec.isFrequent ? { agent: this.dialer.sharedPool(url) } : {};
       const request = this.dialer.request(url, { method, path, headers: { ...spec.headers, ...length }, ...agent });
       signal?.addEventListener("abort", () => request.destroy(new Error("the transfer was aborted")));
       const timedOut = (): void => void request.destroy(new Error("request timed out"));
@@ -128,13 +123,18 @@ export class HttpClient {
       };
       // Connecting, the TLS handshake and the request each take a round trip and each get their own timeout, so that a
       // member on a slow link does not appear to be down.
-      if (!spec.isFrequent)
-        request.on("socket", (socket) => socket.once("connect", restartTimer).once("secureConnect", restartTimer));
+      whenConnected(request, restartTimer);
       if (secured !== undefined) request.on("socket", (socket) => socket.once("secureConnect", secured));
       // Once the response has started, leave connection errors to `read`. It detects a broken connection itself, and
       // can then close its files before the request is rejected.
       let hasResponse = false;
-      request.on("error", (error) => hasResponse || reject(error));
+      request.on("error", (error: NodeJS.ErrnoException) => {
+        if (hasResponse) return;
+        // The peer may have closed a pooled connection before it got this request. A GET is safe to repeat.
+        const wasStale = request.reusedSocket && method === "GET" && STALE_CODES.includes(error.code);
+        if (wasStale) resolve(this.#send(url, spec, isLong, read));
+        else reject(error);
+      });
       request.on("close", () => {
         timer.cancel();
         if (!hasResponse) reject(new Error("connection closed"));
@@ -157,13 +157,6 @@ export class HttpClient {
         }),
       );
     });
-  }
-
-  #agentFor(url: ServiceUrl): Agent {
-    const agent = this.#agents.get(url.text) ?? this.dialer.keepAlive(url, RENEWAL_CONNECTIONS);
-    // This evicts the least recently used keep-alive agent. Its connections are closed by their idle timeout.
-    this.#agents.add(url.text, agent);
-    return agent;
   }
 }
 

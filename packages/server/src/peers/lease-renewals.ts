@@ -9,9 +9,7 @@
 import { type KeepAliveOutcome, RENEWALS_PER_REQUEST_MAX } from "@quorate/member";
 import type { Timer, Timers } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
-
-/** The maximum number of concurrent renewal requests to the leader, each on a keep-alive connection. */
-export const RENEWAL_CONNECTIONS = 16;
+import { RENEWAL_CONNECTIONS } from "./limits.ts";
 
 /**
  * Protobuf field 2000, a repeated varint. It holds the IDs of additional leases in a request, and their TTLs in a

@@ -71,11 +71,13 @@ export const PIPELINE_QUEUE_REQUESTS: number = 4 * PIPELINE_QUEUE_MESSAGES;
  * blocks a connection forever.
  */
 export const PIPELINE_RESPONSE_TIMEOUT_MS = 10_000;
+/** The maximum number of concurrent renewal requests to the leader, each on a keep-alive connection. */
+export const RENEWAL_CONNECTIONS = 16;
 /**
- * The idle timeout of pooled connections to a peer. It is shorter than the 5 s after which etcd closes idle
- * connections, because a request that races with etcd's close is lost.
+ * The idle timeout of pooled connections to a peer. It is longer than {@link PROBE_INTERVAL_MS}, and shorter than the
+ * 5 s after which etcd closes idle connections, because a request that races with etcd's close is lost.
  */
-export const IDLE_CONNECTION_MS = 3_500;
+export const IDLE_CONNECTION_MS = 4_500;
 
 /**
  * The maximum size of a framed message: 512 MiB. This is etcd's limit and also the WAL's limit for an entry, so the WAL

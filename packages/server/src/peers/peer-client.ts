@@ -100,7 +100,7 @@ export class PeerClient {
   }
 
   version(urls: readonly string[], timeoutMs: number): Promise<VersionOutcome> {
-    return this.http.request(urls, specOf("version", timeoutMs), ({ status, body }) => {
+    return this.http.request(urls, specOf("version", timeoutMs, { isFrequent: true }), ({ status, body }) => {
       const decoded = status === 200 ? objectIn(body) : null;
       if (typeof decoded?.etcdserver !== "string") return null;
       const version = (value: unknown, unknownText: string): string | null =>

@@ -14,7 +14,7 @@ import type { Link } from "@quorate/health";
 import { idText, type ServiceUrl } from "@quorate/membership";
 import type { Timer } from "@quorate/platform";
 import { type Message, MessageType } from "@quorate/raft";
-import { whenAnswered } from "./dialer.ts";
+import { whenAnswered, whenConnected } from "./dialer.ts";
 import { CLOCK_DRIFT_MS, PROBE_INTERVAL_MS, PROBE_WARN_MS } from "./limits.ts";
 import { AppendEncoder, type EncodedEntries, MessageEncoder } from "./message-frames.ts";
 import { Pipeline } from "./pipeline.ts";
@@ -126,14 +126,13 @@ class Prober {
       this.#probe();
     });
     let startedMs = clock.monotonicMs();
-    const request = dialer.request(this.#link.pick(), { method: "GET", path: ROUTES.probe.path, headers: {} });
+    const url = this.#link.pick();
+    // While the streams are down, only a new connection tells whether they could be dialed.
+    const pool = this.#link.activeSinceMs !== null && { agent: dialer.sharedPool(url) };
+    const request = dialer.request(url, { method: "GET", path: ROUTES.probe.path, headers: {}, ...pool });
     this.#request = request;
-    request.on("socket", (socket) => {
-      const connected = (): void => {
-        startedMs = clock.monotonicMs();
-      };
-      socket.once("connect", connected);
-      socket.once("secureConnect", connected);
+    whenConnected(request, () => {
+      startedMs = clock.monotonicMs();
     });
     whenAnswered(request, timeouts.readMs, (response, text) => {
       if (this.#request !== request) return;

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { createServer as createHttpServer } from "node:http";
@@ -683,4 +684,24 @@ test("no callback is called after the transport has stopped", async () => {
 test("a peer's connection is reported to the member once", async () => {
   const [a, b] = await pair();
   assert.deepEqual([a.greeted, b.greeted], [[2n], [1n]]);
+});
+
+test("connected peers are probed over one connection", async (t) => {
+  const [a] = await pair();
+  const sockets = new Set();
+  const seen = ({ request, socket }) => request.url === ROUTES.probe.path && sockets.add(socket);
+  subscribe("http.server.request.start", seen);
+  t.after(() => unsubscribe("http.server.request.start", seen));
+  const b = nodes.at(-1)!;
+  const probeCount = () => a.metric('etcd_network_peer_round_trip_time_seconds_count{To="2"}');
+  for (let second = 1; second <= 3 * (PROBE_INTERVAL_MS / 1000); second++) {
+    b.send(heartbeat(2n, 1n), append(2n, 1n, second, []));
+    await a.until("the messages have arrived", () => a.stepped.length === 2 * second);
+    a.time.pass(1000);
+    await a.until(
+      "the probe is answered",
+      () => (probeCount() ?? 0) === Math.floor((1000 * second) / PROBE_INTERVAL_MS),
+    );
+  }
+  assert.equal(sockets.size, 1);
 });

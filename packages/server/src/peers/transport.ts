@@ -35,8 +35,7 @@ import {
   UnknownPeer,
 } from "@quorate/raft";
 import { UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
-import type { Credentials } from "../tls/credentials.ts";
-import { Dialer, type DialerOptions, urlsOf } from "./dialer.ts";
+import { type DialerOptions, urlsOf } from "./dialer.ts";
 import { linkHeartbeatMs, REMOTES } from "./limits.ts";
 import { EncodedEntries } from "./message-frames.ts";
 import { Peer } from "./peer.ts";
@@ -49,12 +48,9 @@ import { WitnessGate } from "./witness-gate.ts";
 
 export interface PeerTransportOptions
   extends LocalIdentity,
-    DialerOptions,
-    Omit<TransportDeps, "local" | "dialer" | "events" | "witnessGate"> {
+    Pick<DialerOptions, "features" | "followed">,
+    Omit<TransportDeps, "local" | "events" | "witnessGate"> {
   readonly owner: PeerNetworkCallbacks;
-  readonly electionTimeoutMs: number;
-  /** The TLS credentials for peers with https URLs. */
-  readonly tls: Credentials;
   /**
    * Called when a peer rejects our Raft stream with status 410; see {@link PeerEvents.streamRejected}. Default: the
    * event is ignored.
@@ -102,12 +98,11 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   #isNotifyScheduled = false;
 
   constructor(options: PeerTransportOptions) {
-    const { timers, clock, log, electionTimeoutMs, timeouts, tls } = options;
+    const { timers, clock, log, timeouts } = options;
     this.#owner = options.owner;
     this.#options = options;
     const witnessGate = new WitnessGate(() => options.features?.isRequiredLocally() === true, clock, log);
-    const dialer = new Dialer(tls, electionTimeoutMs, timers, options);
-    this.#deps = { ...options, local: options, dialer, events: this, witnessGate };
+    this.#deps = { ...options, local: options, events: this, witnessGate };
     options.gate?.attach({
       disconnect: (id) => this.#peers.get(id)?.disconnect(),
       moved: (id) => {

@@ -336,7 +336,7 @@ function coreOf(
   listener: OpenedServerListener,
   flush: () => void,
 ): Core {
-  const { log, hooks, platform, held, tls, followed, registry, joinController, observerController } = host;
+  const { log, hooks, platform, held, followed, registry, joinController, observerController } = host;
   const { clock } = platform;
   const { id: memberId, isObserver } = parts;
   const { clusterId } = parts.state.membership;
@@ -416,9 +416,10 @@ function coreOf(
           clock,
           log: log.for("rafthttp/transport"),
           metrics: metrics.peers(memberId),
-          electionTimeoutMs,
           timeouts: { readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
-          tls: tls.peer,
+          // A learner that runs with --observer dials its streams as the member that it is.
+          dialer: (observerController ? peerClientOf({ ...host, observerController: null }, features) : client).http
+            .dialer,
           snapshotDirectory,
           checkpointPath,
           gate: identityMonitor.gate,
@@ -427,7 +428,6 @@ function coreOf(
           followerAhead: (id) => diverged.add(id),
           streamRejected: listener.streamRejected,
           followed,
-          localAddress: config.peerLocalAddress,
         }),
     },
     {

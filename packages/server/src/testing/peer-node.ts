@@ -16,6 +16,7 @@ import { parseUrls } from "../../../membership/src/urls.ts";
 import { Listener } from "../http/listener.ts";
 import { MetricsRegistry } from "../metrics/exposition.ts";
 import { PeerMetrics } from "../metrics/peer-metrics.ts";
+import { Dialer } from "../peers/dialer.ts";
 import { FeatureNegotiation } from "../peers/feature-negotiation.ts";
 import { peerRouter } from "../peers/router.ts";
 import { PeerTransport } from "../peers/transport.ts";
@@ -89,6 +90,7 @@ export class PeerNode {
     mkdirSync(join(this.directory, "snap"));
     const log = this.#log();
     const { clock, timers } = options.machine ?? { clock: this.time, timers: this.time };
+    const features = new FeatureNegotiation(() => options.requiresWitnessSupport === true);
     this.transport = new PeerTransport({
       memberId: id,
       clusterId: options.clusterId ?? CLUSTER_ID,
@@ -115,14 +117,13 @@ export class PeerNode {
           this.removals++;
         },
       },
-      features: new FeatureNegotiation(() => options.requiresWitnessSupport === true),
+      features,
       clock,
       timers,
       log,
       metrics: new PeerMetrics(this.metrics, id),
-      electionTimeoutMs: 1000,
       timeouts: { readMs: options.readTimeoutMs ?? 5000, writeMs: options.writeTimeoutMs ?? 5000 },
-      tls: tls ?? noCredentials(),
+      dialer: new Dialer(tls ?? noCredentials(), 1000, timers, { features }),
       snapshotDirectory: join(this.directory, "snap"),
     });
     const acceptor =
