@@ -140,7 +140,8 @@ test("ten seconds after a busy period, its garbage is collected and trimmed once
   };
   assert.deepEqual(trickle(9000), [0, 0, 3]);
   assert.deepEqual(trickle(2000), [1, 1, 0]);
-  assert.deepEqual(trickle(60_000), [1, 1, 0]);
+  assert.deepEqual(trickle(50_000), [1, 1, 0]);
+  assert.equal(trickle(600_000)[1], 1);
 });
 
 test("a heap of many objects is collected only for a comparable amount of garbage", () => {
@@ -158,6 +159,22 @@ test("a small heap is left alone, and a quiet one is checked less often", () => 
   assert.ok(pacer.check() > activeMs);
   heap.youngBytes += MIB;
   assert.equal(pacer.check(), activeMs);
+});
+
+test("an idle heap is collected once a minute, unless it has many objects, and a young collection does not wake the pacer", () => {
+  for (const [objectBytes, expected] of [
+    [20 * MIB, 10],
+    [100 * MIB, 0],
+  ]) {
+    const heap = heapWith({ objectBytes, youngBytes: MIB });
+    const pacer = new GarbagePacer(heap, 16_384 * MIB);
+    let elapsedMs = 0;
+    while (elapsedMs < 600_000) elapsedMs += pacer.check();
+    assert.equal(heap.fullCollections, expected);
+    const quietMs = pacer.check();
+    heap.youngBytes = 0;
+    assert.equal(pacer.check(), quietMs);
+  }
 });
 
 test("garbage stays within a small memory limit, although an incremental collection never finishes", () => {

@@ -13,6 +13,7 @@
  * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
  *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
  * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
+ * - Even an idle member leaves old garbage, with which its RSS would swing by 6 MB. It is collected once a minute.
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/control-plane.ts, bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
@@ -79,6 +80,9 @@ const URGENT_OBJECT_BYTES_MAX = 128 * MIB;
 /** A busy period is over when the event loop has had time to spare for this long. */
 const BUSY_PERIOD_END_MS = 10_000;
 
+/** A quiet heap with fewer objects than {@link PACED_BYTES_MIN} gets a full collection in this interval. */
+const QUIET_FULL_INTERVAL_MS = 60_000;
+
 /** The heap is checked often while more than {@link QUIET_BYTES} are allocated between two checks. */
 const ACTIVE_INTERVAL_MS = 20;
 const QUIET_INTERVAL_MS = 250;
@@ -131,7 +135,7 @@ export class GarbagePacer {
     } else if (totalBytes >= PACED_BYTES_MIN && youngBytes >= (this.#isBusy ? BUSY_YOUNG_BYTES : YOUNG_BYTES)) {
       this.#collect();
     }
-    this.#quietChecks = Math.abs(totalBytes - this.#lastTotalBytes) > QUIET_BYTES ? 0 : this.#quietChecks + 1;
+    this.#quietChecks = totalBytes - this.#lastTotalBytes > QUIET_BYTES ? 0 : this.#quietChecks + 1;
     this.#lastTotalBytes = totalBytes;
     const isActive = this.#quietChecks < QUIET_CHECKS;
     if (!isActive) this.#activeCollections = 0;
@@ -143,6 +147,8 @@ export class GarbagePacer {
     const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
     this.#sinceFullMs += delayMs;
     this.#releaseAfterBusyPeriod(delayMs);
+    const isIdle = !isActive && objectBytes < PACED_BYTES_MIN && !this.#isCollecting;
+    if (isIdle && this.#sinceFullMs >= QUIET_FULL_INTERVAL_MS) this.#startFullCollection();
     return delayMs;
   }
 
