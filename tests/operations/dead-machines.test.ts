@@ -7,7 +7,7 @@ import { after, before, describe, it } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { MAIN, NODE, RunningCommand } from "../harness/processes.ts";
 import { untilReported } from "./commands.ts";
-import { expectExit, formCluster, type Machine, Machines, VOTES } from "./simulated-machines.ts";
+import { expectExit, formCluster, type Machine, Machines, untilHealthy, VOTES } from "./simulated-machines.ts";
 
 /** The name of the member that joins later. */
 const NAME = "c\x1b[2J\nforged";
@@ -51,6 +51,8 @@ describe("two members, of which one dies silently", { skip: withoutNamespaces(),
     await a.run(`${remove} --yes`);
     assert.match(await a.run(`${rotate} --yes`), /The CA is rotated/);
     await (await c.serveWithPrintedCommand(a.type(...invite!.split(" ")))).untilLogged(VOTES);
+    // The witness stays engaged until the new member has kept up for a while.
+    await untilHealthy(a);
   });
 
   scene("a member's name controls no terminal and forges no line, and JSON has it unchanged", async () => {
