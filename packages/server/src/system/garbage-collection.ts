@@ -16,7 +16,7 @@ type Collect = (options?: {
 
 /** The largest heap that {@link V8Heap.releaseMemory} collects in one pause. An idle member's is a third of this. */
 const SMALL_HEAP_BYTES = 48 * 1024 * 1024;
-/** A process with less resident memory has too few free pages to be worth loading `koffi` for. */
+/** A process with less resident memory has too few free pages to be worth loading `koffi` for, unless it has idled for a minute. */
 const TRIMMED_BYTES_MIN = 128 * 1024 * 1024;
 
 /**
@@ -110,8 +110,8 @@ export class V8Heap implements PacedHeap {
   }
 
   /** Does nothing without `koffi` or glibc. The free pages then stay in the process for later use. */
-  trim(): void {
-    if (this.#mayTrim && process.memoryUsage.rss() >= TRIMMED_BYTES_MIN) this.#trim().catch(() => {});
+  trim(bytesMin: number = TRIMMED_BYTES_MIN): void {
+    if (this.#mayTrim && process.memoryUsage.rss() >= bytesMin) this.#trim().catch(() => {});
   }
 
   async #trim(): Promise<void> {

@@ -141,7 +141,6 @@ test("ten seconds after a busy period, its garbage is collected and trimmed once
   assert.deepEqual(trickle(9000), [0, 0, 3]);
   assert.deepEqual(trickle(2000), [1, 1, 0]);
   assert.deepEqual(trickle(50_000), [1, 1, 0]);
-  assert.equal(trickle(600_000)[1], 1);
 });
 
 test("a heap of many objects is collected only for a comparable amount of garbage", () => {
@@ -161,7 +160,7 @@ test("a small heap is left alone, and a quiet one is checked less often", () => 
   assert.equal(pacer.check(), activeMs);
 });
 
-test("an idle heap is collected once a minute, unless it has many objects, and a young collection does not wake the pacer", () => {
+test("an idle heap is collected and trimmed once a minute, unless it has many objects, and a young collection does not wake the pacer", () => {
   for (const [objectBytes, expected] of [
     [20 * MIB, 10],
     [100 * MIB, 0],
@@ -170,7 +169,7 @@ test("an idle heap is collected once a minute, unless it has many objects, and a
     const pacer = new GarbagePacer(heap, 16_384 * MIB);
     let elapsedMs = 0;
     while (elapsedMs < 600_000) elapsedMs += pacer.check();
-    assert.equal(heap.fullCollections, expected);
+    assert.deepEqual([heap.fullCollections, heap.trims], [expected, expected]);
     const quietMs = pacer.check();
     heap.youngBytes = 0;
     assert.equal(pacer.check(), quietMs);

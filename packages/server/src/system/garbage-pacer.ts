@@ -13,7 +13,7 @@
  * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
  *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
  * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
- * - Even an idle member leaves old garbage, with which its RSS would swing by 6 MB. It is collected once a minute.
+ * - Even an idle member leaves old garbage, and its compilers leave free pages for hours. Both go once a minute.
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/control-plane.ts, bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
@@ -35,8 +35,8 @@ export interface PacedHeap {
   collectAll(): void;
   /** Lets the heap triple between two of V8's full collections, or leaves that limit to V8 again. */
   allowGrowth(isAllowed: boolean): void;
-  /** Starts returning the C library's free pages to the operating system. */
-  trim(): void;
+  /** Starts returning the C library's free pages to the operating system, unless RSS is below `bytesMin`. Default: 128 MiB. */
+  trim(bytesMin?: number): void;
   /** Returns the share of time, from 0 to 1, that the event loop was busy since the previous call. */
   busyShare(): number;
 }
@@ -148,7 +148,7 @@ export class GarbagePacer {
     this.#sinceFullMs += delayMs;
     this.#releaseAfterBusyPeriod(delayMs);
     const isIdle = !isActive && objectBytes < PACED_BYTES_MIN && !this.#isCollecting;
-    if (isIdle && this.#sinceFullMs >= QUIET_FULL_INTERVAL_MS) this.#startFullCollection();
+    if (isIdle && this.#sinceFullMs >= QUIET_FULL_INTERVAL_MS) this.#startFullCollection(() => this.#heap.trim(0));
     return delayMs;
   }
 
