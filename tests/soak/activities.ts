@@ -19,7 +19,7 @@ import { idText } from "@quorate/membership";
 import type { ClientCall } from "@quorate/rpc";
 import { REPORT } from "../../packages/cli/src/own-methods.ts";
 import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
-import { repeatWhile, until } from "../harness/processes.ts";
+import { repeatWhile, sleep, until } from "../harness/processes.ts";
 import { machineClock, send, throughElections } from "../harness/rpc.ts";
 import { grpcOnce, httpOnce, plain, secure, untilClosed, webSocketOnce } from "./clients.ts";
 import { clientCertificateOf, DAY_MS, RAFT_LOG_ENTRIES, ROOT, type SoakCluster, type SoakMember } from "./cluster.ts";
@@ -45,6 +45,7 @@ const ENTRIES_HELD_MS = 30_000;
 const KEY = Buffer.from("soak");
 /** A batch of these values fills a WAL segment, which has 4 MiB with --unsafe-no-fsync. */
 const LARGE_VALUE = randomBytes(110_000);
+const REST_MS = 7000;
 
 function connections(name: string, begin: Activity["begin"]): Activity {
   return { name, count: CONNECTIONS, isLocal: true, begin };
@@ -182,6 +183,8 @@ export const ACTIVITIES: readonly Activity[] = [
     async end(cluster) {
       await cluster.first.call(methods.deleteRange, { key: KEY });
       await dropHistory(cluster);
+      // A member that rests ends its storage threads and deletes its surplus WAL segments. Until then their number varies.
+      await sleep(REST_MS);
     },
   },
   {

@@ -48,7 +48,7 @@ test("the timeout applies separately to connecting and responding, so a member o
 });
 
 test("periodic requests share a connection, and are repeated if the peer has closed it", async (t) => {
-  const ports = [];
+  const ports: unknown[] = [];
   const server = createServer(({ socket }, response) => {
     if (ports.push(socket.remotePort) === 20) socket.destroy();
     else response.end('{"etcdserver":"3.7.1"}');

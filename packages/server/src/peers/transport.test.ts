@@ -689,7 +689,10 @@ test("a peer's connection is reported to the member once", async () => {
 test("connected peers are probed over one connection", async (t) => {
   const [a] = await pair();
   const sockets = new Set();
-  const seen = ({ request, socket }) => request.url === ROUTES.probe.path && sockets.add(socket);
+  const seen = (message: unknown): void => {
+    const { url, socket } = (message as { request: { url: string; socket: object } }).request;
+    if (url === ROUTES.probe.path) sockets.add(socket);
+  };
   subscribe("http.server.request.start", seen);
   t.after(() => unsubscribe("http.server.request.start", seen));
   const b = nodes.at(-1)!;

@@ -164,7 +164,7 @@ test("an idle heap is collected and trimmed once a minute, unless it has many ob
   for (const [objectBytes, expected] of [
     [20 * MIB, 10],
     [100 * MIB, 0],
-  ]) {
+  ] as const) {
     const heap = heapWith({ objectBytes, youngBytes: MIB });
     const pacer = new GarbagePacer(heap, 16_384 * MIB);
     let elapsedMs = 0;
