@@ -127,10 +127,10 @@ export class Dialer {
 
   /**
    * Returns the agent that periodic requests to the URL share. The probes keep one of its connections open, so idle
-   * members make no TLS handshakes, whose garbage only a full collection frees.
+   * members make few TLS handshakes. Lease renewals cannot fill it.
    */
   sharedPool(url: ServiceUrl): Agent {
-    const agent = this.#sharedPools.get(url.text) ?? this.keepAlive(url, RENEWAL_CONNECTIONS);
+    const agent = this.#sharedPools.get(url.text) ?? this.keepAlive(url, 2 * RENEWAL_CONNECTIONS);
     // This evicts the least recently used agent. Its connections are closed by their idle timeout.
     this.#sharedPools.add(url.text, agent);
     return agent;

@@ -139,6 +139,7 @@ export const CHECKPOINT_IDLE_TIMEOUT_MS = 5_000;
 export const REMOTES = 128;
 
 export const PROBE_INTERVAL_MS = 4_000;
+export const PROBES_PER_HANDSHAKE = 15;
 /** The minimum interval between warnings about an unhealthy peer. */
 export const PROBE_WARN_MS = 5_000;
 /** A warning is logged if the clocks of two members differ by more than this. */

@@ -12,10 +12,10 @@
 import type { ClientRequest } from "node:http";
 import type { Link } from "@quorate/health";
 import { idText, type ServiceUrl } from "@quorate/membership";
-import type { Timer } from "@quorate/platform";
+import { ioTimeout, type Timer } from "@quorate/platform";
 import { type Message, MessageType } from "@quorate/raft";
 import { whenAnswered, whenConnected } from "./dialer.ts";
-import { CLOCK_DRIFT_MS, PROBE_INTERVAL_MS, PROBE_WARN_MS } from "./limits.ts";
+import { CLOCK_DRIFT_MS, PROBE_INTERVAL_MS, PROBE_WARN_MS, PROBES_PER_HANDSHAKE } from "./limits.ts";
 import { AppendEncoder, type EncodedEntries, MessageEncoder } from "./message-frames.ts";
 import { Pipeline } from "./pipeline.ts";
 import { ProbeResults } from "./probe-results.ts";
@@ -103,6 +103,7 @@ class Prober {
   readonly #link: PeerLink;
   #request: ClientRequest | null = null;
   #next: Timer;
+  #count = 0;
   #warnedMs = Number.NEGATIVE_INFINITY;
   /** Why the previous probe failed, or null. Only the second failure in a row is logged. */
   #failure: string | null = null;
@@ -121,20 +122,23 @@ class Prober {
 
   #probe(): void {
     const { clock, dialer, timeouts, timers } = this.#link.deps;
-    this.#next = timers.after(PROBE_INTERVAL_MS, () => {
-      this.#request?.destroy(new Error("i/o timeout"));
-      this.#probe();
-    });
+    this.#next = timers.after(PROBE_INTERVAL_MS, () => this.#probe());
+    if (this.#request !== null) return;
     let startedMs = clock.monotonicMs();
     const url = this.#link.pick();
-    // While the streams are down, only a new connection tells whether they could be dialed.
-    const pool = this.#link.activeSinceMs !== null && { agent: dialer.sharedPool(url) };
+    // Only a new connection tells whether the streams could be dialed, which a bad certificate would prevent.
+    const isInDoubt = this.#link.activeSinceMs === null || this.#failure !== null;
+    const pool = ++this.#count % PROBES_PER_HANDSHAKE !== 0 && !isInDoubt && { agent: dialer.sharedPool(url) };
     const request = dialer.request(url, { method: "GET", path: ROUTES.probe.path, headers: {}, ...pool });
     this.#request = request;
+    const limit = (): Timer => ioTimeout(timers, timeouts.readMs, () => request.destroy(new Error("i/o timeout")));
+    let timer = limit();
     whenConnected(request, () => {
-      startedMs = clock.monotonicMs();
+      timer.cancel();
+      [startedMs, timer] = [clock.monotonicMs(), limit()];
     });
     whenAnswered(request, timeouts.readMs, (response, text) => {
+      timer.cancel();
       if (this.#request !== request) return;
       this.#request = null;
       const roundTripMs = clock.monotonicMs() - startedMs;

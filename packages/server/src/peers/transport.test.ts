@@ -151,7 +151,7 @@ test("without streams, messages are sent as individual requests", async () => {
 test("a message to an unknown peer, or to a full queue, is dropped without affecting other messages", async () => {
   const a = await start({ id: 1n });
   a.send(heartbeat(1n, 9n));
-  const silent = createServer(() => {});
+  const silent = createHttpServer(() => {});
   silent.listen(0, "127.0.0.1");
   await once(silent, "listening");
   a.transport.addRemote(3n, [`http://127.0.0.1:${(silent.address() as AddressInfo).port}`]);
@@ -668,6 +668,18 @@ test("a peer whose probes fail is logged", async () => {
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
   await a.time.passUntil("a warning", () => a.logged("prober detected unhealthy status").length > 0, PROBE_INTERVAL_MS);
   assert.equal(a.logged("prober detected unhealthy status")[0]!.fields["remote-peer-id"], "2");
+});
+
+test("a peer that accepts probes and never answers them is logged", async (t) => {
+  const a = await start({ id: 1n });
+  const silent = createHttpServer(
+    (request, response) => request.url === ROUTES.probe.path || response.writeHead(404).end(),
+  );
+  t.after(() => silent.close().closeAllConnections());
+  await once(silent.listen(0, "127.0.0.1"), "listening");
+  a.meet({ id: 2n, url: `http://127.0.0.1:${(silent.address() as AddressInfo).port}` });
+  await a.time.passUntil("a warning", () => a.logged("prober detected unhealthy status").length > 0, PROBE_INTERVAL_MS);
+  assert.match(String(a.logged("prober detected unhealthy status")[0]!.fields.error), /i\/o timeout/);
 });
 
 test("no callback is called after the transport has stopped", async () => {
