@@ -6,6 +6,7 @@ import { performance } from "node:perf_hooks";
 import { cachedDataVersionTag, getHeapStatistics, setFlagsFromString } from "node:v8";
 import { measureMemory, runInNewContext } from "node:vm";
 import { GarbagePacer, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
+import type { Malloc } from "./libc.ts";
 import { withoutWarnings } from "./node-warnings.ts";
 
 type Collect = (options?: {
@@ -16,7 +17,7 @@ type Collect = (options?: {
 
 /** The largest heap that {@link V8Heap.releaseMemory} collects in one pause. An idle member's is a third of this. */
 const SMALL_HEAP_BYTES = 48 * 1024 * 1024;
-/** A process with less resident memory has too few free pages to be worth loading `koffi` for, unless it has idled for a minute. */
+/** A process with less resident memory has too few free pages to be worth loading `koffi` for, unless it rests. */
 const TRIMMED_BYTES_MIN = 128 * 1024 * 1024;
 
 /**
@@ -60,7 +61,7 @@ export class V8Heap implements PacedHeap {
   #collect: Collect | null = null;
   /** False while free pages are being trimmed, and for good if that has failed. */
   #mayTrim = process.platform === "linux";
-  #trimmer: (() => Promise<unknown>) | null = null;
+  #malloc: Malloc | null = null;
   #isPaced = false;
   #utilization = performance.eventLoopUtilization();
 
@@ -72,6 +73,7 @@ export class V8Heap implements PacedHeap {
   collectYoung(): void {
     if (!this.#isPaced) setBufferLimit(true);
     this.#isPaced = true;
+    this.#malloc?.keepFreePages(true);
     this.#collector()({ type: "minor", execution: "sync" });
   }
 
@@ -87,6 +89,7 @@ export class V8Heap implements PacedHeap {
 
   allowGrowth(isAllowed: boolean): void {
     setFixedGrowth(isAllowed);
+    if (isAllowed) this.#malloc?.keepFreePages(true);
   }
 
   busyShare(): number {
@@ -110,15 +113,25 @@ export class V8Heap implements PacedHeap {
   }
 
   /** Does nothing without `koffi` or glibc. The free pages then stay in the process for later use. */
-  trim(bytesMin: number = TRIMMED_BYTES_MIN): void {
-    if (this.#mayTrim && process.memoryUsage.rss() >= bytesMin) this.#trim().catch(() => {});
+  trim(): void {
+    if (process.memoryUsage.rss() >= TRIMMED_BYTES_MIN) void this.#trim(false);
   }
 
-  async #trim(): Promise<void> {
+  rest(): void {
+    void this.#trim(true);
+  }
+
+  async #trim(isResting: boolean): Promise<void> {
+    if (!this.#mayTrim) return;
     this.#mayTrim = false;
-    this.#trimmer ??= (await import("./libc.ts")).memoryTrimmer();
-    await this.#trimmer();
-    this.#mayTrim = true;
+    try {
+      this.#malloc ??= new (await import("./libc.ts")).Malloc();
+      if (isResting) this.#malloc.keepFreePages(false);
+      await this.#malloc.trim();
+      this.#mayTrim = true;
+    } catch {
+      // There is no koffi, or another C library.
+    }
   }
 
   #collectEverything(): void {

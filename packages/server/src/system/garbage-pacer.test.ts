@@ -44,6 +44,10 @@ class FakeHeap implements PacedHeap {
     this.trims++;
   }
 
+  rest(): void {
+    this.trims++;
+  }
+
   busyShare(): number {
     return this.busy;
   }

@@ -35,8 +35,10 @@ export interface PacedHeap {
   collectAll(): void;
   /** Lets the heap triple between two of V8's full collections, or leaves that limit to V8 again. */
   allowGrowth(isAllowed: boolean): void;
-  /** Starts returning the C library's free pages to the operating system, unless RSS is below `bytesMin`. Default: 128 MiB. */
-  trim(bytesMin?: number): void;
+  /** Starts returning the C library's free pages to the operating system. */
+  trim(): void;
+  /** Like `trim`, even in a small process, and has the C library return further pages at once until load begins. */
+  rest(): void;
   /** Returns the share of time, from 0 to 1, that the event loop was busy since the previous call. */
   busyShare(): number;
 }
@@ -148,7 +150,7 @@ export class GarbagePacer {
     this.#sinceFullMs += delayMs;
     this.#releaseAfterBusyPeriod(delayMs);
     const isIdle = !isActive && objectBytes < PACED_BYTES_MIN && !this.#isCollecting;
-    if (isIdle && this.#sinceFullMs >= QUIET_FULL_INTERVAL_MS) this.#startFullCollection(() => this.#heap.trim(0));
+    if (isIdle && this.#sinceFullMs >= QUIET_FULL_INTERVAL_MS) this.#startFullCollection(() => this.#heap.rest());
     return delayMs;
   }
 

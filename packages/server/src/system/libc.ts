@@ -43,21 +43,35 @@ export function lockDescriptor(descriptor: number): boolean {
   throw new Error("its file system has no file locks (fcntl)", { cause: error });
 }
 
-/**
- * Returns a function that makes glibc return its free pages to the operating system, from a thread of Node's pool. On
- * its own, glibc returns only the free memory above the last allocation in use.
- *
- * @throws Error with another C library.
- */
-export function memoryTrimmer(): () => Promise<unknown> {
-  const mallocTrim = promisify(libc.func("int malloc_trim(size_t padding)").async);
-  return () => mallocTrim(0);
-}
-
+const M_TRIM_THRESHOLD = -1;
 const M_MMAP_THRESHOLD = -3;
 const M_ARENA_MAX = -8;
-/** glibc's initial threshold. Setting it keeps glibc from raising it. */
-const MMAP_THRESHOLD_BYTES = 128 * 1024;
+/** glibc begins with this for both thresholds, and raises them as large blocks are freed. Setting one ends that. */
+const THRESHOLD_BYTES = 128 * 1024;
+/** The highest value to which glibc raises its mmap threshold. The trim threshold is then twice as high. */
+const MMAP_THRESHOLD_BYTES_MAX = 32 * 1024 * 1024;
+/** Set by {@link makeMallocFrugal}, whose thresholds stay. */
+let isFrugal = false;
+
+/** Controls when glibc returns free memory to the operating system. The constructor throws with another C library. */
+export class Malloc {
+  readonly #trim = promisify(libc.func("int malloc_trim(size_t padding)").async);
+  readonly #mallopt = libc.func("int mallopt(int parameter, int value)");
+  #isKept = true;
+
+  /** Returns the free pages, from a thread of Node's pool. It misses those at the top of each thread's arena. */
+  trim(): Promise<unknown> {
+    return this.#trim(0);
+  }
+
+  /** Switches between glibc's lowest thresholds, with which arenas shrink as memory is freed, and its highest. */
+  keepFreePages(isKept: boolean): void {
+    if (isFrugal || isKept === this.#isKept) return;
+    this.#isKept = isKept;
+    this.#mallopt(M_MMAP_THRESHOLD, isKept ? MMAP_THRESHOLD_BYTES_MAX : THRESHOLD_BYTES);
+    this.#mallopt(M_TRIM_THRESHOLD, isKept ? 2 * MMAP_THRESHOLD_BYTES_MAX : THRESHOLD_BYTES);
+  }
+}
 
 /**
  * Makes malloc trade speed for address space. New threads share the arenas that exist, instead of reserving 64 MiB
@@ -67,8 +81,9 @@ const MMAP_THRESHOLD_BYTES = 128 * 1024;
  */
 export function makeMallocFrugal(): void {
   const mallopt = libc.func("int mallopt(int parameter, int value)");
+  isFrugal = true;
   mallopt(M_ARENA_MAX, 1);
-  mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
+  mallopt(M_MMAP_THRESHOLD, THRESHOLD_BYTES);
 }
 
 const AF_UNIX = 1;
