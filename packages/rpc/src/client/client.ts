@@ -15,7 +15,7 @@ import type { FieldSink } from "../hpack/decoder.ts";
 import { HpackEncoder } from "../hpack/encoder.ts";
 import { Connection, type ConnectionOwner } from "../http2/connection.ts";
 import { ConnectionSet } from "../http2/connection-set.ts";
-import { clientPreface, DEFAULT_WINDOW_BYTES, ErrorCode, SettingId, STREAM_ID_MAX } from "../http2/frames.ts";
+import { clientPreface, ErrorCode, SettingId, STREAM_ID_MAX } from "../http2/frames.ts";
 import { type RpcLimits, resolveLimits } from "../limits.ts";
 import { ClientCall, ClientStream, type ClientStreamHandler, type UnaryDone } from "./call.ts";
 import { RequestHeads, type ResponseHead, ResponseHeadReader } from "./header-cache.ts";
@@ -255,14 +255,7 @@ export class ClientConnection extends Connection {
     this.neverConnected = socket.destroyed;
     this.#heads = new ResponseHeadReader(this.decoder, limits);
     this.output.append(clientPreface, 0, clientPreface.length);
-    const settings: [number, number][] = [
-      [SettingId.EnablePush, 0],
-      [SettingId.MaxHeaderListSize, limits.maxHeaderListBytes],
-    ];
-    if (limits.streamWindowBytes !== DEFAULT_WINDOW_BYTES) {
-      settings.push([SettingId.InitialWindowSize, limits.streamWindowBytes]);
-    }
-    this.writeSettings(settings);
+    this.writeSettings([SettingId.EnablePush, 0]);
   }
 
   /** True if another stream can be opened. */

@@ -581,8 +581,11 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     this.touched();
   }
 
-  /** Sends the first SETTINGS, and raises the connection's window above the default. */
-  protected writeSettings(entries: readonly (readonly [id: number, value: number])[]): void {
+  /** Sends the first SETTINGS, starting with this side's `own`, and raises the connection's window above the default. */
+  protected writeSettings(own: readonly [id: number, value: number]): void {
+    const { maxHeaderListBytes, streamWindowBytes } = this.limits;
+    const entries: (typeof own)[] = [own, [SettingId.MaxHeaderListSize, maxHeaderListBytes]];
+    if (streamWindowBytes !== DEFAULT_WINDOW_BYTES) entries.push([SettingId.InitialWindowSize, streamWindowBytes]);
     putSettings(this.output, entries);
     if (this.limits.connectionWindowBytes > DEFAULT_WINDOW_BYTES) {
       this.grantWindow(0, this.limits.connectionWindowBytes - DEFAULT_WINDOW_BYTES);

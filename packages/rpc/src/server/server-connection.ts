@@ -9,7 +9,7 @@ import type { FieldSink } from "../hpack/decoder.ts";
 import type { HttpExchange, HttpHandler } from "../http/exchange.ts";
 import type { HttpDate } from "../http/response-fields.ts";
 import { Connection, type ConnectionOwner } from "../http2/connection.ts";
-import { clientPreface, DEFAULT_WINDOW_BYTES, ErrorCode, SettingId } from "../http2/frames.ts";
+import { clientPreface, ErrorCode, SettingId } from "../http2/frames.ts";
 import type { RpcLimits } from "../limits.ts";
 import { Call } from "./call.ts";
 import type { AcceptedSocket, ConnectionUse, RpcHooks } from "./method.ts";
@@ -68,14 +68,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
     this.output.isReleasedByCallback = isTls;
     this.#plainHandler = traffic === "grpc" ? null : context.plainHandler;
     this.#heads = new HeadReader(context.router, this.decoder, limits, isTls, traffic !== "http");
-    const settings: [number, number][] = [
-      [SettingId.MaxConcurrentStreams, Math.min(limits.maxConcurrentStreams, 0xffff_ffff)],
-      [SettingId.MaxHeaderListSize, limits.maxHeaderListBytes],
-    ];
-    if (limits.streamWindowBytes !== DEFAULT_WINDOW_BYTES) {
-      settings.push([SettingId.InitialWindowSize, limits.streamWindowBytes]);
-    }
-    this.writeSettings(settings);
+    this.writeSettings([SettingId.MaxConcurrentStreams, Math.min(limits.maxConcurrentStreams, 0xffff_ffff)]);
   }
 
   get plainQueue(): PlainRequestQueue {
