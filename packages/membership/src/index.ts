@@ -44,15 +44,7 @@ export {
   rolesText,
   usesV2Store,
 } from "./reconciliation.ts";
-export {
-  advertiseProblem,
-  isTls,
-  listenProblem,
-  parseUrl,
-  parseUrls,
-  type ServiceUrl,
-  urlListProblem,
-} from "./urls.ts";
+export { advertiseProblem, isTls, listenProblem, parseUrl, parseUrls, type ServiceUrl } from "./urls.ts";
 export { decodeV2Store, encodeV2Store } from "./v2-store.ts";
 export { COMMIT, VERSIONS } from "./versions.ts";
 export { decodeWitness, mentionsWitness, type Witness } from "./witness.ts";

@@ -28,15 +28,6 @@ export function parseUrls(text: string): ServiceUrl[] {
   return [...urls.values()].sort((a, b) => (a.text < b.text ? -1 : a.text > b.text ? 1 : 0));
 }
 
-export function urlListProblem(text: string): string | null {
-  try {
-    parseUrls(text);
-    return null;
-  } catch (error) {
-    return (error as Error).message;
-  }
-}
-
 /** Returns etcd's error message if the URL is invalid as a listen URL, or null. */
 export function listenProblem(url: ServiceUrl): string | null {
   if (url.scheme === "unix" || url.scheme === "unixs") return null;

@@ -2,7 +2,7 @@
  * The common representation of settings from the command line, the environment or a file, with their validation,
  * parsing and errors. The rules are those of Go's flag package.
  */
-import { parseUrls, type ServiceUrl, urlListProblem } from "@quorate/membership";
+import { parseUrls, type ServiceUrl } from "@quorate/membership";
 import { parseDurationMs } from "@quorate/platform";
 import { parseFeatureGates } from "./feature-gates.ts";
 import { type Flag, SETTING_BY_NAME } from "./flags.ts";
@@ -117,9 +117,9 @@ export function valueProblem(flag: Flag, text: string): string | null {
     case "duration":
       return parseDurationMs(text) === null ? "parse error" : null;
     case "urls":
-      return text === "" ? null : urlListProblem(text);
+      return text === "" ? null : parseProblem(parseUrls, text);
     case "string":
-      if (flag.name === "feature-gates") return gatesProblem(text);
+      if (flag.name === "feature-gates") return parseProblem(parseFeatureGates, text);
       if (flag.name === "v2-deprecation") return stagesProblem(text);
       return CHOICES[flag.name]?.includes(text) === false ? "invalid value" : null;
     case "list":
@@ -134,9 +134,9 @@ function stagesProblem(text: string): string | null {
   return unknown === undefined ? null : `invalid value ${JSON.stringify(unknown)}`;
 }
 
-function gatesProblem(text: string): string | null {
+function parseProblem(parse: (text: string) => unknown, text: string): string | null {
   try {
-    parseFeatureGates(text);
+    parse(text);
     return null;
   } catch (error) {
     return (error as Error).message;
