@@ -20,7 +20,7 @@ import { BuiltInCa, isBuiltInCa, isIssuedByBuiltInCa } from "./built-in-ca.ts";
 import { spoolIssued } from "./certificate-facts.ts";
 
 export { isOfEarlierRelease } from "@quorate/lifecycle/pki/renewal";
-export { fromMsOf, isSignedBy, untilMsOf } from "../tls/certificate-expiry.ts";
+export { fromMsOf, isSignedBy, issuingCasOf, untilMsOf } from "../tls/certificate-expiry.ts";
 export { issuedAtMsOf } from "../tls/certificate-issuer.ts";
 export { isBuiltInCa, isIssuedByBuiltInCa };
 

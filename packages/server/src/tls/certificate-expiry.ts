@@ -49,7 +49,7 @@ function expiriesIn(
   const chains = pems.own.map((pem) => certificatesIn(pem));
   const leaves = chains.map(([first]) => first!);
   const trusted = pems.trusted === null ? [] : certificatesIn(pems.trusted);
-  const cas = chains.flatMap((chain) => issuersOf(chain, trusted, nowMs));
+  const cas = chains.flatMap((chain) => issuingCasOf([{ chain }], trusted, nowMs));
   // Report a single validity period for the member's and the built-in CA's certificates, because the member renews both
   // together.
   if (renewer !== "operator") return [{ shownTo, ...validityOf([...leaves, ...cas]), renewer }];
@@ -63,24 +63,29 @@ function validityOf(all: readonly X509Certificate[]): Pick<Required<Certificate>
 }
 
 /**
- * Returns the direct and indirect issuers of the first certificate in `chain`. If a CA has an old and a renewed
- * certificate, the renewed one is returned once it is valid.
+ * Returns the CAs that have issued the presented certificates, directly or through intermediates. If a CA was renewed
+ * and has several certificates, chooses the one that expires last, preferring those whose validity has begun by
+ * `nowMs`.
  */
-function issuersOf(
-  chain: readonly X509Certificate[],
+export function issuingCasOf(
+  all: readonly { readonly chain: readonly X509Certificate[] }[],
   trusted: readonly X509Certificate[],
-  nowMs: number,
+  nowMs: number = Number.POSITIVE_INFINITY,
 ): X509Certificate[] {
   const waits = (each: X509Certificate): number => Number(fromMsOf(each) > nowMs);
-  const candidates = [...chain.slice(1), ...trusted].sort((a, b) => waits(a) - waits(b) || untilMsOf(b) - untilMsOf(a));
-  const found: X509Certificate[] = [];
-  for (let signed = chain[0]!; !isSignedBy(signed, signed); ) {
-    const ca = candidates.find((each) => isSignedBy(signed, each));
-    if (ca === undefined || found.includes(ca)) break;
-    found.push(ca);
-    signed = ca;
+  const found = new Map<string, X509Certificate>();
+  for (const { chain } of all) {
+    const candidates = [...chain.slice(1), ...trusted].sort(
+      (a, b) => waits(a) - waits(b) || untilMsOf(b) - untilMsOf(a),
+    );
+    for (let each = chain[0]; each !== undefined && !isSignedBy(each, each); ) {
+      const signed: X509Certificate = each;
+      each = candidates.find((ca) => isSignedBy(signed, ca));
+      if (each === undefined || found.has(each.fingerprint256)) break;
+      found.set(each.fingerprint256, each);
+    }
   }
-  return found;
+  return [...found.values()];
 }
 
 export function fromMsOf({ validFrom }: X509Certificate): number {

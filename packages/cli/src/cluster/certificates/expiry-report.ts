@@ -6,7 +6,7 @@
 import type { X509Certificate } from "node:crypto";
 import { expiresSoon, remainingText } from "@quorate/health";
 import { utcTimeText } from "@quorate/platform/formats";
-import { fromMsOf, isBuiltInCa, isSignedBy, untilMsOf } from "@quorate/server/local-ca";
+import { fromMsOf, isBuiltInCa, isSignedBy, issuingCasOf, untilMsOf } from "@quorate/server/local-ca";
 import { alignedLines } from "../../history/output-format.ts";
 import { shellQuote } from "../suggested-commands.ts";
 import { DAY_MS } from "./client-credentials-file.ts";
@@ -230,32 +230,6 @@ function rowsOf({ presentations, files, trusted, trust, revokedFiles }: Certific
   });
   // Removes duplicate rows: a member with several URLs usually presents the same certificate at all of them.
   return [...new Map([...ofMembers, ...ofFiles, ...caRows].map((row) => [JSON.stringify(row), row])).values()];
-}
-
-/**
- * Returns the CAs that have issued the presented certificates, directly or through intermediates. If a CA was renewed
- * and has several certificates, chooses the one that expires last, preferring those whose validity has begun by
- * `nowMs`.
- */
-export function issuingCasOf(
-  all: readonly Pick<PresentedCertificates, "chain">[],
-  trusted: readonly X509Certificate[],
-  nowMs: number = Number.POSITIVE_INFINITY,
-): X509Certificate[] {
-  const waits = (each: X509Certificate): number => Number(fromMsOf(each) > nowMs);
-  const found = new Map<string, X509Certificate>();
-  for (const { chain } of all) {
-    const candidates = [...chain.slice(1), ...trusted].sort(
-      (a, b) => waits(a) - waits(b) || untilMsOf(b) - untilMsOf(a),
-    );
-    for (let each = chain[0]; each !== undefined && !isSignedBy(each, each); ) {
-      const signed: X509Certificate = each;
-      each = candidates.find((ca) => isSignedBy(signed, ca));
-      if (each === undefined || found.has(each.fingerprint256)) break;
-      found.set(each.fingerprint256, each);
-    }
-  }
-  return [...found.values()];
 }
 
 /** The expiry year that marks a certificate as never expiring (RFC 5280, section 4.1.2.5). */

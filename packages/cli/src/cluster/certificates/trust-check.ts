@@ -8,9 +8,16 @@
  */
 import type { X509Certificate } from "node:crypto";
 import { rejectionApartFromDates } from "@quorate/server/certificate-inspection";
-import { fromMsOf, isBuiltInCa, isIssuedByBuiltInCa, isOfEarlierRelease, isSignedBy } from "@quorate/server/local-ca";
+import {
+  fromMsOf,
+  isBuiltInCa,
+  isIssuedByBuiltInCa,
+  isOfEarlierRelease,
+  isSignedBy,
+  issuingCasOf,
+} from "@quorate/server/local-ca";
 import { shellQuote } from "../suggested-commands.ts";
-import { type CertificateFile, type CertificateInventory, issuingCasOf, type Trust } from "./expiry-report.ts";
+import type { CertificateFile, CertificateInventory, Trust } from "./expiry-report.ts";
 
 /** The built-in CA of the member on this machine. */
 export interface LocalCa {
