@@ -5,6 +5,7 @@
  * bigints.
  */
 import { RequestRejection } from "@quorate/api";
+import type { DeleteRangeRequest, PutRequest } from "@quorate/api/messages";
 
 export interface RangeInput {
   readonly key: Uint8Array;
@@ -34,20 +35,8 @@ export interface RangeInput {
   readonly maxCreateRevision: number;
 }
 
-export interface PutInput {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  readonly lease: bigint;
-  readonly prevKv: boolean;
-  readonly ignoreValue: boolean;
-  readonly ignoreLease: boolean;
-}
-
-export interface DeleteRangeInput {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-  readonly prevKv: boolean;
-}
+export type PutInput = PutRequest;
+export type DeleteRangeInput = DeleteRangeRequest;
 
 /**
  * One condition of a txn. Only the field selected by `target` is used. If the client set a different field or none, the
