@@ -564,11 +564,6 @@ export class Consensus {
     this.#role = Role.Follower;
   }
 
-  /** True while a durable WAL write is in progress. */
-  get isSaving(): boolean {
-    return this.#appends.isSaving;
-  }
-
   /** The monotonic time at which the current WAL write began, or null. See {@link AppendBatcher.savingSinceMs}. */
   get savingSinceMs(): number | null {
     return this.#appends.savingSinceMs;
