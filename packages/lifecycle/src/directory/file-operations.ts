@@ -115,7 +115,7 @@ export function moveContents(from: string, to: string, ifExists: IfExists, files
 }
 
 /** Runs `call`, and returns false if it fails with one of the error `codes`. Rethrows any other error. */
-function succeeds(call: () => unknown, ...codes: string[]): boolean {
+export function succeeds(call: () => unknown, ...codes: string[]): boolean {
   try {
     call();
     return true;

@@ -10,7 +10,7 @@
  */
 import { createWal, hasForcedMarker, type Platform, type WalIdentity, writeForcedMarker } from "@quorate/member";
 import { assert, type Disk, silentLog } from "@quorate/platform";
-import { asideName, type Files } from "./file-operations.ts";
+import { asideName, type Files, succeeds } from "./file-operations.ts";
 import type { MemberPaths } from "./layout.ts";
 import { beginSwap, finishSwap, isSwapUnfinished } from "./swap.ts";
 
@@ -61,12 +61,7 @@ export function withdraw(dataDirectory: string, kind: StagedKind, files: Pick<Fi
     files.removeAll(withdrawn);
   };
   discard();
-  try {
-    files.disk.rename(stagedPath(dataDirectory, kind), withdrawn);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return false;
-    throw error;
-  }
+  if (!succeeds(() => files.disk.rename(stagedPath(dataDirectory, kind), withdrawn), "ENOENT")) return false;
   discard();
   return true;
 }
