@@ -18,7 +18,7 @@
  * covers the type and the word, so the rules of a log ({@link LogBuilder} in read-log.ts) are checked as well.
  */
 import { posix } from "node:path";
-import type { Disk } from "@quorate/platform";
+import { type Disk, withFile } from "@quorate/platform";
 
 /** Types of records. */
 export const RecordType = { Metadata: 1, Entry: 2, HardState: 3, Crc: 4, Snapshot: 5 } as const;
@@ -66,17 +66,14 @@ export function snapFileName({ term, index }: { readonly term: number; readonly 
 
 /** Reads a whole file. Throws {@link EtcdLogDamagedError}, which calls it a `noun`, if it exceeds `bytesMax`. */
 export function readFile(disk: Disk, path: string, noun: string, bytesMax: number): Buffer {
-  const file = disk.open(path, "read");
-  try {
+  return withFile(disk.open(path, "read"), (file) => {
     const sizeBytes = file.sizeBytes();
     if (sizeBytes > bytesMax) {
       throw new EtcdLogDamagedError(path, 0, `${sizeBytes} bytes, a ${noun} has at most ${bytesMax}`);
     }
     const bytes = Buffer.allocUnsafeSlow(sizeBytes);
     return bytes.subarray(0, file.read(bytes, sizeBytes, 0));
-  } finally {
-    file.close();
-  }
+  });
 }
 
 export function join(directory: string, name: string): string {

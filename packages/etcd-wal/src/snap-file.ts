@@ -7,7 +7,7 @@
  */
 
 import { crc32c } from "@quorate/crc32c";
-import { type Disk, NO_BYTES } from "@quorate/platform";
+import { type Disk, NO_BYTES, withFile } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 import { decodeSnapshot, encodeSnapshot, type Snapshot } from "@quorate/raft";
 import { EtcdLogDamagedError, join, readFile, snapFileName } from "./format.ts";
@@ -26,14 +26,11 @@ export function writeSnapFile(disk: Disk, directory: string, snapshot: Snapshot)
   writer.byte(0x08);
   writer.varint(crc32c(data));
   writer.bytesField(0x12, data, 0, data.length);
-  const file = disk.open(join(directory, snapFileName(snapshot.metadata)), "create");
-  try {
+  withFile(disk.open(join(directory, snapFileName(snapshot.metadata)), "create"), (file) => {
     const bytes = writer.bytes();
     file.write(bytes, 0, bytes.length, 0);
     file.sync();
-  } finally {
-    file.close();
-  }
+  });
 }
 
 /**

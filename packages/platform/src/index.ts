@@ -40,7 +40,7 @@ export { afterRunning, ioTimeout } from "./io-timeout.ts";
 export { plainAddress } from "./ip-address.ts";
 export { longTimer, TIMEOUT_MS_MAX } from "./long-timer.ts";
 export { ShardedMap } from "./sharded-map.ts";
-export { readSmallFile, writeFileDurably } from "./small-files.ts";
+export { readSmallFile, withFile, writeFileDurably } from "./small-files.ts";
 export { type Ascending, SortedStringSet } from "./sorted-string-set.ts";
 export { NOT_ON_WINDOWS } from "./supported-platforms.ts";
 export { type Warning, warningOnce } from "./warning-once.ts";

@@ -1,5 +1,5 @@
 /** Reads and durably replaces small files, such as markers and keys, on a real or simulated disk. */
-import type { Disk } from "./io-interfaces.ts";
+import type { Disk, DiskFile } from "./io-interfaces.ts";
 
 /**
  * Creates or replaces a file that only its owner can read. A concurrent reader, and a start after a crash, find the old
@@ -15,14 +15,11 @@ export function writeFileDurably(
   const temporary = `${path}.new`;
   const bytes = typeof contents === "string" ? new TextEncoder().encode(contents) : contents;
   if (disk.exists(temporary)) disk.remove(temporary);
-  const file = disk.open(temporary, "create");
-  try {
+  withFile(disk.open(temporary, "create"), (file) => {
     prepare?.(temporary);
     file.write(bytes, 0, bytes.length, 0);
     file.sync();
-  } finally {
-    file.close();
-  }
+  });
   disk.rename(temporary, path);
   disk.syncDirectory(path.includes("/") ? path.slice(0, path.lastIndexOf("/")) || "/" : ".");
 }
@@ -30,10 +27,16 @@ export function writeFileDurably(
 /** Returns the first `bytesMax` bytes of a file as text; null if there is no such file. Throws the system's error. */
 export function readSmallFile(disk: Disk, path: string, bytesMax: number): string | null {
   if (!disk.exists(path)) return null;
-  const file = disk.open(path, "read");
-  try {
+  return withFile(disk.open(path, "read"), (file) => {
     const bytes = new Uint8Array(bytesMax);
     return new TextDecoder().decode(bytes.subarray(0, file.read(bytes, bytes.length, 0)));
+  });
+}
+
+/** Calls `use` and then closes the file, even if `use` throws. */
+export function withFile<Result>(file: DiskFile, use: (file: DiskFile) => Result): Result {
+  try {
+    return use(file);
   } finally {
     file.close();
   }

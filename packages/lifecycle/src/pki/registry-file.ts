@@ -5,7 +5,15 @@
  *                        has-registry      marks that `registry` has existed, so that its absence is a loss
  *                        registry-ID.spool a part of a registry that a command has left for the member to merge
  */
-import { type Disk, type Log, nullOnError, silentLog, throwIfBroken, writeFileDurably } from "@quorate/platform";
+import {
+  type Disk,
+  type Log,
+  nullOnError,
+  silentLog,
+  throwIfBroken,
+  withFile,
+  writeFileDurably,
+} from "@quorate/platform";
 import { Registry } from "./registry.ts";
 import { decodeRegistry, encodeRegistry } from "./registry-codec.ts";
 import type { RegistryStorage, StoredRegistry } from "./registry-deps.ts";
@@ -142,13 +150,10 @@ export class RegistryFile implements RegistryStorage {
 
 /** Returns a whole file. Throws the system's error, also if the file is missing. */
 export function readFile(disk: Disk, path: string): Buffer {
-  const file = disk.open(path, "read");
-  try {
+  return withFile(disk.open(path, "read"), (file) => {
     const bytes = Buffer.alloc(file.sizeBytes());
     return bytes.subarray(0, file.read(bytes, bytes.length, 0));
-  } finally {
-    file.close();
-  }
+  });
 }
 
 /** Merges by halves, because a stopped member's spool can have thousands of files. */

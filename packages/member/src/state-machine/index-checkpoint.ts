@@ -5,8 +5,8 @@
  *
  *   index.tmp ── written in slices ──▶ complete ── database flushed past it ──▶ index
  */
-import { type CheckpointReader, type CheckpointTask, type Store, withFile } from "@quorate/mvcc";
-import { type Disk, type Log, NO_BYTES, type Timers, throwIfBroken } from "@quorate/platform";
+import type { CheckpointReader, CheckpointTask, Store } from "@quorate/mvcc";
+import { type Disk, type Log, NO_BYTES, type Timers, throwIfBroken, withFile } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
 import { IndexCheckpointFile } from "./index-checkpoint-file.ts";
 

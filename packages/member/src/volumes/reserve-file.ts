@@ -5,7 +5,7 @@
  *
  * Failures are only logged: the member just has a smaller reserve.
  */
-import { type Disk, type DiskFile, isNoSpace, type Log, throwIfBroken } from "@quorate/platform";
+import { type Disk, type DiskFile, isNoSpace, type Log, throwIfBroken, withFile } from "@quorate/platform";
 
 const SLICE_BYTES = 256 * 1024;
 const PIECE_SHARE = 1 / 4;
@@ -99,14 +99,7 @@ export class ReserveFile {
   }
 
   #withFile(use: (file: DiskFile) => void): void {
-    this.#attempt(() => {
-      const file = this.#disk.open(this.#path, "write");
-      try {
-        use(file);
-      } finally {
-        file.close();
-      }
-    });
+    this.#attempt(() => withFile(this.#disk.open(this.#path, "write"), use));
   }
 
   #attempt(work: () => void): void {

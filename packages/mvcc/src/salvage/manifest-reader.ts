@@ -7,10 +7,10 @@
  * usable.
  */
 
-import { type Corruption, type Disk, flippedBitText, readOrZeroes } from "@quorate/platform";
+import { type Corruption, type Disk, flippedBitText, readOrZeroes, withFile } from "@quorate/platform";
 import { Reader } from "@quorate/protobuf";
 import { CHECKSUM_BYTES, correctFlippedBit, isIntact } from "../storage/block.ts";
-import { END_BYTES, HEAD_BYTES, LENGTH_BYTES, MANIFEST, NEW_MANIFEST, withFile } from "../storage/manifest.ts";
+import { END_BYTES, HEAD_BYTES, LENGTH_BYTES, MANIFEST, NEW_MANIFEST } from "../storage/manifest.ts";
 
 export interface Commit {
   /** The commit's byte offset in the manifest (the database's journal file). */

@@ -18,7 +18,7 @@
  * - Every record in the result was its key's value at some revision.
  * - Every key that differs from the uncorrupted database is in `losses`, or is covered by an entry in `unnamed`.
  */
-import { type Corruption, type Disk, NO_BYTES, readOrZeroes } from "@quorate/platform";
+import { type Corruption, type Disk, NO_BYTES, readOrZeroes, withFile } from "@quorate/platform";
 import { firstNotBefore } from "@quorate/platform/binary-search";
 import { latin1Text } from "@quorate/platform/bytes";
 import {
@@ -29,7 +29,6 @@ import {
   revisionsOf,
 } from "../backend/storage.ts";
 import { KeyIndexCheckpointError } from "../key-index/checkpoint.ts";
-import { withFile } from "../storage/manifest.ts";
 import { storedCompactions } from "../store/compactor.ts";
 import { type Checkpoint, CheckpointMismatchError, readCheckpointAlone } from "../store/index-restore.ts";
 import { RecordView } from "../store/key-value.ts";

@@ -2,12 +2,11 @@
  * Functions that merge and compare streams of records, and write them into a new database. They are used to recover a
  * corrupt database. Every stream is in ascending revision order.
  */
-import type { Disk } from "@quorate/platform";
+import { type Disk, withFile } from "@quorate/platform";
 import { readDatabase } from "../backend/snapshot-file.ts";
 import { comparePositions, type RecordPosition, TABLES } from "../backend/storage.ts";
 import { fillFrom } from "../storage/database-builder.ts";
 import { buildDirectory } from "../storage/database-directory.ts";
-import { withFile } from "../storage/manifest.ts";
 import type { Tables } from "../storage/metadata-tables.ts";
 
 export interface StoredRecord extends RecordPosition {

@@ -8,7 +8,7 @@
  *     manifest.new   a manifest being written. If `manifest` is absent, the database is being built or removed, or a
  *                    failed rename has deleted its target, as on SMB if another program has that open
  */
-import { type Disk, readSmallFile, writeFileDurably } from "@quorate/platform";
+import { type Disk, readSmallFile, withFile, writeFileDurably } from "@quorate/platform";
 import { StorageCorruptError, StorageVersionError } from "../backend/storage.ts";
 import { Catalog } from "./file-catalog.ts";
 import {
@@ -19,7 +19,6 @@ import {
   readManifest,
   recoverManifest,
   replaceManifest,
-  withFile,
 } from "./manifest.ts";
 import { isRevisionFileName, type RevisionFile } from "./revision-file.ts";
 

@@ -12,7 +12,6 @@ export {
   removeDirectory,
   writeFormat,
 } from "./database-directory.ts";
-export { withFile } from "./manifest.ts";
 export { RevisionStorage, type RevisionStorageOptions } from "./revision-storage.ts";
 export { singleThreadPlatform } from "./single-thread-platform.ts";
 export { SnapshotRecords } from "./snapshot-records.ts";

@@ -19,7 +19,7 @@
  * torn would discard all later commits and delete their files.
  */
 
-import { type Disk, type DiskFile, isNoSpace } from "@quorate/platform";
+import { type Disk, type DiskFile, isNoSpace, withFile } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
 import { StorageCorruptError } from "../backend/storage.ts";
 import { appendChecksum, isIntact } from "./block.ts";
@@ -131,15 +131,6 @@ export function writeNewManifest(disk: Disk, directory: string, edit: Uint8Array
 export function putNewManifestInPlace(disk: Disk, directory: string): void {
   unlessFull(() => disk.rename(`${directory}/${NEW_MANIFEST}`, `${directory}/${MANIFEST}`));
   disk.syncDirectory(directory);
-}
-
-/** Calls `use` and then closes the file, even if `use` throws. */
-export function withFile<Result>(file: DiskFile, use: (file: DiskFile) => Result): Result {
-  try {
-    return use(file);
-  } finally {
-    file.close();
-  }
 }
 
 function writeEdit(file: DiskFile, at: number, edit: Uint8Array): number {

@@ -9,14 +9,13 @@
  */
 
 import { crc32 } from "node:zlib";
-import { type Disk, type DiskFile, throwIfBroken } from "@quorate/platform";
+import { type Disk, type DiskFile, throwIfBroken, withFile } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
 import type { ProgressCheck } from "../backend/snapshot-file.ts";
 import { SnapshotCorruptError } from "../backend/storage.ts";
 import { appendChecksum, isIntact } from "./block.ts";
 import type { Fill } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
-import { withFile } from "./manifest.ts";
 import type { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
 

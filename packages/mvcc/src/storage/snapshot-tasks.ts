@@ -6,7 +6,7 @@
  * is stable, because commits only append and space reclamation is paused meanwhile. Both tasks abort before the disk is
  * full, and clean up on failure.
  */
-import { assert, type DiskFile } from "@quorate/platform";
+import { assert, type DiskFile, withFile } from "@quorate/platform";
 import { FRAME_HEADER_BYTES } from "../backend/record-frame.ts";
 import {
   type ProgressCheck,
@@ -21,7 +21,7 @@ import type { RecordVisitor, SnapshotInfo, StorageBatch } from "../backend/stora
 import { fillFrom } from "./database-builder.ts";
 import { buildDirectory, parentOf } from "./database-directory.ts";
 import { Catalog } from "./file-catalog.ts";
-import { readManifest, withFile } from "./manifest.ts";
+import { readManifest } from "./manifest.ts";
 import { isPacked, packFiles, unpackFiles } from "./native-snapshot.ts";
 import { RecordReader } from "./record-reader.ts";
 import { dropsFrom, forKeptRecords } from "./storage-writer.ts";

@@ -6,7 +6,6 @@ export type { SnapshotTarget } from "../backend/snapshot-file.ts";
 export { StorageCorruptError, TABLES } from "../backend/storage.ts";
 export { fillFrom, readDirectoryInto } from "./database-builder.ts";
 export { FORMAT, fillDirectory, formatOf, isDatabaseFile, removeFiles, writeFormat } from "./database-directory.ts";
-export { withFile } from "./manifest.ts";
 export { runTask } from "./snapshot-tasks.ts";
 export { StorageWriter } from "./storage-writer.ts";
 export type { StorageDisk, Task, TaskOutcome, WriterRequest, WriterResponse, WriterSetup } from "./thread-protocol.ts";

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import type { MemberPaths } from "@quorate/lifecycle";
 import * as lifecycle from "@quorate/lifecycle";
 import type { Platform, WalIdentity } from "@quorate/member";
+import { withFile } from "@quorate/platform";
 import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
 import { mountKindOf } from "../system/mounts.ts";
 import { volumeSpace } from "../system/volume-space.ts";
@@ -117,12 +118,7 @@ export function filesOf<Deps extends FileDeps>(platform: Deps): Deps & lifecycle
     copyFile(from, to) {
       copyFileSync(from, to);
       // The copy has the mode of the original, which may be read-only.
-      const file = platform.disk.open(to, "read");
-      try {
-        file.sync();
-      } finally {
-        file.close();
-      }
+      withFile(platform.disk.open(to, "read"), (file) => file.sync());
     },
   };
 }

@@ -6,7 +6,7 @@ import { readEtcdLog } from "@quorate/etcd-wal";
 import { membershipIn } from "@quorate/member";
 import { compareVersions, isBefore, parseVersion, VERSIONS } from "@quorate/membership";
 import { BboltStorage } from "@quorate/mvcc";
-import { NO_BYTES } from "@quorate/platform";
+import { NO_BYTES, withFile } from "@quorate/platform";
 import { type Entry, EntryType } from "@quorate/raft";
 import { NodeDisk } from "../system/disk.ts";
 import { problemOf } from "./etcd-entries.ts";
@@ -19,8 +19,7 @@ import { etcdDirectoryOf } from "./import-etcd.ts";
 export function oldestEtcdFor(dataDirectory: string, walDirectory?: string): string {
   const etcd = etcdDirectoryOf(dataDirectory, walDirectory);
   const disk = new NodeDisk();
-  const file = disk.open(etcd.databasePath, "read");
-  try {
+  return withFile(disk.open(etcd.databasePath, "read"), (file) => {
     const reader = new BboltReader(file);
     const meta = (key: string): Buffer => Buffer.from(reader.get(Buffer.from("meta"), Buffer.from(key)) ?? NO_BYTES);
     const applied = meta("consistent_index");
@@ -31,9 +30,7 @@ export function oldestEtcdFor(dataDirectory: string, walDirectory?: string): str
       membershipIn(new BboltStorage(etcd.databasePath, file)).clusterVersion,
       entries.filter(({ index }) => index > appliedIndex),
     );
-  } finally {
-    file.close();
-  }
+  });
 }
 
 /**

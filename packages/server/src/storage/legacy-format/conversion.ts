@@ -33,10 +33,9 @@ import {
   StorageCorruptError,
   type StorageDisk,
   TABLES,
-  withFile,
   writeFormat,
 } from "@quorate/mvcc/storage-thread";
-import type { Disk } from "@quorate/platform";
+import { type Disk, withFile } from "@quorate/platform";
 import { FORMAT_1, isOfFormat1, OLD_DATABASE } from "./format-detection.ts";
 import { LmdbFile } from "./lmdb-reader.ts";
 
