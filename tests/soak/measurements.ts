@@ -13,8 +13,8 @@ const CONNECTIONS_GROWTH_MB_MAX = 20;
 const SAMPLE_COUNT = 15;
 /** The connections before the first measurement, which load and compile the code that serves them. */
 const WARM_UP_SHARE = 1 / 100;
-/** That is a minute for 100,000 connections, in which the member collects their garbage. */
-const REST_MS_PER_CONNECTION = 0.6;
+/** That is 150 s for 100,000 connections. An idle member collects garbage once a minute, which would blur a shorter rest. */
+const REST_MS_PER_CONNECTION = 1.5;
 /** An idle member releases memory at most every five minutes, so a shorter burst is followed by a longer rest. */
 const BURST_MS_MIN = 300_000;
 const CONCURRENCY = 8;
