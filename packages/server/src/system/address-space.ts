@@ -76,6 +76,9 @@ export function checkThreadSpace(freeBytes: number = freeAddressBytes()): void {
  * little for requests. Call it before the member starts its threads. Does nothing without `koffi` or glibc.
  */
 export async function conserveAddressSpace(): Promise<void> {
-  if (!(virtualMemoryLimitBytes() < FRUGAL_BYTES)) return;
-  await import("./libc.ts").then(({ makeMallocFrugal }) => makeMallocFrugal()).catch(() => {});
+  if (isAddressSpaceLow()) await import("./libc.ts").then(({ makeMallocFrugal }) => makeMallocFrugal()).catch(() => {});
+}
+
+export function isAddressSpaceLow(): boolean {
+  return virtualMemoryLimitBytes() < FRUGAL_BYTES;
 }

@@ -5,6 +5,7 @@
 import { performance } from "node:perf_hooks";
 import { cachedDataVersionTag, getHeapStatistics, setFlagsFromString } from "node:v8";
 import { measureMemory, runInNewContext } from "node:vm";
+import { isAddressSpaceLow } from "./address-space.ts";
 import { GarbagePacer, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
 import type { Malloc } from "./libc.ts";
 import { withoutWarnings } from "./node-warnings.ts";
@@ -62,6 +63,8 @@ export class V8Heap implements PacedHeap {
   /** False while free pages are being trimmed, and for good if that has failed. */
   #mayTrim = process.platform === "linux";
   #malloc: Malloc | null = null;
+  /** True if `conserveAddressSpace` has set malloc's thresholds, which must stay. */
+  readonly #isFrugal = isAddressSpaceLow();
   #isPaced = false;
   #utilization = performance.eventLoopUtilization();
 
@@ -126,7 +129,7 @@ export class V8Heap implements PacedHeap {
     this.#mayTrim = false;
     try {
       this.#malloc ??= new (await import("./libc.ts")).Malloc();
-      if (isResting) this.#malloc.keepFreePages(false);
+      if (isResting && !this.#isFrugal) this.#malloc.keepFreePages(false);
       await this.#malloc.trim();
       this.#mayTrim = true;
     } catch {

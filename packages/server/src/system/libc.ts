@@ -50,8 +50,6 @@ const M_ARENA_MAX = -8;
 const THRESHOLD_BYTES = 128 * 1024;
 /** The highest value to which glibc raises its mmap threshold. The trim threshold is then twice as high. */
 const MMAP_THRESHOLD_BYTES_MAX = 32 * 1024 * 1024;
-/** Set by {@link makeMallocFrugal}, whose thresholds stay. */
-let isFrugal = false;
 
 /** Controls when glibc returns free memory to the operating system. The constructor throws with another C library. */
 export class Malloc {
@@ -66,7 +64,7 @@ export class Malloc {
 
   /** Switches between glibc's lowest thresholds, with which arenas shrink as memory is freed, and its highest. */
   keepFreePages(isKept: boolean): void {
-    if (isFrugal || isKept === this.#isKept) return;
+    if (isKept === this.#isKept) return;
     this.#isKept = isKept;
     this.#mallopt(M_MMAP_THRESHOLD, isKept ? MMAP_THRESHOLD_BYTES_MAX : THRESHOLD_BYTES);
     this.#mallopt(M_TRIM_THRESHOLD, isKept ? 2 * MMAP_THRESHOLD_BYTES_MAX : THRESHOLD_BYTES);
@@ -81,7 +79,6 @@ export class Malloc {
  */
 export function makeMallocFrugal(): void {
   const mallopt = libc.func("int mallopt(int parameter, int value)");
-  isFrugal = true;
   mallopt(M_ARENA_MAX, 1);
   mallopt(M_MMAP_THRESHOLD, THRESHOLD_BYTES);
 }
