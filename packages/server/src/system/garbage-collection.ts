@@ -20,6 +20,7 @@ type Collect = (options?: {
 const SMALL_HEAP_BYTES = 48 * 1024 * 1024;
 /** A process with less resident memory has too few free pages to be worth loading `koffi` for, unless it rests. */
 const TRIMMED_BYTES_MIN = 128 * 1024 * 1024;
+const MALLOC_VARIABLES = ["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_", "GLIBC_TUNABLES"];
 
 /**
  * By default, V8 compares the growth of buffers with the limit of its own small heap, and so runs a full collection
@@ -63,8 +64,8 @@ export class V8Heap implements PacedHeap {
   /** False while free pages are being trimmed, and for good if that has failed. */
   #mayTrim = process.platform === "linux";
   #malloc: Malloc | null = null;
-  /** True if `conserveAddressSpace` has set malloc's thresholds, which must stay. */
-  readonly #isFrugal = isAddressSpaceLow();
+  /** True if `conserveAddressSpace` or the operator has set malloc's thresholds, which must stay. */
+  readonly #isTuned = isAddressSpaceLow() || MALLOC_VARIABLES.some((name) => name in process.env);
   #isPaced = false;
   #utilization = performance.eventLoopUtilization();
 
@@ -129,7 +130,7 @@ export class V8Heap implements PacedHeap {
     this.#mayTrim = false;
     try {
       this.#malloc ??= new (await import("./libc.ts")).Malloc();
-      if (isResting && !this.#isFrugal) this.#malloc.keepFreePages(false);
+      if (isResting && !this.#isTuned) this.#malloc.keepFreePages(false);
       await this.#malloc.trim();
       this.#mayTrim = true;
     } catch {

@@ -48,8 +48,8 @@ const M_MMAP_THRESHOLD = -3;
 const M_ARENA_MAX = -8;
 /** glibc begins with this for both thresholds, and raises them as large blocks are freed. Setting one ends that. */
 const THRESHOLD_BYTES = 128 * 1024;
-/** The highest value to which glibc raises its mmap threshold. The trim threshold is then twice as high. */
-const MMAP_THRESHOLD_BYTES_MAX = 32 * 1024 * 1024;
+/** The mmap threshold under load. As in glibc, the trim threshold is twice as high, and each arena may keep that much. */
+const LOADED_THRESHOLD_BYTES = 4 * 1024 * 1024;
 
 /** Controls when glibc returns free memory to the operating system. The constructor throws with another C library. */
 export class Malloc {
@@ -62,12 +62,12 @@ export class Malloc {
     return this.#trim(0);
   }
 
-  /** Switches between glibc's lowest thresholds, with which arenas shrink as memory is freed, and its highest. */
+  /** Switches between glibc's initial thresholds, with which arenas shrink as memory is freed, and those for load. */
   keepFreePages(isKept: boolean): void {
     if (isKept === this.#isKept) return;
     this.#isKept = isKept;
-    this.#mallopt(M_MMAP_THRESHOLD, isKept ? MMAP_THRESHOLD_BYTES_MAX : THRESHOLD_BYTES);
-    this.#mallopt(M_TRIM_THRESHOLD, isKept ? 2 * MMAP_THRESHOLD_BYTES_MAX : THRESHOLD_BYTES);
+    this.#mallopt(M_MMAP_THRESHOLD, isKept ? LOADED_THRESHOLD_BYTES : THRESHOLD_BYTES);
+    this.#mallopt(M_TRIM_THRESHOLD, isKept ? 2 * LOADED_THRESHOLD_BYTES : THRESHOLD_BYTES);
   }
 }
 
