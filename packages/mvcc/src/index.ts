@@ -14,6 +14,6 @@
 export * from "./backend/index.ts";
 export * from "./space/index.ts";
 export * from "./storage/index.ts";
-export { storedCompactions } from "./store/compactor.ts";
+export { compactionRows, storedCompactions } from "./store/compactor.ts";
 export * from "./store/index.ts";
 export * from "./watch/index.ts";

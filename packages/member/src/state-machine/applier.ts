@@ -204,6 +204,9 @@ export class Applier {
     // - combining the permissions of a user's roles, which any entry might trigger;
     // - the bytes that the entry's writes read and copied.
     this.#budget.left -= names.length + permissions.length + auth.takeSteps() + store.takeCopied();
+    const { rowListener } = this.#state;
+    const rows = rowListener && backend.openChanges();
+    if (rows !== null) rowListener!(index, this.#request.timeMs, store.revision > this.#revision, rows);
     backend.applied(index, term);
     this.#callbacks.entryApplied(this.#request.idHigh, this.#request.idLow, this.#outcome);
   }

@@ -249,6 +249,11 @@ export class Backend {
     this.#openChanges.put(table, key, value);
   }
 
+  /** Returns the table changes since the last call of {@link applied}, or null if there are none. */
+  openChanges(): readonly TableChange[] | null {
+    return this.#openChanges.count === 0 ? null : this.#openChanges.toArray();
+  }
+
   /**
    * Seals all changes so far: marks them as the complete effects of the Raft entries up to `index`, ready to flush.
    * Must be called after every entry, whatever its outcome. To seal work done between entries, such as part of a

@@ -3,11 +3,11 @@ export { Backend } from "./backend.ts";
 export { BboltStorage } from "./bbolt-storage.ts";
 export { rowKeyOfName } from "./long-auth-name-key.ts";
 export { MemoryImage, MemoryStorage } from "./memory-storage.ts";
-export type { RevisionMetadataTable } from "./revision-metadata.ts";
-export type { RevisionMetadata, RevisionRequestKind } from "./revision-metadata-row.ts";
-export { readDatabase } from "./snapshot-file.ts";
+export { RevisionMetadataTable } from "./revision-metadata.ts";
+export { REVISION_REQUEST_KINDS, type RevisionMetadata, type RevisionRequestKind } from "./revision-metadata-row.ts";
+export { readDatabase, writeDatabase } from "./snapshot-file.ts";
 export { type SnapshotStatus, statusOfSnapshot } from "./snapshot-status.ts";
-export { metadataLookup, readTrailerSection, writeTrailerSection } from "./snapshot-trailer.ts";
+export { metadataLookup, readTrailerSection, visitMetadataRows, writeTrailerSection } from "./snapshot-trailer.ts";
 export {
   RECORD_OVERHEAD_BYTES,
   RecordSpan,

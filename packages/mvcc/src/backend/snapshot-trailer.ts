@@ -1,7 +1,7 @@
 /**
  * The trailer of a snapshot file: sections with Quorate's own data, after the last page of the bbolt database. A bbolt
- * file may be longer than its pages in use, so etcd and earlier releases ignore the trailer. Only encrypted backups
- * have one. The digest at the end of a snapshot file covers it.
+ * file may be longer than its pages in use, so etcd and earlier releases ignore the trailer. Only encrypted and
+ * continuous backups have one. The digest at the end of a snapshot file covers it.
  *
  *     │ bbolt pages │ section │ section │ … │
  *     section    "quorate-trailer:" │ kind (8, padded with blanks) │ length (8) │ payload │ zeros up to a multiple of 4096
@@ -16,8 +16,11 @@ import { MalformedMessage } from "@quorate/protobuf";
 import { decodeRow, type MetadataRow, type RevisionMetadata, rowOf } from "./revision-metadata-row.ts";
 import { SnapshotCorruptError } from "./storage.ts";
 
-/** "stamps" holds the revision metadata. "ca" holds the built-in CA, as bytes that this package does not interpret. */
-export type TrailerKind = "stamps" | "ca";
+/**
+ * "stamps" holds the revision metadata. This package does not interpret the others: "ca" holds the built-in CA, and
+ * "chain" names the increments that continue a backup.
+ */
+export type TrailerKind = "stamps" | "ca" | "chain";
 
 type RowVisitor = (key: Uint8Array, value: Uint8Array) => void;
 

@@ -28,7 +28,7 @@
  */
 import { assert } from "@quorate/platform";
 import { REVISION_KEY_BYTES, type Revision, readRevisionKey, writeRevisionKey } from "../backend/revision-key.ts";
-import type { Storage } from "../backend/storage.ts";
+import type { Storage, TableChange } from "../backend/storage.ts";
 import { type CompactionHashes, KvHashing } from "./hash.ts";
 import { NODES_PER_RECORD, RecordSweep } from "./record-sweep.ts";
 import { CompactedError, FutureRevisionError } from "./requests.ts";
@@ -219,6 +219,11 @@ export function storedCompactions(storage: Pick<Storage, "get">): { scheduled: n
     scheduled: scheduled === undefined ? NEVER_COMPACTED : decodeRevision(scheduled),
     finished: finished === undefined ? NEVER_COMPACTED : decodeRevision(finished),
   };
+}
+
+/** Returns the rows with which a database says that it is compacted at `revision`. */
+export function compactionRows(revision: number): TableChange[] {
+  return [SCHEDULED, FINISHED].map((key) => ({ table: "meta", key, value: encodeRevision(revision) }));
 }
 
 class Job {

@@ -7,13 +7,13 @@
  * plaintext directory if the process were killed. The snapshot is therefore read in place, with the reader and the
  * checks that a restore uses.
  */
-import { createHash } from "node:crypto";
 import { dirname } from "node:path";
 import { CompactedError, readDatabase, writeTrailerSection } from "@quorate/mvcc";
-import { type DiskFile, silentLog } from "@quorate/platform";
+import { silentLog } from "@quorate/platform";
 import { type ExportedCa, encryptCa, encryptFile } from "../offline-tools/encrypted-snapshot.ts";
 import { type KeysHash, keysHashOf } from "../offline-tools/snapshot-file.ts";
 import { NodeDisk } from "../system/disk.ts";
+import { digestOfFile } from "./archive-files.ts";
 import { checkFreeSpace } from "./directory-destination.ts";
 import { type Verdict, verdictOf } from "./restore-verification.ts";
 
@@ -25,8 +25,6 @@ export interface EncryptionRequest {
   readonly ca: ExportedCa | null;
   readonly expected: KeysHash;
 }
-
-const CHUNK_BYTES = 1024 * 1024;
 
 /**
  * Completes, verifies and encrypts the database at `path`. The encrypted file is created only if the verdict is "same".
@@ -40,7 +38,7 @@ export async function verifyAndEncrypt(
   try {
     checkFreeSpace(dirname(to), "encrypting the backup", file.sizeBytes());
     if (ca !== null) writeTrailerSection(file, file.sizeBytes(), "ca", await encryptCa(ca, recipients));
-    const digest = digestOf(file);
+    const digest = digestOfFile(file);
     file.write(digest, 0, digest.length, file.sizeBytes());
     readDatabase("the snapshot", file, { addRecord: () => {}, addRow: () => {} });
     const found = await keysHashOf({ path, revision: expected.hashRevision, timeoutMs: 0, log: silentLog });
@@ -53,13 +51,4 @@ export async function verifyAndEncrypt(
   }
   await encryptFile(path, to, recipients);
   return "same";
-}
-
-function digestOf(file: DiskFile): Buffer {
-  const hash = createHash("sha256");
-  const chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
-  for (let at = 0, sizeBytes = file.sizeBytes(); at < sizeBytes; at += CHUNK_BYTES) {
-    hash.update(chunk.subarray(0, file.read(chunk, CHUNK_BYTES, at)));
-  }
-  return hash.digest();
 }

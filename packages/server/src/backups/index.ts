@@ -1,9 +1,12 @@
 /** The backup API for CLI commands: open a destination, list its backups, and download one. */
 
-import { parseDestination } from "../config/backup-names.ts";
+import { INCREMENT_PREFIX, type Increment, incrementOf } from "@quorate/backups/increment-names";
+import type { RevisionsRead, RevisionsRequest, RevisionVisitor } from "@quorate/backups/past-revisions";
+import { type Backup, parseDestination } from "../config/backup-names.ts";
 import type { ServerSideEncryption } from "../config/backups.ts";
 import type { BackupDestination } from "./destination.ts";
 import { DirectoryDestination } from "./directory-destination.ts";
+import { listWithSeries } from "./owner-markers.ts";
 
 export { readDestination, readSource } from "../config/backup-destination.ts";
 export { type Backup, backupOf, byTime, isEncryptedName } from "../config/backup-names.ts";
@@ -27,4 +30,45 @@ export async function openDestination(
   if (address.kind === "folder") return new DirectoryDestination(address.text);
   const { openBucket } = await import("./s3-destination.ts");
   return openBucket({ ...address, serverSideEncryption }, environment);
+}
+
+/** The full backups, oldest first, and the increments in a destination. */
+export interface Archive {
+  readonly destination: BackupDestination;
+  readonly backups: readonly Backup[];
+  readonly increments: readonly Increment[];
+}
+
+/** Lists a destination. Rejects with its error. */
+export async function listArchive(destination: BackupDestination): Promise<Archive> {
+  const backups = await listWithSeries(destination);
+  const increments = (await destination.names(INCREMENT_PREFIX)).flatMap((name) => incrementOf(name) ?? []);
+  // A copy of a destination may lack the markers. A wrong guess does no harm, because a backup's trailer decides.
+  const guessed = (backup: Backup): Backup => {
+    const { clusterId, revision } = backup;
+    const link = increments.find((each) => each.clusterId === clusterId && each.afterRevision <= revision && each.revision > revision);
+    return backup.series === "" && backup.link === undefined && link !== undefined ? { ...backup, link } : backup;
+  };
+  return { destination, backups: backups.map(guessed), increments };
+}
+
+/** True if one of `backups` was made with --backup-continuous, and its increments have not expired. */
+export function hasIncrements(archive: Archive, backups: readonly Pick<Backup, "name">[]): boolean {
+  return archive.backups.some(({ name, link }) => link !== undefined && backups.some((each) => each.name === name));
+}
+
+/** See backups/src/past-revisions.ts. `identities` decrypt encrypted files. Rejects with a user-facing Error. */
+export async function visitRevisions(
+  archive: Archive,
+  request: RevisionsRequest & { readonly identities: readonly string[]; progress?(text: string): void },
+  visit: RevisionVisitor,
+): Promise<RevisionsRead> {
+  const [{ visitRevisions: read }, { DestinationFiles }] = await Promise.all([
+    import("@quorate/backups/past-revisions"),
+    import("./archive-files.ts"),
+  ]);
+  // A member's listing does not have the links.
+  const backups = request.backups.map((each) => archive.backups.find(({ name }) => name === each.name) ?? each);
+  const files = new DestinationFiles(archive.destination, { ...request, keepsAll: false });
+  return read(archive, { ...request, backups }, files, visit).finally(() => files.close());
 }

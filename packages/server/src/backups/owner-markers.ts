@@ -10,6 +10,9 @@
  * The marker of an encrypted backup has `.age` after the cluster ID, and the first bytes of the file's last 32 in place
  * of the digest. Earlier releases ignore such a marker, and so do not delete it as an orphan.
  *
+ * A backup that increments continue also has a *hold marker*: one with the series 00000000, and the link to its chain
+ * in place of the digest. Earlier releases see two series, and so never delete a backup that increments need.
+ *
  * Guarantees:
  * - a marker is written before its backup and deleted after it, so a crash never leaves a backup without its marker;
  * - after writing its marker, a writer lists the markers for that name and proceeds only if there is no other, so two
@@ -20,6 +23,7 @@
  * backup-ownership.ts asserts the third. The others concern a destination with concurrent writers, so
  * owner-markers.test.ts checks them.
  */
+import { chainPrefix, incrementOf, linkOf, linkText } from "@quorate/backups/increment-names";
 import { type Backup, backupOf } from "../config/backup-names.ts";
 import type { BackupDestination } from "./destination.ts";
 
@@ -27,6 +31,7 @@ import type { BackupDestination } from "./destination.ts";
 export const DIGEST_BYTES = 32;
 
 const PREFIX = ".owner-";
+const HOLD = "00000000";
 const MARKER = /^\.owner-(.+)-([0-9a-f]{8})-([0-9a-f]{16})$/;
 /**
  * An owner marker (an empty file that shows which cluster wrote a backup) counts as orphaned if its backup is still
@@ -54,8 +59,7 @@ export async function listWithSeries(destination: BackupDestination): Promise<Ba
   // List the backups first, and then the marker files that show which cluster wrote each. A marker is written before
   // its backup, so this order finds the marker of every listed backup.
   const listed = await destination.list();
-  const seriesOf = seriesLookup(await markersIn(destination, PREFIX));
-  return listed.map((backup) => ({ ...backup, series: seriesOf(backup) }));
+  return listed.map(markerLookup(await markersIn(destination, PREFIX)));
 }
 
 /**
@@ -68,18 +72,41 @@ export async function prepareAndList(
   clusterId: string,
   nowMs: number,
   isOwn: (backup: Backup) => boolean,
+  onProgress?: () => void,
 ): Promise<Backup[]> {
   const listed = await destination.list().catch(noneIfMissing);
   const markers = await markersIn(destination, PREFIX).catch(noneIfMissing);
-  const seriesOf = seriesLookup(markers);
-  await destination.prepare(clusterId, nowMs, (backup) => isOwn({ ...backup, series: seriesOf(backup) }));
+  const marked = markerLookup(markers);
+  await destination.prepare(clusterId, nowMs, (backup) => isOwn(marked(backup)));
   const names = new Set(listed.map(({ name }) => name));
   const orphans = markers.filter(
     ({ backup }) =>
       !names.has(backup.name) && backup.clusterId === clusterId && isOwn(backup) && nowMs - backup.timeMs > ORPHANED_MS,
   );
-  await removeMarkers(destination, orphans.slice(0, ORPHANS_MAX));
-  return listed.map((backup) => ({ ...backup, series: seriesOf(backup) }));
+  // The increments of a backup that was never stored, or was deleted by hand, go before the marker that proves them ours.
+  const held = orphans.map(({ backup }) => marked(backup)).filter(({ link }) => link !== undefined);
+  await removeMarkers(destination, orphans.filter(({ backup }) => marked(backup).link === undefined).slice(0, ORPHANS_MAX));
+  for (const backup of held.slice(0, 1)) await release(destination, backup, onProgress).catch(() => {});
+  return listed.map(marked);
+}
+
+/**
+ * Deletes the increments of a backup's chain that no other backup needs, and then its hold marker. Rejects with the
+ * destination's error.
+ */
+export async function release(destination: BackupDestination, backup: Backup, onProgress?: () => void): Promise<void> {
+  const { chain } = backup.link!;
+  const isOfChain = ({ backup: { series, clusterId }, digest }: Marker): boolean =>
+    series === HOLD && clusterId === backup.clusterId && linkOf(digest)!.chain === chain;
+  const holds = (await markersIn(destination, PREFIX)).filter(isOfChain);
+  const others = holds.filter((hold) => hold.backup.name !== backup.name);
+  const neededFrom = Math.min(...others.map(({ digest }) => linkOf(digest)!.sequence));
+  for (const name of await destination.names(chainPrefix(backup.clusterId, chain))) {
+    const increment = incrementOf(name.replace(/\.[0-9a-f]{8}\.partial$/, ""));
+    if (increment !== null && increment.sequence < neededFrom) await destination.remove(name);
+    onProgress?.();
+  }
+  for (const hold of holds) if (!others.includes(hold)) await destination.remove(hold.name);
 }
 
 /**
@@ -93,9 +120,12 @@ export async function claim(destination: BackupDestination, backup: Backup, dige
   if ((await destination.names(prefix)).length > 0 || (await exists(destination, backup))) return false;
   const name = `${prefix}${backup.series}-${shortened(digest)}`;
   await destination.putEmpty(name);
-  if ((await destination.names(prefix)).every((each) => each === name)) return true;
-  await removeMarkers(destination, [{ name }]);
-  return false;
+  if ((await destination.names(prefix)).some((each) => each !== name)) {
+    await removeMarkers(destination, [{ name }]);
+    return false;
+  }
+  if (backup.link !== undefined) await destination.putEmpty(`${prefix}${HOLD}-${linkText(backup.link)}`);
+  return true;
 }
 
 /**
@@ -126,12 +156,18 @@ async function markersIn(destination: BackupDestination, prefix: string): Promis
   });
 }
 
-function seriesLookup(markers: readonly Marker[]): (backup: Backup) => string {
-  const byName = new Map<string, string>();
-  for (const { name, series } of markers.map(({ backup }) => backup)) {
-    byName.set(name, (byName.get(name) ?? series) === series ? series : "");
+/** Returns a function that adds to a backup what its markers say. */
+function markerLookup(markers: readonly Marker[]): (backup: Backup) => Backup {
+  const [seriesByName, holds] = [new Map<string, string>(), new Map<string, string>()];
+  for (const { backup, digest } of markers) {
+    const { name, series } = backup;
+    if (series === HOLD) holds.set(name, digest);
+    else seriesByName.set(name, (seriesByName.get(name) ?? series) === series ? series : "");
   }
-  return ({ name }) => byName.get(name) ?? "";
+  return (backup) => {
+    const link = linkOf(holds.get(backup.name) ?? "");
+    return { ...backup, series: seriesByName.get(backup.name) ?? "", ...(link && { link }) };
+  };
 }
 
 /** Deletes the markers, up to the first failure. Never rejects. */

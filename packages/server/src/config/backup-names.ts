@@ -9,6 +9,7 @@
  * it.
  */
 import { resolve } from "node:path";
+import type { ChainLink } from "@quorate/backups/increment-names";
 
 export interface Backup {
   readonly name: string;
@@ -26,6 +27,8 @@ export interface Backup {
   /** The cluster ID in hexadecimal. */
   readonly clusterId: string;
   readonly sizeBytes: number;
+  /** The increments that continue it, according to its hold marker. Absent if there is none. */
+  readonly link?: ChainLink | undefined;
 }
 
 const NAME = /^quorate-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-rev(\d{1,16})-([0-9a-f]{1,16})\.db(?:\.age)?$/;

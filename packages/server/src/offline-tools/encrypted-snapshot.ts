@@ -78,9 +78,22 @@ export async function decryptToUnlinked(
   }
 }
 
+export async function encryptBytes(plaintext: Uint8Array | string, recipients: readonly string[]): Promise<Uint8Array> {
+  return (await encrypterFor(recipients)).encrypt(plaintext);
+}
+
+/** Decrypts a small file's contents. Rejects with RefusedError, whose message calls the file "it". */
+export async function decryptBytes(encrypted: Uint8Array, identities: readonly string[]): Promise<Buffer> {
+  const decrypted = await (await decrypterFor(identities)).decrypt(encrypted).catch((cause: Error) => {
+    const reason = isForOthers(cause) ? "not encrypted to any key in --identity" : "truncated or corrupt";
+    throw new RefusedError(`it is ${reason}`, { cause });
+  });
+  return Buffer.from(decrypted.buffer, decrypted.byteOffset, decrypted.length);
+}
+
 /** Returns the payload of the trailer section "ca". */
-export async function encryptCa(state: ExportedCa, recipients: readonly string[]): Promise<Uint8Array> {
-  return (await encrypterFor(recipients)).encrypt(JSON.stringify(state));
+export function encryptCa(state: ExportedCa, recipients: readonly string[]): Promise<Uint8Array> {
+  return encryptBytes(JSON.stringify(state), recipients);
 }
 
 /** Decodes the trailer section "ca" of the snapshot `path`. Rejects with RefusedError. */

@@ -1,0 +1,93 @@
+/**
+ * Encodes and decodes the changes in an increment, in the order in which the cluster applied them. The server wraps
+ * this body in a file (server/src/backups/increment-file.ts). Numbers are varints, and bytes have their length first.
+ *
+ *     body       the writer's time │ change …
+ *     change     1 │ revision │ time │ 0 │ user │ 0 │ address │ request │ record … │ row …    a request that made a revision
+ *                2 │ Raft index │ time │ row …                                                one that changed only rows
+ *     record     3 (a put) or 4 (a deletion) │ sub │ etcd's KeyValue
+ *     row        5 │ table │ key │ 0 │ value,  or  6 (deleted) │ table │ key
+ */
+import { REVISION_REQUEST_KINDS, type RevisionMetadata, type TableChange } from "@quorate/mvcc";
+import { MalformedMessage, Reader, type Writer } from "@quorate/protobuf";
+
+const [REVISION, REQUEST, PUT, DELETION, ROW, DELETED_ROW] = [1, 2, 3, 4, 5, 6] as const;
+
+/** The tables whose changes are stored, each as its position in this list. A restore replaces the members anyway. */
+export const STORED_TABLES: readonly TableChange["table"][] = ["lease", "auth", "authUsers", "authRoles"];
+
+/** A change is visited, or skipped, or the reading ends before it. */
+export type Verdict = "visit" | "skip" | "stop";
+
+/**
+ * Receives the changes. Bytes are borrowed. `timeMs` is the time of the request, or the writer's time when it began the
+ * increment if that is earlier, so that one member's wrong clock does not date a change into the future.
+ */
+export interface ChangeVisitor {
+  /** Begins a revision. A `stamp` with the time 0 means that the request's time and author are unknown. */
+  revision(stamp: RevisionMetadata, timeMs: number): Verdict;
+  /** Begins a request that created no revision. */
+  request(index: number, timeMs: number): Verdict;
+  record(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void;
+  row(change: TableChange): void;
+}
+
+export function writeRevision(to: Writer, revision: number, stamp: RevisionMetadata | undefined): void {
+  to.byte(REVISION);
+  to.varint(revision);
+  to.varint(stamp?.timeMs ?? 0);
+  to.stringField(0, stamp?.user ?? "");
+  to.stringField(0, stamp?.address ?? "");
+  to.byte(REVISION_REQUEST_KINDS.indexOf(stamp?.request ?? "put"));
+}
+
+export function writeRequest(to: Writer, index: number, timeMs: number): void {
+  to.byte(REQUEST);
+  to.varint(index);
+  to.varint(timeMs);
+}
+
+export function writeRecord(to: Writer, sub: number, isTombstone: boolean, record: Uint8Array): void {
+  to.byte(isTombstone ? DELETION : PUT);
+  to.bytesField(sub, record, 0, record.length);
+}
+
+export function writeRow(to: Writer, { table, key, value }: TableChange): void {
+  to.byte(value === null ? DELETED_ROW : ROW);
+  to.bytesField(STORED_TABLES.indexOf(table), key, 0, key.length);
+  if (value !== null) to.bytesField(0, value, 0, value.length);
+}
+
+/** Visits the changes of a body. Returns false if the visitor has stopped the reading. Throws MalformedMessage. */
+export function readChanges(body: Buffer, visitor: ChangeVisitor): boolean {
+  const reader = new Reader();
+  reader.reset(body, 0, body.length);
+  const cutMs = reader.uint64();
+  const field = (): Buffer => {
+    reader.uint64();
+    return reader.bytes() as Buffer;
+  };
+  let revision = 0;
+  let verdict: Verdict = "skip";
+  while (reader.position < reader.end && verdict !== "stop") {
+    const [kind, number] = [reader.uint64(), reader.uint64()];
+    if (kind === REVISION) {
+      revision = number;
+      const [timeMs, user, address] = [reader.uint64(), field().toString(), field().toString()];
+      const request = REVISION_REQUEST_KINDS[reader.uint64()] ?? "put";
+      verdict = visitor.revision({ revision, timeMs, user, address, request }, Math.min(timeMs || cutMs, cutMs));
+    } else if (kind === REQUEST) {
+      verdict = visitor.request(number, Math.min(reader.uint64(), cutMs));
+    } else if (kind === PUT || kind === DELETION) {
+      const { length } = reader.bytes();
+      const end = reader.position;
+      if (verdict === "visit") visitor.record(revision, number, kind === DELETION, body, end - length, end);
+    } else if ((kind === ROW || kind === DELETED_ROW) && number < STORED_TABLES.length) {
+      const change = { table: STORED_TABLES[number]!, key: reader.bytes(), value: kind === ROW ? field() : null };
+      if (verdict === "visit") visitor.row(change);
+    } else {
+      throw new MalformedMessage("an unknown kind of change", reader.position);
+    }
+  }
+  return verdict !== "stop";
+}

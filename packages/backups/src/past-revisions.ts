@@ -1,0 +1,134 @@
+/**
+ * Reads an archive as one stream of revisions, for `history`, `diff` and `undelete`.
+ *
+ *   a full backup ─▶ its increments ─▶ they end ─▶ the next backup's own history ─▶ its increments ─▶ …
+ */
+import { KeyValue } from "@quorate/api/messages";
+import { metadataLookup, RecordView, type RevisionMetadata } from "@quorate/mvcc";
+import { NO_BYTES } from "@quorate/platform";
+import { type Archive, type ArchiveFiles, endOf, follow, type ListedBackup, type Moment, openBase } from "./archive.ts";
+import { basesFor } from "./backup-choice.ts";
+import { textOf } from "./past-store.ts";
+
+export interface RevisionsRequest {
+  /** The backups that are of the wanted cluster, oldest first. Never empty. */
+  readonly backups: readonly ListedBackup[];
+  /** The reading begins with the last backup before this moment; if there is none, or for `{}`, with the oldest. */
+  readonly since: Moment;
+  /** The reading ends with this revision. Default: the newest that is stored. */
+  readonly lastRevision?: number | undefined;
+  /** The wanted keys, as in etcd's API. Default: all. */
+  readonly range?: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } | undefined;
+}
+
+/** Receives a record, its time and author if they are known, and the name of its file. The bytes are borrowed. */
+export type RevisionVisitor = (record: KeyValue, stamp: RevisionMetadata | undefined, name: string) => void;
+
+export interface RevisionsRead {
+  /** The first backup has the keys at this revision, and every change after it. */
+  readonly compactRevision: number;
+  /** The last revision that was read. */
+  readonly revision: number;
+  /** The revisions after `after` up to `until`, whose changes are not all stored. `why` is a clause. */
+  readonly gaps: readonly { readonly after: number; readonly until: number; readonly why: string }[];
+  /** The full backups that were read. */
+  readonly files: readonly ListedBackup[];
+}
+
+/**
+ * Visits all records of the first backup, and then every later change, each once and in ascending order. A deletion has
+ * only its key and `modRevision`. Of a gap, the records that survive in the next backup are visited, and then a deletion
+ * at its end, without a stamp, for each key that has vanished. Rejects like `files.open`, or with `visit`'s error.
+ */
+export async function visitRevisions(
+  archive: Archive,
+  { backups, since, lastRevision = Number.POSITIVE_INFINITY, range }: RevisionsRequest,
+  files: ArchiveFiles,
+  visit: RevisionVisitor,
+): Promise<RevisionsRead> {
+  const read = { compactRevision: 0, revision: 0, gaps: [] as RevisionsRead["gaps"][number][], files: [] as ListedBackup[] };
+  const view = new RecordView();
+  const live = new Set<string>();
+  let [stamp, name]: [RevisionMetadata | undefined, string] = [undefined, ""];
+  /** Returns the key of a wanted record, and otherwise null. */
+  const keyOf = (main: number, sub: number, bytes: Uint8Array, start: number, end: number): string | null => {
+    if (start === end) return null;
+    view.parse(bytes, start, end, main, sub);
+    const key = bytes.subarray(view.keyStart, view.keyEnd);
+    return range === undefined || isInRange(key, range) ? textOf(key) : null;
+  };
+  const take = (key: string, main: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void => {
+    if (isTombstone) live.delete(key);
+    else live.add(key);
+    visit({ ...KeyValue.decode(bytes, start, end), modRevision: main }, stamp?.timeMs ? stamp : undefined, name);
+  };
+
+  // A snapshot is taken a moment after the time in its name, and has that moment in its history.
+  const before = { revision: since.revision === undefined ? undefined : since.revision - 1, timeMs: since.timeMs };
+  const isOpen = since.revision === undefined && since.timeMs === undefined;
+  let backup: ListedBackup | undefined = (isOpen ? undefined : basesFor(archive, backups, before)[0]) ?? backups[0];
+  let problem: string | null = null;
+  while (backup !== undefined) {
+    const base = await openBase(backup, files);
+    const [after, until] = [read.revision, base.compactRevision];
+    const hasGap = read.files.push(backup) > 1 && until > after;
+    if (read.files.length === 1) read.compactRevision = until;
+    if (hasGap) read.gaps.push({ after, until, why: problem ?? `no increment has them, and ${backup.name} is compacted` });
+    if (hasGap && until > lastRevision) return read;
+    const stampOf = base.stamps === null ? null : metadataLookup(backup.name, base.stamps);
+    let vanished = new Set(hasGap ? live : []);
+    name = backup.name;
+    const endGap = (): void => {
+      for (const key of vanished) {
+        const deletion = { ...KeyValue.decode(NO_BYTES, 0, 0), key: Buffer.from(key, "latin1"), modRevision: until };
+        if (live.delete(key)) visit(deletion, undefined, name);
+      }
+      vanished = new Set();
+    };
+    base.storage.scanRecords(0, 0, {
+      visit(main, sub, isTombstone, bytes, start, end) {
+        if (main > until && vanished.size > 0) endGap();
+        const key = main > lastRevision ? null : keyOf(main, sub, bytes, start, end);
+        if (key === null) return main <= lastRevision;
+        vanished.delete(key);
+        if (main <= after) return true;
+        stamp = stampOf?.(main);
+        take(key, main, isTombstone, bytes, start, end);
+        return true;
+      },
+    });
+    endGap();
+    read.revision = Math.max(after, Math.min(backup.revision, lastRevision));
+    if (read.revision >= lastRevision) return read;
+    const followed = await follow(archive, base, { revision: lastRevision }, files, {
+      revision(begun, increment) {
+        [stamp, name] = [begun, increment.name];
+      },
+      record(main, sub, isTombstone, bytes, start, end) {
+        const key = main > after ? keyOf(main, sub, bytes, start, end) : null;
+        if (key !== null) take(key, main, isTombstone, bytes, start, end);
+      },
+      row() {},
+    });
+    read.revision = Math.max(read.revision, followed.revision);
+    if (followed.isReached) return read;
+    problem = followed.problem;
+    const chain = base.link?.chain;
+    const goesFarther = (each: ListedBackup): boolean =>
+      each.revision > read.revision ||
+      (each.link?.chain !== chain && !read.files.includes(each) && endOf(archive, each).revision > read.revision);
+    backup = backups.find(goesFarther);
+  }
+  if (problem !== null) {
+    const until = Math.min(lastRevision, endOf(archive, read.files.at(-1)!).revision);
+    read.gaps.push({ after: read.revision, until: Math.max(until, read.revision), why: problem });
+  }
+  return read;
+}
+
+function isInRange(key: Uint8Array, range: NonNullable<RevisionsRequest["range"]>): boolean {
+  const { key: first, rangeEnd: end } = range;
+  const order = Buffer.compare(key, first);
+  if (end.length === 0) return order === 0;
+  return order >= 0 && ((end.length === 1 && end[0] === 0) || Buffer.compare(key, end) < 0);
+}

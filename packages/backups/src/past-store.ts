@@ -1,0 +1,241 @@
+/**
+ * Reconstructs the store at a past moment, as a database that etcd and Quorate restore like any snapshot.
+ *
+ *   the last base before the moment ─▶ its increments ─▶ the moment
+ *                                          └─ they end too early ─▶ the history in the next full backup
+ *
+ * A first pass finds each key's last record, and a second copies those, so memory grows with the number of keys and not
+ * with the values or the writes. The result is compacted at its revision.
+ *
+ * Invariant: the result has the requested revision, or no stored write lies between it and the requested time. Anything
+ * else is refused with its cause and the last moment that can be reached.
+ */
+import type { BboltSink } from "@quorate/bbolt";
+import {
+  compactionRows,
+  type RecordVisitor,
+  RecordView,
+  RevisionMetadataTable,
+  rowKeyOfName,
+  TABLES,
+  type Table,
+  type TableChange,
+  visitMetadataRows,
+  writeDatabase,
+} from "@quorate/mvcc";
+import { assert } from "@quorate/platform";
+import { localTimeText } from "@quorate/platform/formats";
+import { Writer } from "@quorate/protobuf";
+import {
+  type Archive,
+  type ArchiveFiles,
+  type Base,
+  type Followed,
+  follow,
+  type ListedBackup,
+  type Moment,
+  openBase,
+} from "./archive.ts";
+import { basesFor, lineAt, UnreachableError } from "./backup-choice.ts";
+
+export interface PastStore {
+  /** The full backup that it is based on. */
+  readonly base: Base;
+  readonly revision: number;
+  /** The Unix time of its newest change, in ms; if that is unknown, the time of its full backup. */
+  readonly timeMs: number;
+  /** Sentences that the user must read: where the result may differ from what was asked for. */
+  readonly remarks: readonly string[];
+  /** Writes the database, without a digest, and returns its size in bytes. The archive's files must still be open. */
+  write(sink: BboltSink): number;
+}
+
+/** A time this long after a backup's own is from a wrong clock. */
+const CREDIBLE_MS = 10 * 60_000;
+/** The TTL of a lease of which only the ID is known. */
+const UNKNOWN_TTL_SECONDS = 60;
+
+/**
+ * Finds the store at `moment`, beginning with the backup `named` if one is given. Rejects with {@link UnreachableError},
+ * or like `files.open`.
+ */
+export async function storeAt(
+  archive: Archive,
+  moment: Moment,
+  files: ArchiveFiles,
+  named?: ListedBackup,
+): Promise<PastStore> {
+  const line = named === undefined ? lineAt(archive, moment) : [named];
+  const opened = new Map<ListedBackup, Promise<Base>>();
+  const open = (backup: ListedBackup): Promise<Base> =>
+    opened.get(backup) ?? opened.set(backup, openBase(backup, files)).get(backup)!;
+  let reached: Reached | null = null;
+  for (const backup of basesFor(archive, line, moment)) {
+    const base = await open(backup);
+    // A snapshot is taken a moment after the time in its name.
+    if (moment.timeMs !== undefined && timesOf(base, moment.timeMs).revisionAfter !== 0) continue;
+    const contents = new Contents(base, backup.revision);
+    reached = { base, contents, ...(await follow(archive, base, moment, files, contents)) };
+    break;
+  }
+  if (reached?.isReached) return storeOf(reached, []);
+
+  const { clusterId, timeMs: sinceMs } = reached?.base.backup ?? { ...line[0]!, timeMs: 0 };
+  const isLater = (each: ListedBackup): boolean =>
+    each.clusterId === clusterId && each.timeMs >= sinceMs && each.revision > (reached?.revision ?? 0);
+  const isLatest = moment.revision === undefined && moment.timeMs === undefined;
+  const later = isLatest ? [] : (named === undefined ? archive.backups : line).filter(isLater);
+  const next = later.find(({ revision }) => revision >= (moment.revision ?? 0));
+  if (next === undefined) {
+    if (reached === null) throw new UnreachableError(`no backup has revision ${moment.revision}`);
+    if (reached.problem !== null || moment.revision !== undefined) throw unreachable(reached, "no later write is stored");
+    return storeOf(reached, isLatest ? [] : ["Nothing later is stored. Any write between then and the requested time is lost."]);
+  }
+  const base = await open(next);
+  const revision = moment.revision ?? revisionAt(base, moment.timeMs!, reached?.revision ?? 0);
+  if (reached !== null && revision === reached.revision && reached.problem === null) return storeOf(reached, []);
+  if (revision === null || revision < base.compactRevision) {
+    const after = `The next moment is revision ${base.compactRevision}, which ${next.name} has in its history.`;
+    throw unreachable(reached, "the increments end before it", after);
+  }
+  const contents = new Contents(base, revision);
+  const timeMs = stampsOf(base).of([revision])[0]?.timeMs || null;
+  const remarks = [
+    `${reached?.problem ? `No increment can be used for that moment, because ${reached.problem}` : "No increment has that moment"}, so it is taken from the history in ${next.name}.`,
+    `The keys are exact, but users, roles and leases are as of that backup. Keys whose lease had ended by then expire after ${UNKNOWN_TTL_SECONDS} s.`,
+  ];
+  return storeOf({ base, contents, revision, timeMs, replay: () => {} }, remarks);
+}
+
+type Reached = Followed & { readonly base: Base; readonly contents: Contents };
+
+function storeOf(found: Omit<Reached, "isReached" | "problem">, remarks: string[]): PastStore {
+  const { base, contents, revision, timeMs, replay } = found;
+  const write = (sink: BboltSink): number => contents.write(sink, revision, replay);
+  return { base, revision, timeMs: timeMs ?? base.backup.timeMs, remarks, write };
+}
+
+function unreachable(reached: Reached | null, otherwise: string, ...more: string[]): UnreachableError {
+  if (reached === null) return new UnreachableError("that moment is before the first backup", ...more);
+  const { problem, revision, timeMs, base } = reached;
+  const last = `revision ${revision} of ${localTimeText(timeMs ?? base.backup.timeMs)}`;
+  return new UnreachableError(
+    `that moment cannot be reached: ${problem ?? otherwise}`,
+    `The last moment that can be reached before it is ${last}:  --to ${revision}`,
+    ...more,
+  );
+}
+
+function stampsOf({ backup, stamps }: Base): RevisionMetadataTable {
+  return new RevisionMetadataTable({ scan: (_table, visit) => stamps && visitMetadataRows(backup.name, stamps, visit) });
+}
+
+function timesOf(base: Base, timeMs: number): ReturnType<RevisionMetadataTable["revisionsAtTime"]> {
+  return stampsOf(base).revisionsAtTime(timeMs + 1, base.backup.timeMs + CREDIBLE_MS);
+}
+
+/**
+ * Returns the revision at `timeMs` according to a backup's own history, or null if that does not tell. The revision
+ * `known` is not later than that time.
+ */
+function revisionAt(base: Base, timeMs: number, known: number): number | null {
+  const { revisionBefore, revisionAfter } = timesOf(base, timeMs);
+  const revision = revisionAfter === 0 ? base.backup.revision : revisionAfter - 1;
+  return revision <= revisionBefore || revision === known ? revision : null;
+}
+
+/** The records and rows of a base up to a revision, to which the changes of its increments are added. */
+class Contents {
+  readonly #base: Base;
+  readonly #baseRevision: number;
+  readonly #view = new RecordView();
+  /** For each existing key, the position of its last record among all records. Keys are latin1 strings. */
+  readonly #live = new Map<string, number>();
+  readonly #tables = new Map<Table, Map<string, Uint8Array>>(TABLES.map((table) => [table, new Map()]));
+  #count = 0;
+
+  constructor(base: Base, revision: number) {
+    this.#base = base;
+    this.#baseRevision = revision;
+    for (const table of TABLES) {
+      const isNamed = table === "authUsers" || table === "authRoles";
+      base.storage.scan(table, (key, value) => this.row({ table, key: isNamed ? rowKeyOfName(key) : key, value }));
+    }
+    const { name, revision: named } = base.backup;
+    const found = Math.max(base.compactRevision, this.#scanBase(this.record));
+    if (found !== named) throw new UnreachableError(`the backup ${name} has revision ${found}, unlike its name`);
+  }
+
+  readonly record = (main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void => {
+    const position = this.#count++;
+    // An empty record only raises the revision after a restore.
+    if (start === end) return;
+    this.#view.parse(bytes, start, end, main, sub);
+    const key = textOf(bytes.subarray(this.#view.keyStart, this.#view.keyEnd));
+    if (isTombstone) this.#live.delete(key);
+    else this.#live.set(key, position);
+  };
+
+  readonly row = ({ table, key, value }: TableChange): void => {
+    if (value === null) this.#tables.get(table)!.delete(textOf(key));
+    else this.#tables.get(table)!.set(textOf(key), Uint8Array.from(value));
+  };
+
+  /** Writes the store at `revision`. `replay` repeats the changes that were added. */
+  write(sink: BboltSink, revision: number, replay: Followed["replay"]): number {
+    for (const row of compactionRows(revision)) this.row(row);
+    const positions = Float64Array.from(this.#live.values()).sort();
+    const scanRecords = (_main: number, _sub: number, to: RecordVisitor): void => {
+      let [position, keptCount] = [0, 0];
+      const record: Contents["record"] = (main, sub, isTombstone, bytes, start, end) => {
+        const isLive = positions[keptCount] === position++;
+        if (isLive) keptCount++;
+        // As in a compaction, all records of the last revision stay.
+        if (isLive || main === revision) to.visit(main, sub, isTombstone, bytes, start, end);
+        if (!isLive || revision >= this.#base.backup.revision) return;
+        // The leases are written after the records, so a missing one can still be added.
+        this.#view.parse(bytes, start, end, main, sub);
+        if (this.#view.lease !== 0n) this.#addLease(this.#view.lease);
+      };
+      this.#scanBase(record);
+      replay({ record, row: () => {} });
+      assert(position === this.#count && keptCount === positions.length, "both passes read the same records");
+    };
+    const scan = (table: Table, visit: (key: Uint8Array, value: Uint8Array) => void): void => {
+      const rows = this.#tables.get(table)!;
+      for (const key of [...rows.keys()].sort()) visit(Buffer.from(key, "latin1"), rows.get(key)!);
+    };
+    const written = writeDatabase({ scan, scanRecords }, sink, () => {});
+    assert(written.revision === revision, "the database has the revision that was planned");
+    return written.sizeBytes;
+  }
+
+  /** Visits the base's records up to the wanted revision, and returns the revision of its last record. */
+  #scanBase(record: Contents["record"]): number {
+    let last = 0;
+    this.#base.storage.scanRecords(0, 0, {
+      visit: (main, sub, isTombstone, bytes, start, end) => {
+        if (main <= this.#baseRevision) record(main, sub, isTombstone, bytes, start, end);
+        last = main;
+        return true;
+      },
+    });
+    return last;
+  }
+
+  /** Without its lease, a restored key would never expire. */
+  #addLease(id: bigint): void {
+    const key = Buffer.alloc(8);
+    key.writeBigInt64BE(id);
+    if (this.#tables.get("lease")!.has(textOf(key))) return;
+    const value = new Writer();
+    value.byte(0x08);
+    value.varintBig(id);
+    value.raw(Uint8Array.of(0x10, UNKNOWN_TTL_SECONDS), 0, 2);
+    this.row({ table: "lease", key, value: value.bytes() });
+  }
+}
+
+export function textOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
+}

@@ -1,0 +1,38 @@
+/**
+ * Wraps the body of an increment (backups/src/increment-body.ts) in a file. With --backup-encrypt-to, the whole file is
+ * encrypted with age afterwards.
+ *
+ *     "quorate increment 1\n" │ the file's name │ "\n" │ the body, compressed with Brotli │ SHA-256 of all that (32)
+ *
+ * Brotli at a low level is the fastest compression that every supported Node has.
+ */
+import { createHash } from "node:crypto";
+import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
+
+const MAGIC = "quorate increment 1\n";
+const DIGEST_BYTES = 32;
+const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 0 }, chunkSize: 1024 * 1024 };
+
+/** Returns the contents of the file `name`. */
+export function packIncrement(name: string, body: Uint8Array): Buffer {
+  const parts = [Buffer.from(`${MAGIC}${name}\n`), brotliCompressSync(body, BROTLI)];
+  return Buffer.concat([...parts, createHash("sha256").update(parts[0]!).update(parts[1]!).digest()]);
+}
+
+/** Verifies the contents of the file `name`, and returns its compressed body. Throws an Error with a clause for the user. */
+export function verifiedBody(name: string, file: Buffer): Buffer {
+  const contents = file.subarray(0, Math.max(0, file.length - DIGEST_BYTES));
+  if (!createHash("sha256").update(contents).digest().equals(file.subarray(contents.length))) {
+    throw new Error("it is truncated or corrupt");
+  }
+  if (contents.toString("latin1", 0, MAGIC.length) !== MAGIC) throw new Error("a later release has written it");
+  const nameEnd = contents.indexOf("\n", MAGIC.length);
+  const written = contents.toString("latin1", MAGIC.length, nameEnd);
+  // An increment that was decrypted by hand has lost the end of its name.
+  if (written !== name && written !== `${name}.age`) throw new Error(`it is foreign: it was written as ${JSON.stringify(written)}`);
+  return contents.subarray(nameEnd + 1);
+}
+
+export function decompress(compressed: Uint8Array): Buffer {
+  return brotliDecompressSync(compressed, { chunkSize: BROTLI.chunkSize });
+}
