@@ -51,7 +51,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   "server/src/offline-tools/age-library.ts": "age-encryption",
   // The AWS SDK is bundled with these files only.
   "server/src/backups/s3-":
-    "platform @aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
+    "platform backups @aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
   "server/src/witness/s3-": "@aws-sdk/client-s3",
   console: "platform health preact uplot",
   client: "platform protobuf api rpc node:buffer{isUtf8} node:stream{Duplex}",

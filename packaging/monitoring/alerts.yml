@@ -256,6 +256,16 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has had no good backup for two intervals."
           description: quorate cluster status; quorate backup list
+      - alert: QuorateBackupLags
+        # A member that does not write the increments hears of them up to one interval later.
+        expr: >-
+          max by (cluster, namespace, job) (quorate_backup_lag_seconds)
+          > 3 * max by (cluster, namespace, job) (quorate_backup_continuous_interval_seconds) + 60
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Continuous backup of {{ $labels.job }} has not stored the writes of the last {{ $value | humanizeDuration }}."
+          description: quorate cluster status
       - alert: QuorateBackupFailed
         expr: sum by (cluster, namespace, job) (increase(quorate_backup_failures_total[1h])) > 0
         labels: { severity: warning }

@@ -81,7 +81,7 @@ export async function storeAt(
   if (reached?.isReached) return storeOf(reached, []);
 
   const { clusterId, timeMs: sinceMs } = reached?.base.backup ?? { ...line[0]!, timeMs: 0 };
-  const isLater = (each: ListedBackup): boolean =>
+  const isLater = (each: Omit<ListedBackup, "series">): boolean =>
     each.clusterId === clusterId && each.timeMs >= sinceMs && each.revision > (reached?.revision ?? 0);
   const isLatest = moment.revision === undefined && moment.timeMs === undefined;
   const later = isLatest ? [] : (named === undefined ? archive.backups : line).filter(isLater);
@@ -89,6 +89,8 @@ export async function storeAt(
   if (next === undefined) {
     if (reached === null) throw new UnreachableError(`no backup has revision ${moment.revision}`);
     if (reached.problem !== null || moment.revision !== undefined) throw unreachable(reached, "no later write is stored");
+    const stray = named === undefined ? archive.increments.find(isLater) : undefined;
+    if (stray !== undefined) throw unreachable(reached, `the full backup that ${stray.name} follows is missing`);
     return storeOf(reached, isLatest ? [] : ["Nothing later is stored. Any write between then and the requested time is lost."]);
   }
   const base = await open(next);

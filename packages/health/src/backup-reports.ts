@@ -9,6 +9,8 @@ export interface BackupSettings {
   readonly to: string;
   readonly every?: string;
   readonly keep?: string;
+  /** The interval of --backup-continuous. Absent without that flag. */
+  readonly continuous?: string;
   /** The age recipients, separated by commas. Absent if backups are not encrypted. */
   readonly encryptTo?: string;
   /** "false" if encrypted backups leave out the CA, and otherwise absent. */
@@ -17,7 +19,7 @@ export interface BackupSettings {
   readonly s3SseKmsKeyId?: string;
 }
 
-const SETTING_NAMES = ["to", "every", "keep", "encryptTo", "ca", "s3Sse", "s3SseKmsKeyId"] as const;
+const SETTING_NAMES = ["to", "every", "keep", "continuous", "encryptTo", "ca", "s3Sse", "s3SseKmsKeyId"] as const;
 
 /**
  * Parses backup settings from stored JSON. Returns undefined unless each value is a single line of at most 4,096
@@ -96,6 +98,21 @@ export interface BackupsReport {
    * on the member's latest listing of the backup destination.
    */
   readonly kept?: KeptBackups;
+  /** Absent without --backup-continuous. */
+  readonly continuous?: ContinuousReport;
+}
+
+export interface ContinuousReport {
+  /** The time between two increments. */
+  readonly everyMs: number;
+  /** True if this member stores increments that a full backup precedes. */
+  readonly isWriting: boolean;
+  /** The newest write that this member knows to be stored, by any member, with its Unix time. */
+  readonly stored?: { readonly revision: number; readonly timeMs: number; readonly ageMs: number };
+  /** The age of the oldest revision that this member does not know to be stored; 0 if there is none. */
+  readonly lagMs: number;
+  /** Why this member's latest increment could not be stored. */
+  readonly problem?: string;
 }
 
 /**

@@ -168,6 +168,8 @@ export const FINDINGS = {
   ],
   /** There has been no backup for two intervals. */
   "backup-overdue": [["degraded"], "Remove the obstacle that the finding names."],
+  /** With --backup-continuous, an increment has failed, or a write has waited for two intervals and a minute. */
+  "backup-lags": [["degraded"], "Fix the backup destination, or what keeps the members from making a full backup."],
   /** The last backup lacks the built-in CA. */
   "backup-lacks-ca": [["degraded"], 'Check the directory "authority" of the member that made it.'],
   /** Only some members encrypt backups. */

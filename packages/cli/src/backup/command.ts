@@ -6,6 +6,7 @@ import { badArguments, type CtlGroup } from "../ctl/command.ts";
 import { printable } from "../ctl/terminal.ts";
 import { Columns } from "../history/output-format.ts";
 import { seriesWarnings } from "./clone-detection.ts";
+import { exportCommand } from "./export-command.ts";
 import {
   type Inventory,
   inventoryOfDestination,
@@ -19,7 +20,8 @@ const OVERVIEW = `Members take backups automatically when they are started with
   quorate serve --backup-to DIRECTORY|s3://BUCKET/PREFIX [--backup-every 1h] [--backup-keep 24h,30d]
 
 Each backup is a snapshot that was verified by a test restore against the member's hash. "quorate cluster status" shows the time of
-the last backup, and why backups fail. "quorate cluster restore NAME" restores one (point-in-time recovery).`;
+the last backup, and why backups fail. "quorate cluster restore NAME" restores one. With --backup-continuous the members also store
+what has changed every 10 s, and "quorate cluster restore --to TIME" restores any moment (point-in-time recovery).`;
 
 export const backup: CtlGroup = {
   name: "backup",
@@ -55,6 +57,7 @@ quorate backup list s3://backups/quorate -w json`,
         if (place !== undefined) for (const remark of seriesWarnings(inventory.backups)) err(`${remark}\n`);
       },
     },
+    exportCommand,
   ],
 };
 

@@ -22,6 +22,7 @@ export function backupFindings(members: readonly ReportedMember[]): Finding[] {
   const last = lastOf(backupMembers);
   return [
     ...overdueFindings(backupMembers, last),
+    ...lagFindings(backupMembers),
     ...encryptionFindings(backupMembers),
     ...backupMembers.flatMap((backupMember) => [
       ...failureFindings(backupMember, last),
@@ -38,7 +39,30 @@ export function backupFindings(members: readonly ReportedMember[]): Finding[] {
 /** Returns a sentence about the last successful backup; "" if no reporting member has --backup-to. */
 export function backupsText(members: readonly ReportedMember[]): string {
   const backupMembers = backupMembersAmong(members);
-  return backupMembers.length === 0 ? "" : lastText(lastOf(backupMembers));
+  return backupMembers.length === 0 ? "" : `${lastText(lastOf(backupMembers))}${storedText(backupMembers)}`;
+}
+
+function storedText(backupMembers: readonly BackupMember[]): string {
+  const all = backupMembers.flatMap(({ continuous }) => continuous?.stored ?? []);
+  const [newest] = all.sort((a, b) => b.revision - a.revision || a.ageMs - b.ageMs);
+  return newest === undefined ? "" : ` The newest stored write is ${durationText(newest.ageMs)} old: revision ${newest.revision}.`;
+}
+
+/** The age of the newest stored write would not do, because it grows in an idle cluster too. */
+function lagFindings(backupMembers: readonly BackupMember[]): Finding[] {
+  const reports = backupMembers.flatMap(({ name, place, obstacle, continuous }) =>
+    continuous === undefined ? [] : { name, place, obstacle, ...continuous },
+  );
+  // The writer knows best. A member that lags has fewer revisions, and would hide the others' lag.
+  const judges = [reports.filter(({ isWriting }) => isWriting), reports.filter(({ obstacle }) => !obstacle), reports];
+  const [best] = (judges.find(({ length }) => length > 0) ?? []).toSorted((a, b) => a.lagMs - b.lagMs);
+  if (best === undefined || (best.problem === undefined && best.lagMs <= 2 * best.everyMs + GRACE_MS)) return [];
+  const causes = reports.flatMap(({ name, place, problem }) =>
+    problem === undefined ? [] : ` ${name} cannot store an increment in ${place}: ${problem}.`,
+  );
+  const since = best.lagMs > 0 ? `the writes of the last ${durationText(best.lagMs)}` : "the latest changes of leases or users";
+  const effect = `A loss of all members would lose them.${causes.join("")}`;
+  return [finding("backup-lags", `Continuous backup has not stored ${since}.`, { effect, ownCommands: LIST })];
 }
 
 /**

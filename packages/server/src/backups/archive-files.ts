@@ -14,7 +14,8 @@ import { type DiskFile, throwIfBroken } from "@quorate/platform";
 import { isEncryptedName } from "../config/backup-names.ts";
 import { decryptBytes } from "../offline-tools/encrypted-snapshot.ts";
 import { SnapshotFile } from "../offline-tools/snapshot-file.ts";
-import { openUnlinked } from "../system/unlinked-file.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { openUnlinked, pathOfDescriptor } from "../system/unlinked-file.ts";
 import type { BackupDestination } from "./destination.ts";
 import { decompress, verifiedBody } from "./increment-file.ts";
 
@@ -87,6 +88,20 @@ export class DestinationFiles implements ArchiveFiles {
     const databaseBytes = store.write(file);
     const sizeBytes = ca === null ? databaseBytes : writeTrailerSection(file, databaseBytes, "ca", ca);
     file.write(digestOfFile(file), 0, 32, sizeBytes);
+  }
+
+  /**
+   * Like {@link writeSnapshot} with the CA, into an unlinked file. Returns a path that is valid until the process exits.
+   */
+  writeUnlinkedSnapshot(store: PastStore): string {
+    const path = pathOfDescriptor(openUnlinked(this.#directory));
+    const file = new NodeDisk().open(path, "write");
+    try {
+      this.writeSnapshot(store, file, true);
+      return path;
+    } finally {
+      file.close();
+    }
   }
 
   close(): void {

@@ -54,7 +54,7 @@ function attempt(
     records: [],
     position: () => position,
     checkVolume: async () => (isMounted(steps) ? undefined : refusing()),
-    expired: (listed) => expiredOf(listed, position, parseRetention("1h"), 3_600_000),
+    review: (listed) => ({ expired: expiredOf(listed, position, parseRetention("1h"), 3_600_000), released: [] }),
     record: async (snapshot) => backupOf(backupName(snapshot))!,
     capture: async (path) => {
       steps.push("capture");

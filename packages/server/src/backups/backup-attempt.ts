@@ -16,7 +16,9 @@ import { type Log, throwIfBroken } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";
+import type { Review } from "./backup-ownership.ts";
 import { type CarriedCa, NO_CA } from "./carried-ca.ts";
+import type { ContinuousBackup } from "./continuous-backup.ts";
 import type { ClusterPosition } from "./retention.ts";
 import type { Capture } from "./snapshot-capture.ts";
 import type { CallWorker } from "./worker-process.ts";
@@ -32,8 +34,10 @@ export interface AttemptDeps {
   position(): ClusterPosition;
   /** Rejects if the destination's volume is not mounted. */
   checkVolume(): Promise<void>;
-  /** Returns the listed backups that should be deleted. */
-  expired(listed: readonly Backup[]): readonly Backup[];
+  /** Returns the listed backups that should be deleted, and those whose increments should be. */
+  review(listed: readonly Backup[]): Pick<Review, "expired" | "released">;
+  /** The writer of the increments that continue the backup. Default: there are none. */
+  readonly chain?: Pick<ContinuousBackup, "link" | "claimed"> | undefined;
   /**
    * Assigns a backup name to a snapshot that is about to be stored. Also adds the backup to the ledger (the member's
    * record of which backups this cluster wrote).
@@ -57,6 +61,8 @@ export interface AttemptResult {
   readonly caProblem: string | null;
 }
 
+/** Error messages are truncated to this length, because they are included in every status report. */
+export const CAUSE_LENGTH_MAX = 400;
 /** The timeout for listing or deleting backups. */
 export const SHORT_TIMEOUT_MS = 60_000;
 /**
@@ -88,6 +94,7 @@ export async function attemptBackup(deps: AttemptDeps): Promise<AttemptResult> {
     const { path, snapshot, timeoutMs, caProblem } = await verifiedSnapshot(deps, directory);
     await deps.checkVolume();
     const backup = await claimedBackup(deps, path, snapshot, left);
+    if (backup.link !== undefined) deps.chain!.claimed(backup.link);
     await callWorker(timeoutMs, "put", config.destination, path, backup.name, true, config.serverSideEncryption);
     await deps.checkVolume();
     const after = await removeExpired(deps, [...left.filter(({ name }) => name !== backup.name), backup]);
@@ -107,16 +114,17 @@ async function verifiedSnapshot(
   const path = join(directory, encryption === null ? "snapshot.db" : "snapshot.db.age");
   for (let count = 0; count < CAPTURES_MAX; count++) {
     const { clusterId, nowMs } = deps.position();
+    const link = deps.chain?.link();
     const { revision, sizeBytes, expected } = await deps.capture(path).catch(failedAt("no snapshot could be taken"));
     const timeoutMs = LONG_TIMEOUT_MS + 1000 * Math.ceil(sizeBytes / SLOWEST_BYTES_PER_SECOND);
     const { state: ca, problem: caProblem } = encryption?.carriesCa ? deps.carriedCa() : NO_CA;
     const verdict = await (encryption === null
-      ? deps.callWorker(timeoutMs, "try", path, expected).catch(failedAt("the test restore of the snapshot failed"))
+      ? deps.callWorker(timeoutMs, "try", path, expected, link).catch(failedAt("the test restore of the snapshot failed"))
       : deps
-          .callWorker(timeoutMs, "encrypt", { to: path, recipients: encryption.recipients, ca, expected })
+          .callWorker(timeoutMs, "encrypt", { to: path, recipients: encryption.recipients, ca, expected, link })
           .catch(failedAt("the snapshot could not be verified and encrypted")));
     if (verdict === "same") {
-      const snapshot = { timeMs: nowMs, revision, clusterId, sizeBytes: (await stat(path)).size };
+      const snapshot = { timeMs: nowMs, revision, clusterId, sizeBytes: (await stat(path)).size, ...(link && { link }) };
       return { path, snapshot, timeoutMs, caProblem };
     }
     await rm(path, { force: true });
@@ -156,8 +164,18 @@ async function removeExpired(
   const { config, callWorker, log } = deps;
   const left = new Set(backups);
   let problem: string | null = null;
-  for (const backup of deps.expired(backups)) {
+  const { expired, released } = deps.review(backups);
+  for (const backup of new Set([...released, ...expired])) {
     try {
+      if (released.includes(backup)) {
+        await callWorker(SHORT_TIMEOUT_MS, "release", config.destination, backup);
+        log.info("removed the expired increments of a backup", { place: config.destination, name: backup.name });
+      }
+      if (!expired.includes(backup)) {
+        left.delete(backup);
+        left.add({ ...backup, link: undefined });
+        continue;
+      }
       const isRemoved = await callWorker(SHORT_TIMEOUT_MS, "expire", config.destination, backup);
       left.delete(backup);
       const fields = { place: config.destination, name: backup.name };

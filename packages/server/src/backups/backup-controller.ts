@@ -15,7 +15,7 @@
  *
  * Members may differ in --backup-encrypt-to. One that has the flag disregards unencrypted backups and the members that
  * make them, so that it encrypts a backup in every interval. One that lacks the flag leaves backups to those that have
- * it.
+ * it. Likewise, a member with --backup-continuous (continuous-backup.ts) disregards the members that lack that flag.
  */
 import { close } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
@@ -34,9 +34,10 @@ import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { freeMemory } from "../system/free-memory.ts";
 import { openUnlinked } from "../system/unlinked-file.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";
-import { type AttemptResult, attemptBackup, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
+import { type AttemptResult, attemptBackup, CAUSE_LENGTH_MAX, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
 import { isRecorded, type Review, review } from "./backup-ownership.ts";
 import { carriedCaOf } from "./carried-ca.ts";
+import { ContinuousBackup } from "./continuous-backup.ts";
 import { Ledger } from "./ledger.ts";
 import {
   attemptBytes,
@@ -77,8 +78,9 @@ export interface BackupControllerOptions {
 const POLL_INTERVAL_MS_MAX = 2000;
 const VOLUME_CHECK_INTERVAL_MS = 60_000;
 const REPORT_TIMEOUT_MS = 2000;
-/** Error messages are truncated to this length, because they are included in every status report. */
-const CAUSE_LENGTH_MAX = 400;
+const INCREMENT_TICK_MS = 500;
+/** The estimated memory of the worker that compresses, encrypts and uploads an increment. */
+const INCREMENT_WORKER_BYTES = 2 * WORKER_BYTES;
 
 /** All times in this class are monotonic, so that a wall-clock change neither triggers nor delays a backup. */
 export class BackupController {
@@ -88,6 +90,7 @@ export class BackupController {
   readonly #workers: BackupWorkers;
   readonly #ledger: Ledger;
   readonly #memory: MemoryGuard;
+  readonly #continuous: ContinuousBackup | null;
   readonly #intervals: Intervals;
   readonly #stopping = new AbortController();
   readonly #startedMs: number;
@@ -147,6 +150,17 @@ export class BackupController {
     this.#ledger = new Ledger({ dataDirectory, clusterId, location: locationOf(dataDirectory), isForked });
     this.#intervals = new Intervals(timers);
     this.#startedMs = this.#nowMs();
+    const everyMs = options.config.continuousMs;
+    this.#continuous =
+      everyMs === null
+        ? null
+        : new ContinuousBackup({
+            ...options,
+            everyMs,
+            scratch: this.#scratch,
+            withWorker: (work, descriptor) => this.#withWorker(INCREMENT_WORKER_BYTES, work, descriptor),
+            checkVolume: (callWorker) => this.#checkVolume(callWorker),
+          });
   }
 
   /** The number of failed attempts since the member started. */
@@ -178,6 +192,7 @@ export class BackupController {
       if (latest !== null) this.#learn({ ...summaryOf(latest), ageMs: Math.max(0, position.nowMs - latest.timeMs) });
     }).then(() => this.#poll());
     this.#intervals.every(Math.min(POLL_INTERVAL_MS_MAX, config.everyMs / 4), () => void this.#poll());
+    if (this.#continuous !== null) this.#intervals.every(INCREMENT_TICK_MS, () => this.#continuous!.tick());
     if (parseDestination(config.destination).kind === "folder") {
       this.#intervals.every(VOLUME_CHECK_INTERVAL_MS, () => this.#recheckVolume());
     }
@@ -185,6 +200,7 @@ export class BackupController {
 
   /** Aborts any running attempt. Resolves when its temporary files on the member's disk have been removed. */
   async stop(): Promise<void> {
+    this.#continuous?.stop();
     this.#stopping.abort();
     this.#intervals.stop();
     this.#workers.stop();
@@ -207,6 +223,7 @@ export class BackupController {
       isReady:
         obstacle === null &&
         workingSinceMs === null &&
+        this.#continuous?.isReady !== false &&
         nowMs >= Math.max(this.#backoffUntilMs, this.#kills.pauseUntilMs),
       ...(obstacle === null ? {} : { obstacle }),
       ...(workingSinceMs === null ? {} : { workingMs: nowMs - workingSinceMs }),
@@ -216,6 +233,7 @@ export class BackupController {
       ...(this.#withoutCa === undefined ? {} : { withoutCa: this.#withoutCa }),
       ...(nowMs < this.#kills.pauseUntilMs ? { killPauseMs: this.#kills.pauseUntilMs - nowMs } : {}),
       ...(this.#isOnOwnDisk ? { isOnOwnDisk: true } : {}),
+      ...(this.#continuous === null ? {} : { continuous: this.#continuous.report(obstacle !== null) }),
       series: this.#ledger.records,
       ...(seen === null
         ? {}
@@ -249,16 +267,20 @@ export class BackupController {
 
   async #poll(): Promise<void> {
     const { config, member } = this.#options;
-    const isDue = this.#last === null || this.#nowMs() - this.#last.atMs >= config.everyMs;
+    const continuous = this.#continuous;
+    const isDue = this.#last === null || this.#nowMs() - this.#last.atMs >= config.everyMs || continuous?.wantsReports;
     if (!isDue || this.#isFetchingReports || this.#workingSinceMs !== null || this.#stopping.signal.aborted) return;
     this.#isFetchingReports = true;
     const reported = await this.#fetchPeerReports();
     const others = config.encryption === null ? reported : reported.filter(encrypts);
     this.#isFetchingReports = false;
-    for (const { backups } of others) if (backups.last !== undefined) this.#learn(backups.last);
+    const equals = continuous === null ? others : others.filter(({ backups }) => backups.continuous);
+    for (const { backups } of equals) if (backups.last !== undefined) this.#learn(backups.last);
+    continuous?.observe(equals, this.#last?.backup);
     if (config.encryption === null) this.#notePlaintextObstacle(others);
     const id = idText(member.id);
-    if (this.#stopping.signal.aborted || nextBackupMember([...others, { id, backups: this.report() }]) !== id) return;
+    const next = nextBackupMember([...equals, { id, backups: this.report() }], continuous?.needsChain);
+    if (this.#stopping.signal.aborted || next !== id) return;
     await this.#work(() => this.#backUp());
   }
 
@@ -340,9 +362,12 @@ export class BackupController {
     const beganMs = this.#nowMs();
     const attempt = (): Promise<AttemptResult> => this.#attempt(neededBytes);
     const killCount = this.#kills.count;
-    const { backup, listed, removalProblem, caProblem } = await (isTight
-      ? withKillMarker(this.#killMarkerPath(), killCount, attempt)
-      : attempt());
+    const attempting = isTight ? withKillMarker(this.#killMarkerPath(), killCount, attempt) : attempt();
+    const { backup, listed, removalProblem, caProblem } = await attempting.catch((error: unknown) => {
+      this.#continuous?.attempted(null);
+      throw error;
+    });
+    this.#continuous?.attempted(backup);
     const tookMs = this.#nowMs() - beganMs;
     if (config.encryption === null && isEncryptedName(this.#last?.backup.name ?? "")) {
       log.warn("backups are unencrypted from this one on, because no member has --backup-encrypt-to", {
@@ -393,7 +418,8 @@ export class BackupController {
           records: this.#ledger.records,
           position: () => this.#position(),
           checkVolume: () => this.#checkVolume(callWorker),
-          expired: (listed) => this.#review(listed).expired,
+          review: (listed) => this.#review(listed),
+          chain: this.#continuous ?? undefined,
           record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasAllReports),
           capture: (path) => capture(member, plaintext ?? path, config.settings, signal),
           carriedCa: () => carriedCaOf(this.#ca),

@@ -8,14 +8,14 @@
  * checks that a restore uses.
  */
 import { dirname } from "node:path";
+import type { ChainLink } from "@quorate/backups/increment-names";
 import { CompactedError, readDatabase, writeTrailerSection } from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
 import { type ExportedCa, encryptCa, encryptFile } from "../offline-tools/encrypted-snapshot.ts";
 import { type KeysHash, keysHashOf } from "../offline-tools/snapshot-file.ts";
 import { NodeDisk } from "../system/disk.ts";
-import { digestOfFile } from "./archive-files.ts";
 import { checkFreeSpace } from "./directory-destination.ts";
-import { type Verdict, verdictOf } from "./restore-verification.ts";
+import { appendDigest, type Verdict, verdictOf } from "./restore-verification.ts";
 
 export interface EncryptionRequest {
   /** The path of the encrypted file to create. */
@@ -24,6 +24,8 @@ export interface EncryptionRequest {
   /** The built-in CA for the backup to carry, or null for none. */
   readonly ca: ExportedCa | null;
   readonly expected: KeysHash;
+  /** The increments that continue the backup. Default: none. */
+  readonly link?: ChainLink | undefined;
 }
 
 /**
@@ -32,14 +34,13 @@ export interface EncryptionRequest {
  */
 export async function verifyAndEncrypt(
   path: string,
-  { to, recipients, ca, expected }: EncryptionRequest,
+  { to, recipients, ca, expected, link }: EncryptionRequest,
 ): Promise<Verdict> {
   const file = new NodeDisk().open(path, "write");
   try {
     checkFreeSpace(dirname(to), "encrypting the backup", file.sizeBytes());
     if (ca !== null) writeTrailerSection(file, file.sizeBytes(), "ca", await encryptCa(ca, recipients));
-    const digest = digestOfFile(file);
-    file.write(digest, 0, digest.length, file.sizeBytes());
+    await appendDigest(path, link);
     readDatabase("the snapshot", file, { addRecord: () => {}, addRow: () => {} });
     const found = await keysHashOf({ path, revision: expected.hashRevision, timeoutMs: 0, log: silentLog });
     if (verdictOf(found, expected) === "overtaken") return "overtaken";

@@ -54,6 +54,8 @@ export function isRecorded(backup: Backup, records: readonly BackupSeries[]): bo
 export interface Review {
   /** The backups to delete, the oldest first. */
   readonly expired: Backup[];
+  /** The backups whose increments are to be deleted, the oldest first. Those that are also expired are deleted after that. */
+  readonly released: Backup[];
   /**
    * A summary of the backups with this cluster's ID that are kept because another cluster may have written them or may
    * need them. Null if there are none.
@@ -64,6 +66,8 @@ export interface Review {
 /**
  * Decides which of the backups `listed` at the destination should be deleted under the retention policy. `runningMs` is
  * this member's uptime, on its monotonic clock.
+ *
+ * Increments reach back over the first span of the policy. For that, a backup with increments stays one interval longer.
  */
 export function review(
   listed: readonly Backup[],
@@ -72,6 +76,23 @@ export function review(
   policy: Policy,
   runningMs: number,
 ): Review {
+  const { expired, kept } = reviewOfBackups(listed, records, position, policy, runningMs);
+  const firstSpan = <Each extends Policy>(each: Each): Each => ({ ...each, keep: { allMs: each.keep.allMs + each.everyMs, thinned: [] } });
+  const outside = reviewOfBackups(listed, records.map(firstSpan), position, firstSpan(policy), runningMs).expired;
+  return {
+    expired: expired.filter((backup) => backup.link === undefined || outside.includes(backup)),
+    released: outside.filter(({ link }) => link !== undefined),
+    kept,
+  };
+}
+
+function reviewOfBackups(
+  listed: readonly Backup[],
+  records: readonly BackupSeries[],
+  position: ClusterPosition,
+  policy: Policy,
+  runningMs: number,
+): Omit<Review, "released"> {
   const withId = listed.filter(({ clusterId }) => clusterId === position.clusterId);
   const own = withId.filter((backup) => isRecorded(backup, records));
   const foreign = withId.filter((backup) => !isRecorded(backup, records));

@@ -2,7 +2,7 @@
  * The child process that does a member's backup I/O (started by worker-process.ts). It handles one request at a time,
  * with one response each, and exits when the member disconnects or dies.
  */
-import { openSync, writeFileSync } from "node:fs";
+import { openSync, readSync, rmSync, writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
@@ -12,8 +12,8 @@ import { checkWritable, fences, fenceWith } from "../system/write-fence.ts";
 import { isRecorded } from "./backup-ownership.ts";
 import { checkVolume } from "./destination-volume.ts";
 import { tailOf } from "./directory-destination.ts";
-import { openDestination } from "./index.ts";
-import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList } from "./owner-markers.ts";
+import { type BackupDestination, openDestination } from "./index.ts";
+import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList, release } from "./owner-markers.ts";
 import type { WorkerCommands, WorkerRequest, WorkerResponse } from "./worker-process.ts";
 
 const COMMANDS: WorkerCommands = {
@@ -29,10 +29,10 @@ const COMMANDS: WorkerCommands = {
     prepareAndList(await openDestination(destination), clusterId, Date.now(), (backup) =>
       records === undefined ? backup.series === "" : isRecorded(backup, records),
     ),
-  try: async (path, expected) => {
+  try: async (path, expected, link) => {
     const { appendDigest, verifyByRestore } = await import("./restore-verification.ts");
     lowerPriority();
-    await appendDigest(path);
+    await appendDigest(path, link ?? undefined);
     return verifyByRestore(path, expected);
   },
   encrypt: async (request) => {
@@ -52,9 +52,34 @@ const COMMANDS: WorkerCommands = {
     const opened = await openDestination(destination, process.env, encryption);
     await opened.put(path, name, wantsProgress ? progressReporter() : undefined);
   },
+  putIncrement: async (destination, { name, sizeBytes, isRetry, scratch, recipients }, encryption) => {
+    const body = Buffer.allocUnsafeSlow(sizeBytes);
+    for (let at = 0, count = 1; at < sizeBytes; at += count) {
+      count = readSync(SHARED_DESCRIPTOR, body, at, sizeBytes - at, at);
+      if (count === 0) throw new Error("the increment has been discarded");
+    }
+    const { packIncrement } = await import("./increment-file.ts");
+    let contents: Uint8Array = packIncrement(name, body);
+    if (recipients !== null)
+      contents = await (await import("../offline-tools/encrypted-snapshot.ts")).encryptBytes(contents, recipients);
+    const path = `${scratch}/increment-${name.split("-")[2]}`;
+    try {
+      writeFileSync(path, contents, { mode: 0o600 });
+      incrementDestination ??= await openDestination(destination, process.env, encryption);
+      // A directory refuses to replace a file. If a bucket refuses the deletion, the upload replaces the object.
+      if (isRetry) await incrementDestination.remove(name).catch(() => {});
+      await incrementDestination.put(path, name, progressReporter());
+    } finally {
+      rmSync(path, { force: true });
+    }
+  },
+  release: async (destination, backup) => release(await openDestination(destination), backup, progressReporter()),
   expire: async (destination, backup) => expire(await openDestination(destination), backup),
   remove: async (destination, name) => (await openDestination(destination)).remove(name),
 };
+
+/** It stays open, so that not every increment needs new credentials and a new connection. */
+let incrementDestination: BackupDestination | undefined;
 
 const CLAIM_JITTER_MS = 500;
 const PROGRESS_EVERY_MS = 1000;

@@ -43,6 +43,7 @@ const ORPHANED_MS = 24 * 3_600_000;
  * deletes. The number is limited because the call has a timeout.
  */
 const ORPHANS_MAX = 50;
+const RELEASE_MS_MAX = 10_000;
 
 interface Marker {
   readonly name: string;
@@ -72,7 +73,6 @@ export async function prepareAndList(
   clusterId: string,
   nowMs: number,
   isOwn: (backup: Backup) => boolean,
-  onProgress?: () => void,
 ): Promise<Backup[]> {
   const listed = await destination.list().catch(noneIfMissing);
   const markers = await markersIn(destination, PREFIX).catch(noneIfMissing);
@@ -86,7 +86,11 @@ export async function prepareAndList(
   // The increments of a backup that was never stored, or was deleted by hand, go before the marker that proves them ours.
   const held = orphans.map(({ backup }) => marked(backup)).filter(({ link }) => link !== undefined);
   await removeMarkers(destination, orphans.filter(({ backup }) => marked(backup).link === undefined).slice(0, ORPHANS_MAX));
-  for (const backup of held.slice(0, 1)) await release(destination, backup, onProgress).catch(() => {});
+  const deadlineMs = performance.now() + RELEASE_MS_MAX;
+  const checkTime = (): void => {
+    if (performance.now() > deadlineMs) throw new Error("the next call continues");
+  };
+  for (const backup of held) await release(destination, backup, checkTime).catch(() => {});
   return listed.map(marked);
 }
 
@@ -96,10 +100,13 @@ export async function prepareAndList(
  */
 export async function release(destination: BackupDestination, backup: Backup, onProgress?: () => void): Promise<void> {
   const { chain } = backup.link!;
+  onProgress?.();
   const isOfChain = ({ backup: { series, clusterId }, digest }: Marker): boolean =>
     series === HOLD && clusterId === backup.clusterId && linkOf(digest)!.chain === chain;
   const holds = (await markersIn(destination, PREFIX)).filter(isOfChain);
   const others = holds.filter((hold) => hold.backup.name !== backup.name);
+  // A backup is released only once, because the chain may have got a new base since.
+  if (others.length === holds.length) return;
   const neededFrom = Math.min(...others.map(({ digest }) => linkOf(digest)!.sequence));
   for (const name of await destination.names(chainPrefix(backup.clusterId, chain))) {
     const increment = incrementOf(name.replace(/\.[0-9a-f]{8}\.partial$/, ""));

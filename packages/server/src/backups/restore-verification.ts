@@ -3,15 +3,17 @@
  * restored data.
  */
 
-import { createReadStream } from "node:fs";
-import { appendFile, rm, stat } from "node:fs/promises";
+import { rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
-import { CompactedError } from "@quorate/mvcc";
+import { type ChainLink, linkText } from "@quorate/backups/increment-names";
+import { CompactedError, writeTrailerSection } from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
 import { restoreSnapshot } from "../offline-tools/restore-snapshot.ts";
 import { type KeysHash, keysHashOf } from "../offline-tools/snapshot-file.ts";
-import { digestOf } from "./destination.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { digestOfFile } from "./archive-files.ts";
 import { checkFreeSpace } from "./directory-destination.ts";
+import { DIGEST_BYTES } from "./owner-markers.ts";
 
 /**
  * The result of comparing the restored snapshot's hash with the member's. "overtaken" means that a compaction ran
@@ -23,9 +25,18 @@ export type Verdict = "same" | "overtaken";
 const PEER_URL = "http://127.0.0.1:2380";
 const SEGMENT_BYTES = 1024 * 1024;
 
-/** Appends the SHA-256 digest with which a snapshot file ends. Restore tools reject a file without it. */
-export async function appendDigest(path: string): Promise<void> {
-  await appendFile(path, await digestOf(createReadStream(path)), "hex");
+/**
+ * Appends the link to the backup's increments, if it has any, and the SHA-256 digest with which a snapshot file ends.
+ * Restore tools reject a file without the digest.
+ */
+export async function appendDigest(path: string, link?: ChainLink): Promise<void> {
+  const file = new NodeDisk().open(path, "write");
+  try {
+    if (link !== undefined) writeTrailerSection(file, file.sizeBytes(), "chain", Buffer.from(linkText(link)));
+    file.write(digestOfFile(file), 0, DIGEST_BYTES, file.sizeBytes());
+  } finally {
+    file.close();
+  }
 }
 
 /**

@@ -20,6 +20,7 @@ import {
   paginateListParts,
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
+import { INCREMENT_PREFIX } from "@quorate/backups/increment-names";
 import { type Backup, backupOf, byTime, type DestinationAddress } from "../config/backup-names.ts";
 import type { ServerSideEncryption } from "../config/backups.ts";
 import { type BackupDestination, digestOf } from "./destination.ts";
@@ -163,8 +164,9 @@ export class S3Destination implements BackupDestination {
   async objects(prefix: string): Promise<{ name: string; sizeBytes: number }[]> {
     const objects: { name: string; sizeBytes: number }[] = [];
     const wanted = { Bucket: this.#bucket, Delimiter: "/" };
+    const countMax = prefix.startsWith(INCREMENT_PREFIX) ? 10 * LISTED_MAX : LISTED_MAX;
     let ContinuationToken: string | undefined;
-    for (let count = 0; count < PAGES_MAX && objects.length <= LISTED_MAX; count++) {
+    for (let count = 0; count < PAGES_MAX && objects.length <= countMax; count++) {
       const page = await this.#listing(prefix, (Prefix) =>
         this.#client.s3.send(new ListObjectsV2Command({ ...wanted, Prefix, ContinuationToken })),
       ).catch(this.#explain("s3:ListBucket"));
@@ -181,7 +183,7 @@ export class S3Destination implements BackupDestination {
       ContinuationToken = page.NextContinuationToken;
       if (!ContinuationToken) throw new BucketError("the server has cut its listing short, and offers no next page");
     }
-    throw new BucketError(`there are more than ${LISTED_MAX} backups under this prefix`);
+    throw new BucketError(`there are more than ${countMax} backups under this prefix`);
   }
 
   /**
@@ -206,7 +208,9 @@ export class S3Destination implements BackupDestination {
     const Body = createReadStream(path, { highWaterMark: 1024 * 1024 });
     // We abort failed uploads ourselves, because the SDK would hide the original error if its abort failed too.
     const params = { ...this.newObjectOf(name), Body };
-    const upload = new Upload({ client: s3, params, ...partsOf(size), leavePartsOnError: true });
+    // An increment is sent in one request, because nothing would abort its unfinished multipart upload.
+    const parts = name.startsWith(INCREMENT_PREFIX) ? { partSize: Math.max(PART_BYTES, size + 1) } : partsOf(size);
+    const upload = new Upload({ client: s3, params, ...parts, leavePartsOnError: true });
     try {
       await upload.done();
     } catch (error) {

@@ -28,9 +28,9 @@ const BACKOFF = new Backoff({ minMs: 5000, maxMs: LONGEST_PAUSE_MS });
 
 /**
  * Returns the ID of the member that should start a backup. Returns null if none is due, one is in progress, or no
- * member is ready.
+ * member is ready. If `needsChain`, a backup is due whatever the age of the last, because increments need a new base.
  */
-export function nextBackupMember(candidates: readonly Candidate[]): string | null {
+export function nextBackupMember(candidates: readonly Candidate[], needsChain = false): string | null {
   const reports = candidates.map(({ backups }) => backups);
   if (
     reports.some(
@@ -40,7 +40,7 @@ export function nextBackupMember(candidates: readonly Candidate[]): string | nul
     return null;
   const ageMs = Math.min(...reports.map(({ last }) => last?.ageMs ?? Number.POSITIVE_INFINITY));
   const [first] = candidates
-    .filter(({ backups }) => backups.isReady && ageMs >= backups.everyMs)
+    .filter(({ backups }) => backups.isReady && (needsChain || ageMs >= backups.everyMs))
     .sort((a, b) => rankOf(a.backups, ageMs) - rankOf(b.backups, ageMs) || (a.id < b.id ? -1 : 1));
   return first?.id ?? null;
 }

@@ -38,13 +38,13 @@ export interface UnlinkedTarget {
 }
 
 /** Discards the contents of an unlinked file. Rejects with file system errors. */
-export function truncate({ descriptor }: UnlinkedTarget): Promise<void> {
+export function truncate({ descriptor }: Pick<UnlinkedTarget, "descriptor">): Promise<void> {
   return promisify(ftruncate)(descriptor, 0);
 }
 
 /**
  * Writes a snapshot of the database, in the storage's own thread. `target` is the path of a new file, or an unlinked
- * file, which also receives the revision metadata. That thread has finished with the file when the result settles.
+ * file. Encrypted and continuous backups also get the revision metadata. That thread has finished with the file when the result settles.
  * Rejects with the storage's error, such as a full disk.
  */
 export async function capture(
@@ -78,7 +78,8 @@ export async function capture(
       writing = storage.writeSnapshot(path, (error, cut) => (cut === null ? reject(error) : resolve(cut)), {
         lifetime: "process",
         rows: [backupSettingsRow(settings)],
-        ...(typeof target === "string" ? {} : { existingFileIn: target.directory, hasRevisionMetadata: true }),
+        hasRevisionMetadata: typeof target !== "string" || settings.continuous !== undefined,
+        existingFileIn: typeof target === "string" ? undefined : target.directory,
       });
     });
   });

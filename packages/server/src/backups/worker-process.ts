@@ -1,4 +1,5 @@
 /** Starts the backup worker process (backup-worker.ts) and sends it requests. */
+import type { ChainLink } from "@quorate/backups/increment-names";
 import type { BackupSeries } from "@quorate/health";
 import { formatDuration, type Timer, type Timers } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
@@ -24,7 +25,7 @@ export interface WorkerCommands {
    */
   prepare(destination: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
   /** Turns the database at `path` into a snapshot file, and verifies it with a test restore. */
-  try(path: string, expected: KeysHash): Promise<Verdict>;
+  try(path: string, expected: KeysHash, link?: ChainLink | null): Promise<Verdict>;
   /** Verifies and encrypts the database in the worker's SHARED_DESCRIPTOR. */
   encrypt(request: EncryptionRequest): Promise<Verdict>;
   /**
@@ -43,12 +44,26 @@ export interface WorkerCommands {
     wantsProgress?: boolean,
     encryption?: ServerSideEncryption | null,
   ): Promise<void>;
+  /** Compresses, encrypts and stores the increment whose body is in the worker's SHARED_DESCRIPTOR. */
+  putIncrement(destination: string, request: IncrementRequest, encryption: ServerSideEncryption | null): Promise<void>;
+  release(destination: string, backup: Backup): Promise<void>;
   expire(destination: string, backup: Backup): Promise<boolean>;
   /**
    * Deletes a file from the destination. Only a member that still runs an earlier release of Quorate sends this
    * command.
    */
   remove(destination: string, name: string): Promise<void>;
+}
+
+export interface IncrementRequest {
+  readonly name: string;
+  readonly sizeBytes: number;
+  /** True if an earlier attempt may have stored the file. */
+  readonly isRetry: boolean;
+  /** A directory on the member's disk for the finished file. */
+  readonly scratch: string;
+  /** The age recipients, or null for no encryption. */
+  readonly recipients: readonly string[] | null;
 }
 
 export interface WorkerRequest {

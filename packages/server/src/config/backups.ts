@@ -42,6 +42,8 @@ export interface BackupConfig {
   readonly destination: string;
   readonly everyMs: number;
   readonly keep: RetentionPolicy;
+  /** The time between two increments; null without --backup-continuous. */
+  readonly continuousMs: number | null;
   /** Null if backups are not encrypted. */
   readonly encryption: BackupEncryption | null;
   /** Null if the bucket's default applies, or the destination is a directory. */
@@ -52,6 +54,8 @@ export interface BackupConfig {
 
 /** Backup names have a resolution of one second, so the interval cannot be shorter. */
 const EVERY_MS_MIN = 1000;
+/** A restore lists all increments, and takes at most a million from a bucket. */
+const INCREMENTS_MAX = 500_000;
 
 /** Returns the backup settings, or null if backups are disabled. Throws {@link ConfigError} for an invalid flag. */
 export function backupsOf(values: SettingValues): BackupConfig | null {
@@ -60,6 +64,13 @@ export function backupsOf(values: SettingValues): BackupConfig | null {
   const keep = parseRetention(values.text("backup-keep"));
   if (keep.thinned.length === 0 && values.text("backup-keep").trim().endsWith("m") && keep.allMs < everyMs) {
     throw new ConfigError("--backup-keep is shorter than --backup-every: m means minutes, and a month is 30d");
+  }
+  const continuous = continuousOf(values.text("backup-continuous").trim());
+  const continuousMs = continuous === null ? null : everyMsOf(continuous, "backup-continuous");
+  if (continuousMs !== null && (keep.allMs + 2 * everyMs) / continuousMs > INCREMENTS_MAX) {
+    throw new ConfigError(
+      `--backup-continuous would keep more than ${INCREMENTS_MAX} increments: lengthen its interval, or shorten the first span of --backup-keep`,
+    );
   }
   const encryption = encryptionOf(values);
   const serverSideEncryption = serverSideEncryptionOf(values);
@@ -74,12 +85,19 @@ export function backupsOf(values: SettingValues): BackupConfig | null {
     to: destination,
     every: values.text("backup-every"),
     keep: values.text("backup-keep"),
+    ...(continuous === null ? {} : { continuous }),
     ...(encryption === null ? {} : { encryptTo: encryption.recipients.join() }),
     ...(encryption?.carriesCa === false ? { ca: "false" } : {}),
     ...(serverSideEncryption === null ? {} : { s3Sse: serverSideEncryption.algorithm }),
     ...(serverSideEncryption?.kmsKeyId ? { s3SseKmsKeyId: serverSideEncryption.kmsKeyId } : {}),
   };
-  return { destination, everyMs, keep, encryption, serverSideEncryption, settings };
+  return { destination, everyMs, keep, continuousMs, encryption, serverSideEncryption, settings };
+}
+
+/** Returns the interval that a value of --backup-continuous means, or null if it turns the increments off. */
+function continuousOf(text: string): string | null {
+  if (/^(|0|0s|f|false|off|no)$/i.test(text)) return null;
+  return /^(1|t|true|on|yes)$/i.test(text) ? "10s" : text;
 }
 
 function destinationOf(to: string): string {
@@ -143,16 +161,17 @@ export function backupNotices(values: SettingValues): string[] {
       `--backup-to means ${destination}; backups that an earlier release has made in ${JSON.stringify(literal)} stay there`,
     ];
   }
-  return ["backup-every", "backup-keep", "backup-encrypt-to", "backup-ca", "backup-s3-sse", "backup-s3-sse-kms-key-id"]
+  return ["every", "keep", "continuous", "encrypt-to", "ca", "s3-sse", "s3-sse-kms-key-id"]
+    .map((name) => `backup-${name}`)
     .filter((name) => values.isSet(name))
     .map((name) => `--${name} has no effect without --backup-to`);
 }
 
-function everyMsOf(text: string): number {
+function everyMsOf(text: string, name = "backup-every"): number {
   const everyMs = spanOf(text)?.spanMs ?? parseDurationMs(text);
   if (everyMs !== null && everyMs >= EVERY_MS_MIN) return everyMs;
   throw new ConfigError(
-    `--backup-every must be a duration of at least 1s, such as 15m, 1h or 1d (set to ${JSON.stringify(text)})`,
+    `--${name} must be a duration of at least 1s, such as ${name === "backup-every" ? "15m, 1h or 1d" : "10s or 1m"} (set to ${JSON.stringify(text)})`,
   );
 }
 

@@ -443,6 +443,12 @@ export const FLAGS: readonly Flag[] = [
     "24h,30d",
     "Backup retention: keep all backups of the first span, then one per unit; 30d is one a day.",
   ),
+  own(
+    "backup-continuous",
+    "string",
+    "",
+    "Also store what has changed, at this interval, so that any moment can be restored. Without a value: 10s.",
+  ),
   own("backup-encrypt-to", "list", "", "Encrypt backups to these age public keys (age1...). May be repeated."),
   own(
     "backup-ca",

@@ -149,6 +149,7 @@ export function parseArguments(args: readonly string[]): Settings {
     let value: string;
     if (equals >= 0) value = body.slice(equals + 1);
     else if (flag.kind === "boolean") value = "true";
+    else if (name === "backup-continuous" && (args[i + 1] ?? "-").startsWith("-")) value = "true";
     else if (i + 1 < args.length) value = args[++i]!;
     else throw new UsageError(`flag needs an argument: -${name}`);
     const problem = valueProblem(flag, value);

@@ -60,7 +60,7 @@ export function auditMetrics(counts: AuditCounts, { problem }: AuditReport): Met
   };
 }
 
-export function backupMetrics({ last, everyMs }: BackupsReport, failureCount: number): MetricTable {
+export function backupMetrics({ last, everyMs, continuous }: BackupsReport, failureCount: number): MetricTable {
   return {
     gauge: {
       quorate_backup_last_success_timestamp_seconds: [
@@ -68,6 +68,17 @@ export function backupMetrics({ last, everyMs }: BackupsReport, failureCount: nu
         (last?.timeMs ?? 0) / 1000,
       ],
       quorate_backup_interval_seconds: ["The time between backups.", everyMs / 1000],
+      ...(continuous && {
+        quorate_backup_newest_write_age_seconds: [
+          "Age of the newest write that continuous backup is known to have stored. It also grows in an idle cluster.",
+          (continuous.stored?.ageMs ?? continuous.lagMs) / 1000,
+        ],
+        quorate_backup_lag_seconds: [
+          "Age of the oldest write that continuous backup is not known to have stored; 0 if there is none.",
+          continuous.lagMs / 1000,
+        ],
+        quorate_backup_continuous_interval_seconds: ["The time between increments.", continuous.everyMs / 1000],
+      }),
     },
     counter: {
       quorate_backup_failures_total: ["Failed backup attempts of this member.", failureCount],

@@ -42,7 +42,7 @@ export interface FoundBackup {
  * unchanged, so that the code that opens the path reports the error.
  */
 export async function findBackup(typed: string, search: BackupSearch): Promise<FoundBackup> {
-  const { from, dataDirectories, environment } = search;
+  const { from, environment } = search;
   // With --from, `typed` is a backup's name, so do not resolve it as a path. Keep a path that needs no expansion as the
   // user typed it, for display.
   const source = from !== undefined || typed === "" ? typed : sourceOf("the backup's path", typed, environment);
@@ -63,16 +63,7 @@ export async function findBackup(typed: string, search: BackupSearch): Promise<F
     await rejectBackupDirectory(given);
     return { path: given, origin: given, timeMs: backupOf(name)?.timeMs ?? null };
   }
-  const problems: string[] = [];
-  const destinations = new Set<string>();
-  try {
-    if (environment.ETCD_BACKUP_TO)
-      destinations.add(sourceOf("ETCD_BACKUP_TO", environment.ETCD_BACKUP_TO, environment));
-  } catch (error) {
-    problems.push((error as Error).message);
-  }
-  for (const destination of dataDirectories.map(savedDestination))
-    if (destination !== null) destinations.add(destination);
+  const { destinations, problems } = knownDestinations(search);
   for (const destination of destinations) {
     try {
       return await fetched(destination, name, search);
@@ -87,7 +78,22 @@ export async function findBackup(typed: string, search: BackupSearch): Promise<F
   );
 }
 
-function sourceOf(what: string, typed: string, environment: NodeJS.ProcessEnv): string {
+/** Returns the backup destinations of the environment and of the members here, and why one of them is unusable. */
+export function knownDestinations({ dataDirectories, environment }: BackupSearch): { destinations: string[]; problems: string[] } {
+  const problems: string[] = [];
+  const destinations = new Set<string>();
+  try {
+    if (environment.ETCD_BACKUP_TO)
+      destinations.add(sourceOf("ETCD_BACKUP_TO", environment.ETCD_BACKUP_TO, environment));
+  } catch (error) {
+    problems.push((error as Error).message);
+  }
+  for (const destination of dataDirectories.map(savedDestination))
+    if (destination !== null) destinations.add(destination);
+  return { destinations: [...destinations], problems };
+}
+
+export function sourceOf(what: string, typed: string, environment: NodeJS.ProcessEnv): string {
   try {
     return readSource(typed, environment);
   } catch (error) {

@@ -23,6 +23,7 @@ import { wasUsedBetween } from "@quorate/lifecycle/disaster-recovery/witness-los
 import { hasDeletedKeys } from "@quorate/server/local-ca";
 import type { CachedMemberList, Copy, RecoveryTarget, RunningPeer } from "@quorate/server/recovery";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
+import { textOf } from "../option-parser.ts";
 import { ownCommand } from "../suggested-commands.ts";
 import { recreateCluster } from "./cluster-recreation.ts";
 import type { RecoveryContext } from "./recovery-context.ts";
@@ -43,7 +44,9 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
   }
   await rejectIfRemoved(target, cachedMembers);
   if (isRescue && cachedMembers !== null && (await hasLeaderStill(context, cachedMembers))) return;
-  const backup = isRescue ? null : await readBackup(context, names[0]!);
+  const to = textOf(context.values, "to");
+  const atMoment = to === undefined ? null : await (await import("./restore-to-moment.ts")).readMoment(context, to, names[0]);
+  const backup = isRescue ? null : (atMoment ?? (await readBackup(context, names[0]!)));
   const copies = await readCopies(context, isRescue ? names : null);
   const ownCopy = copies.find(({ path }) => path === target.config.dataDirectory) ?? null;
   const ownList = ownCopy?.roster ?? cachedMembers;
@@ -122,6 +125,7 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
     await rejectIfElectable(witness!, reading, old!, ownCopy!, running);
   if (isRescue && old !== null) printLine(`Now ${quorumText(voterStatesOf(old, running))}.`);
   if (isRescue) printLine(["The copies, the best first:", ...rankCopies(copies).map((each) => `  ${copyText(each)}`)]);
+  else if (atMoment !== null) printLine(`It is based on the backup ${copy.path}.`);
   else printLine(`The backup is ${copyText(copy)}.`);
   const newer = isRescue ? await newerBackupText(context, old, copy) : [];
   [...plan.losses, ...newer].forEach(printLine);

@@ -28,6 +28,11 @@ const RECOVERY_OPTIONS: OptionTable = {
 };
 
 const RESTORE_OPTIONS: OptionTable = {
+  to: {
+    type: "string",
+    value: "MOMENT",
+    help: 'Restore a moment from a continuous backup: a time such as 14:05 or "2026-12-24 18:00:30", a revision, or latest.',
+  },
   from: {
     type: "string",
     value: "PLACE",
@@ -57,6 +62,7 @@ export const RESTORE_COMMAND: Subcommand = {
   usage: `quorate cluster restore BACKUP [flags]
     Restore from a backup: replace the existing cluster with a new one that has the contents of BACKUP. BACKUP is a name from
     "quorate backup list", an s3:// URL (with the AWS_* variables), a snapshot file, or a data directory.
+    With --to, it restores that moment from the increments of --backup-continuous, and BACKUP may be left out.
     An encrypted backup needs --identity. On a machine without the built-in CA it also restores the CA, so client files keep working.
 ${HOW_TO_RUN}`,
   options: RESTORE_OPTIONS,
@@ -65,7 +71,7 @@ ${HOW_TO_RUN}`,
 };
 
 async function run(values: OptionValues, names: readonly string[], isRescue: boolean): Promise<number> {
-  if (!isRescue && names.length !== 1) throw new UsageError("name one backup");
+  if (!isRescue && (names.length > 1 || (names.length === 0 && values.to === undefined))) throw new UsageError("name one backup");
   // Imported lazily, because shell completion imports this file.
   const { recover } = await import("./cluster-recovery.ts");
   const context = await openRecoveryContext(values).catch(throwRecoveryFailure);
