@@ -264,7 +264,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "Continuous backup of {{ $labels.job }} has not stored the writes of the last {{ $value | humanizeDuration }}."
+          summary: "Continuous backup of {{ $labels.job }} has not stored the latest writes."
           description: quorate cluster status
       - alert: QuorateBackupFailed
         expr: sum by (cluster, namespace, job) (increase(quorate_backup_failures_total[1h])) > 0

@@ -169,6 +169,7 @@ const CASES: readonly Case[] = [
     labels: {},
   },
   limit("QuorateBackupOverdue", "quorate_backup_last_success_timestamp_seconds", [0, 2400], { labels: null }),
+  limit("QuorateBackupLags", "quorate_backup_lag_seconds", [91, 90], { labels: null }),
   {
     alert: "QuorateBackupFailed",
     fires: { quorate_backup_failures_total: "0+0x30 1+0x30" },

@@ -75,6 +75,8 @@ export const HEALTHY: Samples = {
   quorate_backup_last_success_timestamp_seconds: rising(0, 60),
   quorate_backup_interval_seconds: 600,
   quorate_backup_failures_total: 0,
+  quorate_backup_lag_seconds: 15,
+  quorate_backup_continuous_interval_seconds: 10,
   quorate_observers_fed: 0,
   quorate_observers_connected: 0,
   quorate_observer_behind_seconds: 0,

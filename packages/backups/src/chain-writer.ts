@@ -23,10 +23,12 @@ export interface ChainLimits {
   readonly sliceBytes: number;
   /** The chain breaks if its journal would need more memory. */
   readonly journalBytes: number;
+  /** If an increment takes this long, another member may take over, and a compaction waits no longer. */
+  readonly stalledMs: number;
 }
 
 const MIB = 1024 * 1024;
-export const CHAIN_LIMITS: ChainLimits = { incrementBytes: 32 * MIB, sliceBytes: MIB / 2, journalBytes: 64 * MIB };
+export const CHAIN_LIMITS: ChainLimits = { incrementBytes: 32 * MIB, sliceBytes: MIB / 2, journalBytes: 64 * MIB, stalledMs: 60_000 };
 /** The memory of a journal entry besides its bytes, and the cost of a record in a slice besides its bytes. */
 const OVERHEAD_BYTES = 200;
 
@@ -93,15 +95,14 @@ export class ChainWriter {
   }
 
   /**
-   * Encodes the next increment's body, and passes it to `write` in slices, which are borrowed until `write` resolves.
-   * Calls must not overlap. Rejects if the chain breaks, the database is corrupt or `write` rejects; a later call then
-   * begins the same increment again.
+   * Yields the next increment's body in slices, each valid until the next step, and returns its description. Throws if
+   * the chain breaks or the database is corrupt. If it is not run to its end, a later call begins the same increment.
    */
-  async cut(write: (slice: Uint8Array) => Promise<void>): Promise<Omit<Increment, "name">> {
+  *cut(): Generator<Uint8Array, Omit<Increment, "name">> {
     const { store, membership } = this.#state;
     const afterRevision = this.#revision;
     const body = new BodyEncoder(this.#state, afterRevision, [...this.#journal], this.#limits, this.#clock.wallMs());
-    while (this.breakReason === null && !body.isComplete) await write(body.nextSlice());
+    while (this.breakReason === null && !body.isComplete) yield body.nextSlice();
     if (this.breakReason !== null) throw new Error(this.breakReason);
     const { revision, timeMs } = body;
     for (const { bytes } of this.#journal.splice(0, body.takenCount)) this.#journalBytes -= bytes.length + OVERHEAD_BYTES;

@@ -40,6 +40,8 @@ export interface Actor extends ClusterHooks {
   pendingForQuiescence?(): PendingCondition | null;
   /** Runs the final checks on the quiescent cluster. Throws a Violation if one fails. */
   verify?(): void;
+  /** Like `verify`, for checks that call asynchronous code. No event runs meanwhile. */
+  verifyLater?(): Promise<void>;
 }
 
 /**

@@ -31,6 +31,7 @@ import { ResourceLeaks } from "./oracles/resource-leaks.ts";
 import { RevisionMetadataRules } from "./oracles/revision-metadata.ts";
 import { WitnessRules } from "./oracles/witness-rules.ts";
 import { Backups } from "./recovery/backups.ts";
+import { ContinuousBackups } from "./recovery/continuous-backups.ts";
 import { Disaster } from "./recovery/disaster.ts";
 import { MistakenForce } from "./recovery/force-new-cluster.ts";
 import { InheritedLeases } from "./recovery/inherited-leases.ts";
@@ -88,6 +89,7 @@ export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
     ...(cluster.sim.hasObservers ? [new ObserverRules(cluster), new ObserverProvisioning(cluster)] : []),
 
     // Backups and disaster recovery
+    ...(cluster.sim.spec.hasIncrements ? [new ContinuousBackups(cluster, equalState)] : []),
     new MistakenForce(cluster),
     new Disaster(cluster, active, backups, (next) => createActors(next, active)),
   ];

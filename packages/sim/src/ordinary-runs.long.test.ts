@@ -42,6 +42,11 @@ test(`no guarantee is violated in ${OBSERVED_SEEDS.length} runs with observers`,
   await expectPassing(specs, "sourcesChosen linesBroken databasesFetched blockadesServed boundsKept boundsRefused");
 });
 
+test("the store that continuous backup restores at a revision equals the model's", async () => {
+  const specs = [1, 2, 3, 4, 5, 6].map((seed) => runSpecOf(seed, 10, "c"));
+  await expectPassing(specs, "incrementsStored chainsEnded momentsRestored momentsFromBackups restoredTablesCompared");
+});
+
 test(`no guarantee is violated in ${WITNESS_SEEDS.length} runs with a witness`, async () => {
   const specs = WITNESS_SEEDS.map((seed) => runSpecOf(seed, WITNESS_SECONDS, "w"));
   const wanted = `witnessVotes witnessEngagements witnessReleases witnessWritesUnconfirmed witnessWritesLate witnessesRemoved

@@ -105,6 +105,7 @@ class Simulation implements ActiveCluster {
     this.sim.phase = "stopped";
     await this.#waitFor(QUIESCES_WITHIN_MS, (actor) => actor.pendingForQuiescence?.());
     for (const actor of this.actors) actor.verify?.();
+    for (const actor of this.actors) if (actor.verifyLater !== undefined) await actor.verifyLater();
   }
 
   async #waitFor(limitMs: number, ask: (actor: Actor) => PendingCondition | null | undefined): Promise<void> {

@@ -11,6 +11,7 @@
  */
 import { mkdir, mkdtemp, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
+import type { ContinuousBackup } from "@quorate/backups/continuous-backup";
 import type { BackupSeries } from "@quorate/health";
 import { type Log, throwIfBroken } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
@@ -18,7 +19,6 @@ import type { BackupConfig } from "../config/backups.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";
 import type { Review } from "./backup-ownership.ts";
 import { type CarriedCa, NO_CA } from "./carried-ca.ts";
-import type { ContinuousBackup } from "./continuous-backup.ts";
 import type { ClusterPosition } from "./retention.ts";
 import type { Capture } from "./snapshot-capture.ts";
 import type { CallWorker } from "./worker-process.ts";
@@ -61,8 +61,6 @@ export interface AttemptResult {
   readonly caProblem: string | null;
 }
 
-/** Error messages are truncated to this length, because they are included in every status report. */
-export const CAUSE_LENGTH_MAX = 400;
 /** The timeout for listing or deleting backups. */
 export const SHORT_TIMEOUT_MS = 60_000;
 /**

@@ -15,12 +15,14 @@
  *
  * Members may differ in --backup-encrypt-to. One that has the flag disregards unencrypted backups and the members that
  * make them, so that it encrypts a backup in every interval. One that lacks the flag leaves backups to those that have
- * it. Likewise, a member with --backup-continuous (continuous-backup.ts) disregards the members that lack that flag.
+ * it. Likewise, a member with --backup-continuous disregards the members that lack that flag.
  */
+import { randomBytes } from "node:crypto";
 import { close } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { AlarmType } from "@quorate/api";
+import { ContinuousBackup } from "@quorate/backups/continuous-backup";
 import { type BackupsReport, FAR_BEHIND_ENTRIES, type LastBackup } from "@quorate/health";
 import { type BackupListing, fanOut, type MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
@@ -34,10 +36,10 @@ import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { freeMemory } from "../system/free-memory.ts";
 import { openUnlinked } from "../system/unlinked-file.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";
-import { type AttemptResult, attemptBackup, CAUSE_LENGTH_MAX, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
+import { type AttemptResult, attemptBackup, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
 import { isRecorded, type Review, review } from "./backup-ownership.ts";
 import { carriedCaOf } from "./carried-ca.ts";
-import { ContinuousBackup } from "./continuous-backup.ts";
+import { IncrementUploader } from "./increment-uploader.ts";
 import { Ledger } from "./ledger.ts";
 import {
   attemptBytes,
@@ -78,6 +80,8 @@ export interface BackupControllerOptions {
 const POLL_INTERVAL_MS_MAX = 2000;
 const VOLUME_CHECK_INTERVAL_MS = 60_000;
 const REPORT_TIMEOUT_MS = 2000;
+/** Error messages are truncated to this length, because they are included in every status report. */
+const CAUSE_LENGTH_MAX = 400;
 const INCREMENT_TICK_MS = 500;
 /** The estimated memory of the worker that compresses, encrypts and uploads an increment. */
 const INCREMENT_WORKER_BYTES = 2 * WORKER_BYTES;
@@ -150,17 +154,17 @@ export class BackupController {
     this.#ledger = new Ledger({ dataDirectory, clusterId, location: locationOf(dataDirectory), isForked });
     this.#intervals = new Intervals(timers);
     this.#startedMs = this.#nowMs();
-    const everyMs = options.config.continuousMs;
+    const { continuousMs: everyMs, everyMs: backupEveryMs } = options.config;
+    const newChainId = (): string => randomBytes(4).toString("hex");
+    const openUploader = (): IncrementUploader =>
+      new IncrementUploader({
+        config: options.config,
+        scratch: this.#scratch,
+        withWorker: (work, descriptor) => this.#withWorker(INCREMENT_WORKER_BYTES, work, descriptor),
+        checkVolume: (callWorker) => this.#checkVolume(callWorker),
+      });
     this.#continuous =
-      everyMs === null
-        ? null
-        : new ContinuousBackup({
-            ...options,
-            everyMs,
-            scratch: this.#scratch,
-            withWorker: (work, descriptor) => this.#withWorker(INCREMENT_WORKER_BYTES, work, descriptor),
-            checkVolume: (callWorker) => this.#checkVolume(callWorker),
-          });
+      everyMs === null ? null : new ContinuousBackup({ ...options, everyMs, backupEveryMs, newChainId, openUploader });
   }
 
   /** The number of failed attempts since the member started. */
@@ -276,7 +280,7 @@ export class BackupController {
     this.#isFetchingReports = false;
     const equals = continuous === null ? others : others.filter(({ backups }) => backups.continuous);
     for (const { backups } of equals) if (backups.last !== undefined) this.#learn(backups.last);
-    continuous?.observe(equals, this.#last?.backup);
+    continuous?.observe(equals.map(({ backups }) => backups), this.#last?.backup);
     if (config.encryption === null) this.#notePlaintextObstacle(others);
     const id = idText(member.id);
     const next = nextBackupMember([...equals, { id, backups: this.report() }], continuous?.needsChain);

@@ -4,6 +4,7 @@
  *
  *   42                        seed 42, with 60 seconds of calls and faults
  *   o42                       the same run with observers
+ *   c42                       the same run with continuous backup
  *   l42                       the life-cycle run of the same seed
  *   p42                       the PKI run of the same seed
  *   w42                       the witness run of the same seed
@@ -25,6 +26,7 @@ export type StepNumbers = ReadonlyMap<string, readonly number[]>;
 export interface RunSpec {
   readonly seed: number;
   readonly hasObservers: boolean;
+  readonly hasIncrements?: true;
   /** The run's fault profile, or null if the seed chooses it. `hasObservers` is false unless this is null. */
   readonly profile: ExtraProfile | null;
   /** The duration of the fault phase, after which all faults heal. */
@@ -38,15 +40,15 @@ export interface RunSpec {
 export const DEFAULT_SECONDS = 60;
 const SECONDS_MAX = 86_400;
 const STEP_MAX = 10_000_000;
-const RUN_SPEC = /^([olpw]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
+const RUN_SPEC = /^([oclpw]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
 const STEPS = /^([a-zA-Z][a-zA-Z\d]*)((?:\.\d+(?:-\d+)?)+)$/;
 
 /** The letter before the seed. */
-export type RunKind = "" | "o" | "l" | "p" | "w";
+export type RunKind = "" | "o" | "c" | "l" | "p" | "w";
 
 export function runSpecOf(seed: number, seconds: number = DEFAULT_SECONDS, kind: RunKind = ""): RunSpec {
   const profile = EXTRA_PROFILES.find((each) => each[0] === kind) ?? null;
-  return { seed, hasObservers: kind === "o", profile, seconds, branches: [], only: null };
+  return { seed, hasObservers: kind === "o", ...(kind === "c" && { hasIncrements: true }), profile, seconds, branches: [], only: null };
 }
 
 /** The kinds of run that the seeds of a range get, by the seed's remainder modulo 4. */
@@ -54,7 +56,7 @@ const KINDS: readonly (readonly RunKind[])[] = [
   ["", "o"],
   ["", "l", "w"],
   ["", "p"],
-  ["", "l"],
+  ["c", "l"],
 ];
 
 /** Returns the runs of a range of seeds: a mix of all kinds, or one run of the kind `only` for each seed. */
@@ -75,8 +77,8 @@ export function parseRunSpec(text: string): RunSpec | null {
   return { ...runSpecOf(Number(seed), Number(seconds), mark as RunKind), branches, only };
 }
 
-export function formatRunSpec({ seed, hasObservers, profile, seconds, branches, only }: RunSpec): string {
-  const name = `${hasObservers ? "o" : (profile?.[0] ?? "")}${seed}`;
+export function formatRunSpec({ seed, hasObservers, hasIncrements, profile, seconds, branches, only }: RunSpec): string {
+  const name = `${hasObservers ? "o" : hasIncrements ? "c" : (profile?.[0] ?? "")}${seed}`;
   const length = seconds === DEFAULT_SECONDS ? "" : `:${seconds}s`;
   const turns = branches.map((each) => `/${each.atMs}=${each.seed}`).join("");
   if (only === null) return `${name}${length}${turns}`;

@@ -164,6 +164,15 @@ export class EqualState extends Checker<ClusterView> implements Actor {
     this.#compareLeases(node, saved);
   }
 
+  /** Checks that a restored state has the leases, users and roles that the members had after the entry `index`. */
+  compareLeasesAndUsers(restored: AppliedState, index: number): void {
+    const known = this.#ledger.era > 0 ? undefined : this.#tables.get(this.#tablesIndexes[index] ?? -1);
+    if (known === undefined) return;
+    const [own, expected] = [describeTables(restored), known].map((text) => text.split("\n").slice(1, 5).join("; "));
+    this.sim.count("restoredTablesCompared");
+    if (own !== expected) this.fail("a restored moment has its leases and users", `has ${own}, expected ${expected}`);
+  }
+
   #operationOf({ type, data }: Entry): RaftOp | null {
     if (type !== EntryType.Normal || data.length === 0) return null;
     this.#request.decode(data, 0, data.length);

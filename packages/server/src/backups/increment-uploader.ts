@@ -1,0 +1,97 @@
+/**
+ * Takes the increments of one chain to the destination (backups/src/continuous-backup.ts). An increment waits in an
+ * unlinked file, from which a worker process compresses, encrypts and stores it. That process stays until it fails.
+ */
+import { close, write } from "node:fs";
+import { mkdir } from "node:fs/promises";
+import { promisify } from "node:util";
+import type { SpooledIncrement, Uploader } from "@quorate/backups/continuous-backup";
+import { incrementName } from "@quorate/backups/increment-names";
+import type { BackupConfig } from "../config/backups.ts";
+import { openUnlinked } from "../system/unlinked-file.ts";
+import { checkWritableInBackground } from "../system/write-fence.ts";
+import { SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
+import { truncate } from "./snapshot-capture.ts";
+import type { CallWorker } from "./worker-process.ts";
+
+export interface UploaderDeps {
+  readonly config: BackupConfig;
+  /** A directory on the member's disk that only backups use. It is created if it is missing. */
+  readonly scratch: string;
+  /** Runs `work` with a worker process that has inherited `descriptor`. */
+  withWorker(work: (callWorker: CallWorker) => Promise<void>, descriptor: number): Promise<void>;
+  checkVolume(callWorker: CallWorker): Promise<void>;
+}
+
+export class IncrementUploader implements Uploader {
+  readonly #deps: UploaderDeps;
+  #descriptor: number | null = null;
+  #callWorker: Promise<CallWorker> | null = null;
+  #endWorker = (): void => {};
+  /** Settles when the current call has, after which the descriptor may be closed. */
+  #current: Promise<unknown> = Promise.resolve();
+
+  constructor(deps: UploaderDeps) {
+    this.#deps = deps;
+  }
+
+  spool(slice: Uint8Array, position: number, done: (error: Error | null) => void): void {
+    this.#run(done, async () => {
+      const { scratch } = this.#deps;
+      if (position === 0) {
+        await checkWritableInBackground(scratch);
+        await mkdir(scratch, { recursive: true, mode: 0o700 });
+      }
+      this.#descriptor ??= openUnlinked(scratch);
+      for (let at = 0; at < slice.length; )
+        at += (await promisify(write)(this.#descriptor, slice, at, slice.length - at, position + at)).bytesWritten;
+    });
+  }
+
+  store({ increment, sizeBytes, isRetry }: SpooledIncrement, done: (error: Error | null) => void): void {
+    const { config, scratch } = this.#deps;
+    const recipients = config.encryption?.recipients ?? null;
+    const request = { name: incrementName(increment, recipients !== null), sizeBytes, isRetry, scratch, recipients };
+    this.#run(done, async () => {
+      this.#callWorker ??= new Promise((resolve, reject) => {
+        const ended = new Promise<void>((end) => {
+          this.#endWorker = end;
+        });
+        const work = (callWorker: CallWorker): Promise<void> => {
+          resolve(callWorker);
+          return ended;
+        };
+        this.#deps.withWorker(work, this.#descriptor!).catch(reject);
+      });
+      const callWorker = await this.#callWorker;
+      await this.#deps.checkVolume(callWorker);
+      await callWorker(SHORT_TIMEOUT_MS, "putIncrement", config.destination, request, config.serverSideEncryption);
+      // The pages are dropped before the kernel would write them to the disk.
+      await truncate({ descriptor: this.#descriptor! }).catch(() => {});
+    });
+  }
+
+  close(): void {
+    this.#endWorker();
+    void this.#current.then(async () => {
+      const descriptor = this.#descriptor;
+      if (descriptor === null) return;
+      // Truncating frees the space even if a hung worker still has the file open.
+      await truncate({ descriptor }).catch(() => {});
+      close(descriptor, () => {});
+    });
+  }
+
+  #run(done: (error: Error | null) => void, work: () => Promise<void>): void {
+    const outcome = work().then(
+      () => null,
+      (error: Error) => {
+        this.#endWorker();
+        this.#callWorker = null;
+        return error;
+      },
+    );
+    this.#current = outcome;
+    void outcome.then(done);
+  }
+}

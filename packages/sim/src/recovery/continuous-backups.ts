@@ -1,0 +1,217 @@
+/**
+ * Continuous backup in the runs "c42". Each member runs the real ContinuousBackup against a destination in memory that
+ * is slow, fails, and loses responses. Only the scheduling of full backups is a stand-in. At the end, the real readers
+ * restore random revisions, which must equal the reference history, and none that was stored may be refused.
+ */
+import type { Archive, ArchiveFiles, ListedBackup } from "@quorate/backups/archive";
+import { UnreachableError } from "@quorate/backups/backup-choice";
+import { ContinuousBackup, type Uploader } from "@quorate/backups/continuous-backup";
+import { type Increment, incrementName, incrementOf, linkText } from "@quorate/backups/increment-names";
+import { visitRevisions } from "@quorate/backups/past-revisions";
+import { storeAt } from "@quorate/backups/past-store";
+import { encodeMetadataRows, type Storage, StorageCorruptError, writeDatabase, writeTrailerSection } from "@quorate/mvcc";
+import { silentLog } from "@quorate/platform";
+import { type Actor, Checker } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Prng } from "../engine/prng.ts";
+import type { EqualState } from "../oracles/equal-state.ts";
+import { describeEvents, isSameEvent, isSameList, type KeyEvent, keyStateOf, textOf } from "../oracles/revision-ledger.ts";
+import { differenceOfKeys, keysOf, openSnapshot } from "./snapshot-file.ts";
+
+const RESTORES = 12;
+const CAPTURE_ELECTIONS_MAX = 5;
+
+export class ContinuousBackups extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "nothing-lost";
+  readonly #equalState: EqualState;
+  readonly #rng: Prng;
+  readonly #members = new Map<SimNode, ContinuousBackup>();
+  readonly #backups: (ListedBackup & { readonly file: Buffer; readonly atMs: number })[] = [];
+  readonly #increments = new Map<string, Buffer>();
+  /** The revisions that a member has reported as stored, as the ranges from each base on. */
+  readonly #promised = new Map<string, { first: number; last: number }>();
+  readonly #working = new Set<SimNode>();
+  #awayUntilMs = 0;
+
+  constructor(cluster: Cluster, equalState: EqualState) {
+    super(cluster);
+    this.#equalState = equalState;
+    this.#rng = this.sim.prngs.get("continuous backup");
+    const { electionMs } = this.sim.config;
+    this.sim.every("destination", 8 * electionMs, (rng) => {
+      this.#awayUntilMs = this.sim.time.nowMs + rng.between(0, 6 * electionMs);
+    });
+  }
+
+  started(node: SimNode): void {
+    if (node.isObserver) return;
+    const { config, prngs } = this.sim;
+    const { electionMs } = config;
+    const limits = {
+      incrementBytes: prngs.parameter("increment bytes", [500, 5000, 1e9]),
+      sliceBytes: prngs.parameter("increment slices", [1, 1000, 1e6]),
+      journalBytes: prngs.parameter("increment journal", [5000, 1e9, 1e9]),
+      stalledMs: 3 * electionMs,
+    };
+    const backupEveryMs = prngs.parameter("full backups", [3, 10, 1000]) * electionMs;
+    const continuous = new ContinuousBackup({
+      ...{ everyMs: electionMs / 2, backupEveryMs, member: node.member, log: silentLog, limits },
+      newChainId: () => this.#rng.between(0x10000000, 0x7fffffff).toString(16),
+      openUploader: () => this.#uploaderOf(node),
+    });
+    this.#members.set(node, continuous);
+    const tick = (): void => {
+      if (node.state !== "up" && node.state !== "starting") return this.ended(node);
+      if (this.sim.phase === "stopped" || node.member.isStopping) return this.ended(node);
+      continuous.tick();
+      this.#poll(node, continuous, backupEveryMs);
+      node.process.after(electionMs / 4, tick);
+    };
+    node.process.after(electionMs / 4, tick);
+  }
+
+  ended(node: SimNode): void {
+    if (node.state === "up") this.#members.get(node)?.stop();
+    this.#members.delete(node);
+    this.#working.delete(node);
+  }
+
+  async verifyLater(): Promise<void> {
+    const { ledger } = this.cluster;
+    const archive: Archive = { backups: this.#backups, increments: [...this.#increments.keys()].map((name) => incrementOf(name)!) };
+    if (archive.backups.length === 0) return;
+    const files: ArchiveFiles = {
+      open: async ({ name }) => sourceOf(this.#backups.find((each) => each.name === name)!.file),
+      load: async ({ name }: Increment) => () => this.#increments.get(name)!,
+    };
+    const first = Math.min(...archive.backups.map(({ revision }) => revision));
+    for (let i = 0; i < RESTORES; i++) await this.#restore(archive, files, this.#rng.between(first, ledger.revision));
+    const found = new Map<number, KeyEvent[]>();
+    const read = await visitRevisions(archive, { backups: archive.backups, since: {} }, files, (record) => {
+      const event = { key: textOf(record.key), state: record.createRevision === 0 ? null : keyStateOf(record) };
+      found.set(record.modRevision, [...(found.get(record.modRevision) ?? []), event]);
+    });
+    for (let revision = read.compactRevision + 1; revision <= read.revision; revision++) {
+      const [own, expected] = [found.get(revision) ?? [], ledger.change(revision)?.events ?? []];
+      if (read.gaps.some(({ after, until }) => after < revision && revision <= until)) this.sim.count("incrementGaps");
+      else if (!isSameList(own, expected, isSameEvent))
+        this.fail("backups have each revision once", `${revision}: ${describeEvents(own)}, expected ${describeEvents(expected)}`);
+    }
+  }
+
+  async #restore(archive: Archive, files: ArchiveFiles, revision: number): Promise<void> {
+    const { ledger } = this.cluster;
+    const store = await storeAt(archive, { revision }, files).catch((error: Error) => {
+      if (!(error instanceof UnreachableError)) throw error;
+      if ([...this.#promised.values()].some(({ first, last }) => first <= revision && revision <= last))
+        this.fail("a revision that was reported as stored can be restored", `${revision}: ${error.message}`);
+    });
+    if (store === undefined) return this.sim.count("momentsRefused");
+    const state = openSnapshot(bytesOf((sink) => store.write(sink)));
+    const keys = state.store.revision === revision ? keysOf(state.store) : [];
+    const difference = differenceOfKeys(keys, ledger.keysAt(revision));
+    if (difference !== null) this.fail("a restored moment has the keys of its revision", `${revision} ${difference}`);
+    const orphan = keys.find(({ lease }) => lease !== 0n && !state.lessor.exists(lease));
+    if (orphan !== undefined) this.fail("a restored key has its lease", `${orphan.key} at revision ${revision}`);
+    const isFromIncrements = revision > store.base.backup.revision;
+    this.sim.count(isFromIncrements ? "momentsRestored" : "momentsFromBackups");
+    if (isFromIncrements) this.#equalState.compareLeasesAndUsers(state, ledger.change(revision)!.index);
+  }
+
+  #poll(node: SimNode, continuous: ContinuousBackup, backupEveryMs: number): void {
+    const { time, config } = this.sim;
+    const last = this.#backups.at(-1);
+    if (continuous.wantsReports) {
+      const others = [...this.#members].filter(([other]) => other !== node && !other.process.isSuspended && !this.#rng.oneIn(6));
+      continuous.observe(others.map(([, each]) => ({ continuous: each.report(false) })), last);
+    }
+    const isDue = continuous.needsChain || time.nowMs - (last?.atMs ?? 0) >= backupEveryMs;
+    const isBusy = this.#working.has(node) || (this.#working.size > 0 && !this.#rng.oneIn(10));
+    if (!isDue || isBusy || !continuous.isReady || time.nowMs < this.#awayUntilMs || !node.machine.isReady) return;
+    this.#working.add(node);
+    const link = continuous.link();
+    const { state, options } = node.member;
+    let isOver = false;
+    const end = (backup: ListedBackup | null): void => {
+      if (isOver || this.#members.get(node) !== continuous) return;
+      isOver = true;
+      this.#working.delete(node);
+      continuous.attempted(backup);
+    };
+    node.process.after(CAPTURE_ELECTIONS_MAX * config.electionMs, () => end(null));
+    state.whenFlushed(() => {
+      const captured = isOver || node.member.isStopping ? null : capture(state.backend.storage, linkText(link));
+      if (captured === null) return end(null);
+      const clusterId = state.membership.clusterId.toString(16);
+      const backup = { ...captured, name: `backup-${this.#rng.between(0, 1e9)}`, clusterId, series: "", link };
+      node.process.after(this.#rng.between(0, config.electionMs), () => {
+        if (isOver || this.#members.get(node) !== continuous) return;
+        continuous.claimed(link);
+        node.process.after(this.#rng.between(0, config.electionMs), () => {
+          if (isOver || time.nowMs < this.#awayUntilMs) return end(null);
+          const stored = { ...backup, timeMs: Math.floor(options.clock.wallMs()), atMs: time.nowMs };
+          this.#backups.push(stored);
+          if (!this.#promised.has(link.chain)) this.#promised.set(link.chain, { first: backup.revision, last: backup.revision });
+          end(stored);
+        });
+      });
+    });
+  }
+
+  #uploaderOf({ process }: SimNode): Uploader {
+    const { time, config } = this.sim;
+    let body = Buffer.alloc(0);
+    return {
+      spool: (slice, position, done) => {
+        process.after(this.#rng.between(0, 2), () => {
+          body = Buffer.concat([body.subarray(0, position), slice]);
+          done(this.#rng.oneIn(300) ? new Error("no space left") : null);
+        });
+      },
+      store: ({ increment }, done) => {
+        process.after(this.#rng.between(0, config.electionMs / 2), () => {
+          if (time.nowMs < this.#awayUntilMs) return done(new Error("the destination is away"));
+          this.#increments.set(incrementName(increment, false), body);
+          if (this.#rng.oneIn(15)) return done(new Error("the response was lost"));
+          const promised = this.#promised.get(increment.chain);
+          if (promised !== undefined) promised.last = Math.max(promised.last, increment.revision);
+          this.sim.count("incrementsStored");
+          done(null);
+        });
+      },
+      close: () => this.sim.count("chainsEnded"),
+    };
+  }
+}
+
+/** Returns a full backup of what `storage` has committed, or null if that is corrupt. */
+function capture(storage: Storage, link: string): { file: Buffer; revision: number } | null {
+  let revision = 0;
+  try {
+    const file = bytesOf((sink) => {
+      const written = writeDatabase(storage, sink, () => {});
+      const stamps = encodeMetadataRows((visit) => storage.scan("stamps", visit));
+      revision = written.revision;
+      return writeTrailerSection(sink, writeTrailerSection(sink, written.sizeBytes, "stamps", stamps), "chain", Buffer.from(link));
+    });
+    return { file, revision };
+  } catch (error) {
+    if (error instanceof StorageCorruptError) return null;
+    throw error;
+  }
+}
+
+type Sink = Parameters<typeof writeDatabase>[1];
+
+/** Returns the file that `write` writes, whose size it returns. */
+export function bytesOf(write: (sink: Sink) => number): Buffer {
+  const parts: [position: number, bytes: Buffer][] = [];
+  const file = Buffer.alloc(write({ write: (from, start, end, at) => parts.push([at, Buffer.from(from.subarray(start, end))]) }));
+  for (const [position, bytes] of parts) bytes.copy(file, position);
+  return file;
+}
+
+export function sourceOf(file: Buffer): Awaited<ReturnType<ArchiveFiles["open"]>> {
+  return { sizeBytes: () => file.length, read: (into, length, at) => file.copy(into, 0, at, at + length) };
+}
