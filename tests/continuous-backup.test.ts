@@ -24,7 +24,7 @@ import {
   until,
 } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
-import { lastRelease, release, withoutReleases } from "./upgrades/release-builder.ts";
+import { LAST_RELEASE, release, withoutReleases } from "./upgrades/release-builder.ts";
 
 /** Provides a temporary directory and a way to start members, all cleaned up after the test. */
 function bench(t: TestContext) {
@@ -149,8 +149,8 @@ test("100 random revisions, across leader changes, compactions and kills, equal 
     const member = members.find(({ hasExited }) => !hasExited)!;
     await until("there is a leader", () => call(member, "kv/range", { key: "AA==" }).catch(() => false));
     for (const wanted = revision + count; revision < wanted; ) {
-      const key = (): string => btoa(`k${rng.between(10, 40)}`);
-      const requestPut = { key: btoa(`k${rng.between(10, 40)}`), value: btoa(`v${revision}`) };
+      const key = (): string => btoa(`k${10 + rng.below(30)}`);
+      const requestPut = { key: btoa(`k${10 + rng.below(30)}`), value: btoa(`v${revision}`) };
       const requestDeleteRange = { key: key(), range_end: key() };
       const success = [rng.oneIn(8) ? { requestDeleteRange } : { requestPut }, { requestPut: { key: btoa("z"), value: "" } }];
       // The comparison makes a write safe to repeat after an election.
@@ -192,7 +192,7 @@ test("100 random revisions, across leader changes, compactions and kills, equal 
   const destination = await openDestination(place);
   const archive = await listArchive(destination);
   for (let i = 0; i < 100; i++) {
-    const wanted = rng.between(1, revision);
+    const wanted = 1 + rng.below(revision);
     const files = new DestinationFiles(destination, { identities: [], keepsAll: true });
     const store = await storeAt(archive, { revision: wanted }, files);
     const restored = keysOf(openSnapshot(bytesOf((sink) => store.write(sink))).store);
@@ -229,7 +229,7 @@ test("encrypted increments in a bucket bring back a cluster whose disks are all 
   assert.equal(atob((await call(restored, "kv/range", { key: btoa("a") })).kvs[0].value), "a secret value");
 });
 
-test("increments expire with the first span, and the last release deletes no backup that they need", { skip: withoutReleases(lastRelease()) }, async (t) => {
+test("increments expire with the first span, and the last release deletes no backup that they need", { skip: withoutReleases(LAST_RELEASE) }, async (t) => {
   const { place, start } = bench(t);
   const flags = [`--backup-to=${place}`, "--backup-every=1s", "--backup-keep=1s"];
   const member = await start({ flags: [...flags, "--backup-continuous=1s"] });
@@ -241,7 +241,7 @@ test("increments expire with the first span, and the last release deletes no bac
   await member.kill("SIGTERM");
   const isHeld = (name: string): boolean => filesIn(place, `.owner-${name.slice(8, -3)}-00000000-`).length > 0;
   const kept = [...filesIn(place, "quorate-").filter(isHeld), ...filesIn(place, "increment-")];
-  const older = await start({ flags, ports: member.ports, main: release(lastRelease()) });
+  const older = await start({ flags, ports: member.ports, main: release(LAST_RELEASE) });
   await until("it has made three backups", () => older.logged("made a backup").length >= 3);
   assert.deepEqual(older.logged("failed to make a backup"), []);
   assert.deepEqual(kept.filter((name) => !readdirSync(place).includes(name)), []);

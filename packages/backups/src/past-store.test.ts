@@ -204,8 +204,8 @@ test("names and links are parsed back, and changed bytes never cause more than a
     assert.equal(incrementOf(other), null);
   const visitor = { revision: () => "visit", request: () => "visit", record() {}, row() {} };
   for (let i = 0; i < 2000; i++) {
-    const body = Buffer.from(archive.files.get(name).subarray(0, rng.between(0, 400)));
-    body[rng.between(0, body.length)] = rng.between(0, 255);
+    const body = Buffer.from(archive.files.get(name).subarray(0, 1 + rng.below(400)));
+    body[rng.below(body.length)] = rng.below(256);
     try {
       readChanges(body, visitor);
     } catch (error) {

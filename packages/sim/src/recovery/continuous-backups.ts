@@ -55,15 +55,14 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
       stalledMs: 3 * electionMs,
     };
     const backupEveryMs = prngs.parameter("full backups", [3, 10, 1000]) * electionMs;
-    const continuous = new ContinuousBackup({
+    const continuous: ContinuousBackup = new ContinuousBackup({
       ...{ everyMs: electionMs / 2, backupEveryMs, member: node.member, log: silentLog, limits },
-      newChainId: () => this.#rng.between(0x10000000, 0x7fffffff).toString(16),
-      openUploader: () => this.#uploaderOf(node),
+      newChainId: () => (0x10000000 + this.#rng.below(2 ** 30)).toString(16),
+      openUploader: () => this.#uploaderOf(node, () => this.#runs(node, continuous)),
     });
     this.#members.set(node, continuous);
     const tick = (): void => {
-      if (node.state !== "up" && node.state !== "starting") return this.ended(node);
-      if (this.sim.phase === "stopped" || node.member.isStopping) return this.ended(node);
+      if (!this.#runs(node, continuous)) return;
       continuous.tick();
       this.#poll(node, continuous, backupEveryMs);
       node.process.after(electionMs / 4, tick);
@@ -71,8 +70,16 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
     node.process.after(electionMs / 4, tick);
   }
 
+  /** Stops the member's part if the member or the run is stopping. */
+  #runs(node: SimNode, continuous: ContinuousBackup): boolean {
+    if (this.#members.get(node) !== continuous) return false;
+    if (this.sim.phase !== "stopped" && node.state === "up" && !node.member.isStopping) return true;
+    continuous.stop();
+    this.ended(node);
+    return false;
+  }
+
   ended(node: SimNode): void {
-    if (node.state === "up") this.#members.get(node)?.stop();
     this.#members.delete(node);
     this.#working.delete(node);
   }
@@ -86,7 +93,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
       load: async ({ name }: Increment) => () => this.#increments.get(name)!,
     };
     const first = Math.min(...archive.backups.map(({ revision }) => revision));
-    for (let i = 0; i < RESTORES; i++) await this.#restore(archive, files, this.#rng.between(first, ledger.revision));
+    for (let i = 0; i < RESTORES; i++) await this.#restore(archive, files, first + this.#rng.below(ledger.revision - first + 1));
     const found = new Map<number, KeyEvent[]>();
     const read = await visitRevisions(archive, { backups: archive.backups, since: {} }, files, (record) => {
       const event = { key: textOf(record.key), state: record.createRevision === 0 ? null : keyStateOf(record) };
@@ -123,7 +130,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
     const { time, config } = this.sim;
     const last = this.#backups.at(-1);
     if (continuous.wantsReports) {
-      const others = [...this.#members].filter(([other]) => other !== node && !other.process.isSuspended && !this.#rng.oneIn(6));
+      const others = [...this.#members].filter(([other]) => other !== node && other.state === "up" && !other.process.isSuspended && !this.#rng.oneIn(6));
       continuous.observe(others.map(([, each]) => ({ continuous: each.report(false) })), last);
     }
     const isDue = continuous.needsChain || time.nowMs - (last?.atMs ?? 0) >= backupEveryMs;
@@ -134,7 +141,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
     const { state, options } = node.member;
     let isOver = false;
     const end = (backup: ListedBackup | null): void => {
-      if (isOver || this.#members.get(node) !== continuous) return;
+      if (isOver || !this.#runs(node, continuous)) return;
       isOver = true;
       this.#working.delete(node);
       continuous.attempted(backup);
@@ -144,9 +151,9 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
       const captured = isOver || node.member.isStopping ? null : capture(state.backend.storage, linkText(link));
       if (captured === null) return end(null);
       const clusterId = state.membership.clusterId.toString(16);
-      const backup = { ...captured, name: `backup-${this.#rng.between(0, 1e9)}`, clusterId, series: "", link };
+      const backup = { ...captured, name: `backup-${this.#rng.below(2 ** 30)}`, clusterId, series: "", link };
       node.process.after(this.#rng.between(0, config.electionMs), () => {
-        if (isOver || this.#members.get(node) !== continuous) return;
+        if (isOver || !this.#runs(node, continuous)) return;
         continuous.claimed(link);
         node.process.after(this.#rng.between(0, config.electionMs), () => {
           if (isOver || time.nowMs < this.#awayUntilMs) return end(null);
@@ -159,18 +166,20 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
     });
   }
 
-  #uploaderOf({ process }: SimNode): Uploader {
+  #uploaderOf({ process }: SimNode, runs: () => boolean): Uploader {
     const { time, config } = this.sim;
     let body = Buffer.alloc(0);
     return {
       spool: (slice, position, done) => {
         process.after(this.#rng.between(0, 2), () => {
+          if (!runs()) return;
           body = Buffer.concat([body.subarray(0, position), slice]);
           done(this.#rng.oneIn(300) ? new Error("no space left") : null);
         });
       },
       store: ({ increment }, done) => {
         process.after(this.#rng.between(0, config.electionMs / 2), () => {
+          if (!runs()) return;
           if (time.nowMs < this.#awayUntilMs) return done(new Error("the destination is away"));
           this.#increments.set(incrementName(increment, false), body);
           if (this.#rng.oneIn(15)) return done(new Error("the response was lost"));
