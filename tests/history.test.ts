@@ -1,19 +1,29 @@
 /** `quorate history`, `diff` and `undelete` at one member, each test under a prefix of its own. The tests that compact come last. */
 import assert from "node:assert/strict";
-import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { prefixEnd } from "@quorate/api";
 import type { Init, KeyValue } from "@quorate/api/messages";
 import * as messages from "@quorate/api/messages";
+import { readFlags } from "../packages/cli/src/command-line/flags.ts";
+import { GLOBAL_FLAGS } from "../packages/cli/src/ctl/global-flags.ts";
+import { type CommandIo, Session } from "../packages/cli/src/ctl/session.ts";
+import { SOURCE_FLAGS } from "../packages/cli/src/history/backup-reader.ts";
+import { withHistoryReader } from "../packages/cli/src/history/history-reader.ts";
+import { type VisitPast, visitPast } from "../packages/cli/src/history/past-revisions.ts";
 import {
   CHEAP_PASSWORDS,
   type CommandResult,
   runQuorate,
   ServerProcess,
+  until,
   WAIT_TIMEOUT_MS,
 } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
+
+const rangeOf = (prefix: string) => ({ key: Buffer.from(prefix), rangeEnd: prefixEnd(Buffer.from(prefix)) });
 
 describe("the history of keys", { timeout: 300_000 }, () => {
   let server: ServerProcess;
@@ -44,8 +54,6 @@ describe("the history of keys", { timeout: 300_000 }, () => {
       .split("\n")
       .map((line) => JSON.parse(line));
   }
-
-  const rangeOf = (prefix: string) => ({ key: Buffer.from(prefix), rangeEnd: prefixEnd(Buffer.from(prefix)) });
 
   async function txn(success: Init<messages.RequestOp>[]): Promise<messages.TxnResponse> {
     return calls.unary("etcdserverpb.KV/Txn", messages.TxnRequest, messages.TxnResponse, { success });
@@ -210,6 +218,12 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     assert.match(said, RegExp(`${name} .* 2\n.* 0\nA key from a backup may be older than what was deleted`));
     assert.deepEqual(await pairsOf("c/"), ["c/kept=saved", "c/late=newest", "c/b=saved", "c/a=saved"]);
     assert.match(await ok("history c/kept"), /127.0.0.1 +put +created +saved\n$/);
+
+    // A file is shown by itself, because nothing says that it is this cluster's.
+    const saved = await run(`history c/early --from ${file}`);
+    assert.match(saved.stdout, /^REVISION.*\n\d+ +unknown .* deleted\n\d+ +unknown .* created +saved\n$/);
+    assert.match(saved.stderr, RegExp(`saved.db ends at revision ${since - 1}\n`));
+    assert.match(await ok(`diff c/ --revision ${since - 1} --from ${file}`), /^deleted .* c\/early\n0 added/m);
   });
 
   test("root sees who deleted and can undo one user's deletions, and a read-only user changes nothing", async () => {
@@ -231,5 +245,165 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     assert.match(reader.stderr, /only root can see.*0 of 2 keys are back.*permission denied/s);
     const said = await ok(`undelete u/ --since ${since} --by deploy --yes --list --user root:p`);
     assert.match(said, /^put-back +u\/a\n.* deploy +127.0.0.1 +delete +1 +u\/a\n.*Put back 1 key\./s);
+  });
+});
+
+describe("compacted history with --backup-continuous", { timeout: 300_000 }, () => {
+  const root = mkdtempSync(join(tmpdir(), "quorate-history-"));
+  const folder = join(root, "backups");
+  const WIDGET = "/registry/example.com/widgets/shop/w";
+  let server: ServerProcess;
+  let calls: Calls;
+  /** The commands whose output must not depend on where the history comes from, with what they printed at first. */
+  const printed = new Map<string, string>();
+
+  const filesOf = (prefix: string): string[] => readdirSync(folder).filter((name) => name.startsWith(prefix));
+
+  before(async () => {
+    server = await ServerProcess.quorate({ flags: [`--backup-to=${folder}`, "--backup-continuous=1s"] });
+    calls = new Calls(server.ports.client);
+    await until("the first backup is made", () => server.logged("made a backup").length > 0);
+  });
+  after(async () => {
+    calls.close();
+    await server.dispose();
+    rmSync(root, { recursive: true });
+  });
+
+  const run = (words: string): Promise<CommandResult> =>
+    runQuorate([...words.split(" "), `--endpoints=${server.endpoint}`, `--command-timeout=${WAIT_TIMEOUT_MS}ms`]);
+
+  async function remove(prefix: string): Promise<number> {
+    const { DeleteRangeRequest: asked, DeleteRangeResponse: answered } = messages;
+    return (await calls.unary("etcdserverpb.KV/DeleteRange", asked, answered, rangeOf(prefix))).header!.revision;
+  }
+
+  async function stored(revision: number): Promise<number> {
+    await until("an increment is stored", () =>
+      filesOf("increment-").some((name) => name.endsWith(`-${revision}.inc`)),
+    );
+    return revision;
+  }
+
+  async function compact(revision: number): Promise<void> {
+    await calls.unary("etcdserverpb.KV/Compact", messages.CompactionRequest, messages.CompactionResponse, { revision });
+  }
+
+  function widget(replicas: number, manager: string): string {
+    const managedFields = [{ manager, operation: "Update", fieldsV1: { "f:spec": { "f:replicas": {} } } }];
+    const metadata = { name: "w", namespace: "shop", managedFields };
+    return JSON.stringify({ apiVersion: "example.com/v1", kind: "Widget", metadata, spec: { replicas } });
+  }
+
+  test("history and diff print the same after a compaction, as tables, JSON and YAML", async () => {
+    for (const name of ["a", "b", "same"]) await calls.put(`app/${name}`, "1");
+    await stored(await calls.put(WIDGET, widget(1, "helm")));
+    const since = await calls.put("app/a", "2");
+    await calls.put("app/same", "1");
+    await calls.put("app/brief", "only");
+    await calls.put(WIDGET, widget(5, "kubectl-scale"));
+    const last = await stored(await calls.put("app/b", "last"));
+    await remove("app/a");
+    await remove("app/b");
+    await calls.put("app/a", "3");
+    const revision = await stored(await calls.put("app/new", "1"));
+
+    const commands = [
+      "history app/a",
+      "diff app/ --since 1h -w json",
+      `diff app/ --since ${since} --until ${last} --values`,
+    ];
+    for (const words of commands) printed.set(words, (await run(words)).stdout);
+    const [history, , diff] = printed.values();
+    assert.match(history!, /created +3\n.*deleted\n.*changed +2\n.*127\.0\.0\.1 +put +created +1\n$/);
+    assert.match(diff!, /^1 added, 2 changed, 0 deleted between revisions 5 and 10; 1 key written without/m);
+
+    await compact(revision);
+    for (const [words, stdout] of printed) assert.deepEqual(await run(words), { code: 0, stdout, stderr: "" }, words);
+    assert.match((await run(`diff app/ --revision ${since} --from none`)).stderr, /compacted, and with it all changes/);
+  });
+
+  test("undelete has the last value, time and author of a compacted deletion, without encryption", async () => {
+    assert.match((await run("undelete app/ --since 1h --by 10.0.0.1 --yes")).stdout, /Nothing to put back/);
+    const { code, stdout, stderr } = await run("undelete app/ --since 1h --by 127.0.0.1 --yes");
+    assert.deepEqual([code, stderr], [0, ""]);
+    assert.match(stdout, /^ +12 +\d{4}-.* 127\.0\.0\.1 +delete +2 +app\/b\n.*^ +increments .* 2\n.*Put back 2 keys/ms);
+    assert.doesNotMatch(stdout, /may be/);
+    assert.equal((await run("get app/b --prefix --print-value-only")).stdout, "last\nonly\n");
+  });
+
+  test("each change is visited once if compactions overtake the reading, wherever it is", async () => {
+    const expected: string[] = [];
+    const put = async (name: string): Promise<number> => {
+      const revision = await calls.put(name, "x");
+      expected.push(`${name} ${revision}`);
+      return revision;
+    };
+    for (let i = 10; i < 40; i++) await put(`o/${i}`);
+    const since = await put("o/40");
+    const flags = [`--endpoints=${server.endpoint}`, `--command-timeout=${WAIT_TIMEOUT_MS}ms`];
+    const io = { environment: {}, progress: { columns: null, write() {} } } as unknown as CommandIo;
+    const session = new Session(readFlags([...GLOBAL_FLAGS, ...SOURCE_FLAGS], flags).values, io);
+    const range = rangeOf("o/");
+    await withHistoryReader(session, range, async (reader, output) => {
+      const overtake = async (): Promise<void> => {
+        const revision = await put(`o/${expected.length + 10}`);
+        expected.push(`o/${expected.length - 21} ${await remove(`o/${expected.length - 21}`)} deleted`);
+        await compact(await stored(revision + 1));
+      };
+      // The first compaction comes between two pages of the member's keys, and the second after the increments.
+      const [stamps, bounds] = [reader!.stamps.bind(reader), reader!.bounds.bind(reader)];
+      let [stampsCount, boundsCount] = [0, 0];
+      reader!.stamps = (revisions) => stamps(revisions).finally(() => ++stampsCount === 1 && overtake());
+      reader!.bounds = async () => {
+        if (++boundsCount === 3) await overtake();
+        return bounds();
+      };
+      const seen: string[] = [];
+      const visit: VisitPast = ({ key, modRevision, createRevision }, stamp, isInPeriod) => {
+        seen.push(`${Buffer.from(key)} ${modRevision}${createRevision === 0 ? " deleted" : ""}`);
+        // The period ends with the revision at which the reading began.
+        assert.deepEqual([stamp?.revision, isInPeriod], [modRevision, modRevision === since]);
+      };
+      const boundaries = { since: { revision: since }, until: {} };
+      const { uncovered } = await visitPast(session, { reader, range, boundaries }, visit, output);
+      assert.deepEqual([seen, uncovered, seen.length], [expected, [], 35]);
+    }).finally(() => session.close());
+  });
+
+  test("a missing increment is named, and undelete fails after putting back what it can", async () => {
+    const copy = join(root, "holed");
+    cpSync(folder, copy, { recursive: true });
+    rmSync(join(copy, filesOf("increment-").find((name) => name.endsWith("-10.inc"))!));
+    const named = /the changes from revision \d+ to \d+ are not all stored: the increment increment-\S+ is missing/;
+    for (const words of ["history app/a", "diff app/ --since 1h"]) {
+      assert.match((await run(`${words} --from ${copy}`)).stderr, named, words);
+    }
+    const { code, stdout, stderr } = await run(`undelete app/ --since 1h --yes --from ${copy}`);
+    assert.match(stdout, named);
+    assert.match(stderr, /if any, are not back: the increment \S+ is missing/);
+    assert.equal(code, 1);
+  });
+
+  test("without a member they read --from, say where it ends, and undelete says that it cannot write", async () => {
+    await server.end("SIGKILL");
+    for (const words of [...printed.keys()].toSpliced(1, 1)) {
+      const { code, stdout, stderr } = await run(`${words} --from ${folder}`);
+      assert.deepEqual([code, stdout], [0, printed.get(words)], stderr);
+      assert.equal(/unknown: \S+ ends at revision/.test(stderr), !words.includes("--until"), stderr);
+    }
+    const { code, stdout, stderr } = await run(`undelete app/ --since 1h --yes --from ${folder}`);
+    assert.match(stdout, /^ +12 .* 127\.0\.0\.1 +delete +2 +app\/b$/m);
+    assert.match(stderr, /nothing was put back, because that needs a running member/);
+    assert.equal(code, 1);
+  });
+
+  test("a destination that two clusters share is refused, with a choice that works", async () => {
+    const [own] = filesOf("quorate-");
+    copyFileSync(join(folder, own!), join(folder, own!.replace(/\w+\.db$/, "c1.db")));
+    const { code, stderr } = await run(`history app/a --from ${folder}`);
+    const choice = stderr.match(/--from \S+/g)?.find((each) => each.endsWith(own!));
+    assert.deepEqual([code, /several clusters share/.test(stderr)], [1, true], stderr);
+    assert.equal((await run(`history app/a ${choice}`)).stdout, printed.get("history app/a"));
   });
 });

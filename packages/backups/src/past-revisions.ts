@@ -11,7 +11,7 @@ import { basesFor } from "./backup-choice.ts";
 import { textOf } from "./past-store.ts";
 
 export interface RevisionsRequest {
-  /** The backups that are of the wanted cluster, oldest first. Never empty. */
+  /** The backups that are of the wanted cluster, oldest first. Never empty. Revision 0 means "unknown". */
   readonly backups: readonly ListedBackup[];
   /** The reading begins with the last backup before this moment; if there is none, or for `{}`, with the oldest. */
   readonly since: Moment;
@@ -19,6 +19,8 @@ export interface RevisionsRequest {
   readonly lastRevision?: number | undefined;
   /** The wanted keys, as in etcd's API. Default: all. */
   readonly range?: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } | undefined;
+  /** Called before the records that follow a gap. The first call, after 0, is for what the first backup has compacted. */
+  gap?(gap: RevisionsRead["gaps"][number]): void;
 }
 
 /** Receives a record, its time and author if they are known, and the name of its file. The bytes are borrowed. */
@@ -42,11 +44,16 @@ export interface RevisionsRead {
  */
 export async function visitRevisions(
   archive: Archive,
-  { backups, since, lastRevision = Number.POSITIVE_INFINITY, range }: RevisionsRequest,
+  { backups, since, lastRevision = Number.POSITIVE_INFINITY, range, gap }: RevisionsRequest,
   files: ArchiveFiles,
   visit: RevisionVisitor,
 ): Promise<RevisionsRead> {
-  const read = { compactRevision: 0, revision: 0, gaps: [] as RevisionsRead["gaps"][number][], files: [] as ListedBackup[] };
+  const read = {
+    compactRevision: 0,
+    revision: 0,
+    gaps: [] as RevisionsRead["gaps"][number][],
+    files: [] as ListedBackup[],
+  };
   const view = new RecordView();
   const live = new Set<string>();
   let [stamp, name]: [RevisionMetadata | undefined, string] = [undefined, ""];
@@ -57,7 +64,14 @@ export async function visitRevisions(
     const key = bytes.subarray(view.keyStart, view.keyEnd);
     return range === undefined || isInRange(key, range) ? textOf(key) : null;
   };
-  const take = (key: string, main: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void => {
+  const take = (
+    key: string,
+    main: number,
+    isTombstone: boolean,
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+  ): void => {
     if (isTombstone) live.delete(key);
     else live.add(key);
     visit({ ...KeyValue.decode(bytes, start, end), modRevision: main }, stamp?.timeMs ? stamp : undefined, name);
@@ -73,8 +87,11 @@ export async function visitRevisions(
     const [after, until] = [read.revision, base.compactRevision];
     const hasGap = read.files.push(backup) > 1 && until > after;
     if (read.files.length === 1) read.compactRevision = until;
-    if (hasGap) read.gaps.push({ after, until, why: problem ?? `no increment has them, and ${backup.name} is compacted` });
+    if (hasGap)
+      read.gaps.push({ after, until, why: problem ?? `no increment has them, and ${backup.name} is compacted` });
     if (hasGap && until > lastRevision) return read;
+    if (hasGap || read.files.length === 1) gap?.(read.gaps.at(-1) ?? { after, until, why: "" });
+    let reached = until;
     const stampOf = base.stamps === null ? null : metadataLookup(backup.name, base.stamps);
     let vanished = new Set(hasGap ? live : []);
     name = backup.name;
@@ -87,6 +104,7 @@ export async function visitRevisions(
     };
     base.storage.scanRecords(0, 0, {
       visit(main, sub, isTombstone, bytes, start, end) {
+        reached = Math.max(reached, main);
         if (main > until && vanished.size > 0) endGap();
         const key = main > lastRevision ? null : keyOf(main, sub, bytes, start, end);
         if (key === null) return main <= lastRevision;
@@ -98,7 +116,7 @@ export async function visitRevisions(
       },
     });
     endGap();
-    read.revision = Math.max(after, Math.min(backup.revision, lastRevision));
+    read.revision = Math.max(after, Math.min(backup.revision || reached, lastRevision));
     if (read.revision >= lastRevision) return read;
     const followed = await follow(archive, base, { revision: lastRevision }, files, {
       revision(begun, increment) {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { backupOf } from "@quorate/server/backups";
-import { ownAmong, seriesWarnings } from "./clone-detection.ts";
+import { type Archive, backupOf } from "@quorate/server/backups";
+import { latestHistoryIn, ownAmong, seriesWarnings } from "./clone-detection.ts";
 import type { ListedBackup } from "./inventory.ts";
 
 const [OURS, CLONE] = ["aaaaaaaa", "bbbbbbbb"];
@@ -36,5 +36,22 @@ test("several backup series with one cluster ID produce a warning that says whet
   assert.match(
     lines.join("\n"),
     /overlap in time.*\n {2}aaaaaaaa .* revisions 1 to 3, the latest is \S+-rev3-c1.db\n {2}bbbbbbbb /,
+  );
+});
+
+test("without a member, a series goes back across reboots, but not across a restore, a reset or a clone", async () => {
+  const latest = async (...backups: ListedBackup[]): Promise<number[]> => {
+    const names = await latestHistoryIn({ destination: { text: "/b" }, backups, increments: [] } as unknown as Archive);
+    return backups.flatMap(({ name }, i) => (names.has(name) ? [i] : []));
+  };
+  const [first, second, third] = [at(1, OURS), at(2, CLONE), at(3, "cccccccc")];
+  assert.deepEqual(await latest(first, second, third), [0, 1, 2]);
+  assert.deepEqual(await latest(first, second, { ...third, revision: 1e9 + 2 }), [2]);
+  assert.deepEqual(await latest(first, second, { ...third, revision: 1 }), [2]);
+  assert.deepEqual(await latest(first, second, { ...third, clusterId: "c2", revision: 1e9 + 2 }), [2]);
+  await assert.rejects(latest(first, second, { ...third, clusterId: "c2" }), /several clusters share/);
+  await assert.rejects(
+    latest(first, second, at(3, OURS)),
+    /choose one with --from \/b\/\S+-rev3-c1.db or --from \S+-rev2-/,
   );
 });

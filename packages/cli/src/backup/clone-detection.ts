@@ -5,7 +5,8 @@
  * - Each member's record of the backups that its cluster has written.
  */
 import { localTimeText } from "@quorate/platform/formats";
-import type { Backup } from "@quorate/server/backups";
+import type { Archive, Backup } from "@quorate/server/backups";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { ListedBackup } from "./inventory.ts";
 
 /**
@@ -57,6 +58,43 @@ export function ownAmong<Each extends Backup>(backups: readonly Each[], listed: 
   const markedNames = new Set(listed.filter(({ series }) => series !== "").map(({ name }) => name));
   const isUnmarked = ({ name, series }: Backup): boolean => series === "" && !markedNames.has(name);
   return backups.filter((backup) => isOwn(backup) || (isUnmarked(backup) && backup.timeMs < upgradedMs));
+}
+
+/** A restore or rescue raises the revision by a billion or more. Half of that tells it from ordinary writes. */
+const REVISION_JUMP = 5e8;
+
+/**
+ * Returns the names of the backups that make up the latest history in a destination, where no member can tell. That is
+ * the series that was written last, and each earlier one that it continues, as after a reboot of all machines. Rejects
+ * with CommandError, which names the choice, if several clusters could be meant.
+ */
+export async function latestHistoryIn(archive: Archive): Promise<Set<string>> {
+  const { endOf } = await import("@quorate/backups/archive");
+  const { lineAt, UnreachableError } = await import("@quorate/backups/backup-choice");
+  const names = new Set<string>();
+  try {
+    for (let line = lineAt(archive, {}); ; ) {
+      for (const { name } of line) names.add(name);
+      const { clusterId, revision } = line[0]!;
+      const backups = archive.backups.filter((each) => each.clusterId === clusterId && !names.has(each.name));
+      line = lineAt({ ...archive, backups }, {});
+      const skipped = revision - Math.max(...line.map((each) => endOf(archive, each).revision));
+      if (skipped < 0 || skipped >= REVISION_JUMP) break;
+    }
+  } catch (error) {
+    if (!(error instanceof UnreachableError)) throw error;
+  }
+  const first = archive.backups.find(({ name }) => names.has(name));
+  // Of clusters with different IDs, only one that was restored is known to have replaced the others.
+  const isReplaced = ({ clusterId, revision }: Backup): boolean =>
+    clusterId === first!.clusterId || first!.revision - revision >= REVISION_JUMP;
+  if (first !== undefined && archive.backups.every(isReplaced)) return names;
+  const { text } = archive.destination;
+  const choices = [...groupedBy(archive.backups, "clusterId").values()]
+    .flatMap((withId) => [...groupedBy(withId, "series").values()])
+    .slice(-SHOWN_MAX)
+    .map((series) => `--from ${text}/${(series.find(({ link }) => link !== undefined) ?? series.at(-1)!).name}`);
+  throw new CommandError(EXIT.error, `several clusters share ${text}: choose one with ${choices.join(" or ")}`);
 }
 
 function groupedBy(backups: readonly Backup[], field: "clusterId" | "series"): Map<string, Backup[]> {

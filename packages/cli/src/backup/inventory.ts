@@ -70,16 +70,16 @@ export async function inventoryOfDestination(text: string, environment: NodeJS.P
 
 /**
  * Collects the backup lists of all members. Works without a quorum. Rejects with StoreError if no member returns the
- * member list.
+ * member list. `refusedMs` limits the wait for a member that refuses connections; by default --command-timeout does.
  */
-export async function inventoryOfMembers(session: Session): Promise<Inventory> {
+export async function inventoryOfMembers(session: Session, refusedMs?: number): Promise<Inventory> {
   const cluster = await session.connect();
   const { header, members } = await session.call({ ...methods.memberList, isLocal: true }, {});
   const ask = async (name: string, id: bigint, clientUrls: readonly string[]): Promise<MemberListing> => {
     // If this member responded at the user's endpoint, keep using that endpoint. The member's advertised URLs may be
     // unreachable, for example if the endpoint is a forwarded port.
     const endpoints = id === header!.memberId && cluster.endpointCount === 1 ? null : clientUrls.join();
-    const own = endpoints === null ? null : await session.connectTo(endpoints);
+    const own = endpoints === null ? null : await session.connectTo(endpoints, undefined, refusedMs);
     try {
       const response = await (own ?? cluster).call(BACKUP_LIST, {});
       return {

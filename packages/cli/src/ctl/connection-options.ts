@@ -23,6 +23,8 @@ export interface ClusterAccess {
   readonly flagPrefix: FlagPrefix;
   readonly user: User | IssuedToken | null;
   readonly timeoutMs: number;
+  /** How long a call waits while no endpoint accepts connections. Default: until its timeout. */
+  readonly refusedMs?: number | undefined;
   /** The name by which this client appears in `quorate top`. */
   readonly program: string;
   /** The kubeconfig-like credentials file that supplies the certificates which no flag sets. Default: none. */
@@ -55,6 +57,7 @@ export function clusterAt(endpoints: string, values: FlagValues, access: Cluster
     user,
     discovers: false,
     timeoutMs,
+    refusedMs: access.refusedMs,
     takesAny: true,
     requestBytesMax,
     answerBytesMax,

@@ -96,10 +96,11 @@ export class Session {
 
   /**
    * Returns the session's client, creating it on the first call. `timeoutMs` is the timeout for calls that do not
-   * set their own, and Infinity means no limit. If `timeoutMs` is omitted, --command-timeout applies. Throws
-   * CommandError for invalid flags or environment variables.
+   * set their own, and Infinity means no limit. If `timeoutMs` is omitted, --command-timeout applies. Calls fail after
+   * `refusedMs` if no endpoint accepts connections; by default they wait for their timeout. Throws CommandError for
+   * invalid flags or environment variables.
    */
-  async connect(timeoutMs?: number): Promise<Cluster> {
+  async connect(timeoutMs?: number, refusedMs?: number): Promise<Cluster> {
     if (this.#cluster !== null) return this.#cluster;
     const { err, out } = this.io;
     this.#readSettings();
@@ -107,7 +108,7 @@ export class Session {
     if (this.#values.isTrue("debug")) err(variablesOf(SHARED_FLAGS, this.#values));
     this.#printer = new Printer(this.#values.text("write-out"), this.#values.isTrue("hex"), out);
     this.#user = await this.#askUser();
-    this.#cluster = await this.connectTo(this.#values.text("endpoints"), timeoutMs);
+    this.#cluster = await this.connectTo(this.#values.text("endpoints"), timeoutMs, refusedMs);
     this.#stopOutageReports = reportOutages(this.#cluster, this.#commandTimeoutMs + TIMEOUT_MARGIN_MS, err);
     return this.#cluster;
   }
@@ -160,11 +161,12 @@ export class Session {
   }
 
   /** Creates a separate client of `endpoints`, which the caller must close. Call only after `connect`. */
-  async connectTo(endpoints: string, timeoutMs: number = this.#commandTimeoutMs): Promise<Cluster> {
+  async connectTo(endpoints: string, timeoutMs: number = this.#commandTimeoutMs, refusedMs?: number): Promise<Cluster> {
     return clusterAt(endpoints, await this.#valuesFor(endpoints), {
       flagPrefix: "",
       user: this.#user,
       timeoutMs,
+      refusedMs,
       clientFile: this.#clientFile,
       program: programNameOf(this.#words),
     });

@@ -1,153 +1,225 @@
 /**
- * Selects and reads the backups from which `quorate undelete` recovers deleted keys if the cluster's history is
- * compacted. On this timeline, "since" is the start of the period to undo, and "compacted" is the compaction revision:
+ * Selects and reads the backups and increments that stand in for compacted history. On this timeline, "since" is the
+ * start of the period, and "compacted" is the compaction revision:
  *
  *     ──── backup ──── since ──── backup ──── backup ──── compacted ──── backup ──── backup ──── now
  *          read                   read        read                       read
  *
- * The last backup before the period has the keys that existed then. Later backups add newer keys and values. A backup
- * also contains the store's MVCC history at that time. So the first backup after a deletion may have the exact version
- * that was deleted.
+ * The last backup before the period has the keys that existed then. Its increments have every later change. Where there
+ * are none, later backups add newer keys and values, and the store's MVCC history at their time. So the first backup
+ * after a deletion may have the exact version that was deleted.
  */
-import { accessSync, constants, mkdtempSync, rmSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { accessSync, constants, existsSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import type { KeyValue, Stamp } from "@quorate/api/messages";
-import { backupOf, isEncryptedName, openDestination } from "@quorate/server/backups";
-import { ownAmong } from "../backup/clone-detection.ts";
+import { throwIfBroken } from "@quorate/platform";
+import { localTimeText } from "@quorate/platform/formats";
+import {
+  type Archive,
+  backupOf,
+  hasIncrements,
+  isEncryptedName,
+  listArchive,
+  openDestination,
+  visitRevisions,
+} from "@quorate/server/backups";
+import { latestHistoryIn, ownAmong } from "../backup/clone-detection.ts";
 import { inventoryOfDestination, inventoryOfMembers, type ListedBackup, sourceOf } from "../backup/inventory.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
 import { reasonOf } from "../command-line/go-formatting.ts";
+import { badArguments, failureOf } from "../ctl/command.ts";
 import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
-import type { HistoryBounds } from "./history-reader.ts";
+import { type HistoryBounds, type HistoryReader, withHistoryReader } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
 import type { Period } from "./time-range.ts";
 
-/** A key range and a period whose history is compacted, and that backups may still cover. */
+export const SOURCE_FLAGS: readonly Flag[] = [
+  flag(
+    "from",
+    "string",
+    'a snapshot file, a name from "quorate backup list", a directory or s3:// URL with backups, or "none"',
+  ),
+  flag("identity", "strings", "files with the age private keys that decrypt encrypted backups"),
+];
+
+/** Reads the files of --identity. Call it once, because a file may be a pipe. Rejects with CommandError. */
+export async function identitiesOf(values: FlagValues): Promise<string[]> {
+  if (!values.isSet("identity")) return [];
+  const { readIdentities } = await import("@quorate/server/offline-tools");
+  const text = values.text("identity");
+  try {
+    return readIdentities(existsSync(text) ? [text] : text.split(","));
+  } catch (error) {
+    throw new CommandError(EXIT.error, (error as Error).message);
+  }
+}
+
+/** A backup or an increment. `timeMs` and `revision` are 0 if the file name does not contain them. */
+export type StoredFile = Pick<ListedBackup, "name" | "timeMs" | "revision">;
+
+export interface Source extends ListedBackup {
+  /** What its place holds, or why that cannot be listed from this machine. */
+  readonly archive: Archive | string;
+  /** Its increments, in order; null if it was not made with --backup-continuous, or they have expired. */
+  readonly increments: readonly StoredFile[] | null;
+}
+
+/** The backups of one cluster's history. */
+export interface BackupSource {
+  /** Oldest first, and never empty. */
+  readonly backups: readonly Source[];
+  /** True if --from named the first backup. */
+  readonly isNamed: boolean;
+  /** True if any of the backups has increments. */
+  readonly isContinuous: boolean;
+  /** The newest stored revision, and its file's time. The revision is 2^53 - 1 if the file's name does not tell. */
+  readonly revision: number;
+  readonly timeMs: number;
+  /** The number of backups in the same place that were left out because they are of another history. */
+  readonly foreignCount: number;
+}
+
+/** The changes after the revision `after`, up to `until`, are not all stored. `why` is a clause. */
 export interface Gap {
-  readonly range: KeyRange;
+  readonly after: number;
+  readonly until: number;
+  readonly why: string;
+}
+
+/** The name under which all increments are reported as one file. */
+export const INCREMENTS = "increments";
+
+/** The maximum number of backups without increments to read. Each is a full database to download and scan. */
+const BACKUPS_MAX = 12;
+const FROM = "--from names a snapshot file, or a directory or s3:// URL with backups";
+
+/**
+ * Finds the backups that --from selects, by default those that the members list. With a `reader`, they are its
+ * cluster's unless --from names one. Resolves with the reason if there are none. Rejects with CommandError if --from
+ * is unusable or ambiguous.
+ */
+export async function findBackups(session: Session, reader: HistoryReader | null): Promise<BackupSource | string> {
+  const { values, io } = session;
+  const typed = values.text("from");
+  if (typed === "none") return "--from none was given";
+  const from = typed === "" || backupOf(typed) !== null ? typed : sourceOf(typed, io.environment);
+  const isUrl = /^\w+:\/\//.test(from);
+  const stats = from === "" || isUrl ? undefined : statSync(from, { throwIfNoEntry: false });
+  const isDestination = isUrl ? !/^s3:\/\/[^/]+\/.*\.db(\.gz|\.age)?$/.test(from) : stats?.isDirectory() === true;
+  const isName = stats === undefined && backupOf(from) !== null;
+  if (from !== "" && !isDestination && !isName) return namedSourceOf(dirname(from), basename(from), io.environment);
+  const { backups, places, problems } = await (isDestination
+    ? inventoryOfDestination(from, io.environment)
+    : inventoryOfMembers(session, 0));
+  if (isName) {
+    const held = backups.filter(({ name }) => name === from);
+    const { place } = held.find((each) => readErrorOf(each) === null) ?? held[0] ?? {};
+    if (place !== undefined) return namedSourceOf(place, from, io.environment);
+    throw new CommandError(EXIT.error, [`${from} is not a local file, and no member lists it`, ...problems].join("; "));
+  }
+  if (places.length === 0) return `${problems[0] ?? "no member has --backup-to"}; ${FROM}`;
+  const all = await withIncrements(backups, io.environment);
+  if (reader === null) {
+    if (all.length === 0) return `${from} has no backups`;
+    const latest = await latestHistoryIn(archiveOf(all[0]!));
+    const own = all.filter(({ name }) => latest.has(name));
+    return sourceFrom(own, false, all.length - own.length);
+  }
+  // Ignore backups of other clusters, whose revision numbers refer to different changes.
+  const { clusterId, revision } = await reader.header();
+  const withId = all.filter(
+    (each) => each.clusterId === clusterId.toString(16) && lastFileOf(each).revision <= revision,
+  );
+  const own = ownAmong(withId, isDestination ? (await inventoryOfMembers(session, 0)).backups : backups);
+  if (own.length > 0) return sourceFrom(own, false, 0);
+  const others = backups.length === 0 ? "" : `, only ${backups.length} of another or an earlier one`;
+  return `${places.join(", ")} has no backup of this cluster${others}; ${FROM}`;
+}
+
+/** A backup with increments stands for its series from there on, and any other file only for itself. */
+async function namedSourceOf(place: string, name: string, environment: NodeJS.ProcessEnv): Promise<BackupSource> {
+  const parsed = backupOf(basename(name, ".gz"));
+  const listed = parsed?.name === name ? await inventoryOfDestination(place, environment).catch(() => null) : null;
+  const all = await withIncrements(listed?.backups ?? [], environment);
+  const [first, ...later] = all.slice(all.findIndex((each) => each.name === name));
+  if (first?.name === name && first.increments !== null) {
+    const isOwn = ({ clusterId, series }: Source): boolean => clusterId === first.clusterId && series === first.series;
+    return sourceFrom([first, ...later.filter(isOwn)], true, 0);
+  }
+  const archive = await openDestination(place, environment).then(
+    (destination): Archive => ({ destination, backups: [], increments: [] }),
+    (error: Error) => error.message,
+  );
+  const unknown = { timeMs: 0, revision: 0, clusterId: "", series: "", sizeBytes: 0, members: [], isOwn: false };
+  return sourceFrom([{ ...unknown, ...parsed, name, place, archive, increments: null }], true, 0);
+}
+
+async function withIncrements(backups: readonly ListedBackup[], environment: NodeJS.ProcessEnv): Promise<Source[]> {
+  const archives = new Map<string, Archive | string>();
+  for (const place of new Set(backups.map((each) => each.place))) {
+    const listing = openDestination(place, environment).then(listArchive);
+    archives.set(place, await listing.catch((error: Error) => error.message));
+  }
+  const { incrementsAfter } = await import("@quorate/backups/archive");
+  return backups.map((backup) => {
+    const archive = archives.get(backup.place)!;
+    if (typeof archive === "string" || !hasIncrements(archive, [backup]))
+      return { ...backup, archive, increments: null };
+    const listed = archive.backups.find(({ name }) => name === backup.name)!;
+    return { ...backup, archive, increments: incrementsAfter(archive, listed) };
+  });
+}
+
+function sourceFrom(backups: readonly Source[], isNamed: boolean, foreignCount: number): BackupSource {
+  const { revision, timeMs } = backups.map(lastFileOf).reduce((a, b) => (a.revision > b.revision ? a : b));
+  const isContinuous = backups.some(({ increments }) => increments !== null);
+  return { backups, isNamed, isContinuous, revision: revision || Number.MAX_SAFE_INTEGER, timeMs, foreignCount };
+}
+
+function lastFileOf(backup: Source): StoredFile {
+  const last = backup.increments?.at(-1);
+  return last !== undefined && last.revision > backup.revision ? last : backup;
+}
+
+/** A period, of which the history in `bounds` lacks the beginning. */
+interface CompactedPeriod {
   readonly period: Period;
   readonly bounds: HistoryBounds;
 }
 
-export interface BackupsRead {
-  /**
-   * The backups that were read, oldest first. A row that came from a backup has a 1-based index into this list as its
-   * `source`. `timeMs` is 0 if unknown. `keyCount` is filled in later, when `undelete` builds its plan.
-   */
-  readonly read: readonly {
-    readonly name: string;
-    readonly timeMs: number;
-    readonly revision: number;
-    keyCount: number;
-  }[];
-  /**
-   * Set if the backups do not reach back to the start of the period: deletions up to `revision` cannot be found, for
-   * the reason `why`. Null if the backups reach back far enough, or if --from named a specific backup. With
-   * --by, `lacksAuthors` means that the backups reach back, but do not record who made each of those deletions.
-   */
-  readonly uncovered: { readonly revision: number; readonly why: string; readonly lacksAuthors?: true } | null;
-  /** The revision range of the requested time period, narrowed by the times of the backups. */
-  readonly firstRevision: number;
-  readonly lastRevision: number;
-}
-
-/**
- * A backup to read. `timeMs` and `revision` are 0 if the file name does not contain them. `isNamed` is set if --from
- * named this specific backup.
- */
-type Source = Pick<ListedBackup, "name" | "place" | "timeMs" | "revision" | "members"> & { readonly isNamed?: true };
-
-/**
- * Receives a record, which is valid only during the call, and the 1-based number of its backup. A deletion comes with
- * its revision metadata, if the backup has that.
- */
-export type TakeRecord = (record: KeyValue, source: number, stamp: Stamp | undefined) => void;
-
-/** The maximum number of backups to read. Each is a full database that has to be downloaded and scanned. */
-const BACKUPS_MAX = 12;
-
-/**
- * Passes every record of the key range in the backups to `take`. --from selects the backups; by default they come from
- * the members' backup lists. Rejects with CommandError if a named backup is unavailable, or if any backup is corrupt or
- * cannot be decrypted with the age `identities`.
- */
-export async function readBackups(
-  session: Session,
-  gap: Gap,
-  take: TakeRecord,
-  output: Output,
-  identities: readonly string[],
-): Promise<BackupsRead> {
-  const found = await sourcesOf(session, gap);
-  const { period, bounds } = gap;
-  if (typeof found === "string") {
-    return { read: [], uncovered: { revision: bounds.compactRevision, why: found }, firstRevision: 0, lastRevision: 0 };
+/** Returns the part of `found` that is to be read for a period, or the reason why none can be. */
+export function coveringSourceOf(
+  values: FlagValues,
+  found: BackupSource | string,
+  wanted: CompactedPeriod,
+): BackupSource | string {
+  const covering = typeof found === "string" ? [] : coveringOf(found.backups, wanted);
+  const fullOnly = covering.filter(({ increments }) => increments === null);
+  const isContinuous = fullOnly.length < covering.length;
+  if (values.isSet("by") && !values.isSet("identity") && !isContinuous && values.text("from") !== "none") {
+    return "only increments and encrypted backups record who deleted a key, so --by leaves backups out unless --identity is given";
   }
-  const encrypted = found.find(({ name }) => isEncryptedName(name));
-  if (encrypted !== undefined && identities.length === 0) {
-    throw unreadable(encrypted, "it is encrypted with age: name the file with its private key in --identity");
+  if (typeof found === "string") return found;
+  if (fullOnly.length > BACKUPS_MAX) {
+    return `${covering.length} backups cover that period, from ${covering[0]!.name} on; --from names one, and --until leaves later ones out`;
   }
-  let uncovered: BackupsRead["uncovered"] = null;
-  const { visitSnapshotRecords } = await import("@quorate/server/offline-tools");
-  const { key: first, rangeEnd: end } = gap.range;
-  const isEndless = end.length === 1 && end[0] === 0;
-  const read = [];
-  // The backups read so far have every deletion of the period up to this revision, with its author.
-  let attributedRevision = period.firstRevision - 1;
-  for (const source of found) {
-    const { name, timeMs } = source;
-    let count = 0;
-    const progress = (): string => `reading ${name}: ${counted(count, "record")}`;
-    const visit = (record: KeyValue, stamp?: Stamp): void => {
-      if (++count % 1000 === 0) output.progress(progress);
-      if (Buffer.compare(record.key, first) < 0 || (!isEndless && Buffer.compare(record.key, end) >= 0)) return;
-      take(record, read.length + 1, stamp);
-    };
-    const { path, remove } = await fileOf(source, session.io.environment, output);
-    try {
-      const { revision, compactRevision, hasMetadata } = await visitSnapshotRecords(path, visit, remove, identities);
-      if (isBefore(source, period) || (hasMetadata && compactRevision <= attributedRevision))
-        attributedRevision = Math.max(attributedRevision, revision);
-      const isTooNew = read.length === 0 && !isBefore(source, period) && compactRevision >= period.firstRevision;
-      if (isTooNew && source.isNamed !== true) {
-        uncovered = {
-          revision: compactRevision,
-          why: `this cluster has no backup before ${name}, which is too new; ${FROM}`,
-        };
-      }
-      read.push({ name, timeMs, revision: Math.max(source.revision, revision), keyCount: 0 });
-    } catch (error) {
-      if (error instanceof CommandError || typeof (error as { kind?: unknown }).kind !== "string") throw error;
-      const reason = (error as { kind: string }).kind === "Digest" ? "its digest is wrong" : (error as Error).message;
-      throw unreadable(source, reason.startsWith(`${path} is `) ? `it${reason.slice(path.length)}` : reason);
-    } finally {
-      remove();
-    }
+  const absent = found.isNamed ? undefined : covering.find((each) => readErrorOf(each) !== null);
+  if (absent !== undefined) {
+    const names = covering.map(({ name }) => name).join(", ");
+    return `${whereIs(absent)} cannot be read from here (${readErrorOf(absent)}); bring ${names} into a local directory, and name it with --from`;
   }
-  const lastGone = Math.min(bounds.compactRevision, period.lastRevision);
-  if (session.values.isSet("by") && attributedRevision < lastGone) {
-    uncovered ??= {
-      revision: lastGone,
-      why: "the backups do not record who made each of those deletions",
-      lacksAuthors: true,
-    };
-  }
-  const before = read.filter((each) => isBefore(each, period)).map(({ revision }) => revision + 1);
-  const after = read.filter((each) => isAfter(each, period)).map(({ revision }) => revision);
-  return {
-    read,
-    uncovered,
-    firstRevision: Math.max(period.firstRevision, ...before),
-    lastRevision: Math.min(period.lastRevision, ...after),
-  };
+  // Increments go on beyond the compaction, which may advance while they are read.
+  const later = isContinuous ? found.backups.slice(found.backups.indexOf(covering.at(-1)!) + 1) : [];
+  const backups = [...covering, ...later.filter((each) => readErrorOf(each) === null)];
+  return sourceFrom(backups, found.isNamed, found.foreignCount);
 }
 
 /** Returns the backups that may cover the compacted part of the history. `backups` must be sorted by time. */
-export function coveringOf<Each extends Pick<Source, "timeMs" | "revision">>(
+export function coveringOf<Each extends Pick<StoredFile, "timeMs" | "revision">>(
   backups: readonly Each[],
-  { period, bounds }: Omit<Gap, "range">,
+  { period, bounds }: CompactedPeriod,
 ): Each[] {
   const start = Math.max(
     0,
@@ -159,125 +231,156 @@ export function coveringOf<Each extends Pick<Source, "timeMs" | "revision">>(
 }
 
 function isBefore(
-  { timeMs, revision }: Pick<Source, "timeMs" | "revision">,
+  { timeMs, revision }: Pick<StoredFile, "timeMs" | "revision">,
   { since, firstRevision }: Period,
 ): boolean {
   // Add one second, because a backup's time is truncated to whole seconds.
   return revision < firstRevision || (timeMs > 0 && timeMs + 1000 <= (since.timeMs ?? 0));
 }
 
-function isAfter({ timeMs }: Pick<Source, "timeMs">, { until }: Period): boolean {
+function isAfter({ timeMs }: Pick<StoredFile, "timeMs">, { until }: Period): boolean {
   return timeMs > (until.timeMs ?? Number.POSITIVE_INFINITY);
 }
 
-const FROM = "--from names a snapshot file, or a directory or s3:// URL with backups";
-
-/** Returns the backups to read, or a text that explains why there are none. */
-async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] | string> {
-  const { values, io } = session;
-  const typed = values.text("from");
-  if (typed === "none") return "--from none was given";
-  if (values.isSet("by") && !values.isSet("identity")) {
-    return "only encrypted backups record who deleted a key, so --by leaves backups out unless --identity is given";
+/** Narrows the revisions that may be in a period, by the times of the backups and increments. */
+export function narrowed(period: Period, { backups }: BackupSource): Period {
+  let { firstRevision, lastRevision } = period;
+  for (const file of new Set(backups.flatMap((each) => [each, ...(each.increments ?? [])]))) {
+    if (isBefore(file, period)) firstRevision = Math.max(firstRevision, file.revision + 1);
+    if (isAfter(file, period)) lastRevision = Math.min(lastRevision, file.revision);
   }
-  const from = typed === "" || backupOf(typed) !== null ? typed : sourceOf(typed, io.environment);
-  const named = backupOf(basename(from, ".gz"));
-  const isUrl = /^\w+:\/\//.test(from);
-  const stats = from === "" || isUrl ? undefined : statSync(from, { throwIfNoEntry: false });
-  const isDestination = isUrl ? !/^s3:\/\/[^/]+\/.*\.db(\.gz|\.age)?$/.test(from) : stats?.isDirectory() === true;
-  const isName = stats === undefined && named?.name === from;
-  if (from !== "" && !isDestination && !isName) {
-    return [
-      { timeMs: 0, revision: 0, ...named, name: basename(from), place: dirname(from), members: [], isNamed: true },
-    ];
-  }
-  const { backups, places, problems } = await (isDestination
-    ? inventoryOfDestination(from, io.environment)
-    : inventoryOfMembers(session));
-  if (isName) {
-    const held = backups.filter(({ name }) => name === from);
-    if (held.length > 0) return [{ ...(held.find((each) => readErrorOf(each) === null) ?? held[0]!), isNamed: true }];
-    throw new CommandError(EXIT.error, [`${from} is not a local file, and no member lists it`, ...problems].join("; "));
-  }
-  if (places.length === 0) return `${problems[0] ?? "no member has --backup-to"}; ${FROM}`;
-  // Ignore backups of other clusters, whose revision numbers refer to different changes.
-  const withId = backups.filter(
-    ({ clusterId, revision }) => clusterId === gap.bounds.clusterId && revision <= gap.bounds.revision,
-  );
-  const own = ownAmong(withId, isDestination ? (await inventoryOfMembers(session)).backups : backups);
-  const covering = coveringOf(own, gap);
-  if (covering.length === 0) {
-    const others = backups.length === 0 ? "" : `, only ${backups.length} of another or an earlier one`;
-    return `${places.join(", ")} has no backup of this cluster${others}; ${FROM}`;
-  }
-  const oldest = covering[0]!.name;
-  if (covering.length > BACKUPS_MAX) {
-    return `${covering.length} backups cover that period, from ${oldest} on; --from names one, and --until leaves later ones out`;
-  }
-  for (const backup of covering) {
-    const readError = backup.place.startsWith("s3://")
-      ? await openDestination(backup.place, io.environment).then(
-          () => null,
-          (error: Error) => error.message,
-        )
-      : readErrorOf(backup);
-    if (readError === null) continue;
-    const names = covering.map(({ name }) => name).join(", ");
-    return `${whereIs(backup)} cannot be read from here (${readError}); bring ${names} into a local directory, and name it with --from`;
-  }
-  return covering;
+  return { ...period, firstRevision, lastRevision };
 }
 
-/** Returns why a backup in a directory cannot be read on this machine, or null if it can. */
-function readErrorOf({ place, name }: Source): string | null {
+export interface BackupsRequest {
+  readonly range: KeyRange;
+  readonly lastRevision: number;
+  /** The age private keys. */
+  readonly identities: readonly string[];
+  /** Called before the records that follow a gap. The first gap, after 0, ends where the first backup's history begins. */
+  gap(gap: Gap): void;
+}
+
+/**
+ * Visits all records of the first backup, and then the later changes that are in the same place, in ascending order.
+ * `file` is a backup's name or INCREMENTS. Resolves with what was read, the last revision, and the gap at which the
+ * reading has ended early, if any. Rejects with CommandError if a backup is corrupt or cannot be decrypted.
+ */
+export async function readBackups(
+  all: readonly Source[],
+  request: BackupsRequest,
+  visit: (record: KeyValue, stamp: Stamp | undefined, file: string) => void,
+  output: Output,
+): Promise<{ files: StoredFile[]; revision: number; end: Gap | undefined }> {
+  const backups = all.filter(({ place }) => place === all[0]!.place);
+  const encrypted = backups.find(({ name }) => isEncryptedName(name));
+  if (encrypted !== undefined && request.identities.length === 0) {
+    const reason = "it is encrypted with age: name the file with its private key in --identity";
+    throw unreadable(`the backup ${whereIs(encrypted)} cannot be read: ${reason}`);
+  }
+  const names = new Set(backups.map(({ name }) => name));
+  const progress = (text: string): void => output.progress(() => text);
+  const take = (record: KeyValue, stamp: Stamp | undefined, name: string): void =>
+    visit(record, stamp, names.has(name) ? name : INCREMENTS);
+  const reading = visitRevisions(archiveOf(backups[0]!), { ...request, backups, since: {}, progress }, take);
+  const { revision, gaps, ...read } = await reading.catch((error: Error) => {
+    throwIfBroken(error);
+    if (error instanceof CommandError) throw error;
+    if (error.message.startsWith("the backup ")) throw unreadable(error.message);
+    const backup = backups.find(({ name }) => error.message.includes(name)) ?? backups[0]!;
+    throw unreadable(`the backup ${whereIs(backup)} cannot be read: ${error.message}`);
+  });
+  const files: StoredFile[] = read.files.map((file) => ({ ...file, revision: file.revision || revision }));
+  const last = backups.flatMap(({ increments }) => increments ?? []).find((each) => each.revision >= revision);
+  if (last !== undefined && revision > files[0]!.revision)
+    files.push({ name: INCREMENTS, timeMs: last.timeMs, revision });
+  return { files, revision, end: gaps.find(({ after }) => after >= revision) };
+}
+
+/** Describes a gap. One after revision 0 is what lies before the oldest backup. */
+export function gapText({ after, until, why }: Gap): string {
+  const revisions = after === 0 ? `up to revision ${until}` : `from revision ${after + 1} to ${until}`;
+  return `the changes ${revisions} are not all stored: ${why}`;
+}
+
+/** Says why nothing before the first backup is known. */
+export function beginningText({ backups, isNamed }: BackupSource): string {
+  const { name } = backups[0]!;
+  return isNamed ? `${name} is compacted` : `this cluster has no backup before ${name}, which is too new; ${FROM}`;
+}
+
+/** Says where the backups end. `revision` is the last that was read. */
+export function endText(source: BackupSource, revision: number): string {
+  const { backups, isNamed, isContinuous, timeMs, foreignCount } = source;
+  const { name, place } = backups.at(-1)!;
+  const when = timeMs === 0 || revision < source.revision ? "" : ` (${localTimeText(timeMs)})`;
+  const others = `; it also has ${counted(foreignCount, "backup")} of another or an earlier cluster, of which --from can name one`;
+  return `${isNamed && !isContinuous ? name : place} ends at revision ${revision}${when}${foreignCount > 0 ? others : ""}`;
+}
+
+/**
+ * Like `withHistoryReader`, for `history` and `diff`. `work` gets no reader if --from names a file, or backups that are
+ * not of the cluster that responds, so that two histories are never shown as one.
+ */
+export function withReaderToShow(
+  session: Session,
+  range: KeyRange,
+  work: (reader: HistoryReader | null, output: Output) => Promise<void>,
+): Promise<void> {
+  const from = session.values.text("from");
+  if (from === "" && session.values.isSet("from")) throw badArguments("--from is empty");
+  const choose: typeof work = async (reader, output) => {
+    if (reader === null || from === "" || from === "none") return work(reader, output);
+    const found = await findBackups(session, reader);
+    if (typeof found === "string") output.notice("only the backups are read, because none is of the running cluster");
+    return work(typeof found === "string" || found.isNamed ? null : reader, output);
+  };
+  return withHistoryReader(session, range, choose, true);
+}
+
+/**
+ * Returns the backups that `history` and `diff` read for compacted history: those of --from, and otherwise the members'
+ * if they have increments. Null if there are none. Rejects with CommandError only for --from.
+ */
+export async function backupsToShow(
+  session: Session,
+  reader: HistoryReader | null,
+  output: Output,
+): Promise<BackupSource | null> {
+  const { values } = session;
+  if (values.text("from") === "none") return null;
+  if (values.isSet("from")) {
+    const found = await findBackups(session, reader);
+    if (typeof found === "string") throw new CommandError(EXIT.error, found);
+    return found;
+  }
+  const found = await findBackups(session, reader).catch((error: unknown) => failureOf(error).message);
+  const backups = typeof found === "string" ? [] : found.backups.filter((each) => readErrorOf(each) === null);
+  if (backups.every(({ increments }) => increments === null)) return null;
+  const isLocked = !values.isSet("identity") && backups.some(({ name }) => isEncryptedName(name));
+  if (!isLocked) return sourceFrom(backups, false, 0);
+  output.notice("the continuous backup has older changes, and is encrypted: --identity names the file with its key");
+  return null;
+}
+
+/** Returns why a backup cannot be read on this machine, or null if it can. */
+function readErrorOf({ place, name, archive }: ListedBackup & Partial<Source>): string | null {
   try {
-    accessSync(join(place, name), constants.R_OK);
-    return null;
+    if (!place.startsWith("s3://")) accessSync(join(place, name), constants.R_OK);
+    return typeof archive === "string" ? archive : null;
   } catch (error) {
     return reasonOf(error as NodeJS.ErrnoException);
   }
 }
 
-const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-
-/**
- * Returns the backup as a local file, downloading it if necessary. `remove` deletes the downloaded copy, which contains
- * all of the store's secrets.
- */
-async function fileOf(
-  source: Source,
-  environment: NodeJS.ProcessEnv,
-  output: Output,
-): Promise<{ path: string; remove(): void }> {
-  const { place, name } = source;
-  if (!/^\w+:\//.test(place)) return { path: join(place, name), remove: () => {} };
-  let directory: string | undefined;
-  const remove = (): void => {
-    if (directory !== undefined) rmSync(directory, { recursive: true, force: true });
-  };
-  const interrupted = (): void => {
-    remove();
-    process.exit(EXIT.interrupted);
-  };
-  for (const signal of SIGNALS) process.on(signal, interrupted);
-  try {
-    const opened = await openDestination(place, environment);
-    output.notice(`fetching ${opened.text}/${name}`);
-    directory = mkdtempSync(join(tmpdir(), "quorate-"));
-    const path = join(directory, name);
-    await opened.fetch(name, path);
-    return { path, remove };
-  } catch (error) {
-    remove();
-    throw unreadable(source, (error as Error).message);
-  } finally {
-    for (const signal of SIGNALS) process.off(signal, interrupted);
-  }
+function archiveOf(backup: Source): Archive {
+  if (typeof backup.archive !== "string") return backup.archive;
+  throw unreadable(`the backup ${whereIs(backup)} cannot be read: ${backup.archive}`);
 }
 
-function unreadable(source: Source, reason: string): CommandError {
+function unreadable(text: string): CommandError {
   const cause = new Error("--from names another backup, and --from none continues without one");
-  return new CommandError(EXIT.error, `the backup ${whereIs(source)} cannot be read: ${reason}`, { cause });
+  return new CommandError(EXIT.error, text, { cause });
 }
 
 function whereIs({ place, name, members }: Source): string {

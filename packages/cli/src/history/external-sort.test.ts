@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readlinkSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -13,7 +13,11 @@ const ROWS: readonly Row[] = Array.from({ length: 700 }, (_, i) => ({
   createRevision: i,
   lease: BigInt(i - 5) << 50n,
   tag: i % 2 === 0 ? "even" : "odd",
-  source: i % 256,
+  source: i,
+  stamp:
+    i % 5 === 0
+      ? undefined
+      : { revision: 2 ** 40 + ((i * 101) % 700), timeMs: 1e12 + i, user: `u${i % 3}`, address: "::1", request: "put" },
 }));
 
 function useTemporaryFolder(t: TestContext, below = ""): string {
@@ -31,8 +35,8 @@ function useTemporaryFolder(t: TestContext, below = ""): string {
 test("rows come back intact and sorted: from memory, from a few runs, and from a multi-pass merge", (t) => {
   const directory = useTemporaryFolder(t);
   for (const memoryBytes of [1e9, 200_000, 2000]) {
-    const rows = new ExternalSorter(byKeyAndRevision, memoryBytes);
-    for (const row of ROWS) rows.add(row, row.tag, row.source);
+    const rows = new ExternalSorter(byKeyAndRevision, { memoryBytes });
+    for (const row of ROWS) rows.add(row, row.tag, row.source, row.stamp);
     assert.deepEqual([...rows], ROWS.toSorted(byKeyAndRevision));
     assert.equal([...rows].length, ROWS.length);
     assert.deepEqual(readdirSync(directory), [], "the file has no name");
@@ -40,10 +44,30 @@ test("rows come back intact and sorted: from memory, from a few runs, and from a
   }
 });
 
+test("thinning keeps the last of each key's consecutive rows with one tag, in a file that stays small", (t) => {
+  const directory = useTemporaryFolder(t);
+  const rows = new ExternalSorter(byKeyAndRevision, { memoryBytes: 20_000, isThinned: true });
+  for (let modRevision = 0; modRevision < 3000; modRevision++) {
+    const version = { ...ROWS[0]!, key: Buffer.of(modRevision % 10), value: Buffer.alloc(1000), modRevision };
+    rows.add(version, modRevision === 1503 ? "deletion" : "version");
+  }
+  assert.deepEqual(
+    [...rows].map(({ modRevision }) => modRevision),
+    [2990, 2991, 2992, 1493, 1503, 2993, 2994, 2995, 2996, 2997, 2998, 2999],
+  );
+  // Only Linux shows the files that have no name.
+  const descriptors = existsSync("/proc/self/fd") ? readdirSync("/proc/self/fd") : null;
+  const files = descriptors
+    ?.map((name) => `/proc/self/fd/${name}`)
+    .filter((path) => existsSync(path) && readlinkSync(path).startsWith(directory));
+  if (files !== undefined) assert.ok(files.length === 1 && statSync(files[0]!).size < 400_000);
+  rows.close();
+});
+
 test("the error for an unwritable temporary directory names the directory", (t) => {
   useTemporaryFolder(t, "missing");
   assert.throws(
-    () => new ExternalSorter(byKeyAndRevision, 1).add(ROWS[0]!, ""),
+    () => new ExternalSorter(byKeyAndRevision, { memoryBytes: 1 }).add(ROWS[0]!, ""),
     /temporary file in .*missing: no such file/,
   );
 });

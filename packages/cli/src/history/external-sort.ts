@@ -3,12 +3,14 @@
  * temporary file in sorted runs, which are merged on reading. Values may be secrets, so the file is accessible only to
  * its owner, and is unlinked before the first byte is written. Nothing remains on disk, however the process exits.
  *
- *     row:  key length (4) │ value length (4) │ revision (8) │ create revision (8) │ lease (8) │ tag (1) │ source (1) │ key │ value
+ *     row:  key length (4) │ value length (4) │ revision (8) │ create revision (8) │ lease (8) │ tag (1) │ source (2) │
+ *           time (8) │ caller (4) │ key │ value
  */
 import { randomUUID } from "node:crypto";
 import { closeSync, openSync, readSync, unlinkSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { Stamp } from "@quorate/api/messages";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { reasonOf } from "../command-line/go-formatting.ts";
 
@@ -22,9 +24,14 @@ export interface Row<Tag extends string = string> {
   readonly lease: bigint;
   /** A label that the caller chooses. One sorter supports at most 256 distinct tags. */
   readonly tag: Tag;
-  /** Where the row comes from: 0 for the cluster's history, or a backup's number, from 1 to 255. */
+  /** Where the row comes from: 0 for the cluster's history, or a backup's number, from 1 to 65,535. */
   readonly source: number;
+  /** When and by whom the version was written, if that is known. */
+  readonly stamp?: Stamp | undefined;
 }
+
+/** What a row shares with a KeyValue. */
+export type Version = Omit<Row, "tag" | "source">;
 
 type Order = (a: Row, b: Row) => number;
 
@@ -32,12 +39,22 @@ export function byKeyAndRevision(a: Row, b: Row): number {
   return Buffer.compare(a.key, b.key) || a.modRevision - b.modRevision || a.source - b.source;
 }
 
+export interface SortOptions {
+  /** How much to hold in memory. Default: 16 MiB. */
+  readonly memoryBytes?: number;
+  /**
+   * If true, a row replaces the row just before it that has the same key and tag. The file then grows with the number of
+   * keys, and not with the number of their versions. The rows of each key must be added in their sorted order.
+   */
+  readonly isThinned?: boolean;
+}
+
 interface Run {
   readonly start: number;
   readonly end: number;
 }
 
-const HEAD_BYTES = 34;
+const HEAD_BYTES = 47;
 /** The approximate memory overhead of a row's objects, in addition to its key and value bytes. */
 const OBJECT_BYTES = 300;
 const MEMORY_BYTES = 16 * 1024 * 1024;
@@ -51,34 +68,41 @@ const MERGED_RUNS_MAX = 64;
 export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   readonly #order: Order;
   readonly #memoryBytes: number;
+  readonly #isThinned: boolean;
   readonly #tags: Tag[] = [];
-  readonly #runs: Run[] = [];
+  /** The distinct callers of the spilled rows, and their indexes. Index 0 means that a row has no stamp. */
+  readonly #callers: (Stamp | undefined)[] = [undefined];
+  readonly #callerIndexes = new Map<string, number>();
+  #runs: Run[] = [];
   #held: Row<Tag>[] = [];
   #heldBytes = 0;
   #descriptor: number | null = null;
   #fileBytes = 0;
 
   /** Creates a sorter. Call `close` after use. */
-  constructor(order: Order, memoryBytes: number = MEMORY_BYTES) {
+  constructor(order: Order, { memoryBytes = MEMORY_BYTES, isThinned = false }: SortOptions = {}) {
     this.#order = order;
+    this.#isThinned = isThinned;
     this.#memoryBytes = memoryBytes;
   }
 
   /** Adds a row, copying its bytes. Throws CommandError if the temporary file cannot be written. */
-  add({ key, value, modRevision, createRevision, lease }: Omit<Row, "tag" | "source">, tag: Tag, source = 0): void {
+  add(version: Version, tag: Tag, source = 0, stamp?: Stamp): void {
+    const { key, value, modRevision, createRevision, lease } = version;
     if (!this.#tags.includes(tag)) this.#tags.push(tag);
     const copies = { key: Buffer.from(key), value: value.length === 0 ? NOTHING : Buffer.from(value) };
-    this.#held.push({ key: copies.key, value: copies.value, modRevision, createRevision, lease, tag, source });
+    this.#held.push({ key: copies.key, value: copies.value, modRevision, createRevision, lease, tag, source, stamp });
     this.#heldBytes += OBJECT_BYTES + key.length + value.length;
-    if (this.#heldBytes >= this.#memoryBytes) this.#spill();
+    if (this.#heldBytes < this.#memoryBytes) return;
+    this.#spill();
+    if (this.#isThinned && this.#fileBytes > 2 * this.#runs[0]!.end + 16 * this.#memoryBytes) this.#rewrite();
   }
 
   /** Iterates over the rows in sorted order. May be called more than once. */
   [Symbol.iterator](): Iterator<Row<Tag>> {
-    if (this.#runs.length === 0) return this.#held.sort(this.#order).values();
+    if (this.#runs.length === 0) return this.#thinned(this.#held.sort(this.#order));
     this.#spill();
-    while (this.#runs.length > MERGED_RUNS_MAX) this.#write(this.#merged(this.#runs.splice(0, MERGED_RUNS_MAX)));
-    return this.#merged(this.#runs);
+    return this.#thinned(this.#sorted());
   }
 
   close(): void {
@@ -88,16 +112,51 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   }
 
   #spill(): void {
-    if (this.#held.length > 0) this.#write(this.#held.sort(this.#order));
+    if (this.#held.length > 0) this.#write(this.#thinned(this.#held.sort(this.#order)));
     this.#held = [];
     this.#heldBytes = 0;
+  }
+
+  /** Merges all runs into the only run of a new file, so that the replaced rows take no more space. */
+  #rewrite(): void {
+    const rows = this.#sorted();
+    const descriptor = this.#descriptor!;
+    [this.#descriptor, this.#fileBytes, this.#runs] = [null, 0, []];
+    try {
+      this.#write(this.#thinned(rows));
+    } finally {
+      closeSync(descriptor);
+    }
+  }
+
+  #sorted(): Generator<Row<Tag>> {
+    const merged = (runs: Run[]) => this.#merged(runs.map((run) => this.#read(this.#descriptor!, run)));
+    while (this.#runs.length > MERGED_RUNS_MAX) this.#write(merged(this.#runs.splice(0, MERGED_RUNS_MAX)));
+    return merged(this.#runs);
+  }
+
+  *#thinned(rows: Iterable<Row<Tag>>): Generator<Row<Tag>> {
+    if (!this.#isThinned) return yield* rows;
+    let last: Row<Tag> | undefined;
+    for (const row of rows) {
+      if (last !== undefined && (last.tag !== row.tag || Buffer.compare(last.key, row.key) !== 0)) yield last;
+      last = row;
+    }
+    if (last !== undefined) yield last;
+  }
+
+  #callerIndexOf(stamp: Stamp | undefined): number {
+    if (stamp === undefined) return 0;
+    const name = `${stamp.request} ${stamp.address} ${stamp.user}`;
+    if (!this.#callerIndexes.has(name)) this.#callerIndexes.set(name, this.#callers.push(stamp) - 1);
+    return this.#callerIndexes.get(name)!;
   }
 
   #write(rows: Iterable<Row<Tag>>): void {
     const start = this.#fileBytes;
     let block = Buffer.allocUnsafe(BLOCK_BYTES);
     let at = 0;
-    for (const { key, value, modRevision, createRevision, lease, tag, source } of rows) {
+    for (const { key, value, modRevision, createRevision, lease, tag, source, stamp } of rows) {
       const sizeBytes = HEAD_BYTES + key.length + value.length;
       if (at + sizeBytes > block.length) {
         this.#append(block.subarray(0, at));
@@ -110,7 +169,9 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
       at = block.writeDoubleLE(createRevision, at);
       at = block.writeBigInt64LE(lease, at);
       at = block.writeUInt8(this.#tags.indexOf(tag), at);
-      at = block.writeUInt8(source, at);
+      at = block.writeUInt16LE(source, at);
+      at = block.writeDoubleLE(stamp?.timeMs ?? 0, at);
+      at = block.writeUInt32LE(this.#callerIndexOf(stamp), at);
       block.set(key, at);
       block.set(value, at + key.length);
       at += key.length + value.length;
@@ -137,7 +198,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
     }
   }
 
-  *#merged(runs: readonly Run[]): Generator<Row<Tag>> {
+  *#merged(runs: readonly Iterator<Row<Tag>>[]): Generator<Row<Tag>> {
     /** The next row of each run, sorted so that the smallest row is last. */
     const heads: { readonly row: Row<Tag>; readonly rest: Iterator<Row<Tag>> }[] = [];
     const advance = (rest: Iterator<Row<Tag>>): void => {
@@ -145,7 +206,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
       if (done === true) return;
       heads.splice(heads.findLastIndex((head) => this.#order(head.row, row) >= 0) + 1, 0, { row, rest });
     };
-    for (const run of runs) advance(this.#read(run));
+    for (const run of runs) advance(run);
     for (let head = heads.pop(); head !== undefined; head = heads.pop()) {
       yield head.row;
       advance(head.rest);
@@ -153,25 +214,28 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   }
 
   /** Reads one run from the file. The rows point into block buffers that are never reused, so callers may keep them. */
-  *#read({ start, end }: Run): Generator<Row<Tag>> {
+  *#read(descriptor: number, { start, end }: Run): Generator<Row<Tag>> {
     let neededBytes = HEAD_BYTES;
     for (let position = start; position < end; ) {
       const block = Buffer.allocUnsafe(Math.min(end - position, Math.max(BLOCK_BYTES, neededBytes)));
-      const readBytes = readSync(this.#descriptor!, block, 0, block.length, position);
+      const readBytes = readSync(descriptor, block, 0, block.length, position);
       if (readBytes < neededBytes) throw new CommandError(EXIT.error, "a temporary file is truncated");
       let at = 0;
       for (neededBytes = HEAD_BYTES; at + HEAD_BYTES <= readBytes; neededBytes = HEAD_BYTES) {
         const valueAt = at + HEAD_BYTES + block.readUInt32LE(at);
         neededBytes = valueAt + block.readUInt32LE(at + 4) - at;
         if (at + neededBytes > readBytes) break;
+        const modRevision = block.readDoubleLE(at + 8);
+        const caller = this.#callers[block.readUInt32LE(at + 43)];
         yield {
           key: block.subarray(at + HEAD_BYTES, valueAt),
           value: block.subarray(valueAt, at + neededBytes),
-          modRevision: block.readDoubleLE(at + 8),
+          modRevision,
           createRevision: block.readDoubleLE(at + 16),
           lease: block.readBigInt64LE(at + 24),
           tag: this.#tags[block[at + 32]!]!,
-          source: block[at + 33]!,
+          source: block.readUInt16LE(at + 33),
+          stamp: caller && { ...caller, revision: modRevision, timeMs: block.readDoubleLE(at + 35) },
         };
         at += neededBytes;
       }

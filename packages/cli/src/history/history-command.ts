@@ -1,17 +1,31 @@
 /**
  * `quorate history KEY`: lists the retained versions of one key, newest first, each with the time and caller of the
- * write.
+ * write. Those that the member has compacted come from backups and increments.
  */
-import type { KeyValue } from "@quorate/api/messages";
+import type { Stamp } from "@quorate/api/messages";
 import { CompactedError } from "@quorate/client";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
 import { bytesOf } from "../ctl/input-parsing.ts";
-import { changesOf } from "./change-stream.ts";
-import { ExternalSorter } from "./external-sort.ts";
-import { type HistoryBounds, type HistoryReader, withHistoryReader } from "./history-reader.ts";
+import type { Session } from "../ctl/session.ts";
 import {
+  type BackupSource,
+  type BackupsRequest,
+  backupsToShow,
+  endText,
+  type Gap,
+  gapText,
+  identitiesOf,
+  readBackups,
+  SOURCE_FLAGS,
+  withReaderToShow,
+} from "./backup-reader.ts";
+import { changesOf } from "./change-stream.ts";
+import { ExternalSorter, type Version } from "./external-sort.ts";
+import type { HistoryBounds, HistoryReader } from "./history-reader.ts";
+import {
+  batchesOf,
   bytesJson,
   Columns,
   displayText,
@@ -20,6 +34,7 @@ import {
   stampJson,
   valuePreview,
 } from "./output-format.ts";
+import { yamlWriterOf } from "./yaml-output.ts";
 
 export const history: CtlCommand = {
   name: "history",
@@ -28,47 +43,45 @@ export const history: CtlCommand = {
   description: `Shows every version of a key that is kept, newest first and deletions included: when it was
 written, by which user, from which address and by which request.
 
+Compacted versions come from the members' continuous backup, or from what --from names, which needs no
+running member. "--from none" leaves them out.
+
 For many keys, "quorate diff PREFIX" shows what has changed, and "quorate undelete PREFIX" who has
 deleted them.`,
   examples: `quorate history app/config
 quorate history app/config --limit 1 --values   # who wrote it last, and the whole value
-quorate history app/config -w json              # a line of JSON for each version`,
+quorate history app/config -w json              # a line of JSON for each version
+quorate history /registry/configmaps/shop/web -w yaml   # as kubectl shows it
+quorate history app/config --from snapshot.db`,
   flags: [
     flag("limit", "uint", "show only so many versions (default: all)", "0"),
     flag("values", "bool", "show whole values, and not only their beginnings", "false"),
+    ...SOURCE_FLAGS,
   ],
   async run(session, operands) {
     const key = bytesOf(onlyOperand(operands, "history takes one key"));
     if (key.length === 0) throw badArguments("the key is empty");
     const limit = Number(session.values.integer("limit")) || Number.POSITIVE_INFINITY;
-    const valueText = session.values.isTrue("values") ? displayText : valuePreview;
-    await withHistoryReader(session, { key, rangeEnd: Buffer.alloc(0) }, async (reader, output) => {
-      const bounds = await reader.bounds();
-      const columns = new Columns(["REVISION", ...STAMP_HEADINGS, "CHANGE", "VALUE"]);
-      let count = 0;
-      for await (const batch of versionsOf(reader, bounds, limit, output)) {
+    const range = { key, rangeEnd: Buffer.alloc(0) };
+    await withReaderToShow(session, range, async (reader, output) => {
+      const print = await printerOf(session, output);
+      let [count, oldestRevision] = [0, Number.POSITIVE_INFINITY];
+      /** Returns true if more versions are wanted. */
+      const show = (batch: readonly Version[]): boolean => {
         const versions = batch.slice(0, limit - count);
-        const stamps = await reader.stamps(versions.map(({ modRevision }) => modRevision));
-        const asJson = (version: Version): object => ({
-          revision: version.modRevision,
-          ...stampJson(stamps.get(version.modRevision)),
-          change: changeOf(version),
-          ...(version.createRevision === 0 ? {} : bytesJson("value", version.value)),
-          ...(version.lease === 0n ? {} : { lease: version.lease.toString(16) }),
-        });
-        const asCells = (version: Version): string[] => [
-          `${version.modRevision}`,
-          ...output.cellsOf(stamps.get(version.modRevision)),
-          changeOf(version),
-          version.createRevision === 0 ? "" : valueText(version.value),
-        ];
-        if (output.isJson) output.json(versions.map(asJson));
-        else output.lines(columns.lines(versions.map(asCells)));
+        print(versions);
         count += versions.length;
-        if (count === limit) break;
+        oldestRevision = versions.at(-1)?.modRevision ?? oldestRevision;
+        return count < limit;
+      };
+      let compactRevision =
+        reader === null ? Number.POSITIVE_INFINITY : await showRetained(reader, limit, show, output);
+      const source = count < limit && compactRevision > 0 ? await backupsToShow(session, reader, output) : null;
+      if (source !== null) {
+        const lastRevision = Math.min(compactRevision, oldestRevision - 1);
+        compactRevision = await showStored(session, source, { range, lastRevision }, show, output);
       }
       output.explain();
-      const { compactRevision } = bounds;
       const compacted = `the history before revision ${compactRevision} is compacted`;
       if (count > 0 && count < limit && compactRevision > 0) output.notice(compacted);
       if (count > 0) return;
@@ -79,8 +92,88 @@ quorate history app/config -w json              # a line of JSON for each versio
   },
 };
 
-/** One version of a key. `createRevision` is 0 for a deletion. */
-type Version = Omit<KeyValue, "version">;
+/** Prints versions, newest first. Returns true if more are wanted. */
+type Show = (versions: readonly Version[]) => boolean;
+
+async function printerOf(session: Session, output: Output): Promise<(versions: readonly Version[]) => void> {
+  const yaml = await yamlWriterOf(session);
+  const valueText = session.values.isTrue("values") ? displayText : valuePreview;
+  const columns = new Columns(["REVISION", ...STAMP_HEADINGS, "CHANGE", "VALUE"]);
+  const factsOf = (version: Version): object => ({
+    revision: version.modRevision,
+    ...stampJson(version.stamp),
+    change: changeOf(version),
+  });
+  const asJson = (version: Version): object => ({
+    ...factsOf(version),
+    ...(version.createRevision === 0 ? {} : bytesJson("value", version.value)),
+    ...(version.lease === 0n ? {} : { lease: version.lease.toString(16) }),
+  });
+  const asCells = (version: Version): string[] => [
+    `${version.modRevision}`,
+    ...output.cellsOf(version.stamp),
+    changeOf(version),
+    version.createRevision === 0 ? "" : valueText(version.value),
+  ];
+  if (yaml !== null) return (versions) => output.lines(versions.map((each) => yaml.version(factsOf(each), each)));
+  if (output.isJson) return (versions) => output.json(versions.map(asJson));
+  return (versions) => output.lines(columns.lines(versions.map(asCells)));
+}
+
+/** Shows the versions that the member has, and returns its compaction revision. */
+async function showRetained(reader: HistoryReader, limit: number, show: Show, output: Output): Promise<number> {
+  const bounds = await reader.bounds();
+  for await (const batch of versionsOf(reader, bounds, limit, output)) {
+    const stamps = await reader.stamps(batch.map(({ modRevision }) => modRevision));
+    if (!show(batch.map((version) => ({ ...version, stamp: stamps.get(version.modRevision) })))) break;
+  }
+  return bounds.compactRevision;
+}
+
+/**
+ * Shows the versions up to `lastRevision` that the backups have, and prints a notice for each gap. It goes back one
+ * backup at a time, so that the newest versions appear first and --limit spares the rest. Returns the revision before
+ * which nothing was read, or 0 if the history is whole.
+ */
+async function showStored(
+  session: Session,
+  source: BackupSource,
+  { range, lastRevision }: Pick<BackupsRequest, "range" | "lastRevision">,
+  show: Show,
+  output: Output,
+): Promise<number> {
+  const identities = await identitiesOf(session.values);
+  const first = session.values.isSet("from") ? 0 : source.backups.findIndex(({ increments }) => increments !== null);
+  let baseRevision = lastRevision;
+  for (let at = source.backups.length - 1; at >= first && lastRevision > 1; at--) {
+    if (at > first && source.backups[at]!.revision > lastRevision) continue;
+    const rows = new ExternalSorter(newestFirst);
+    try {
+      const gap = (each: Gap): void => {
+        if (each.after === 0) baseRevision = each.until;
+        else output.notice(gapText(each));
+      };
+      const take = (record: Version, stamp: Stamp | undefined): void => rows.add(record, "", 0, stamp);
+      const request = { range, lastRevision, identities, gap };
+      const { revision, end } = await readBackups(source.backups.slice(at), request, take, output);
+      const why = end?.why ?? endText(source, revision);
+      if (lastRevision === Number.POSITIVE_INFINITY) output.notice(`later changes are unknown: ${why}`);
+      else if (revision < lastRevision) output.notice(gapText({ after: revision, until: lastRevision, why }));
+      lastRevision = Math.min(lastRevision, baseRevision);
+      for (const batch of batchesOf(rows)) {
+        if (!show(batch)) return baseRevision;
+        lastRevision = Math.min(lastRevision, batch.at(-1)!.modRevision - 1);
+      }
+    } finally {
+      rows.close();
+    }
+  }
+  return baseRevision > 1 && lastRevision > 1 ? baseRevision : 0;
+}
+
+function newestFirst(a: Version, b: Version): number {
+  return b.modRevision - a.modRevision;
+}
 
 function changeOf({ createRevision, modRevision }: Version): string {
   return createRevision === 0 ? "deleted" : createRevision === modRevision ? "created" : "changed";
@@ -113,8 +206,6 @@ async function* versionsOf(
   }
 }
 
-const BATCH_VERSIONS = 100;
-
 /**
  * Lists the key's versions on a member without the quorate.History service. This fallback uses a watch, for which the
  * member scans its whole history.
@@ -125,7 +216,7 @@ async function* watchedVersionsOf(
   output: Output,
 ): AsyncGenerator<Version[]> {
   const { compactRevision, revision } = bounds;
-  const rows = new ExternalSorter((a, b) => b.modRevision - a.modRevision);
+  const rows = new ExternalSorter(newestFirst);
   try {
     const oldest = compactRevision > 0 ? [{ key: reader.range.key, revision: compactRevision }] : [];
     for await (const batch of reader.read(oldest, (read) => [read])) {
@@ -135,13 +226,7 @@ async function* watchedVersionsOf(
       for (const change of changes) rows.add(change, "");
       output.progress(() => `reading the history: revision ${changes[0]!.modRevision} of ${revision}`);
     }
-    let batch: Version[] = [];
-    for (const row of rows) {
-      if (batch.push(row) < BATCH_VERSIONS) continue;
-      yield batch;
-      batch = [];
-    }
-    yield batch;
+    yield* batchesOf(rows);
   } finally {
     rows.close();
   }

@@ -6,6 +6,7 @@
  * time, and listing a key's versions. etcd and earlier Quorate releases lack that service, but support everything else
  * here.
  */
+import { statSync } from "node:fs";
 import {
   type KeyValue,
   MomentRequest,
@@ -18,11 +19,12 @@ import {
   VersionsRequest,
   VersionsResponse,
 } from "@quorate/api/messages";
-import { CompactedError, StoreError } from "@quorate/client";
+import { CompactedError, StoreError, TimeoutError, UnavailableError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { errorKindOf } from "../ctl/command.ts";
+import { withFlagNames } from "../ctl/connection-options.ts";
 import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { nullIfUnimplemented, ownMethod } from "../own-methods.ts";
@@ -53,6 +55,9 @@ const VERSIONS = ownMethod("History/Versions", VersionsRequest, VersionsResponse
 export const TXN_OPERATIONS = 128;
 /** Reads are batched into one transaction until the response reaches about this size. */
 const RESPONSE_BYTES = 1024 * 1024;
+
+/** With --from, a command goes on without a member once all endpoints have refused connections for this long. */
+const REFUSED_MS = 2000;
 
 export class HistoryReader {
   readonly cluster: Cluster;
@@ -144,6 +149,18 @@ export class HistoryReader {
     if (batch.length > 0) yield await answered();
   }
 
+  /** Yields the range's keys at `revision`, in pages that shrink when values are large. Rejects with CompactedError. */
+  async *keysAt(revision: number): AsyncGenerator<readonly KeyValue[]> {
+    for (let { key } = this.range, limit = 16; ; ) {
+      const { kvs, more } = await this.cluster.call(methods.range, { ...this.range, key, revision, limit });
+      yield kvs;
+      if (!more) return;
+      const sizeBytes = kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 1);
+      limit = Math.min(2 * limit, Math.ceil((4 * RESPONSE_BYTES * limit) / sizeBytes));
+      key = Buffer.concat([kvs.at(-1)!.key, Buffer.of(0)]);
+    }
+  }
+
   async #readAll(reads: readonly KeyAt[]): Promise<(KeyValue | undefined)[]> {
     const found: (KeyValue | undefined)[] = [];
     while (found.length < reads.length) {
@@ -178,22 +195,35 @@ export class HistoryReader {
 
 /**
  * Connects, checks that the user may read the range, and runs `work`. If the connected member does not record the time
- * and user of each revision, switches to the first endpoint that does. Rejects with CommandError for output formats
- * other than "simple" and "json".
+ * and user of each revision, switches to the first endpoint that does. If --from names backups and no member responds,
+ * `work` gets no reader. `isOnlyShown` means that the command changes nothing, and so need not wait for a member that is
+ * starting. Rejects with CommandError for output formats other than "simple", "json" and "yaml".
  */
 export async function withHistoryReader(
   session: Session,
   range: KeyRange,
-  work: (reader: HistoryReader, output: Output) => Promise<void>,
+  work: (reader: HistoryReader | null, output: Output) => Promise<void>,
+  isOnlyShown = false,
 ): Promise<void> {
-  const cluster = await session.connect();
+  const from = session.values.text("from");
+  const hasBackups = from !== "" && from !== "none";
+  const cluster = await session.connect(undefined, hasBackups ? (isOnlyShown ? 0 : REFUSED_MS) : undefined);
   const { printer } = session;
   const output = new Output(session.io, printer.format === "json");
-  if (!output.isJson && printer.format !== "simple") {
-    const cause = new Error("--write-out takes simple, json here");
+  if (!["simple", "json", "yaml"].includes(printer.format)) {
+    const cause = new Error("--write-out takes simple, json, yaml here");
     throw new CommandError(EXIT.badFeature, `${printer.format} not supported as output format`, { cause });
   }
-  await cluster.call(methods.range, { ...range, countOnly: true });
+  if (isOnlyShown && hasBackups && statSync(from, { throwIfNoEntry: false })?.isFile()) return work(null, output);
+  try {
+    await cluster.call(methods.range, { ...range, countOnly: true });
+  } catch (error) {
+    const isDown = error instanceof UnavailableError || error instanceof TimeoutError;
+    if (!hasBackups || !isDown) throw error;
+    cluster.close();
+    output.notice(`only the backups are read, because ${withFlagNames(error.message)}`);
+    return work(null, output);
+  }
   const reader = new HistoryReader(cluster, range);
   const endpoints = session.values.text("endpoints").split(",");
   if (endpoints.length === 1 || (await reader.moment(1)) !== null) return work(reader, output);

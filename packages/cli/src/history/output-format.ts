@@ -144,6 +144,19 @@ export function alignedLines(rows: readonly (readonly string[])[]): string[] {
   return new Columns(null, Infinity).lines(rows.map((row) => row.map(printable)));
 }
 
+const BATCH_ROWS = 100;
+
+/** Groups rows into batches for printing. None is empty. */
+export function* batchesOf<Row>(rows: Iterable<Row>): Generator<Row[]> {
+  let batch: Row[] = [];
+  for (const row of rows) {
+    if (batch.push(row) < BATCH_ROWS) continue;
+    yield batch;
+    batch = [];
+  }
+  if (batch.length > 0) yield batch;
+}
+
 /** Aligns rows that arrive in batches into columns. A column widens when a later batch needs more space. */
 export class Columns {
   #headings: readonly string[] | null;

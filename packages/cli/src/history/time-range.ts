@@ -6,13 +6,12 @@
  * time.
  */
 
-import type { Stamp } from "@quorate/api/messages";
+import type { MomentResponse, Stamp } from "@quorate/api/messages";
 import { localTimeText } from "@quorate/platform/formats";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
 import { badArguments } from "../ctl/command.ts";
 import { isLaterToday, pastSpanOf } from "../time/time-arguments.ts";
-import type { HistoryReader } from "./history-reader.ts";
 
 export const PERIOD_FLAGS: readonly Flag[] = [
   flag("since", "string", 'from this time or revision on: 02:00, yesterday, "2026-12-24 18:00", 1h, 5120'),
@@ -54,6 +53,8 @@ export interface Period extends Boundaries {
   readonly firstSureRevision: number;
   readonly lastSureRevision: number;
 }
+
+type RevisionsAtTime = Pick<MomentResponse, "revisionBefore" | "firstRevisionSince" | "revisionAfter">;
 
 /** Parses --since, --until and --revision. Throws CommandError. */
 export function boundariesOf(values: FlagValues, nowMs: number): Boundaries {
@@ -131,7 +132,7 @@ function decided({ asTime, ...end }: Boundary, revision: number): Boundary {
  * revision, or for a time if the member records no revision times.
  */
 export async function periodOf(
-  reader: Pick<HistoryReader, "moment">,
+  reader: { moment(timeMs: number): Promise<RevisionsAtTime | null> },
   typed: Boundaries,
   revision: number,
 ): Promise<Period> {

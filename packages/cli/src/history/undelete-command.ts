@@ -2,7 +2,6 @@
  * `quorate undelete PREFIX --since …`: builds a plan (undelete-plan.ts), prints it (undelete-report.ts), asks for
  * confirmation, and applies it (undelete-writer.ts).
  */
-import { existsSync } from "node:fs";
 import { CompactedError, NoSpaceError } from "@quorate/client";
 import { methods, pause } from "@quorate/client/cluster";
 import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
@@ -13,7 +12,7 @@ import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
 import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { unambiguousTimeText } from "../time/time-arguments.ts";
-import { readBackups } from "./backup-reader.ts";
+import { SOURCE_FLAGS } from "./backup-reader.ts";
 import type { Row } from "./external-sort.ts";
 import { type HistoryReader, withHistoryReader } from "./history-reader.ts";
 import { counted, displayText, type Output } from "./output-format.ts";
@@ -30,7 +29,7 @@ export const undelete: CtlCommand = {
 written since. Then it asks, and puts the others back with their last values, in the order in which
 they were created. It never overwrites a key, so it may be stopped and run again.
 
-Where the history is compacted it reads the members' backups, or the backup that --from names.
+Where the history is compacted it reads the members' backups and increments, or those that --from names.
 Encrypted backups need --identity.`,
   examples: `quorate undelete app/ --since 1d --dry-run    # who deleted them?
 quorate undelete app/ --since 02:00
@@ -50,32 +49,25 @@ quorate undelete app/ --since yesterday --from snapshot.db`,
       ),
       choices: LEASED,
     },
-    flag(
-      "from",
-      "string",
-      'a snapshot file, a name from "quorate backup list", a directory or s3:// URL with backups, or "none"',
-    ),
-    flag("identity", "strings", "files with the age private keys that decrypt encrypted backups"),
+    ...SOURCE_FLAGS,
     flag("list", "bool", "list every key with what becomes of it", "false"),
     flag("all-keys", "bool", "all keys of the store, in place of a prefix", "false"),
   ],
   async run(session, operands) {
     const prefix = prefixOf(session.values, operands);
-    const options = optionsOf(session.values);
-    const identities = await identitiesOf(session.values);
-    await withHistoryReader(session, rangeOfPrefix(prefix), async (reader, output) => {
-      const plan = await planWithRetries(
-        reader,
-        { ...options, readBackups: (gap, take) => readBackups(session, gap, take, output, identities) },
-        output,
-      );
+    const options = { ...optionsOf(session.values), range: rangeOfPrefix(prefix) };
+    await withHistoryReader(session, options.range, async (reader, output) => {
+      const plan = await planWithRetries(session, reader, options, output);
       try {
         if (plan.backups === null && session.values.isSet("from"))
           output.notice("the history reaches back far enough: no backup is read");
         const subject = `${prefix.length === 0 ? "in the store" : `under ${displayText(prefix)}`}${options.by === null ? "" : ` by ${displayText(options.by)}`}`;
         if (session.values.isTrue("list")) listKeys(plan, output);
         if (!output.isJson) await showPlan(reader, plan, subject, output);
-        await finish(session, reader, plan, output);
+        if (reader !== null) return await finish(session, reader, plan, output);
+        if (output.isJson) output.json([reportJson(plan, null)]);
+        if (session.values.isTrue("dry-run")) return;
+        throw new CommandError(EXIT.error, "nothing was put back, because that needs a running member");
       } finally {
         plan.keys.close();
       }
@@ -94,7 +86,7 @@ function prefixOf(values: FlagValues, operands: readonly string[]): Uint8Array {
   return prefix;
 }
 
-function optionsOf(values: FlagValues): Omit<UndeleteOptions, "readBackups"> {
+function optionsOf(values: FlagValues): Omit<UndeleteOptions, "range"> {
   const leased = LEASED.find((each) => each === values.text("leased"));
   if (leased === undefined) throw badArguments(`--leased takes ${LEASED.join(", ")}`);
   for (const name of ["by", "from"])
@@ -103,25 +95,18 @@ function optionsOf(values: FlagValues): Omit<UndeleteOptions, "readBackups"> {
   return { boundaries: boundariesOf(values, Date.now()), by, leased };
 }
 
-/** Reads the files of --identity, so that an unusable one is reported before any work. */
-async function identitiesOf(values: FlagValues): Promise<string[]> {
-  if (!values.isSet("identity")) return [];
-  const { readIdentities } = await import("@quorate/server/offline-tools");
-  const text = values.text("identity");
-  try {
-    return readIdentities(existsSync(text) ? [text] : text.split(","));
-  } catch (error) {
-    throw new CommandError(EXIT.error, (error as Error).message);
-  }
-}
-
 const PLANS_MAX = 3;
 
 /** Builds the plan, and retries if a concurrent compaction interrupts it. */
-async function planWithRetries(reader: HistoryReader, options: UndeleteOptions, output: Output): Promise<Plan> {
+async function planWithRetries(
+  session: Session,
+  reader: HistoryReader | null,
+  options: UndeleteOptions,
+  output: Output,
+): Promise<Plan> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await planOf(reader, options, output);
+      return await planOf(session, reader, options, output);
     } catch (error) {
       output.endProgress();
       if (!(error instanceof CompactedError)) throw error;

@@ -1,8 +1,8 @@
 /**
  * Plans what `quorate undelete` does with each deleted key. Planning is read-only.
  *
- *     backup records ───────────┐
- *     deletions in the history ─┴─▶ sort by key ─▶ last deletion ─▶ read old value, current key, lease ─▶ outcome ─▶ sort by creation
+ *     every version, if compacted ─┐
+ *     or the history's deletions ──┴─▶ sort by key ─▶ last deletion ─▶ read old value, current key, lease ─▶ outcome ─▶ sort by creation
  *
  * Only a key's last deletion is undone, and only if the user has selected that deletion. If the user has selected only
  * an earlier deletion, a client has since re-created the key and deleted it again. The key then stays deleted.
@@ -11,24 +11,26 @@
  */
 import type { Stamp } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
-import type { BackupsRead, Gap, TakeRecord } from "./backup-reader.ts";
+import type { KeyRange } from "../ctl/input-parsing.ts";
+import type { Session } from "../ctl/session.ts";
+import { type BackupSource, coveringSourceOf, findBackups, type StoredFile } from "./backup-reader.ts";
 import { changesOf } from "./change-stream.ts";
 import { Deletions } from "./deletion-summary.ts";
 import { byKeyAndRevision, ExternalSorter, foldedByKey, type Row } from "./external-sort.ts";
 import type { HistoryBounds, HistoryReader, KeyAt } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
+import { type VisitPast, visitPast } from "./past-revisions.ts";
 import { type Boundaries, type Period, periodOf, positionInPeriod } from "./time-range.ts";
 
 /** The values of --leased. That flag decides whether deleted keys that had a lease are restored. */
 export const LEASED = ["none", "living", "all"] as const;
 
 export interface UndeleteOptions {
+  readonly range: KeyRange;
   readonly boundaries: Boundaries;
   /** Only deletions by this user or client address are undone; null means all deletions. */
   readonly by: string | null;
   readonly leased: (typeof LEASED)[number];
-  /** Called if part of the period is compacted. Passes each backup record to `take`. */
-  readBackups(gap: Gap, take: TakeRecord): Promise<BackupsRead>;
 }
 
 /**
@@ -65,8 +67,24 @@ export class Tallies extends Map<KeyOutcome, Tally> {
   }
 }
 
+export interface BackupsRead {
+  /**
+   * The backups that were read, oldest first, and then all increments as one. A row that came from one has a 1-based
+   * index into this list as its `source`. `keyCount` is the number of keys to put back from it.
+   */
+  readonly read: readonly (StoredFile & { keyCount: number })[];
+  /**
+   * Set if the backups do not cover the period: deletions up to `revision` may not be found, for the reason `why`. With
+   * --by, `lacksAuthors` means that the backups reach back, but do not record who made each of those deletions.
+   */
+  readonly uncovered: { readonly revision: number; readonly why: string; readonly lacksAuthors?: true } | null;
+  /** What the backups and increments lack of the period, as sentences. Null if a member runs and has no increments. */
+  readonly omissions: readonly string[] | null;
+}
+
 export interface Plan {
   readonly period: Period;
+  /** The member's history. Without a member, all that was read counts as compacted. */
   readonly bounds: HistoryBounds;
   /** The backups that were read; null if the history covers the whole period. */
   readonly backups: BackupsRead | null;
@@ -88,45 +106,42 @@ export interface Plan {
   readonly sums: { sizeBytes: number; leased: number; unleased: number; young: number };
 }
 
-/**
- * The kind of a row. "chosen" is a deletion in the history that is selected for undoing, and "passed" one that is not.
- * "backup-chosen" and "backup-passed" are the same for a deletion that a backup records with its time and author.
- * "backup" is any other record from a backup.
- */
-type Found = "chosen" | "passed" | "backup" | "backup-chosen" | "backup-passed";
+/** The kind of a row: a deletion that is selected for undoing, a deletion that is not, or a version with its value. */
+type Found = "chosen" | "passed" | "version";
+
+/** The part of a plan that says what was deleted. */
+type Findings = Pick<Plan, "period" | "bounds" | "backups">;
+
+interface Lists extends Pick<Plan, "chosen" | "unsure"> {
+  readonly found: ExternalSorter<Found>;
+  /** The names of the files that the `source` of a found row counts, from 1. */
+  readonly files: string[];
+}
 
 /**
- * Builds the plan. Rejects with CompactedError if a compaction removes revisions during planning, or with another
- * StoreError or CommandError.
+ * Builds the plan. Without a `reader`, the plan only lists the deletions in the backups of --from, and has no keys.
+ * Rejects with CompactedError if a compaction removes revisions during planning, or with another StoreError or
+ * CommandError.
  */
-export async function planOf(reader: HistoryReader, options: UndeleteOptions, output: Output): Promise<Plan> {
-  const found = new ExternalSorter<Found>(byKeyAndRevision);
+export async function planOf(
+  session: Session,
+  reader: HistoryReader | null,
+  options: UndeleteOptions,
+  output: Output,
+): Promise<Plan> {
+  const found = new ExternalSorter<Found>(byKeyAndRevision, { isThinned: true });
   const keys = new ExternalSorter<KeyOutcome>(
     (a, b) => a.createRevision - b.createRevision || Buffer.compare(a.key, b.key),
   );
   try {
-    let bounds = await reader.bounds();
-    const period = await periodOf(reader, options.boundaries, bounds.revision);
-    const chosen = new Deletions();
-    let backups: BackupsRead | null = null;
-    if (period.firstRevision <= Math.min(bounds.compactRevision, period.lastRevision)) {
-      const gap = { range: reader.range, period, bounds };
-      backups = await options.readBackups(gap, backupCollector(gap, options, found, chosen));
-      // Fetch the current and compaction revisions again, because reading the backups may have taken minutes.
-      bounds = await reader.bounds();
-    }
-    const plan: Plan = {
-      period,
-      bounds,
-      backups,
-      chosen,
-      unsure: new Deletions(),
-      keys,
-      tallies: new Tallies(),
-      sums: { sizeBytes: 0, leased: 0, unleased: 0, young: 0 },
-    };
-    await readDeletions(reader, options, plan, found, output);
-    await decide(reader, options, plan, candidatesOf(found, plan, options), output);
+    const [chosen, unsure] = [new Deletions(), new Deletions()];
+    const lists: Lists = { found, chosen, unsure, files: [] };
+    const findings = await (reader === null
+      ? findInPast(session, null, options, lists, output)
+      : findInHistory(session, reader, options, lists, output));
+    const sums = { sizeBytes: 0, leased: 0, unleased: 0, young: 0 };
+    const plan: Plan = { ...findings, chosen, unsure, keys, tallies: new Tallies(), sums };
+    if (reader !== null) await decide(reader, options, plan, candidatesOf(lists, plan), output);
     return plan;
   } catch (error) {
     keys.close();
@@ -136,106 +151,110 @@ export async function planOf(reader: HistoryReader, options: UndeleteOptions, ou
   }
 }
 
-/** Returns the function that adds backup records to `found`, and the selected deletions among them to `chosen`. */
-function backupCollector(
-  { period, bounds }: Gap,
-  { by }: UndeleteOptions,
-  found: ExternalSorter<Found>,
-  chosen: Deletions,
-): TakeRecord {
-  // Backups overlap, so a deletion is listed only from the first backup that has it.
-  let listed = { revision: 0, source: 0 };
-  return (record, source, stamp) => {
-    if (stamp === undefined || stamp.timeMs === 0) return found.add(record, "backup", source);
-    const { key, modRevision: revision } = record;
-    const isChosen = isBy(by, stamp) && positionInPeriod(period, revision, stamp) === "inside";
-    found.add(record, isChosen ? "backup-chosen" : "backup-passed", source);
-    const isListed = revision <= listed.revision && source !== listed.source;
-    if (!isChosen || isListed || revision > bounds.compactRevision) return;
-    chosen.add(key, revision, stamp);
-    listed = { revision, source };
-  };
-}
-
 function isBy(by: UndeleteOptions["by"], stamp: Stamp | undefined): boolean {
   return by === null || stamp?.user === by || stamp?.address === by;
 }
 
-/** Collects the deletions. Reads past the end of the period, in order to find each key's last deletion. */
-async function readDeletions(
+/**
+ * Collects the deletions in the member's history, which is cheap because it reads no values. Reads past the end of the
+ * period, in order to find each key's last deletion. Turns to the backups if they are needed and available.
+ */
+async function findInHistory(
+  session: Session,
   reader: HistoryReader,
-  { by }: UndeleteOptions,
-  plan: Plan,
-  found: ExternalSorter<Found>,
+  options: UndeleteOptions,
+  lists: Lists,
   output: Output,
-): Promise<void> {
-  const { period, bounds } = plan;
-  // If no backups were read, start at the period's first revision. If a concurrent compaction then removes part of the
-  // period, this read fails, and the next planning attempt reads backups.
-  const firstRevision = plan.backups === null ? period.firstRevision : bounds.compactRevision + 1;
-  if (period.firstRevision > period.lastRevision) return;
+): Promise<Findings> {
+  const { boundaries, by } = options;
+  const { found, chosen, unsure } = lists;
+  const bounds = await reader.bounds();
+  const period = await periodOf(reader, boundaries, bounds.revision);
+  if (period.firstRevision > period.lastRevision) return { period, bounds, backups: null };
+  let backups: BackupsRead | null = null;
+  if (period.firstRevision <= bounds.compactRevision) {
+    const source = coveringSourceOf(session.values, await findBackups(session, reader), { period, bounds });
+    if (typeof source !== "string") return findInPast(session, { reader, period, source }, options, lists, output);
+    backups = { read: [], uncovered: { revision: bounds.compactRevision, why: source }, omissions: null };
+  }
+  // If a concurrent compaction removes part of the period, this read fails, and the next planning attempt reads backups.
+  const firstRevision = Math.max(period.firstRevision, bounds.compactRevision + 1);
+  const revisions = { firstRevision, lastRevision: bounds.revision, isDeletionsOnly: true };
   let count = 0;
-  for await (const deletions of changesOf(reader, {
-    firstRevision,
-    lastRevision: bounds.revision,
-    isDeletionsOnly: true,
-  })) {
+  for await (const deletions of changesOf(reader, revisions)) {
     const stamps = await reader.stamps(deletions.map(({ modRevision }) => modRevision));
     for (const deletion of deletions) {
       const { key, modRevision } = deletion;
       const stamp = stamps.get(modRevision);
       const place = isBy(by, stamp) ? positionInPeriod(period, modRevision, stamp) : "outside";
-      if (place !== "outside") (place === "inside" ? plan.chosen : plan.unsure).add(key, modRevision, stamp);
+      if (place !== "outside") (place === "inside" ? chosen : unsure).add(key, modRevision, stamp);
       found.add(deletion, place === "inside" ? "chosen" : "passed");
     }
     count += deletions.length;
     output.progress(() => `reading the history: ${counted(count, "deletion")}`);
   }
-}
-
-/** What the history and the backups contain about one key. */
-interface KeyFacts {
-  /**
-   * `deletion` is the key's last deletion in the history. `isChosen` is true if any deletion of the key was selected to
-   * be undone.
-   */
-  deletion?: Row<Found>;
-  isChosen?: boolean;
-  /**
-   * `saved` is the key's newest version in the backups. `savedDeletion` is the first deletion after that version that a
-   * backup contains.
-   */
-  saved?: Row;
-  savedDeletion?: Row | undefined;
+  return { period, bounds, backups };
 }
 
 /**
- * Yields the candidates for restoring, which are of two kinds:
- * - The last deletion of a key, if any deletion of that key was selected to be undone.
- * - The last backed-up version of a key, if a backup shows that its deletion is selected. If no backup shows the
- *   deletion's time and author, it is enough that the key may have been deleted in the period, unless --by is given.
+ * Collects the deletions and the versions before them, from the backups and from the member's history after those.
+ * `member` is null if none runs.
  */
-function* candidatesOf(
-  found: ExternalSorter<Found>,
-  { bounds, backups }: Plan,
-  { by }: UndeleteOptions,
-): Generator<Row<Found>> {
-  const traces = foldedByKey<Found, KeyFacts>(found, (trace = {}, row) => {
-    if (row.source === 0) return { deletion: row, isChosen: trace.isChosen === true || row.tag === "chosen" };
-    // For revisions after the compaction, the live history takes precedence over backups.
-    if (row.modRevision > bounds.compactRevision) return trace;
-    return row.createRevision === 0 ? { ...trace, savedDeletion: trace.savedDeletion ?? row } : { saved: row };
-  });
-  for (const { deletion, isChosen, saved, savedDeletion } of traces) {
-    if (isChosen === true) yield deletion!;
-    if (saved === undefined) continue;
-    if (savedDeletion?.tag === "backup-chosen") yield saved as Row<Found>;
-    if (by !== null || (savedDeletion !== undefined && savedDeletion.tag !== "backup")) continue;
-    const { firstRevision, lastRevision, read } = backups!;
-    const earliest = savedDeletion?.modRevision ?? read[saved.source - 1]!.revision + 1;
-    if (earliest <= lastRevision && (savedDeletion === undefined || earliest >= firstRevision))
-      yield saved as Row<Found>;
+async function findInPast(
+  session: Session,
+  member: { reader: HistoryReader; period: Period; source: BackupSource } | null,
+  { range, boundaries, by }: UndeleteOptions,
+  { found, chosen, unsure, files }: Lists,
+  output: Output,
+): Promise<Findings> {
+  let lacksAuthors = false;
+  const visit: VisitPast = (record, stamp, isInPeriod, file) => {
+    const { key, modRevision, createRevision } = record;
+    const source = file === "" ? 0 : files.indexOf(file) + 1 || files.push(file);
+    if (createRevision !== 0) return found.add(record, "version", source);
+    const isDated = (stamp?.timeMs ?? 0) > 0;
+    lacksAuthors ||= source > 0 && isInPeriod && !isDated;
+    const isSelected = isInPeriod && isBy(by, stamp);
+    // The member's history can place a deletion without a time. A backup cannot, so there it is enough that it may fit.
+    const isUnsure = source === 0 && positionInPeriod(member!.period, modRevision, stamp) === "unsure";
+    if (isSelected && (isDated || source === 0 || member === null))
+      (isUnsure ? unsure : chosen).add(key, modRevision, stamp);
+    found.add(record, isSelected && !isUnsure ? "chosen" : "passed", source);
+  };
+  const past = await visitPast(session, { reader: null, ...member, range, boundaries }, visit, output);
+  const { period, revision, gaps } = past;
+  const { isContinuous, isNamed } = past.source as BackupSource;
+  const bounds = (await member?.reader.bounds()) ?? { clusterId: "", compactRevision: revision, revision };
+  // Gaps between full backups are normal, and so is a named backup that does not reach back.
+  const gap = isContinuous ? gaps.at(-1) : gaps.find(({ after }) => after === 0 && !isNamed);
+  let uncovered: BackupsRead["uncovered"] = gap === undefined ? null : { revision: gap.until, why: gap.why };
+  if (by !== null && (lacksAuthors || gaps.length > 0)) {
+    const why = "the backups do not record who made each of those deletions";
+    uncovered ??= { revision: Math.min(bounds.compactRevision, period.lastRevision), why, lacksAuthors: true };
   }
+  const read = past.files.map((file) => ({ ...file, keyCount: 0 }));
+  const omissions = isContinuous || member === null ? past.uncovered : null;
+  return { period, bounds, backups: { read, uncovered, omissions } };
+}
+
+/**
+ * Yields a candidate for each key of which any deletion was selected to be undone: the version before its last
+ * deletion, or that deletion itself if it is not selected or the version is still to be read from the member.
+ */
+function* candidatesOf({ found, files }: Lists, { backups }: Plan): Generator<Row<Found>> {
+  const sources = files.map((file) => backups!.read.findIndex(({ name }) => name === file) + 1);
+  type Trace = { version?: Row<Found>; candidate?: Row<Found>; isChosen?: boolean };
+  const traces = foldedByKey<Found, Trace>(found, (trace = {}, row) => {
+    if (row.tag === "version") return { ...trace, version: row };
+    if (row.tag === "passed") return { ...trace, candidate: row };
+    const version = trace.version ?? row;
+    // The member's history has the value that it deleted, even if a backup has delivered the same version first.
+    return {
+      candidate: { ...version, source: row.source === 0 ? 0 : (sources[version.source - 1] ?? 0) },
+      isChosen: true,
+    };
+  });
+  for (const { candidate, isChosen } of traces) if (isChosen === true) yield candidate!;
 }
 
 async function decide(

@@ -21,7 +21,12 @@ const RUNS_SHOWN = 20;
 const LISTED_AT_ONCE = 1000;
 
 /** Prints the plan as text. `subject` describes the selection, such as "under app/ by deploy". */
-export async function showPlan(reader: HistoryReader, plan: Plan, subject: string, output: Output): Promise<void> {
+export async function showPlan(
+  reader: HistoryReader | null,
+  plan: Plan,
+  subject: string,
+  output: Output,
+): Promise<void> {
   const { chosen, unsure, backups, period, tallies } = plan;
   const what = `${subject} ${periodText(period)}`;
   if (chosen.keyCount > 0) output.lines([`Deleted ${what}:`, ...runLines(chosen, output), ""]);
@@ -30,6 +35,10 @@ export async function showPlan(reader: HistoryReader, plan: Plan, subject: strin
   if (unsure.keyCount > 0) {
     const heading = "These deletions have no time, so they stay. --revision takes them back:";
     output.lines([heading, ...runLines(unsure, output), ""]);
+  }
+  if (reader === null) {
+    for (const omission of backups!.omissions!) output.notice(omission);
+    return output.explain();
   }
   if (backups !== null) output.lines([...(await compactionLines(reader, plan)), ""]);
   await showSkipped(reader, tallies, output);
@@ -56,7 +65,7 @@ async function compactionLines(reader: HistoryReader, { bounds, backups }: Plan)
   const { compactRevision } = bounds;
   const timeMs = (await reader.stamps([compactRevision])).get(compactRevision)?.timeMs ?? 0;
   const when = timeMs === 0 ? "" : ` (${localTimeText(timeMs)})`;
-  const { read, uncovered } = backups!;
+  const { read, uncovered, omissions } = backups!;
   const gone = `The history up to revision ${compactRevision}${when} is compacted: what was deleted until then, and by whom, is gone from it.`;
   if (read.length === 0) return [gone, `No backup was read: ${uncovered!.why}.`];
   const rows = read.map(({ name, timeMs, revision, keyCount }) => {
@@ -71,9 +80,15 @@ async function compactionLines(reader: HistoryReader, { bounds, backups }: Plan)
     "A key from a backup may be older than what was deleted, and may have been deleted on purpose before --since or after --until.",
     "A key that was created and deleted between two backups may be in neither.",
   ];
+  const table = indented(new Columns(["BACKUP", "TIME", "REVISION", "KEYS TO PUT BACK"]).lines(rows));
+  if (omissions !== null) {
+    const notes = omissions.map((omission) => `Note: ${omission}.`);
+    const heading = `The history up to revision ${compactRevision}${when} is compacted, and was read from:`;
+    return [heading, ...table, ...notes, ...caveats.slice(0, notes.length > 0 ? 1 : 0)];
+  }
   return [
     gone,
-    ...indented(new Columns(["BACKUP", "TIME", "REVISION", "KEYS TO PUT BACK"]).lines(rows)),
+    ...table,
     ...(uncovered === null
       ? []
       : [

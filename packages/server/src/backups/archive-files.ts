@@ -53,8 +53,9 @@ export class DestinationFiles implements ArchiveFiles {
     try {
       const file = await this.#fetched(backup.name, (path) => SnapshotFile.open(path, identities, this.#directory));
       this.#opened.set(backup, file);
-      if (!file.hasDigest) throw new Error("it is truncated");
-      file.checkDigest();
+      // A file that is not named like a backup may be a copy of etcd's database, which has no digest.
+      if (file.hasDigest) file.checkDigest();
+      else if (backup.revision > 0) throw new Error("it is truncated");
       return file;
     } catch (error) {
       throwIfBroken(error);
@@ -66,7 +67,10 @@ export class DestinationFiles implements ArchiveFiles {
 
   async load({ name }: Increment): Promise<() => Buffer> {
     const stored = await this.#fetched(name, async (path) => readFileSync(path));
-    const body = verifiedBody(name, isEncryptedName(name) ? await decryptBytes(stored, this.#options.identities) : stored);
+    const body = verifiedBody(
+      name,
+      isEncryptedName(name) ? await decryptBytes(stored, this.#options.identities) : stored,
+    );
     if (!this.#options.keepsAll) {
       // The caller may keep the function, but calls it only once.
       const unread = [body];
