@@ -43,7 +43,10 @@ function bench(t: TestContext) {
   return { root, place: join(root, "backups"), start };
 }
 
-async function call(member: ServerProcess, path: string, body: object) {
+// biome-ignore lint/suspicious/noExplicitAny: the answers are JSON, of which each test knows the shape.
+type Json = any;
+
+async function call(member: ServerProcess, path: string, body: object): Promise<Json> {
   const response = await fetch(`http://${member.endpoint}/v3/${path}`, { method: "POST", body: JSON.stringify(body) });
   const answer = await response.json();
   assert.ok(response.ok, JSON.stringify(answer));
@@ -65,7 +68,9 @@ const metric = async (member: ServerProcess, name: string): Promise<number> =>
 const untilStored = (member: ServerProcess): Promise<unknown> =>
   until("all writes are stored", async () => (await metric(member, "quorate_backup_lag_seconds")) === 0);
 const filesIn = (place: string, prefix: string): string[] =>
-  readdirSync(place).filter((name) => name.startsWith(prefix) && !name.endsWith(".partial")).sort();
+  readdirSync(place)
+    .filter((name) => name.startsWith(prefix) && !name.endsWith(".partial"))
+    .sort();
 
 test("a deletion that was compacted away is undone by a restore to the moment before it", async (t) => {
   const { root, place, start } = bench(t);
@@ -85,7 +90,10 @@ test("a deletion that was compacted away is undone by a restore to the moment be
   const last = await put(member, "b", "later");
   await call(member, "kv/compaction", { revision: last, physical: true });
   await untilStored(member);
-  assert.match(await run(["cluster", "status", endpoints]), new RegExp(`newest stored write is .* old: revision ${last}\\.`));
+  assert.match(
+    await run(["cluster", "status", endpoints]),
+    new RegExp(`newest stored write is .* old: revision ${last}\\.`),
+  );
   assert.ok((await metric(member, "quorate_backup_newest_write_age_seconds")) > 0);
 
   const exported = join(root, "before.db");
@@ -93,7 +101,9 @@ test("a deletion that was compacted away is undone by a restore to the moment be
   assert.match(plan, new RegExp(`^That is revision ${revision}, .*\nThe backups go on to revision ${last} `));
   assert.match(await run(["backup", "export", exported, "--to=latest", endpoints], 128), /exists already/);
   await t.test("etcd restores the export", { skip: without("etcd", "etcdutl 3.6") }, async () => {
-    execFileSync(pathOf("etcdutl"), ["snapshot", "restore", exported, `--data-dir=${root}/etcd/data`], { stdio: "pipe" });
+    execFileSync(pathOf("etcdutl"), ["snapshot", "restore", exported, `--data-dir=${root}/etcd/data`], {
+      stdio: "pipe",
+    });
     await expectMoment(await start({}, "etcd"), "etcd");
   });
 
@@ -105,7 +115,10 @@ test("a deletion that was compacted away is undone by a restore to the moment be
     [() => copyFileSync(first!, second!), "foreign"],
   ] as const) {
     spoil();
-    assert.match(await run([...restore, "--to=latest"], 1), new RegExp(`${second!.split("/").at(-1)} cannot be used: it is ${cause}.*\n.*--to \\d+\n`));
+    assert.match(
+      await run([...restore, "--to=latest"], 1),
+      new RegExp(`${second!.split("/").at(-1)} cannot be used: it is ${cause}.*\n.*--to \\d+\n`),
+    );
   }
   writeFileSync(second!, bytes);
 
@@ -114,7 +127,10 @@ test("a deletion that was compacted away is undone by a restore to the moment be
     writeFileSync(place, "in the way");
     await put(member, "c", "meanwhile");
     await until("an increment has failed", () => member.logged("failed to store an increment").length > 0);
-    assert.match(await run(["cluster", "status", endpoints], 1), /Continuous backup has not stored the writes.*cannot store an increment/s);
+    assert.match(
+      await run(["cluster", "status", endpoints], 1),
+      /Continuous backup has not stored the writes.*cannot store an increment/s,
+    );
     rmSync(place);
     renameSync(`${place}.away`, place);
     await untilStored(member);
@@ -126,23 +142,32 @@ test("a deletion that was compacted away is undone by a restore to the moment be
   await expectMoment(member, "the restored member");
   await put(member, "a", "after the restore");
   await untilStored(member);
-  const again = (to: string): Promise<string> => run(["backup", "export", join(root, `${to.length}.db`), `--to=${to}`, `--from=${place}`]);
+  const again = (to: string): Promise<string> =>
+    run(["backup", "export", join(root, `${to.length}.db`), `--to=${to}`, `--from=${place}`]);
   assert.match(await again(time), new RegExp(`revision ${revision},`));
   assert.match(await again("latest"), /revision \d{10,},/);
 
   async function expectMoment(restored: ServerProcess, who: string): Promise<void> {
-    const { kvs } = await until(`${who} serves`, () => call(restored, "kv/range", { key: "AA==", range_end: "AA==" }).catch(() => false));
-    assert.deepEqual(kvs.map(({ value, lease }) => [atob(value), lease]), [["good", "7"]]);
+    const { kvs } = await until(`${who} serves`, () =>
+      call(restored, "kv/range", { key: "AA==", range_end: "AA==" }).catch(() => false),
+    );
+    assert.deepEqual(
+      kvs.map(({ value, lease }: Json) => [atob(value), lease]),
+      [["good", "7"]],
+    );
     assert.deepEqual((await call(restored, "auth/user/list", {})).users, ["alice"]);
     assert.equal((await call(restored, "lease/timetolive", { ID: 7 })).grantedTTL, "1000");
   }
 });
 
-test("100 random revisions, across leader changes, compactions and kills, equal those of etcd", { skip: without("etcd") }, async (t) => {
+test("100 random revisions, across leader changes, compactions and kills, equal those of etcd", {
+  skip: without("etcd"),
+}, async (t) => {
   const { place, start } = bench(t);
   const rng = new Prng(RUN_SEED);
   const cluster = await allocateMembers(3);
-  const startAt = (i: number) => start({ ...cluster[i]!, cluster, flags: [`--backup-to=${place}`, "--backup-continuous=1s"] });
+  const startAt = (i: number) =>
+    start({ ...cluster[i]!, cluster, flags: [`--backup-to=${place}`, "--backup-continuous=1s"] });
   const [etcd, ...members] = await Promise.all([start({}, "etcd"), ...cluster.map((_, i) => startAt(i))]);
   let revision = 1;
   const write = async (count: number): Promise<void> => {
@@ -152,15 +177,28 @@ test("100 random revisions, across leader changes, compactions and kills, equal 
       const key = (): string => btoa(`k${10 + rng.below(30)}`);
       const requestPut = { key: btoa(`k${10 + rng.below(30)}`), value: btoa(`v${revision}`) };
       const requestDeleteRange = { key: key(), range_end: key() };
-      const success = [rng.oneIn(8) ? { requestDeleteRange } : { requestPut }, { requestPut: { key: btoa("z"), value: "" } }];
+      const success = [
+        rng.oneIn(8) ? { requestDeleteRange } : { requestPut },
+        { requestPut: { key: btoa("z"), value: "" } },
+      ];
       // The comparison makes a write safe to repeat after an election.
-      const txn = { compare: [{ key: btoa("z"), target: "MOD", mod_revision: revision === 1 ? 0 : revision }], success };
-      await Promise.all([call(etcd, "kv/txn", txn), until("the write is applied", () => call(member, "kv/txn", txn).catch(() => false))]);
+      const txn = {
+        compare: [{ key: btoa("z"), target: "MOD", mod_revision: revision === 1 ? 0 : revision }],
+        success,
+      };
+      await Promise.all([
+        call(etcd, "kv/txn", txn),
+        until("the write is applied", () => call(member, "kv/txn", txn).catch(() => false)),
+      ]);
       revision++;
     }
   };
-  const compact = (member: ServerProcess) => until("it compacts", () => call(member, "kv/compaction", { revision }).catch((error) => /compacted/.test(error.message)));
-  const writerAt = (): number => members.findIndex((member) => member.logged("made a backup").length > 0 && !member.hasExited);
+  const compact = (member: ServerProcess) =>
+    until("it compacts", () =>
+      call(member, "kv/compaction", { revision }).catch((error) => /compacted/.test(error.message)),
+    );
+  const writerAt = (): number =>
+    members.findIndex((member) => member.logged("made a backup").length > 0 && !member.hasExited);
 
   await Promise.all(members.map(untilStored));
   await write(40);
@@ -199,28 +237,45 @@ test("100 random revisions, across leader changes, compactions and kills, equal 
     files.close();
     const { kvs = [] } = await call(etcd, "kv/range", { key: "AA==", range_end: "AA==", revision: wanted });
     assert.deepEqual(
-      restored.map(({ key, value, createRevision, modRevision, version }) => [key, value, createRevision, modRevision, version].join()),
-      kvs.map((kv) => [atob(kv.key), atob(kv.value ?? ""), kv.create_revision, kv.mod_revision, kv.version].join()),
+      restored.map(({ key, value, createRevision, modRevision, version }) =>
+        [key, value, createRevision, modRevision, version].join(),
+      ),
+      kvs.map((kv: Json) =>
+        [atob(kv.key), atob(kv.value ?? ""), kv.create_revision, kv.mod_revision, kv.version].join(),
+      ),
       `revision ${wanted}`,
     );
   }
 });
 
-test("encrypted increments in a bucket bring back a cluster whose disks are all lost", { skip: without("minio") }, async (t) => {
+test("encrypted increments in a bucket bring back a cluster whose disks are all lost", {
+  skip: without("minio"),
+}, async (t) => {
   const { root, start } = bench(t);
   const minio = await startMinio(root);
   t.after(() => minio.process.stop());
   const { environment } = minio;
   const identity = await generateX25519Identity();
   writeFileSync(join(root, "key"), identity);
-  const flags = ["--backup-continuous=1s", "--backup-to=s3://vault/a", `--backup-encrypt-to=${await identityToRecipient(identity)}`];
+  const flags = [
+    "--backup-continuous=1s",
+    "--backup-to=s3://vault/a",
+    `--backup-encrypt-to=${await identityToRecipient(identity)}`,
+  ];
   const member = await start({ flags, environment });
   await untilStored(member);
   const revision = await put(member, "a", "a secret value");
   await untilStored(member);
   await member.kill("SIGKILL");
   rmSync(member.directory, { recursive: true });
-  const restore = ["cluster", "restore", "--to=latest", "--from=s3://vault/a", "--yes", `--data-dir=${member.directory}/data`];
+  const restore = [
+    "cluster",
+    "restore",
+    "--to=latest",
+    "--from=s3://vault/a",
+    "--yes",
+    `--data-dir=${member.directory}/data`,
+  ];
   const where = `--peer-url=http://127.0.0.1:${member.ports.peer}`;
   assert.match(await run([...restore, where], 1, environment), /--identity/);
   const said = await run([...restore, where, `--identity=${root}/key`], 0, environment);
@@ -229,14 +284,19 @@ test("encrypted increments in a bucket bring back a cluster whose disks are all 
   assert.equal(atob((await call(restored, "kv/range", { key: btoa("a") })).kvs[0].value), "a secret value");
 });
 
-test("increments expire with the first span, and the last release deletes no backup that they need", { skip: withoutReleases(LAST_RELEASE) }, async (t) => {
+test("increments expire with the first span, and the last release deletes no backup that they need", {
+  skip: withoutReleases(LAST_RELEASE),
+}, async (t) => {
   const { place, start } = bench(t);
   const flags = [`--backup-to=${place}`, "--backup-every=1s", "--backup-keep=1s"];
   const member = await start({ flags: [...flags, "--backup-continuous=1s"] });
   await untilStored(member);
   await put(member, "a", "1");
   const oldest = await until("there is an increment", () => filesIn(place, "increment-")[0]);
-  await until("it has expired", async () => (await put(member, "a", "2")) > 0 && !filesIn(place, "increment-").includes(oldest));
+  await until(
+    "it has expired",
+    async () => (await put(member, "a", "2")) > 0 && !filesIn(place, "increment-").includes(oldest),
+  );
   await untilStored(member);
   await member.kill("SIGTERM");
   const isHeld = (name: string): boolean => filesIn(place, `.owner-${name.slice(8, -3)}-00000000-`).length > 0;
@@ -244,7 +304,10 @@ test("increments expire with the first span, and the last release deletes no bac
   const older = await start({ flags, ports: member.ports, main: release(LAST_RELEASE) });
   await until("it has made three backups", () => older.logged("made a backup").length >= 3);
   assert.deepEqual(older.logged("failed to make a backup"), []);
-  assert.deepEqual(kept.filter((name) => !readdirSync(place).includes(name)), []);
+  assert.deepEqual(
+    kept.filter((name) => !readdirSync(place).includes(name)),
+    [],
+  );
   await older.kill("SIGTERM");
 
   await start({ flags, ports: member.ports });

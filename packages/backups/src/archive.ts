@@ -186,7 +186,8 @@ class Cursor {
     readChanges(body, {
       revision: (stamp, timeMs) => {
         if (stamp.revision <= this.#base.backup.revision) return "skip";
-        if (stamp.revision !== this.last + 1) throw new Error(`the increment ${increment.name} lacks revision ${this.last + 1}`);
+        if (stamp.revision !== this.last + 1)
+          throw new Error(`the increment ${increment.name} lacks revision ${this.last + 1}`);
         if (!takes(timeMs)) return "stop";
         this.last = stamp.revision;
         visitor.revision?.(stamp, increment);

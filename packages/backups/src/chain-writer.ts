@@ -28,7 +28,12 @@ export interface ChainLimits {
 }
 
 const MIB = 1024 * 1024;
-export const CHAIN_LIMITS: ChainLimits = { incrementBytes: 32 * MIB, sliceBytes: MIB / 2, journalBytes: 64 * MIB, stalledMs: 60_000 };
+export const CHAIN_LIMITS: ChainLimits = {
+  incrementBytes: 32 * MIB,
+  sliceBytes: MIB / 2,
+  journalBytes: 64 * MIB,
+  stalledMs: 60_000,
+};
 /** The memory of a journal entry besides its bytes, and the cost of a record in a slice besides its bytes. */
 const OVERHEAD_BYTES = 200;
 
@@ -105,7 +110,8 @@ export class ChainWriter {
     while (this.breakReason === null && !body.isComplete) yield body.nextSlice();
     if (this.breakReason !== null) throw new Error(this.breakReason);
     const { revision, timeMs } = body;
-    for (const { bytes } of this.#journal.splice(0, body.takenCount)) this.#journalBytes -= bytes.length + OVERHEAD_BYTES;
+    for (const { bytes } of this.#journal.splice(0, body.takenCount))
+      this.#journalBytes -= bytes.length + OVERHEAD_BYTES;
     store.pin(revision);
     this.#machine.unpin(afterRevision);
     this.#revision = revision;

@@ -103,7 +103,9 @@ export class ContinuousBackup {
 
   /** True if nobody writes a chain. One unanswered poll is not enough, because a new chain costs a full backup. */
   get needsChain(): boolean {
-    return this.#run === null && this.#nowMs - this.#coveredMs > 1.5 * this.#watchMs + Math.min(2000, 2 * this.#deps.everyMs);
+    return (
+      this.#run === null && this.#nowMs - this.#coveredMs > 1.5 * this.#watchMs + Math.min(2000, 2 * this.#deps.everyMs)
+    );
   }
 
   /** False while this member should not begin a chain. */
@@ -140,7 +142,8 @@ export class ContinuousBackup {
     if (run === null) this.#problem = null;
     if (run === null || last === undefined || last.name === run.baseName) return;
     // The chain goes on until it has reached the other member's backup, so that no moment is left out.
-    const hasHandedOver = run.busySinceMs === null && (!run.writer.hasChanges || (run.stored?.revision ?? 0) >= last.revision);
+    const hasHandedOver =
+      run.busySinceMs === null && (!run.writer.hasChanges || (run.stored?.revision ?? 0) >= last.revision);
     if (hasHandedOver || this.#busyMs(run) >= this.#limits.stalledMs) this.#end(run, "another member has taken over");
   }
 
@@ -215,12 +218,13 @@ export class ContinuousBackup {
       if (error !== null) return this.#finished(run, error);
       try {
         const next = run.pending === null ? cutting.next() : null;
-        if (next?.done === false) {
+        if (next !== null && next.done !== true) {
           uploader.spool(next.value, sizeBytes, step);
           sizeBytes += next.value.length;
           return;
         }
-        run.pending = next === null ? { ...run.pending!, isRetry: true } : { increment: next.value, sizeBytes, isRetry: false };
+        run.pending =
+          next === null ? { ...run.pending!, isRetry: true } : { increment: next.value, sizeBytes, isRetry: false };
       } catch (failure) {
         throwIfBroken(failure);
         return this.#finished(run, failure as Error);

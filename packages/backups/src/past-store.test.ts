@@ -9,12 +9,20 @@ import {
   writeDatabase,
   writeTrailerSection,
 } from "@quorate/mvcc";
-import { MalformedMessage, Writer } from "@quorate/protobuf";
+import { InexactInteger, MalformedMessage, Writer } from "@quorate/protobuf";
 import { Prng } from "../../sim/src/engine/prng.ts";
 import { bytesOf, sourceOf } from "../../sim/src/recovery/continuous-backups.ts";
 import { keysOf, openSnapshot } from "../../sim/src/recovery/snapshot-file.ts";
-import { readChanges, writeRecord, writeRequest, writeRevision, writeRow } from "./increment-body.ts";
-import { incrementName, incrementOf, linkOf, linkText } from "./increment-names.ts";
+import type { ListedBackup, Moment } from "./archive.ts";
+import {
+  type ChangeVisitor,
+  readChanges,
+  writeRecord,
+  writeRequest,
+  writeRevision,
+  writeRow,
+} from "./increment-body.ts";
+import { type Increment, incrementName, incrementOf, linkOf, linkText } from "./increment-names.ts";
 import { visitRevisions } from "./past-revisions.ts";
 import { storeAt } from "./past-store.ts";
 
@@ -27,7 +35,10 @@ const LEASE = { table: "lease", key: Buffer.from("0000000000000007", "hex"), val
 function changeOf(revision: number, tag: string): [isTombstone: boolean, record: Buffer] {
   if (revision % 5 === 0) return [true, Buffer.from(KeyValue.encode({ key: Buffer.from(`k${revision - 1}`) }))];
   const [key, value] = [Buffer.from(`k${revision}`), Buffer.from(tag)];
-  return [false, Buffer.from(KeyValue.encode({ key, value, createRevision: revision, modRevision: revision, version: 1 }))];
+  return [
+    false,
+    Buffer.from(KeyValue.encode({ key, value, createRevision: revision, modRevision: revision, version: 1 })),
+  ];
 }
 
 const range = (first: number, last: number): number[] => Array.from({ length: last - first + 1 }, (_, i) => first + i);
@@ -38,18 +49,22 @@ const keysAt = (revision: number, tag = "c1"): string[] =>
     .sort();
 
 class Destination {
-  backups = [];
-  increments = [];
+  backups: ListedBackup[] = [];
+  increments: Increment[] = [];
   readonly files = new Map<string, Buffer>();
 
-  backup(revision, { chain = A, sequence = 0, compacted = 1, clusterId = "c1", series = "s", late = 0, isListed = true } = {}) {
+  backup(
+    revision: number,
+    { chain = A, sequence = 0, compacted = 1, clusterId = "c1", series = "s", late = 0, isListed = true } = {},
+  ) {
     const stamps = new RevisionMetadataTable({ scan: () => {} });
     for (const each of range(2, revision)) stamps.add(each, at(each), "", "", "put");
-    const rows = [];
-    stamps.takeChanges((key, value) => rows.push([Buffer.from(key), value]));
-    const isKept = (each) => each >= compacted || (each % 5 !== 0 && each % 5 !== 4);
-    const contents = {
-      scan: (table, visit) => table === "meta" && compactionRows(compacted).forEach(({ key, value }) => void visit(key, value)),
+    const rows: [Buffer, Uint8Array][] = [];
+    stamps.takeChanges((key, value) => rows.push([Buffer.from(key), value!]));
+    const isKept = (each: number) => each >= compacted || (each % 5 !== 0 && each % 5 !== 4);
+    const contents: Parameters<typeof writeDatabase>[0] = {
+      scan: (table, visit) =>
+        table === "meta" && compactionRows(compacted).forEach(({ key, value }) => void visit(key, value!)),
       scanRecords(_main, _sub, visitor) {
         for (const each of range(2, revision).filter(isKept)) {
           const [isTombstone, bytes] = changeOf(each, clusterId);
@@ -70,34 +85,49 @@ class Destination {
   }
 
   /** Adds increments that end with these revisions. `extra` may add changes after a revision. */
-  chain(revisions, { chain = A, sequence = 0, clusterId = "c1", extra = (_out, _revision) => {}, timeOf = at } = {}) {
+  chain(
+    revisions: number[],
+    { chain = A, sequence = 0, clusterId = "c1", extra = (_out: Writer, _revision: number) => {}, timeOf = at } = {},
+  ) {
     for (const [i, revision] of revisions.slice(1).entries()) {
       const out = new Writer();
       out.varint(at(revision + 0.9));
-      for (const each of range(revisions[i] + 1, revision)) {
+      for (const each of range(revisions[i]! + 1, revision)) {
         writeRevision(out, each, { revision: each, timeMs: timeOf(each), user: "u", address: "", request: "put" });
         writeRecord(out, 0, ...changeOf(each, clusterId));
         extra(out, each);
       }
-      const place = { clusterId, chain, sequence: sequence + i, timeMs: at(revision), afterRevision: revisions[i], revision };
+      const place = {
+        clusterId,
+        chain,
+        sequence: sequence + i,
+        timeMs: at(revision),
+        afterRevision: revisions[i]!,
+        revision,
+      };
       const name = incrementName(place, false);
-      this.increments.push(incrementOf(name));
+      this.increments.push(incrementOf(name)!);
       this.files.set(name, Buffer.from(out.bytes()));
     }
     return this;
   }
 
-  open = async ({ name }) => sourceOf(this.files.get(name));
-  load = async ({ name }) => {
+  open = async ({ name }: { name: string }) => sourceOf(this.files.get(name)!);
+  load = async ({ name }: { name: string }) => {
     if (!this.files.has(name)) throw new Error("it is truncated or corrupt");
-    return () => this.files.get(name);
+    return () => this.files.get(name)!;
   };
 
-  async restore(moment, named?) {
+  async restore(moment: Moment, named?: ListedBackup) {
     const store = await storeAt(this, moment, this, named);
     const state = openSnapshot(bytesOf((sink) => store.write(sink)));
     assert.equal(state.store.revision, store.revision);
-    assert.deepEqual(keysOf(state.store).map(({ key, value }) => `${key}=${value}`), keysAt(store.revision, store.base.backup.clusterId));
+    assert.deepEqual(
+      keysOf(state.store)
+        .map(({ key, value }) => `${key}=${value}`)
+        .sort(),
+      keysAt(store.revision, store.base.backup.clusterId),
+    );
     return { ...store, leases: state.lessor.leases() };
   }
 }
@@ -111,7 +141,7 @@ test("every revision and every time is restored, from the last backup before it"
     assert.equal((await archive.restore({ timeMs: at(revision) })).revision, revision);
   }
   assert.deepEqual((await archive.restore({})).revision, 20);
-  assert.match((await archive.restore({ timeMs: at(99) })).remarks[0], /Nothing later is stored/);
+  assert.match((await archive.restore({ timeMs: at(99) })).remarks[0]!, /Nothing later is stored/);
   await assert.rejects(archive.restore({ revision: 21 }), /no later write is stored\n.*revision 20 .*--to 20$/);
 });
 
@@ -126,22 +156,30 @@ test("a write that a wrong clock dates into the future does not end a restore ea
 });
 
 test("leases are restored as they were, also between two revisions", async () => {
-  const extra = (out, revision) => {
+  const extra = (out: Writer, revision: number) => {
     if (revision === 6) writeRequest(out, 1, at(6.5));
     if (revision === 6 || revision === 10) writeRow(out, revision === 6 ? LEASE : { ...LEASE, value: null });
   };
   const archive = new Destination().backup(4).chain([4, 14], { extra });
-  const moments = [{ revision: 6 }, { timeMs: at(6.4) }, { timeMs: at(6.5) }, { revision: 9 }, { timeMs: at(9.9) }, { revision: 10 }];
+  const moments = [
+    { revision: 6 },
+    { timeMs: at(6.4) },
+    { timeMs: at(6.5) },
+    { revision: 9 },
+    { timeMs: at(9.9) },
+    { revision: 10 },
+  ];
   const leases = await Promise.all(moments.map(async (moment) => (await archive.restore(moment)).leases.length));
   assert.deepEqual(leases, [0, 0, 1, 1, 1, 0]);
 });
 
 test("a missing, corrupt, overlapping or misplaced increment is named, with the last moment that can be reached", async () => {
-  const faults = {
+  const faults: Record<string, (archive: Destination) => unknown> = {
     "-00000001-\\* is missing": (archive) => archive.increments.splice(1, 1),
-    "rev9-14.inc cannot be used: it is truncated": (archive) => archive.files.delete(archive.increments[1].name),
+    "rev9-14.inc cannot be used: it is truncated": (archive) => archive.files.delete(archive.increments[1]!.name),
     "rev9-14.inc and \\S+rev9-12.inc overlap": (archive) => archive.chain([9, 12], { sequence: 1 }),
-    "rev10-14.inc does not continue at revision 9": (archive) => archive.chain([10, 14], { sequence: 1 }).increments.splice(1, 1),
+    "rev10-14.inc does not continue at revision 9": (archive) =>
+      archive.chain([10, 14], { sequence: 1 }).increments.splice(1, 1),
   };
   for (const [text, spoil] of Object.entries(faults)) {
     const archive = new Destination().backup(4).chain([4, 9, 14, 20]);
@@ -154,11 +192,16 @@ test("a missing, corrupt, overlapping or misplaced increment is named, with the 
 
 test("increments whose backup is missing are named", async () => {
   const archive = new Destination().backup(4).chain([4, 9]).chain([12, 20], { chain: B });
-  for (const moment of [{}, { timeMs: at(15) }]) await assert.rejects(archive.restore(moment), /full backup that \S+bbbbbbbb\S+ follows/);
+  for (const moment of [{}, { timeMs: at(15) }])
+    await assert.rejects(archive.restore(moment), /full backup that \S+bbbbbbbb\S+ follows/);
 });
 
 test("a gap between two chains is bridged by the history in the next backup, as far as that is not compacted", async () => {
-  const archive = new Destination().backup(4).chain([4, 9]).backup(18, { chain: B, compacted: 12 }).chain([18, 22], { chain: B });
+  const archive = new Destination()
+    .backup(4)
+    .chain([4, 9])
+    .backup(18, { chain: B, compacted: 12 })
+    .chain([18, 22], { chain: B });
   for (const moment of [{ revision: 14 }, { timeMs: at(14.5) }]) {
     const { revision, remarks } = await archive.restore(moment);
     assert.equal(revision, 14);
@@ -169,9 +212,16 @@ test("a gap between two chains is bridged by the history in the next backup, as 
   assert.equal((await archive.restore({})).revision, 22);
 
   const seen: string[] = [];
-  const read = await visitRevisions(archive, { backups: archive.backups, since: { revision: 6 } }, archive, (record, stamp) => {
-    seen.push(`${record.modRevision}${record.createRevision === 0 ? ` -${Buffer.from(record.key)}` : ""}${stamp ? "" : " ?"}`);
-  });
+  const read = await visitRevisions(
+    archive,
+    { backups: archive.backups, since: { revision: 6 } },
+    archive,
+    (record, stamp) => {
+      seen.push(
+        `${record.modRevision}${record.createRevision === 0 ? ` -${Buffer.from(record.key)}` : ""}${stamp ? "" : " ?"}`,
+      );
+    },
+  );
   assert.equal(seen.join(), "2,3,4,5 -k4,6,7,8,9,11,12,12 -k9 ?,13,14,15 -k14,16,17,18,19,20 -k19,21,22");
   assert.deepEqual([read.revision, read.gaps.map(({ after, until }) => [after, until])], [22, [[9, 12]]]);
 });
@@ -180,15 +230,18 @@ test("a backup's trailer decides which increments follow it, whatever its marker
   const unmarked = new Destination().backup(4, { isListed: false }).chain([4, 9]);
   assert.equal((await unmarked.restore({})).revision, 9);
   const foreign = new Destination().backup(4, { chain: B }).chain([4, 9]);
-  foreign.backups[0].link = { chain: A, sequence: 0 };
+  foreign.backups[0] = { ...foreign.backups[0]!, link: { chain: A, sequence: 0 } };
   await assert.rejects(foreign.restore({ revision: 6 }), /--to 4$/);
 });
 
 test("of two clusters in one destination, the one that ran at the time is restored, and an overlap is refused", async () => {
   const after = { clusterId: "c2", chain: B };
   const archive = new Destination().backup(4).chain([4, 9]).backup(12, after).chain([12, 20], after);
-  const clusterAt = async (moment) => (await archive.restore(moment)).base.backup.clusterId;
-  assert.deepEqual([await clusterAt({ timeMs: at(10) }), await clusterAt({ revision: 8 }), await clusterAt({})], ["c1", "c1", "c2"]);
+  const clusterAt = async (moment: Moment) => (await archive.restore(moment)).base.backup.clusterId;
+  assert.deepEqual(
+    [await clusterAt({ timeMs: at(10) }), await clusterAt({ revision: 8 }), await clusterAt({})],
+    ["c1", "c1", "c2"],
+  );
   archive.chain([9, 15], { sequence: 1 });
   for (const moment of [{}, { revision: 13 }, { timeMs: at(13) }])
     await assert.rejects(archive.restore(moment), /Name the backup to begin with:\n {2}c2-s-12.db .*\n {2}c1-s-4.db /);
@@ -198,18 +251,18 @@ test("of two clusters in one destination, the one that ran at the time is restor
 test("names and links are parsed back, and changed bytes never cause more than a MalformedMessage", () => {
   const rng = new Prng(1);
   const archive = new Destination().chain([4, 9], { extra: (out) => writeRow(out, LEASE) });
-  const [{ name }] = archive.increments;
+  const { name } = archive.increments[0]!;
   assert.deepEqual(linkOf(linkText({ chain: A, sequence: 300 })), { chain: A, sequence: 300 });
   for (const other of [`${name}.1a2b3c4d.partial`, name.replace("-0000", "-00000"), name.replace("2027", "x")])
     assert.equal(incrementOf(other), null);
-  const visitor = { revision: () => "visit", request: () => "visit", record() {}, row() {} };
+  const visitor: ChangeVisitor = { revision: () => "visit", request: () => "visit", record() {}, row() {} };
   for (let i = 0; i < 2000; i++) {
-    const body = Buffer.from(archive.files.get(name).subarray(0, 1 + rng.below(400)));
+    const body = Buffer.from(archive.files.get(name)!.subarray(0, 1 + rng.below(400)));
     body[rng.below(body.length)] = rng.below(256);
     try {
       readChanges(body, visitor);
     } catch (error) {
-      assert.ok(error instanceof MalformedMessage || error.name === "InexactInteger", error);
+      assert.ok(error instanceof MalformedMessage || error instanceof InexactInteger, String(error));
     }
   }
 });

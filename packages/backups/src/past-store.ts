@@ -13,8 +13,8 @@
 import type { BboltSink } from "@quorate/bbolt";
 import {
   compactionRows,
-  type RecordVisitor,
   RecordView,
+  type RecordVisitor,
   RevisionMetadataTable,
   rowKeyOfName,
   TABLES,
@@ -88,10 +88,14 @@ export async function storeAt(
   const next = later.find(({ revision }) => revision >= (moment.revision ?? 0));
   if (next === undefined) {
     if (reached === null) throw new UnreachableError(`no backup has revision ${moment.revision}`);
-    if (reached.problem !== null || moment.revision !== undefined) throw unreachable(reached, "no later write is stored");
+    if (reached.problem !== null || moment.revision !== undefined)
+      throw unreachable(reached, "no later write is stored");
     const stray = named === undefined ? archive.increments.find(isLater) : undefined;
     if (stray !== undefined) throw unreachable(reached, `the full backup that ${stray.name} follows is missing`);
-    return storeOf(reached, isLatest ? [] : ["Nothing later is stored. Any write between then and the requested time is lost."]);
+    return storeOf(
+      reached,
+      isLatest ? [] : ["Nothing later is stored. Any write between then and the requested time is lost."],
+    );
   }
   const base = await open(next);
   const revision = moment.revision ?? revisionAt(base, moment.timeMs!, reached?.revision ?? 0);
@@ -129,7 +133,9 @@ function unreachable(reached: Reached | null, otherwise: string, ...more: string
 }
 
 function stampsOf({ backup, stamps }: Base): RevisionMetadataTable {
-  return new RevisionMetadataTable({ scan: (_table, visit) => stamps && visitMetadataRows(backup.name, stamps, visit) });
+  return new RevisionMetadataTable({
+    scan: (_table, visit) => stamps && visitMetadataRows(backup.name, stamps, visit),
+  });
 }
 
 function timesOf(base: Base, timeMs: number): ReturnType<RevisionMetadataTable["revisionsAtTime"]> {
@@ -168,7 +174,14 @@ class Contents {
     if (found !== named) throw new UnreachableError(`the backup ${name} has revision ${found}, unlike its name`);
   }
 
-  readonly record = (main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void => {
+  readonly record = (
+    main: number,
+    sub: number,
+    isTombstone: boolean,
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+  ): void => {
     const position = this.#count++;
     // An empty record only raises the revision after a restore.
     if (start === end) return;

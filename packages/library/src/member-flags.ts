@@ -279,6 +279,8 @@ export interface MemberFlags {
    * Backup retention: keep all backups of the first span, then one per unit; 30d is one a day. Default: `"24h,30d"`.
    */
   readonly backupKeep?: string | undefined;
+  /** Also store what has changed, at this interval, so that any moment can be restored. Without a value: 10s. */
+  readonly backupContinuous?: string | undefined;
   /** Encrypt backups to these age public keys (age1...). May be repeated. */
   readonly backupEncryptTo?: readonly string[] | undefined;
   /** Encrypted backups carry the built-in CA with its key, so that a restore keeps the clients. Default: `true`. */

@@ -68,6 +68,7 @@ export interface MemberView {
     | "lessor"
     | "membership"
     | "resumeCompaction"
+    | "state"
     | "storageVersion"
     | "store"
     | "unpin"

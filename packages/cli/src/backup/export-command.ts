@@ -21,7 +21,11 @@ increments of --backup-continuous. With --from it needs no cluster. The snapshot
 quorate backup export before.db --to 5119 --from s3://backups/quorate`,
   flags: [
     flag("to", "string", 'the moment: a time such as 14:05 or "2026-12-24 18:00:30", a revision, or latest'),
-    flag("from", "string", "a directory or s3:// URL with backups, or the backup to begin with (default: the members')"),
+    flag(
+      "from",
+      "string",
+      "a directory or s3:// URL with backups, or the backup to begin with (default: the members')",
+    ),
     flag("identity", "strings", "files with the age private keys that decrypt encrypted backups"),
   ],
   async run(session, operands) {
@@ -37,22 +41,29 @@ quorate backup export before.db --to 5119 --from s3://backups/quorate`,
     ]);
     const moment = momentOf(values.text("to"), Date.now());
     const source = await sourceFor(session);
-    const [directory, part, keyFiles] = [dirname(resolve(path)), `${path}.${process.pid}.part`, values.text("identity")];
+    const [directory, part, keyFiles] = [
+      dirname(resolve(path)),
+      `${path}.${process.pid}.part`,
+      values.text("identity"),
+    ];
     try {
       const identities = readIdentities(existsSync(keyFiles) ? [keyFiles] : keyFiles.split(",").filter(Boolean));
-      const plan = await withPointInTime({ moment, source, environment: io.environment, identities, directory }, (found) => {
-        const file = new NodeDisk().open(part, "create");
-        try {
-          found.files.writeSnapshot(found.store, file, false);
-          file.sync();
-        } finally {
-          file.close();
-        }
-        return found.plan;
-      });
+      const plan = await withPointInTime(
+        { moment, source, environment: io.environment, identities, directory },
+        (found) => {
+          const file = new NodeDisk().open(part, "create");
+          try {
+            found.files.writeSnapshot(found.store, file, false);
+            file.sync();
+          } finally {
+            file.close();
+          }
+          return found.plan;
+        },
+      );
       renameSync(part, path);
       await syncDirectory(directory);
-      for (const line of [...plan, `Snapshot saved at ${path}`]) io.out(`${printable(line)}\n`);
+      for (const line of [...plan, `Snapshot saved at ${path}`]) io.out(Buffer.from(`${printable(line)}\n`));
     } catch (error) {
       rmSync(part, { force: true });
       throwIfBroken(error);
@@ -69,6 +80,7 @@ async function sourceFor(session: Session): Promise<string> {
   if (session.values.isSet("from") && !isName) return sourceOf(typed, session.io.environment);
   const { places, problems } = await inventoryOfMembers(session);
   if (places.length === 1) return isName ? `${places[0]}/${typed}` : places[0]!;
-  const why = places.length > 1 ? `the members back up to ${places.join(" and ")}` : (problems[0] ?? "no member has --backup-to");
+  const why =
+    places.length > 1 ? `the members back up to ${places.join(" and ")}` : (problems[0] ?? "no member has --backup-to");
   throw new CommandError(EXIT.error, `${why}: --from names a directory or an s3:// URL with backups`);
 }

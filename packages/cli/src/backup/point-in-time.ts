@@ -53,13 +53,17 @@ export async function withPointInTime<Result>(
   try {
     const store = await storeAt(archive, moment, files, named);
     const { backup } = store.base;
-    const own = archive.backups.filter(({ clusterId, series }) => clusterId === backup.clusterId && series === backup.series);
+    const own = archive.backups.filter(
+      ({ clusterId, series }) => clusterId === backup.clusterId && series === backup.series,
+    );
     const [end] = own.map((each) => endOf(archive, each)).sort((a, b) => b.revision - a.revision);
     const plan = [
       `That is revision ${store.revision}, with the last change at ${localTimeText(store.timeMs)}.`,
       ...store.remarks,
       ...(end!.revision > store.revision
-        ? [`The backups go on to revision ${end!.revision} of ${localTimeText(end!.timeMs)}. Those later writes are left out.`]
+        ? [
+            `The backups go on to revision ${end!.revision} of ${localTimeText(end!.timeMs)}. Those later writes are left out.`,
+          ]
         : []),
     ];
     return use({ store, files, origin: `${destination.text}/${backup.name}`, plan });

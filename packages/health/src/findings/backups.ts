@@ -45,7 +45,9 @@ export function backupsText(members: readonly ReportedMember[]): string {
 function storedText(backupMembers: readonly BackupMember[]): string {
   const all = backupMembers.flatMap(({ continuous }) => continuous?.stored ?? []);
   const [newest] = all.sort((a, b) => b.revision - a.revision || a.ageMs - b.ageMs);
-  return newest === undefined ? "" : ` The newest stored write is ${durationText(newest.ageMs)} old: revision ${newest.revision}.`;
+  return newest === undefined
+    ? ""
+    : ` The newest stored write is ${durationText(newest.ageMs)} old: revision ${newest.revision}.`;
 }
 
 /** The age of the newest stored write would not do, because it grows in an idle cluster too. */
@@ -60,7 +62,8 @@ function lagFindings(backupMembers: readonly BackupMember[]): Finding[] {
   const causes = reports.flatMap(({ name, place, problem }) =>
     problem === undefined ? [] : ` ${name} cannot store an increment in ${place}: ${problem}.`,
   );
-  const since = best.lagMs > 0 ? `the writes of the last ${durationText(best.lagMs)}` : "the latest changes of leases or users";
+  const since =
+    best.lagMs > 0 ? `the writes of the last ${durationText(best.lagMs)}` : "the latest changes of leases or users";
   const effect = `A loss of all members would lose them.${causes.join("")}`;
   return [finding("backup-lags", `Continuous backup has not stored ${since}.`, { effect, ownCommands: LIST })];
 }

@@ -53,7 +53,8 @@ export class AppliedState {
   /** No configuration change was applied after this index. It may be later than the last change. Set by the applier. */
   confIndex: number;
   /** Called for each applied request that has changed table rows. `timeMs` is 0 unless the request carries its time. */
-  rowListener: ((index: number, timeMs: number, hasRevision: boolean, rows: readonly TableChange[]) => void) | null = null;
+  rowListener: ((index: number, timeMs: number, hasRevision: boolean, rows: readonly TableChange[]) => void) | null =
+    null;
 
   /**
    * Loads the whole state from `storage` synchronously. `checkpoint` is a saved copy of the key index; if it matches

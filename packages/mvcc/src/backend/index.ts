@@ -7,7 +7,13 @@ export { RevisionMetadataTable } from "./revision-metadata.ts";
 export { REVISION_REQUEST_KINDS, type RevisionMetadata, type RevisionRequestKind } from "./revision-metadata-row.ts";
 export { readDatabase, writeDatabase } from "./snapshot-file.ts";
 export { type SnapshotStatus, statusOfSnapshot } from "./snapshot-status.ts";
-export { encodeMetadataRows, metadataLookup, readTrailerSection, visitMetadataRows, writeTrailerSection } from "./snapshot-trailer.ts";
+export {
+  encodeMetadataRows,
+  metadataLookup,
+  readTrailerSection,
+  visitMetadataRows,
+  writeTrailerSection,
+} from "./snapshot-trailer.ts";
 export {
   RECORD_OVERHEAD_BYTES,
   RecordSpan,

@@ -117,12 +117,20 @@ async function verifiedSnapshot(
     const timeoutMs = LONG_TIMEOUT_MS + 1000 * Math.ceil(sizeBytes / SLOWEST_BYTES_PER_SECOND);
     const { state: ca, problem: caProblem } = encryption?.carriesCa ? deps.carriedCa() : NO_CA;
     const verdict = await (encryption === null
-      ? deps.callWorker(timeoutMs, "try", path, expected, link).catch(failedAt("the test restore of the snapshot failed"))
+      ? deps
+          .callWorker(timeoutMs, "try", path, expected, link)
+          .catch(failedAt("the test restore of the snapshot failed"))
       : deps
           .callWorker(timeoutMs, "encrypt", { to: path, recipients: encryption.recipients, ca, expected, link })
           .catch(failedAt("the snapshot could not be verified and encrypted")));
     if (verdict === "same") {
-      const snapshot = { timeMs: nowMs, revision, clusterId, sizeBytes: (await stat(path)).size, ...(link && { link }) };
+      const snapshot = {
+        timeMs: nowMs,
+        revision,
+        clusterId,
+        sizeBytes: (await stat(path)).size,
+        ...(link && { link }),
+      };
       return { path, snapshot, timeoutMs, caProblem };
     }
     await rm(path, { force: true });

@@ -280,7 +280,10 @@ export class BackupController {
     this.#isFetchingReports = false;
     const equals = continuous === null ? others : others.filter(({ backups }) => backups.continuous);
     for (const { backups } of equals) if (backups.last !== undefined) this.#learn(backups.last);
-    continuous?.observe(equals.map(({ backups }) => backups), this.#last?.backup);
+    continuous?.observe(
+      equals.map(({ backups }) => backups),
+      this.#last?.backup,
+    );
     if (config.encryption === null) this.#notePlaintextObstacle(others);
     const id = idText(member.id);
     const next = nextBackupMember([...equals, { id, backups: this.report() }], continuous?.needsChain);

@@ -77,7 +77,10 @@ export function review(
   runningMs: number,
 ): Review {
   const { expired, kept } = reviewOfBackups(listed, records, position, policy, runningMs);
-  const firstSpan = <Each extends Policy>(each: Each): Each => ({ ...each, keep: { allMs: each.keep.allMs + each.everyMs, thinned: [] } });
+  const firstSpan = <Each extends Policy>(each: Each): Each => ({
+    ...each,
+    keep: { allMs: each.keep.allMs + each.everyMs, thinned: [] },
+  });
   const outside = reviewOfBackups(listed, records.map(firstSpan), position, firstSpan(policy), runningMs).expired;
   return {
     expired: expired.filter((backup) => backup.link === undefined || outside.includes(backup)),

@@ -29,7 +29,8 @@ export function verifiedBody(name: string, file: Buffer): Buffer {
   const nameEnd = contents.indexOf("\n", MAGIC.length);
   const written = contents.toString("latin1", MAGIC.length, nameEnd);
   // An increment that was decrypted by hand has lost the end of its name.
-  if (written !== name && written !== `${name}.age`) throw new Error(`it is foreign: it was written as ${JSON.stringify(written)}`);
+  if (written !== name && written !== `${name}.age`)
+    throw new Error(`it is foreign: it was written as ${JSON.stringify(written)}`);
   return contents.subarray(nameEnd + 1);
 }
 

@@ -46,7 +46,9 @@ export async function listArchive(destination: BackupDestination): Promise<Archi
   // A copy of a destination may lack the markers. A wrong guess does no harm, because a backup's trailer decides.
   const guessed = (backup: Backup): Backup => {
     const { clusterId, revision } = backup;
-    const link = increments.find((each) => each.clusterId === clusterId && each.afterRevision <= revision && each.revision > revision);
+    const link = increments.find(
+      (each) => each.clusterId === clusterId && each.afterRevision <= revision && each.revision > revision,
+    );
     return backup.series === "" && backup.link === undefined && link !== undefined ? { ...backup, link } : backup;
   };
   return { destination, backups: backups.map(guessed), increments };

@@ -81,7 +81,11 @@ export class Ledger {
     const isOwn = this.#records.some(({ id, isInherited }) => id === continued && !isInherited);
     assert(continued === null || isOwn, "an inherited series is not continued");
     const id = continued ?? randomBytes(4).toString("hex");
-    const backup = { ...backupOf(backupName(snapshot, encryption !== null), snapshot.sizeBytes)!, series: id, ...(snapshot.link && { link: snapshot.link }) };
+    const backup = {
+      ...backupOf(backupName(snapshot, encryption !== null), snapshot.sizeBytes)!,
+      series: id,
+      ...(snapshot.link && { link: snapshot.link }),
+    };
     const record = { id, lastTimeMs: backup.timeMs, lastRevision: backup.revision, isInherited: false, everyMs, keep };
     this.#records = merged(this.#records, [record]);
     await this.save();

@@ -139,20 +139,35 @@ test("encrypted and unencrypted backups in one destination have their own marker
 
 test("increments are deleted when no backup with a hold marker needs them, also those of a backup that was never stored", async (t) => {
   const destination = await DESTINATIONS.folder!(t);
-  const held = (hour: number, chain: string, sequence: number): Backup => ({ ...at(hour, OURS), link: { chain, sequence } });
+  const held = (hour: number, chain: string, sequence: number): Backup => ({
+    ...at(hour, OURS),
+    link: { chain, sequence },
+  });
   const bases = [held(1, OURS, 0), held(2, OURS, 2)];
   for (const backup of bases) await store(t, destination, backup);
   await claim(destination, held(3, CLONE, 0), digestOf(""));
   for (const chain of [OURS, CLONE])
     for (const sequence of [0, 1, 2])
-      await destination.putEmpty(incrementName({ clusterId: "c1", chain, sequence, timeMs: 0, afterRevision: 7, revision: 7 }, false));
-  const left = async (): Promise<string> => (await destination.names("increment-")).map((name) => name[13]! + name[29]).sort().join();
-  assert.deepEqual((await listWithSeries(destination)).map(({ series, link }) => [series, link]), bases.map(({ link }) => [OURS, link]));
+      await destination.putEmpty(
+        incrementName({ clusterId: "c1", chain, sequence, timeMs: 0, afterRevision: 7, revision: 7 }, false),
+      );
+  const left = async (): Promise<string> =>
+    (await destination.names("increment-"))
+      .map((name) => name[13]! + name[29])
+      .sort()
+      .join();
+  assert.deepEqual(
+    (await listWithSeries(destination)).map(({ series, link }) => [series, link]),
+    bases.map(({ link }) => [OURS, link]),
+  );
   await release(destination, bases[0]!);
   assert.equal(await left(), "a2,b0,b1,b2");
   await prepareAndList(destination, "c1", at(3, OURS).timeMs + DAY_MS + 1, ({ series }) => series === OURS);
   assert.equal(await left(), "a2");
   await release(destination, bases[1]!);
   assert.equal(await left(), "");
-  assert.deepEqual((await listWithSeries(destination)).map(({ link }) => link), [undefined, undefined]);
+  assert.deepEqual(
+    (await listWithSeries(destination)).map(({ link }) => link),
+    [undefined, undefined],
+  );
 });

@@ -85,7 +85,10 @@ export async function prepareAndList(
   );
   // The increments of a backup that was never stored, or was deleted by hand, go before the marker that proves them ours.
   const held = orphans.map(({ backup }) => marked(backup)).filter(({ link }) => link !== undefined);
-  await removeMarkers(destination, orphans.filter(({ backup }) => marked(backup).link === undefined).slice(0, ORPHANS_MAX));
+  await removeMarkers(
+    destination,
+    orphans.filter(({ backup }) => marked(backup).link === undefined).slice(0, ORPHANS_MAX),
+  );
   const deadlineMs = performance.now() + RELEASE_MS_MAX;
   const checkTime = (): void => {
     if (performance.now() > deadlineMs) throw new Error("the next call continues");

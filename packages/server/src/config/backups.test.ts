@@ -16,6 +16,7 @@ test("--backup-to alone takes hourly backups, and keeps all for a day and one a 
     destination: "s3://vault/a",
     everyMs: 3_600_000,
     keep: { allMs: 86_400_000, thinned: [{ periodMs: 86_400_000, count: 30 }] },
+    continuousMs: null,
     encryption: null,
     serverSideEncryption: null,
     settings: { to: "s3://vault/a", every: "1h", keep: "24h,30d" },

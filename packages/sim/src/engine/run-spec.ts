@@ -48,7 +48,15 @@ export type RunKind = "" | "o" | "c" | "l" | "p" | "w";
 
 export function runSpecOf(seed: number, seconds: number = DEFAULT_SECONDS, kind: RunKind = ""): RunSpec {
   const profile = EXTRA_PROFILES.find((each) => each[0] === kind) ?? null;
-  return { seed, hasObservers: kind === "o", ...(kind === "c" && { hasIncrements: true }), profile, seconds, branches: [], only: null };
+  return {
+    seed,
+    hasObservers: kind === "o",
+    ...(kind === "c" && { hasIncrements: true }),
+    profile,
+    seconds,
+    branches: [],
+    only: null,
+  };
 }
 
 /** The kinds of run that the seeds of a range get, by the seed's remainder modulo 4. */
@@ -77,7 +85,15 @@ export function parseRunSpec(text: string): RunSpec | null {
   return { ...runSpecOf(Number(seed), Number(seconds), mark as RunKind), branches, only };
 }
 
-export function formatRunSpec({ seed, hasObservers, hasIncrements, profile, seconds, branches, only }: RunSpec): string {
+export function formatRunSpec({
+  seed,
+  hasObservers,
+  hasIncrements,
+  profile,
+  seconds,
+  branches,
+  only,
+}: RunSpec): string {
   const name = `${hasObservers ? "o" : hasIncrements ? "c" : (profile?.[0] ?? "")}${seed}`;
   const length = seconds === DEFAULT_SECONDS ? "" : `:${seconds}s`;
   const turns = branches.map((each) => `/${each.atMs}=${each.seed}`).join("");

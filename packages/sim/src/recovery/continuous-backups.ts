@@ -9,14 +9,27 @@ import { ContinuousBackup, type Uploader } from "@quorate/backups/continuous-bac
 import { type Increment, incrementName, incrementOf, linkText } from "@quorate/backups/increment-names";
 import { visitRevisions } from "@quorate/backups/past-revisions";
 import { storeAt } from "@quorate/backups/past-store";
-import { encodeMetadataRows, type Storage, StorageCorruptError, writeDatabase, writeTrailerSection } from "@quorate/mvcc";
+import {
+  encodeMetadataRows,
+  type Storage,
+  StorageCorruptError,
+  writeDatabase,
+  writeTrailerSection,
+} from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
 import { type Actor, Checker } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { EqualState } from "../oracles/equal-state.ts";
-import { describeEvents, isSameEvent, isSameList, type KeyEvent, keyStateOf, textOf } from "../oracles/revision-ledger.ts";
+import {
+  describeEvents,
+  isSameEvent,
+  isSameList,
+  type KeyEvent,
+  keyStateOf,
+  textOf,
+} from "../oracles/revision-ledger.ts";
 import { differenceOfKeys, keysOf, openSnapshot } from "./snapshot-file.ts";
 
 const RESTORES = 12;
@@ -86,14 +99,21 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
 
   async verifyLater(): Promise<void> {
     const { ledger } = this.cluster;
-    const archive: Archive = { backups: this.#backups, increments: [...this.#increments.keys()].map((name) => incrementOf(name)!) };
+    const archive: Archive = {
+      backups: this.#backups,
+      increments: [...this.#increments.keys()].map((name) => incrementOf(name)!),
+    };
     if (archive.backups.length === 0) return;
     const files: ArchiveFiles = {
       open: async ({ name }) => sourceOf(this.#backups.find((each) => each.name === name)!.file),
-      load: async ({ name }: Increment) => () => this.#increments.get(name)!,
+      load:
+        async ({ name }: Increment) =>
+        () =>
+          this.#increments.get(name)!,
     };
     const first = Math.min(...archive.backups.map(({ revision }) => revision));
-    for (let i = 0; i < RESTORES; i++) await this.#restore(archive, files, first + this.#rng.below(ledger.revision - first + 1));
+    for (let i = 0; i < RESTORES; i++)
+      await this.#restore(archive, files, first + this.#rng.below(ledger.revision - first + 1));
     const found = new Map<number, KeyEvent[]>();
     const read = await visitRevisions(archive, { backups: archive.backups, since: {} }, files, (record) => {
       const event = { key: textOf(record.key), state: record.createRevision === 0 ? null : keyStateOf(record) };
@@ -103,7 +123,10 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
       const [own, expected] = [found.get(revision) ?? [], ledger.change(revision)?.events ?? []];
       if (read.gaps.some(({ after, until }) => after < revision && revision <= until)) this.sim.count("incrementGaps");
       else if (!isSameList(own, expected, isSameEvent))
-        this.fail("backups have each revision once", `${revision}: ${describeEvents(own)}, expected ${describeEvents(expected)}`);
+        this.fail(
+          "backups have each revision once",
+          `${revision}: ${describeEvents(own)}, expected ${describeEvents(expected)}`,
+        );
     }
   }
 
@@ -130,8 +153,13 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
     const { time, config } = this.sim;
     const last = this.#backups.at(-1);
     if (continuous.wantsReports) {
-      const others = [...this.#members].filter(([other]) => other !== node && other.state === "up" && !other.process.isSuspended && !this.#rng.oneIn(6));
-      continuous.observe(others.map(([, each]) => ({ continuous: each.report(false) })), last);
+      const others = [...this.#members].filter(
+        ([other]) => other !== node && other.state === "up" && !other.process.isSuspended && !this.#rng.oneIn(6),
+      );
+      continuous.observe(
+        others.map(([, each]) => ({ continuous: each.report(false) })),
+        last,
+      );
     }
     const isDue = continuous.needsChain || time.nowMs - (last?.atMs ?? 0) >= backupEveryMs;
     const isBusy = this.#working.has(node) || (this.#working.size > 0 && !this.#rng.oneIn(10));
@@ -159,7 +187,8 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
           if (isOver || time.nowMs < this.#awayUntilMs) return end(null);
           const stored = { ...backup, timeMs: Math.floor(options.clock.wallMs()), atMs: time.nowMs };
           this.#backups.push(stored);
-          if (!this.#promised.has(link.chain)) this.#promised.set(link.chain, { first: backup.revision, last: backup.revision });
+          if (!this.#promised.has(link.chain))
+            this.#promised.set(link.chain, { first: backup.revision, last: backup.revision });
           end(stored);
         });
       });
@@ -202,7 +231,12 @@ function capture(storage: Storage, link: string): { file: Buffer; revision: numb
       const written = writeDatabase(storage, sink, () => {});
       const stamps = encodeMetadataRows((visit) => storage.scan("stamps", visit));
       revision = written.revision;
-      return writeTrailerSection(sink, writeTrailerSection(sink, written.sizeBytes, "stamps", stamps), "chain", Buffer.from(link));
+      return writeTrailerSection(
+        sink,
+        writeTrailerSection(sink, written.sizeBytes, "stamps", stamps),
+        "chain",
+        Buffer.from(link),
+      );
     });
     return { file, revision };
   } catch (error) {
@@ -216,7 +250,9 @@ type Sink = Parameters<typeof writeDatabase>[1];
 /** Returns the file that `write` writes, whose size it returns. */
 export function bytesOf(write: (sink: Sink) => number): Buffer {
   const parts: [position: number, bytes: Buffer][] = [];
-  const file = Buffer.alloc(write({ write: (from, start, end, at) => parts.push([at, Buffer.from(from.subarray(start, end))]) }));
+  const file = Buffer.alloc(
+    write({ write: (from, start, end, at) => parts.push([at, Buffer.from(from.subarray(start, end))]) }),
+  );
   for (const [position, bytes] of parts) bytes.copy(file, position);
   return file;
 }

@@ -79,7 +79,10 @@ export async function findBackup(typed: string, search: BackupSearch): Promise<F
 }
 
 /** Returns the backup destinations of the environment and of the members here, and why one of them is unusable. */
-export function knownDestinations({ dataDirectories, environment }: BackupSearch): { destinations: string[]; problems: string[] } {
+export function knownDestinations({ dataDirectories, environment }: BackupSearch): {
+  destinations: string[];
+  problems: string[];
+} {
   const problems: string[] = [];
   const destinations = new Set<string>();
   try {

@@ -45,7 +45,8 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
   await rejectIfRemoved(target, cachedMembers);
   if (isRescue && cachedMembers !== null && (await hasLeaderStill(context, cachedMembers))) return;
   const to = textOf(context.values, "to");
-  const atMoment = to === undefined ? null : await (await import("./restore-to-moment.ts")).readMoment(context, to, names[0]);
+  const atMoment =
+    to === undefined ? null : await (await import("./restore-to-moment.ts")).readMoment(context, to, names[0]);
   const backup = isRescue ? null : (atMoment ?? (await readBackup(context, names[0]!)));
   const copies = await readCopies(context, isRescue ? names : null);
   const ownCopy = copies.find(({ path }) => path === target.config.dataDirectory) ?? null;

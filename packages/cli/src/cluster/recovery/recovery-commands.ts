@@ -71,7 +71,8 @@ ${HOW_TO_RUN}`,
 };
 
 async function run(values: OptionValues, names: readonly string[], isRescue: boolean): Promise<number> {
-  if (!isRescue && (names.length > 1 || (names.length === 0 && values.to === undefined))) throw new UsageError("name one backup");
+  if (!isRescue && (names.length > 1 || (names.length === 0 && values.to === undefined)))
+    throw new UsageError("name one backup");
   // Imported lazily, because shell completion imports this file.
   const { recover } = await import("./cluster-recovery.ts");
   const context = await openRecoveryContext(values).catch(throwRecoveryFailure);

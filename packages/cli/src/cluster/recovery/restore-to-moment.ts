@@ -52,8 +52,13 @@ function sourceFor(given: string | undefined, search: BackupSearch): string {
     return sourceOf("the backup's path", given, environment);
   }
   const { destinations, problems } =
-    from === undefined ? knownDestinations(search) : { destinations: [sourceOf("--from", from, environment)], problems: [] };
+    from === undefined
+      ? knownDestinations(search)
+      : { destinations: [sourceOf("--from", from, environment)], problems: [] };
   if (destinations.length === 1) return isName ? `${destinations[0]}/${given}` : destinations[0]!;
-  const why = destinations.length > 1 ? `backups go to ${destinations.join(" and ")}` : (problems[0] ?? "no member here has --backup-to");
+  const why =
+    destinations.length > 1
+      ? `backups go to ${destinations.join(" and ")}`
+      : (problems[0] ?? "no member here has --backup-to");
   throw new CommandFailure(`${why}: --from names the backup destination`);
 }
