@@ -22,7 +22,14 @@ export function notices(root, folders) {
     namesByText.set(text, [...(namesByText.get(text) ?? []), `${name} ${version} (${license})`]);
   }
   const sections = [...namesByText].map(([text, names]) => `${"=".repeat(80)}\n${names.join("\n")}\n\n${text}\n`);
-  return ["The files in this folder contain code of these packages, under these licences.\n", ...sections].join("\n");
+  const heading = "The files in this folder contain code of these packages, under these licences.\n";
+  return [heading, ...sections, kubernetesNotice(root)].join("\n");
+}
+
+/** The table of Kubernetes' types is derived from Go modules, whose license is the same as Quorate's. */
+function kubernetesNotice(root) {
+  const { notice } = JSON.parse(readFileSync(join(root, "packages/kubernetes/schema/table.json"), "utf8"));
+  return `${"=".repeat(80)}\nThe table of Kubernetes' types\n\n${notice}\nThe file LICENSE of this package has the text.\n`;
 }
 
 /**

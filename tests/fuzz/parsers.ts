@@ -48,6 +48,8 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "snapshot-formats": "server/src/offline-tools/file-type-detection.test.ts",
   "etcd-log": "etcd-wal/src/read-log.test.ts",
   "etcd-snap": "etcd-wal/src/snap-file.test.ts",
+  "kubernetes-objects": "kubernetes/src/decoding/decode-object.test.ts",
+  "kubernetes-yaml": "kubernetes/src/decoding/yaml.test.ts",
   // Texts and files from operators.
   "backup-destinations": "server/src/config/backup-destination.test.ts",
   config: "server/src/config/config.property.test.ts",

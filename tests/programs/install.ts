@@ -11,7 +11,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync 
 import { join } from "node:path";
 import { CACHE } from "../../packaging/tools.ts";
 import { goProgram } from "../harness/go-programs.ts";
-import { type Links, PROGRAMS, type Source } from "./table.ts";
+import { cacheDirectory, type Links, PROGRAMS, type Source } from "./table.ts";
 
 /** An emulated CPU takes seconds to decompress the kernel, so qemu gets the ELF file inside it. */
 const EXTRACT_KERNEL = String.raw`offset=$(LC_ALL=C grep -aobP -m1 '\xfd7zXZ\x00' boot/vmlinuz-* | cut -d: -f1 | sed -n 1p)
@@ -73,6 +73,15 @@ function install(source: Source): void {
         run(directory, "go", "build", "-o", source.name, withoutVersion(source.package));
       });
       return;
+    case "go-source":
+      // It is copied, because Go's own cache is read-only, and may not be kept with this one.
+      cached({}, (directory) => {
+        // With -json, the reason of a failure would not be among the messages.
+        run(directory, "go", "mod", "download", source.package);
+        const { Dir } = JSON.parse(run(directory, "go", "mod", "download", "-json", source.package));
+        run(directory, "cp", "-R", "--no-preserve=mode", Dir, "source");
+      });
+      return;
     case "own-go":
       goProgram(source.name, source.sources);
       return;
@@ -86,7 +95,7 @@ function install(source: Source): void {
 
 /** Fills a directory of the cache, unless an earlier call has finished doing so, and links its programs. */
 function inCache(title: string, links: Links, fill: (directory: string) => void): void {
-  const directory = join(CACHE, "programs", title.replaceAll(/[^\w.]+/g, "-").replace(/^-/, ""));
+  const directory = cacheDirectory(title);
   const marker = join(directory, "installed");
   if (!existsSync(marker)) {
     process.stdout.write(`installing ${title}\n`);
@@ -129,6 +138,7 @@ function run(cwd: string, program: string, ...args: readonly string[]): string {
 }
 
 function titleOf(source: Source): string {
+  if (source.kind === "go-source") return `the source of ${source.package}`;
   if ("package" in source) return source.package;
   if ("packages" in source) return source.packages.join(" ");
   return "name" in source ? source.name : source.kind;

@@ -1,5 +1,6 @@
 /** The outside programs that the tests and the release need, and where each comes from. `npm run programs` installs them. */
 import { join } from "node:path";
+import { CACHE } from "../../packaging/tools.ts";
 
 /** "tests" is `npm run test:all`, "platforms" is `npm run test:platforms`, and "release" is `npm run release`. */
 export type Purpose = "tests" | "platforms" | "release";
@@ -18,6 +19,8 @@ export type Source =
   | { readonly kind: "conda"; readonly package: string; readonly links: Links }
   /** A Go package, with its version. */
   | { readonly kind: "go"; readonly package: string; readonly name: string }
+  /** The source of a Go module, with its version. */
+  | { readonly kind: "go-source"; readonly package: string }
   /** A Go module of this repository. */
   | { readonly kind: "own-go"; readonly name: string; readonly sources: string }
   /** An npm package, with its version. */
@@ -40,6 +43,23 @@ const npm = (name: string, specifier: string, path: string): Source => ({
   package: specifier,
   links: { [name]: path },
 });
+
+/**
+ * The release of Kubernetes' Go modules from which packages/kubernetes derives its table, and whose fixtures test it.
+ * It is the newest that Go 1.26 installs: v0.38 needs Go 1.27.
+ */
+export const KUBERNETES_MODULE_VERSION = "v0.37.4";
+const goSource = (module: string): Source => ({ kind: "go-source", package: `${module}@${KUBERNETES_MODULE_VERSION}` });
+
+/** Returns the directory of the cache for what is installed under this title. */
+export function cacheDirectory(title: string): string {
+  return join(CACHE, "programs", title.replaceAll(/[^\w.]+/g, "-").replace(/^-/, ""));
+}
+
+/** Returns where `npm run programs` puts the source of one of Kubernetes' Go modules. */
+export function goModuleDirectory(module: string): string {
+  return join(cacheDirectory(`the source of ${module}@${KUBERNETES_MODULE_VERSION}`), "source");
+}
 
 const TESTS: readonly Purpose[] = ["tests"];
 const PLATFORMS: readonly Purpose[] = ["platforms"];
@@ -77,6 +97,11 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [ALL, conda("kubernetes-helm=4.2.0", "helm")],
   [BOTH, conda("kubernetes-server=1.34", "kube-apiserver", "kube-controller-manager", "kubeadm")],
   [BOTH, conda("kubernetes-client=1.34", "kubectl")],
+  // The types of Kubernetes' built-in kinds, and a fixture of each.
+  [TESTS, goSource("k8s.io/api")],
+  [TESTS, goSource("k8s.io/apimachinery")],
+  [TESTS, goSource("k8s.io/apiextensions-apiserver")],
+  [TESTS, goSource("k8s.io/kube-aggregator")],
   // The S3 servers. Debian's rclone is too old to have one. MinIO has Object Lock and STS, and SeaweedFS queues conditional writes.
   [TESTS, conda("rclone>=1.65", "rclone")],
   [TESTS, conda("minio-server", "minio")],
