@@ -139,7 +139,11 @@ switch (command) {
   }
   case "ctl": {
     const { startCtl } = await import("./ctl/ctl.ts");
-    process.exitCode = await startCtl(args, IS_ETCDCTL ? "etcdctl" : "quorate ctl", { certificatesFor });
+    process.exitCode = await startCtl(args, IS_ETCDCTL ? "etcdctl" : "quorate ctl", {
+      certificatesFor,
+      rangeOfSnapshot: async (...given) => (await import("./history/snapshot-range.ts")).rangeOfSnapshot(...given),
+      printYaml: async (...given) => (await import("./kubernetes/object-decoder.ts")).printYaml(...given),
+    });
     break;
   }
   case "console": {

@@ -24,17 +24,19 @@ const FORMATS = ["simple", "fields", "json", "protobuf", "table"] as const;
 type Format = (typeof FORMATS)[number];
 
 export class Printer {
-  readonly format: Format;
+  readonly format: Format | "yaml";
   readonly isHex: boolean;
   /** If true, the "simple" format omits keys (--print-value-only). */
   isValueOnly = false;
   readonly #write: (bytes: Uint8Array) => void;
 
-  /** Creates a printer for the output format `format`. Throws CommandError for an unknown format. */
-  constructor(format: string, isHex: boolean, write: (bytes: Uint8Array) => void) {
-    if (!(FORMATS as readonly string[]).includes(format)) {
-      throw formatError("unsupported output format", FORMATS);
-    }
+  /**
+   * Creates a printer for the output format `format`. Throws CommandError for an unknown format. "yaml" is known only to
+   * a command that `writesYaml` by itself, so that the others reject it before they change anything.
+   */
+  constructor(format: string, isHex: boolean, write: (bytes: Uint8Array) => void, writesYaml = false) {
+    const known: readonly string[] = writesYaml ? [...FORMATS, "yaml"] : FORMATS;
+    if (!known.includes(format)) throw formatError("unsupported output format", known);
     this.format = format as Format;
     this.isHex = isHex;
     this.#write = write;
@@ -114,7 +116,7 @@ export function rowResult(
   };
 }
 
-function formatError(message: string, offered: readonly Format[]): CommandError {
+function formatError(message: string, offered: readonly string[]): CommandError {
   return new CommandError(EXIT.badFeature, message, {
     cause: new Error(`--write-out takes ${offered.join(", ")} here`),
   });

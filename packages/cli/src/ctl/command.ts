@@ -12,6 +12,8 @@ import { type CommandIo, Session } from "./session.ts";
 export interface CtlCommand extends Omit<Command, "run" | "operandCount"> {
   /** ETCDCTL_ environment variables that the command reads itself, and that must not be reported as unrecognized. */
   readonly variables?: readonly string[];
+  /** True if the command accepts `--write-out=yaml`. */
+  readonly writesYaml?: boolean;
   /**
    * Runs the command. `dashAt` is the number of operands before `--`, or null if there is no `--`. May throw
    * CommandError or StoreError.
@@ -37,7 +39,7 @@ export function inSession(
   return {
     ...command,
     async run(values, operands, dashAt) {
-      const session = new Session(values, io, command.variables, words);
+      const session = new Session(values, io, command.variables, words, command.writesYaml);
       try {
         await command.run(session, operands, dashAt);
       } catch (error) {

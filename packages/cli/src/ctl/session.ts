@@ -3,7 +3,7 @@
  * opened lazily, so that invalid arguments are reported without connecting.
  */
 import type { Readable } from "node:stream";
-import type { Init, ResponseHeader } from "@quorate/api/messages";
+import type { Init, KeyValue, RangeRequest, RangeResponse, ResponseHeader } from "@quorate/api/messages";
 import type { ClientFileSource } from "@quorate/client/client-file";
 import type { CallLimits, Cluster, IssuedToken, Method, User } from "@quorate/client/cluster";
 import { nullOnError, parseDurationMs } from "@quorate/platform";
@@ -44,6 +44,9 @@ export interface CommandIo {
    * Default: no flags.
    */
   certificatesFor?(endpoints: readonly string[]): Promise<readonly string[]>;
+  /** These two do `get --from` and `get -w yaml`. Their code is passed in, because it would slow the start of `ctl`. */
+  rangeOfSnapshot?(values: FlagValues, request: Init<RangeRequest>): Promise<RangeResponse>;
+  printYaml?(values: FlagValues, records: readonly KeyValue[], out: CommandIo["out"]): Promise<void>;
 }
 
 /** Returns the output for help pages, usage errors and shell completion, which need no session. */
@@ -65,6 +68,7 @@ export class Session {
   readonly #variables: readonly string[];
   /** The command's name, such as "lease grant". */
   readonly #words: string;
+  readonly #writesYaml: boolean;
   #values: FlagValues;
   #user: User | IssuedToken | null = null;
   #clientFile: ClientFileSource | null = null;
@@ -72,7 +76,8 @@ export class Session {
   #printer: Printer | null = null;
   #stopOutageReports: () => void = () => {};
 
-  constructor(values: FlagValues, io: CommandIo, variables: readonly string[] = [], words = "ctl") {
+  constructor(values: FlagValues, io: CommandIo, variables: readonly string[] = [], words = "ctl", writesYaml = false) {
+    this.#writesYaml = writesYaml;
     this.#words = words;
     this.#values = values;
     this.io = io;
@@ -89,9 +94,19 @@ export class Session {
     return this.#clientFile;
   }
 
-  /** The printer for the format of --write-out. Valid only after `connect`. */
+  /** The printer for the format of --write-out. Valid only after `connect` or `workOffline`. */
   get printer(): Printer {
     return this.#printer!;
+  }
+
+  /** Prepares `values` and `printer` in place of `connect`, for a command that calls no member. Throws CommandError. */
+  workOffline(): void {
+    this.#readSettings();
+    this.#printer = this.#newPrinter();
+  }
+
+  #newPrinter(): Printer {
+    return new Printer(this.#values.text("write-out"), this.#values.isTrue("hex"), this.io.out, this.#writesYaml);
   }
 
   /**
@@ -102,11 +117,11 @@ export class Session {
    */
   async connect(timeoutMs?: number, refusedMs?: number): Promise<Cluster> {
     if (this.#cluster !== null) return this.#cluster;
-    const { err, out } = this.io;
+    const { err } = this.io;
     this.#readSettings();
     await this.#useLocalCluster();
     if (this.#values.isTrue("debug")) err(variablesOf(SHARED_FLAGS, this.#values));
-    this.#printer = new Printer(this.#values.text("write-out"), this.#values.isTrue("hex"), out);
+    this.#printer = this.#newPrinter();
     this.#user = await this.#askUser();
     this.#cluster = await this.connectTo(this.#values.text("endpoints"), timeoutMs, refusedMs);
     this.#stopOutageReports = reportOutages(this.#cluster, this.#commandTimeoutMs + TIMEOUT_MARGIN_MS, err);

@@ -13,16 +13,26 @@ import {
 } from "@quorate/api/messages";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
-import { type FlagValues, flag } from "../../command-line/flags.ts";
+import { type Flag, type FlagValues, flag } from "../../command-line/flags.ts";
 import { parseInt64, quoted, saturated } from "../../command-line/go-formatting.ts";
 import { messageResult, type Result } from "../../command-line/result-printer.ts";
+import { ENCRYPTION_FLAG } from "../../kubernetes/object-flags.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../command.ts";
 import { bytesOf, type KeyRange, rangeOfPrefix, type Word } from "../input-parsing.ts";
+import type { Session } from "../session.ts";
 import { leaseIdOf } from "./lease.ts";
 import { BOUND_FLAGS, boundOf, isLinearizable, revisionWithin } from "./staleness-flags.ts";
 
+/** The flags that `get` lacks inside a transaction. */
+export const FILE_FLAGS: readonly Flag[] = [
+  flag("from", "string", "Read this snapshot or backup file instead of a cluster"),
+  flag("identity", "strings", "Files with the age private keys that decrypt the file of --from"),
+  ENCRYPTION_FLAG,
+].map((each) => ({ ...each, isAdded: true }));
+
 export const get: CtlCommand = {
   name: "get",
+  writesYaml: true,
   operands: "[options] <key> [range_end]",
   summary: "Gets the key or a range of keys",
   flags: [
@@ -48,20 +58,17 @@ export const get: CtlCommand = {
     flag("max-mod-rev", "int", "Maximum modification revision", "0"),
     flag("stream", "bool", "Use the RangeStream RPC"),
     ...BOUND_FLAGS,
+    ...FILE_FLAGS,
   ],
   async run(session, operands) {
     const { values } = session;
     const request = getRequest(values, operands);
-    const bound = boundOf(values);
-    if (bound !== undefined && !values.isSet("consistency")) request.serializable = true;
-    const isPinned = bound !== undefined && values.isTrue("stream");
-    const within = isPinned ? await revisionWithin(session, bound, request.key!) : 0;
-    const response = values.isTrue("stream")
-      ? await streamed(await session.connect(), {
-          ...request,
-          revision: request.revision || (request.serializable ? within : 0),
-        })
-      : await session.call(methods.range, request, { isSerializable: request.serializable, bound });
+    if (values.isSet("identity") && !values.isSet("from")) throw badArguments("--identity is only for --from");
+    const response = await (values.isSet("from") ? rangeOfFile : rangeOfCluster)(session, request);
+    const isYaml = session.printer.format === "yaml";
+    if (values.isSet(ENCRYPTION_FLAG.name) && !isYaml) {
+      throw badArguments(`--${ENCRYPTION_FLAG.name} is only for \`--write-out=yaml\``);
+    }
     if (values.isTrue("count-only") && session.printer.format !== "fields") {
       throw badArguments("--count-only is only for `--write-out=fields`");
     }
@@ -69,10 +76,34 @@ export const get: CtlCommand = {
       if (session.printer.format !== "simple") throw badArguments("print-value-only is only for `--write-out=simple`");
       session.printer.isValueOnly = true;
     }
-    session.print(getResult(response));
+    if (isYaml) await session.io.printYaml!(values, response.kvs, session.io.out);
+    else session.print(getResult(response));
     if (response.count === 0 && !values.isTrue("count-only")) session.notice(nothingAt(values, operands));
   },
 };
+
+async function rangeOfCluster(session: Session, request: ReturnType<typeof getRequest>): Promise<RangeResponse> {
+  const { values } = session;
+  const bound = boundOf(values);
+  if (bound !== undefined && !values.isSet("consistency")) request.serializable = true;
+  const isPinned = bound !== undefined && values.isTrue("stream");
+  const within = isPinned ? await revisionWithin(session, bound, request.key!) : 0;
+  return values.isTrue("stream")
+    ? streamed(await session.connect(), {
+        ...request,
+        revision: request.revision || (request.serializable ? within : 0),
+      })
+    : session.call(methods.range, request, { isSerializable: request.serializable, bound });
+}
+
+function rangeOfFile(session: Session, request: Init<RangeRequest>): Promise<RangeResponse> {
+  const { values } = session;
+  if (values.text("from") === "") throw badArguments("--from is empty");
+  const needsMember = get.flags!.find(({ name }) => /^(min-|max-|order$|sort-by$)/.test(name) && values.isSet(name));
+  if (needsMember !== undefined) throw badArguments(`--${needsMember.name} does not work with --from`);
+  session.workOffline();
+  return session.io.rangeOfSnapshot!(values, request);
+}
 
 function nothingAt(values: FlagValues, [key, end]: readonly Word[]): string {
   if (values.isTrue("prefix")) return `no key begins with "${key}"`;

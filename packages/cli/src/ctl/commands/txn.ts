@@ -23,6 +23,7 @@ import {
   del,
   deleteRequest,
   deleteResult,
+  FILE_FLAGS,
   get,
   getRequest,
   getResult,
@@ -134,7 +135,10 @@ type RequestOf = (values: FlagValues, words: readonly Word[], err: (text: string
 const REQUESTS: readonly (readonly [CtlCommand, RequestOf])[] = [
   // Inside a transaction, `put` must have its value on the line, and cannot read it from stdin.
   [put, async (values, words) => ({ requestPut: await putRequest(values, words, async () => Buffer.alloc(0)) })],
-  [get, async (values, words) => ({ requestRange: getRequest(values, words) })],
+  [
+    { ...get, flags: get.flags!.filter((each) => !FILE_FLAGS.includes(each)) },
+    async (values, words) => ({ requestRange: getRequest(values, words) }),
+  ],
   [del, async (values, words, err) => ({ requestDeleteRange: await deleteRequest(values, words, err) })],
 ];
 
