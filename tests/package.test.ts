@@ -49,7 +49,7 @@ describe("the package", { timeout: 300_000 }, () => {
       .map(({ path }) => path)
       .filter(
         (path) =>
-          !/^(dist\/.*\.(c?js|d\.c?ts)|dist\/THIRD-PARTY-NOTICES|dist\/(client\/)?sbom\.cdx\.json|dist\/workers-\w+\.json\.gz|dist\/client\/(LICENSE|README\.md|package\.json)|dist\/console\/(app|icon|index)\.(css|html|js|svg)\.gz|docs\/(?!internals\/)([a-z]+\/)*[\w-]+\.(md|svg)|(README|CHANGELOG|SECURITY)\.md|LICENSE|package\.json)$/.test(
+          !/^(dist\/.*\.(c?js|d\.c?ts)|dist\/THIRD-PARTY-NOTICES|dist\/(client\/)?sbom\.cdx\.json|dist\/workers-\w+\.json\.gz|dist\/client\/(LICENSE|README\.md|package\.json)|dist\/console\/(app|icon|index|kubernetes)\.(css|html|js|svg)\.gz|docs\/(?!internals\/)([a-z]+\/)*[\w-]+\.(md|svg)|(README|CHANGELOG|SECURITY)\.md|LICENSE|package\.json)$/.test(
             path,
           ),
       );
@@ -88,7 +88,7 @@ describe("the package", { timeout: 300_000 }, () => {
     // TypeScript reads the first two where it resolves modules as for CommonJS, which knows no `exports`.
     const types = [SETTINGS.types, SETTINGS.typesVersions["*"].testing[0], SETTINGS.exports["./testing"].require.types];
     for (const path of types) assert.ok(paths.includes(path.replace("./", "")), path);
-    for (const name of ["index.html.gz", "app.js.gz", "app.css.gz"]) {
+    for (const name of ["index.html.gz", "app.js.gz", "kubernetes.js.gz", "app.css.gz"]) {
       assert.ok(paths.includes(`dist/console/${name}`), `the console's ${name}`);
     }
 

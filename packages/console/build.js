@@ -5,6 +5,12 @@ import { gzipSync } from "node:zlib";
 
 const SOURCE = fileURLToPath(new URL("src/", import.meta.url));
 const AS_THEY_ARE = ["index.html", "icon.svg"];
+/** Makes the page import the decoder of Kubernetes' objects from a file of its own, which most users never fetch. */
+const KUBERNETES_APART = {
+  name: "kubernetes-apart",
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /^\.\/kubernetes\.ts$/ }, () => ({ path: "./kubernetes.js", external: true })),
+};
 
 /**
  * Returns the built files as bytes, by name. Each is precompressed as NAME.gz, so that members spend no CPU time on
@@ -12,7 +18,8 @@ const AS_THEY_ARE = ["index.html", "icon.svg"];
  */
 export async function consoleFiles(build) {
   const { outputFiles } = await build({
-    entryPoints: { app: `${SOURCE}main.tsx` },
+    entryPoints: { app: `${SOURCE}main.tsx`, kubernetes: `${SOURCE}keys/value/kubernetes.ts` },
+    plugins: [KUBERNETES_APART],
     outdir: SOURCE,
     write: false,
     bundle: true,

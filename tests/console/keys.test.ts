@@ -1,6 +1,7 @@
 /** Tests the console's "Keys" page in a real browser, while other clients change the same keys. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
+import { storedSecret, withAesCbc } from "@quorate/kubernetes/decoding/testing/stored-objects";
 import { ServerProcess } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
 import { type Page, withPage } from "./browser.ts";
@@ -12,7 +13,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
   });
   after(() => member.dispose());
 
-  async function put(path: string, value: string): Promise<void> {
+  async function put(path: string, value: string | Uint8Array): Promise<void> {
     const { ok } = await fetch(`http://${member.endpoint}/kv/${path}`, { method: "PUT", body: value });
     assert.ok(ok, path);
   }
@@ -142,6 +143,39 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       await page.untilText("first");
       await page.click("Restore", "button");
       await page.until("the first value is back", async () => (await stored("old/key")) === "first");
+    });
+  });
+
+  it("shows Kubernetes' objects and who changed which field, and a Secret's data only when asked", async () => {
+    await put("k8s/plain", '{"a":1}');
+    await put("k8s/secret", storedSecret("hunter2"));
+    await put("k8s/secret", storedSecret("hunter3", "rotator"));
+    await put("k8s/encrypted", withAesCbc("key1", Buffer.alloc(32), storedSecret("hunter2")));
+    await withPage(async (page) => {
+      const assertHidden = async (): Promise<void> =>
+        assert.doesNotMatch(await page.run<string>("document.body.innerHTML"), /hunter|aHVudGVy|>Bytes</);
+      await openKeys(page, "k8s/plain");
+      await page.untilText('"a": 1');
+      assert.doesNotMatch(
+        await page.run<string>("performance.getEntries().map(({ name }) => name).join()"),
+        /kubernetes/,
+      );
+      await page.click("secret", "link");
+      await page.untilText("Secret db in namespace shop (v1)");
+      await page.untilText("password: (hidden)");
+      assert.doesNotMatch(await page.text(), /managedFields/);
+      await page.click("With managed fields", "button");
+      await page.untilText("manager: rotator");
+      await assertHidden();
+      await page.click("Show the data", "button");
+      await page.untilText(`password: ${btoa("hunter3")}`);
+      await page.click("History", "tab");
+      await page.untilText(/data.password\s+"\(hidden\)"\s+"\(hidden, changed\)"\s+rotator/);
+      await assertHidden();
+      await page.click("Show the data", "button");
+      await page.untilText(btoa("hunter2"));
+      await page.click("encrypted", "link");
+      await page.untilText('the API server encrypted it with the key "key1" of the provider aescbc');
     });
   });
 

@@ -12,7 +12,7 @@ import { hrefOf } from "../routing.ts";
 import { type KeyRecord, writeKey } from "./key-calls.ts";
 import type { Past } from "./point-in-time.ts";
 import { authorOf, type RevisionMetadata, timeZoneName } from "./revision-metadata.ts";
-import { DiffView } from "./value/diff-view.tsx";
+import { VersionDiff } from "./value/object-views.tsx";
 
 interface HistoryViewProps {
   readonly keyBytes: Uint8Array;
@@ -138,7 +138,13 @@ export function HistoryView({ keyBytes, current, revision, past, onChanged }: Hi
           This is the only version that is still kept, so there is nothing to compare it with.
         </Notice>
       ) : (
-        <DiffView left={left.value} right={right.value} leftTitle={titleOf(left)} rightTitle={titleOf(right)} />
+        <VersionDiff
+          keyBytes={keyBytes}
+          left={{ value: left.value, modRevision: left.revision }}
+          right={{ value: right.value, modRevision: right.revision }}
+          leftTitle={titleOf(left)}
+          rightTitle={titleOf(right)}
+        />
       )}
     </div>
   );

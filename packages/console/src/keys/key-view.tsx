@@ -16,9 +16,8 @@ import { EditKey } from "./edit-key.tsx";
 import { HistoryView } from "./history.tsx";
 import { type KeyRecord, readKey } from "./key-calls.ts";
 import type { Past } from "./point-in-time.ts";
-import { readKubernetes } from "./value/kubernetes.ts";
+import { ObjectFact, StoredValue } from "./value/object-views.tsx";
 import { KIND_NAMES, readValue } from "./value/value.ts";
-import { ValueView } from "./value/value-view.tsx";
 
 interface Seen {
   /** The key's record at the point in time being viewed. */
@@ -98,7 +97,7 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
       <ErrorNotice error={error} action={`read the key ${text}`} />
       {value === undefined && error === null && <p class="faint">Loading…</p>}
       {record !== null && (
-        <Facts record={record} hasJustChanged={record.modRevision !== first.current}>
+        <Facts keyBytes={key} record={record} hasJustChanged={record.modRevision !== first.current}>
           {past !== null && <Since text={text} record={record} current={value!.current} />}
         </Facts>
       )}
@@ -146,7 +145,7 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
               </button>
             ))}
           </div>
-          {tab === "value" ? <ValueView value={shown.value} fileName={fileName} /> : history}
+          {tab === "value" ? <StoredValue keyBytes={key} stored={shown} fileName={fileName} /> : history}
         </>
       )}
       {isDeleting && record !== null && <DeleteKey text={text} record={record} onClose={() => setDeleting(false)} />}
@@ -155,27 +154,22 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
 }
 
 interface FactsProps {
+  readonly keyBytes: Uint8Array;
   readonly record: KeyRecord;
   readonly hasJustChanged: boolean;
   /** Additional name-value rows to display after the key's metadata. */
   readonly children: ComponentChildren;
 }
 
-function Facts({ record, hasJustChanged, children }: FactsProps) {
+function Facts({ keyBytes, record, hasJustChanged, children }: FactsProps) {
   const { value, modRevision, createRevision, version, lease } = record;
   const { kind } = readValue(value);
-  const object = kind === "kubernetes" ? readKubernetes(value) : null;
   return (
     <dl class="facts key-facts">
       <Fact name="Value">
         {KIND_NAMES[kind]}, {sizeText(value.length)}
       </Fact>
-      {object !== null && (
-        <Fact name="Object">
-          {object.kind} <strong>{object.name}</strong>
-          {object.namespace !== "" && ` in namespace ${object.namespace}`} ({object.apiVersion})
-        </Fact>
-      )}
+      <ObjectFact keyBytes={keyBytes} stored={record} />
       <Fact name="Revision">
         {modRevision} {hasJustChanged && <span class="badge accent">just changed</span>}
       </Fact>

@@ -4,7 +4,6 @@ import { sizeText } from "@quorate/platform/formats";
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { Button } from "../../components/controls.tsx";
-import { kubernetesLines, readKubernetes } from "./kubernetes.ts";
 import { hexLines, KIND_NAMES, layOutJson, type ReadValue, readValue } from "./value.ts";
 
 /**
@@ -13,23 +12,32 @@ import { hexLines, KIND_NAMES, layOutJson, type ReadValue, readValue } from "./v
  */
 const DRAWN_CHARACTERS = 32 * 1024;
 const DRAWN_BYTES = 4 * 1024;
-const FIELDS_MAX = 5000;
 
-interface Form {
+export interface Form {
   readonly name: string;
   readonly language: Language;
   /** A function that returns the text to display. Null if the value is displayed as a hex dump instead. */
   readonly text: (() => string) | null;
 }
 
-export function ValueView({ value, fileName }: { value: Uint8Array; fileName: string }) {
+interface ValueViewProps {
+  readonly value: Uint8Array;
+  readonly fileName: string;
+  /** The forms that come before those of the stored bytes. */
+  readonly decoded: readonly Form[];
+  /** If true, the stored bytes are not offered, because they are secret. */
+  readonly hidesStored: boolean;
+}
+
+export function ValueView({ value, fileName, decoded, hidesStored }: ValueViewProps) {
   const read = useMemo(() => readValue(value), [value]);
-  const forms = useMemo(() => formsOf(read, value), [read]);
+  const forms = useMemo(() => [...decoded, ...(hidesStored ? [] : formsOf(read))], [read, decoded, hidesStored]);
   const [chosen, setChosen] = useState("");
-  const form = forms.find(({ name }) => name === chosen) ?? forms[0]!;
-  const text = useMemo(() => form.text?.() ?? null, [form]);
+  const form = forms.find(({ name }) => name === chosen) ?? forms[0];
+  const text = useMemo(() => form?.text?.() ?? null, [form]);
   const [isCopied, setCopied] = useState(false);
   if (read.kind === "empty") return <p class="empty">The value is empty.</p>;
+  if (form === undefined) return null;
   const copy = async (): Promise<void> => {
     await navigator.clipboard.writeText(text ?? "");
     setCopied(true);
@@ -58,15 +66,11 @@ export function ValueView({ value, fileName }: { value: Uint8Array; fileName: st
   );
 }
 
-function formsOf({ kind, text }: ReadValue, value: Uint8Array): readonly [Form, ...Form[]] {
+function formsOf({ kind, text }: ReadValue): readonly Form[] {
   const bytes: Form = { name: "Bytes", language: "plain", text: null };
   if (kind === "json") {
     const laidOut: Form = { name: "JSON", language: "json", text: () => layOutJson(text!) };
     return [laidOut, { name: "As stored", language: "plain", text: () => text! }, bytes];
-  }
-  const object = kind === "kubernetes" ? readKubernetes(value) : null;
-  if (object !== null) {
-    return [{ name: "Fields", language: "yaml", text: () => kubernetesLines(object, FIELDS_MAX).join("\n") }, bytes];
   }
   if (text === null) return [bytes];
   return [{ name: KIND_NAMES[kind], language: kind === "yaml" ? "yaml" : "plain", text: () => text }, bytes];

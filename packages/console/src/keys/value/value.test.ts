@@ -1,17 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { bytesOfEdited, editedForm, secondsOf } from "../drafts.ts";
-import { kubernetesLines, readKubernetes } from "./kubernetes.ts";
+import { changedFields, readObject, withHiddenData, yamlOf } from "./kubernetes.ts";
 import { bytesOfHex, hexLines, layOutJson, readValue } from "./value.ts";
 
 function bytes(text: string): Uint8Array {
   return new TextEncoder().encode(text);
-}
-
-/** A field of protobuf that holds bytes or a message. */
-function field(number: number, ...contents: readonly (string | Uint8Array)[]): Uint8Array {
-  const content = Buffer.concat(contents.map((each) => (typeof each === "string" ? Buffer.from(each) : each)));
-  return Buffer.concat([Buffer.of((number << 3) | 2, content.length), content]);
 }
 
 describe("a value", () => {
@@ -28,6 +22,7 @@ describe("a value", () => {
       ["http://host", "text"],
       ["\0\u0001\u0002", "bytes"],
       ["k8s\0", "kubernetes"],
+      ["k8s:enc:aescbc:v1:key1:", "encrypted"],
     ];
     for (const [text, kind] of kinds) assert.equal(readValue(bytes(text)).kind, kind, text);
     assert.equal(readValue(Uint8Array.of(0xff)).kind, "bytes");
@@ -70,40 +65,29 @@ describe("a value", () => {
 });
 
 describe("an object of Kubernetes", () => {
-  const metadata = field(1, field(1, "shop"), field(3, "default"), field(11, field(1, "app"), field(2, "web")));
-  const object = [metadata, field(2, field(3, "Always"), Uint8Array.of(4 << 3, 30)), field(3, field(1, "123456789"))];
-  const stored = Buffer.concat([
-    Buffer.from("k8s\0"),
-    field(1, field(1, "v1"), field(2, "Pod")),
-    field(2, ...object),
-    field(3, ""),
-  ]);
-
-  it("says what it is, and shows its fields", () => {
-    const read = readKubernetes(stored)!;
-    const { apiVersion, kind, name, namespace } = read;
-    assert.deepEqual([apiVersion, kind, name, namespace], ["v1", "Pod", "shop", "default"]);
-    assert.deepEqual(kubernetesLines(read, 100), [
-      "metadata:",
-      '  name: "shop"',
-      '  namespace: "default"',
-      "  labels:",
-      '    1: "app"',
-      '    2: "web"',
-      "spec:",
-      '  3: "Always"',
-      "  4: 30",
-      "status:",
-      '  1: "123456789"',
-    ]);
-    assert.equal(kubernetesLines(read, 3).length, 3);
+  const key = bytes("/registry/secrets/shop/db");
+  const secret = (password: string) => ({
+    apiVersion: "v1",
+    kind: "Secret",
+    metadata: { annotations: { applied: JSON.stringify({ stringData: { password } }), team: "shop" } },
+    data: { password, user: "YW5u" },
+    "unknown field 9": [password],
   });
 
-  it("may be malformed", () => {
-    for (let end = 4; end < stored.length - 2; end++) {
-      const read = readKubernetes(stored.subarray(0, end));
-      assert.equal(read, null, `${end}`);
-    }
+  it("is a Secret by its kind, or by its key if it is corrupt", () => {
+    assert.equal(readObject(bytes("elsewhere"), bytes(JSON.stringify(secret("a"))), 1)?.isSecret, true);
+    assert.equal(readObject(key, bytes("k8s\0hunter2"), 1)?.isSecret, true);
+    assert.equal(readObject(key, bytes('{"apiVersion":"v1","kind":"ConfigMap"}'), 1)?.isSecret, false);
+  });
+
+  it("hides a Secret's data and its copies, and still shows which of it has changed", () => {
+    const [before, after] = [withHiddenData(secret("hunter2")), withHiddenData(secret("hunter3"), secret("hunter2"))];
+    assert.doesNotMatch(yamlOf([before, after]), /hunter|YW5u/);
+    assert.match(yamlOf(after), /team: shop/);
+    assert.deepEqual(
+      changedFields(before, after).map(({ path }) => path),
+      ["metadata.annotations.applied", "data.password", '["unknown field 9"]'],
+    );
   });
 });
 

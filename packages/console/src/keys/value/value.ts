@@ -1,9 +1,9 @@
 /** Detects a value's format from its bytes, and formats it as text. */
+import { formatOf } from "@quorate/kubernetes/decoding/formats";
 import { nullOnError } from "@quorate/platform/assert";
 import { digitsOf, textOf } from "../../member/bytes.ts";
-import { isKubernetes } from "./kubernetes.ts";
 
-type ValueKind = "empty" | "json" | "yaml" | "text" | "kubernetes" | "bytes";
+type ValueKind = "empty" | "json" | "yaml" | "text" | "kubernetes" | "encrypted" | "bytes";
 
 export const KIND_NAMES: Readonly<Record<ValueKind, string>> = {
   empty: "Empty",
@@ -11,6 +11,7 @@ export const KIND_NAMES: Readonly<Record<ValueKind, string>> = {
   yaml: "YAML",
   text: "Text",
   kubernetes: "Kubernetes object",
+  encrypted: "Encrypted by Kubernetes",
   bytes: "Bytes",
 };
 
@@ -28,7 +29,9 @@ const YAML_LINES = 50;
 /** Detects a value's format from its bytes. */
 export function readValue(value: Uint8Array): ReadValue {
   if (value.length === 0) return { kind: "empty", text: "" };
-  if (isKubernetes(value)) return { kind: "kubernetes", text: null };
+  const format = formatOf(value);
+  if (format === "protobuf") return { kind: "kubernetes", text: null };
+  if (format === "encrypted") return { kind: "encrypted", text: null };
   const text = textOf(value);
   // biome-ignore lint/suspicious/noControlCharactersInRegex: text has none of these, but for line ends, tabs and colours
   if (text === null || /[\x00-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f\x7f]/.test(text)) return { kind: "bytes", text: null };
