@@ -65,6 +65,7 @@ interface GoPackage {
   readonly types: ReadonlyMap<string, Declaration>;
 }
 
+/** The packages that were read. The source is constant, so they are valid for the whole process. */
 const packages = new Map<string, GoPackage>();
 
 function packageAt(path: string): GoPackage {
@@ -97,7 +98,7 @@ function packageAt(path: string): GoPackage {
   return packages.get(path)!;
 }
 
-/** The lines of the table, by the name of the message. */
+/** The lines of the table, by the name of the message. A process derives one table. */
 const lines = new Map<string, string>();
 
 /** Adds a message and those that it refers to, and returns its name. */

@@ -1,9 +1,10 @@
 /** `quorate get --from FILE`: answers a range request from a snapshot or backup file, as a member with that data would. */
 import type { Init, KeyValue, RangeRequest, RangeResponse } from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/platform";
-import { readIdentities, visitSnapshotRecords } from "@quorate/server/offline-tools";
+import { visitSnapshotRecords } from "@quorate/server/offline-tools";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { FlagValues } from "../command-line/flags.ts";
+import { identitiesOf } from "./backup-reader.ts";
 
 /** Reads the file of --from, in key order and without filters. Rejects with CommandError, or like `visitSnapshotRecords`. */
 export async function rangeOfSnapshot(values: FlagValues, request: Init<RangeRequest>): Promise<RangeResponse> {
@@ -22,12 +23,7 @@ export async function rangeOfSnapshot(values: FlagValues, request: Init<RangeReq
       found.set(key.toString("latin1"), { ...record, key, value: needsValues ? Buffer.from(record.value) : NO_BYTES });
   };
   const path = values.text("from");
-  const read = await visitSnapshotRecords(
-    path,
-    visit,
-    undefined,
-    values.isSet("identity") ? readIdentities(values.text("identity").split(",")) : [],
-  );
+  const read = await visitSnapshotRecords(path, visit, undefined, await identitiesOf(values));
   // A compaction may have removed the record of the last revision.
   const revision = Math.max(1, read.revision, read.compactRevision);
   if (wanted > revision || (wanted > 0 && wanted < read.compactRevision)) {

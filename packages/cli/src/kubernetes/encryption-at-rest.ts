@@ -17,7 +17,7 @@ import { quoted, reasonOf } from "../command-line/go-formatting.ts";
 /** Throws if the secret does not fit. `key` is the key under which the value is stored. */
 type Decrypt = (secret: Uint8Array, data: Uint8Array, key: Uint8Array) => Uint8Array;
 
-const providers: Readonly<Record<string, Decrypt>> = {
+const PROVIDERS: Readonly<Record<string, Decrypt>> = {
   aescbc(secret, data) {
     const decipher = createDecipheriv(`aes-${secret.length * 8}-cbc`, secret, data.subarray(0, 16));
     return Buffer.concat([decipher.update(data.subarray(16)), decipher.final()]);
@@ -40,7 +40,7 @@ export interface EncryptionKey {
 
 /** True for the providers whose keys are in the configuration file. */
 export function hasLocalKeys(provider: string): boolean {
-  return Object.hasOwn(providers, provider);
+  return Object.hasOwn(PROVIDERS, provider);
 }
 
 /** Returns the keys of all resources in an EncryptionConfiguration. Rejects with CommandError, which quotes no secret. */
@@ -61,7 +61,7 @@ export async function readEncryptionKeys(path: string): Promise<EncryptionKey[]>
   }
   const listAt = (parent: unknown, name: string): unknown[] => [fieldOf(parent, name) ?? []].flat();
   const entries = listAt(config, "resources").flatMap((resource) => listAt(resource, "providers"));
-  return Object.entries(providers).flatMap(([provider, decrypt]) =>
+  return Object.entries(PROVIDERS).flatMap(([provider, decrypt]) =>
     entries
       .flatMap((entry) => listAt(fieldOf(entry, provider), "keys"))
       .map((entry): EncryptionKey => {

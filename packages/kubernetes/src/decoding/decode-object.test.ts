@@ -133,6 +133,33 @@ describe("a custom resource", () => {
   });
 });
 
+it("a custom resource's definition is stored as v1beta1, and shown as the v1 that is served", () => {
+  const [schema, subresources, selectableFields] = [{ openAPIV3Schema: {} }, { status: {} }, [{ jsonPath: ".a" }]];
+  const [clientConfig, conversionReviewVersions] = [{ url: "https://example.org" }, ["v1"]];
+  const spec = {
+    version: "v1",
+    versions: [{ name: "v1", additionalPrinterColumns: [{ name: "A", JSONPath: ".a" }] }, { name: "v2" }],
+    validation: schema,
+    subresources,
+    selectableFields,
+    conversion: { strategy: "Webhook", webhookClientConfig: clientConfig, conversionReviewVersions },
+    preserveUnknownFields: false,
+  };
+  const stored = JSON.stringify({ apiVersion: "apiextensions.k8s.io/v1beta1", kind: "CustomResourceDefinition", spec });
+  const key = Buffer.from("/registry/apiextensions.k8s.io/customresourcedefinitions/things.example.org");
+  const decoded = decodeObject(key, Buffer.from(stored));
+  assert.ok(decoded.kind === "object");
+  assert.equal(decoded.object.apiVersion, "apiextensions.k8s.io/v1");
+  const common = { schema, subresources, selectableFields };
+  assert.deepEqual(decoded.object.spec, {
+    versions: [
+      { name: "v1", additionalPrinterColumns: [{ name: "A", jsonPath: ".a" }], ...common },
+      { name: "v2", ...common },
+    ],
+    conversion: { strategy: "Webhook", webhook: { clientConfig, conversionReviewVersions } },
+  });
+});
+
 describe("a value", () => {
   it("that is encrypted names its provider and key", () => {
     assert.deepEqual(decode("k8s:enc:kms:v2:vault:\x01\x02"), {

@@ -11,6 +11,7 @@ import { formatOf } from "./formats.ts";
 import { parseJson } from "./json.ts";
 import { decodeMessage, UNKNOWN_FIELD } from "./protobuf.ts";
 import { KUBERNETES_VERSION, typeOfKind } from "./schema.ts";
+import { servedDefinition } from "./served-definition.ts";
 import { isMap, type KubernetesObject, MalformedValue, textOf } from "./values.ts";
 import { bytesAt, splitFields } from "./wire.ts";
 import { inlineOf } from "./yaml.ts";
@@ -51,10 +52,12 @@ export function decodeObject(key: Uint8Array, value: Uint8Array, modRevision = 0
       format === "protobuf"
         ? fromEnvelope(value.subarray("k8s\0".length))
         : fromDocument(format === "cbor" ? parseCbor(value) : parseJson(textOf(value)));
-    if (decoded.kind === "object" && modRevision > 0 && isMap(decoded.object.metadata)) {
-      decoded.object.metadata.resourceVersion ||= `${modRevision}`;
-    }
-    return decoded;
+    if (decoded.kind !== "object") return decoded;
+    const { object } = decoded;
+    if (modRevision > 0 && isMap(object.metadata)) object.metadata.resourceVersion ||= `${modRevision}`;
+    return textOf(key).includes("/customresourcedefinitions/")
+      ? { ...decoded, object: servedDefinition(object) }
+      : decoded;
   } catch (error) {
     if (!(error instanceof MalformedValue)) throw error;
     const isOfKubernetes = format === "protobuf" || textOf(key).startsWith("/registry/");

@@ -5,6 +5,7 @@
 import { decodeObject } from "@quorate/kubernetes/decoding/decode-object";
 import { UNKNOWN_FIELD } from "@quorate/kubernetes/decoding/protobuf";
 import { fieldOf, isMap, type KubernetesObject, textOf } from "@quorate/kubernetes/decoding/values";
+import { inlineOf } from "@quorate/kubernetes/decoding/yaml";
 
 export { changedFields } from "@quorate/kubernetes/decoding/changed-fields";
 export { inlineOf, yamlOf } from "@quorate/kubernetes/decoding/yaml";
@@ -42,12 +43,12 @@ export function withoutManagedFields(object: KubernetesObject): KubernetesObject
 export function withHiddenData(secret: KubernetesObject, before: KubernetesObject | null = null): KubernetesObject {
   const hide = (value: unknown, old: unknown): unknown => {
     if (isMap(value)) return mapped(value, (name, each) => hide(each, fieldOf(old, name)));
-    return old === undefined || `${old}` === `${value}` ? "(hidden)" : "(hidden, changed)";
+    return old === undefined || inlineOf(old) === inlineOf(value) ? "(hidden)" : "(hidden, changed)";
   };
   // kubectl's last-applied-configuration is a copy of the object, and other tools keep one in the same way.
   const annotationsOf = (metadata: unknown): unknown => fieldOf(metadata, "annotations");
   const hideCopy = (name: string, text: unknown): unknown =>
-    /^\s*\{/.test(`${text}`) ? hide(text, fieldOf(annotationsOf(before?.metadata), name)) : text;
+    typeof text !== "string" || /^\s*\{/.test(text) ? hide(text, fieldOf(annotationsOf(before?.metadata), name)) : text;
   return mapped(secret, (name, value) => {
     if (name === "data" || name === "stringData" || name.startsWith(UNKNOWN_FIELD)) return hide(value, before?.[name]);
     const annotations = name === "metadata" ? annotationsOf(value) : undefined;
