@@ -5,10 +5,7 @@
  *
  * The steady load and the lists run in separate processes, so that the listers' garbage collector delays no write.
  */
-import { execFileSync, spawn } from "node:child_process";
-import { once } from "node:events";
-import { dirname, join } from "node:path";
-import { createInterface } from "node:readline";
+import { buildGenerator, type LoadGenerator, startGenerator } from "./load/api-server-generator.ts";
 import { sleep } from "./load/closed-loop.ts";
 import { interleaved, interleavedOn, rowsOf } from "./load/compare.ts";
 import { failoverTimes } from "./load/failover.ts";
@@ -61,15 +58,11 @@ const WARMUP_MS = scaled(8000);
 const COMPACTED_REVISIONS = scaled(5000);
 const PAUSE_MS = 1000;
 const MEGABYTE = 1e6;
-const GENERATOR = join(import.meta.dirname, "out/api-server-load");
 
 const hasFailover = (process.argv[2] ?? "silent") === "silent";
 if (SETUPS.length === 0 && !hasFailover)
   throw new Error(`the argument must be "one", "three" or "silent", not "${process.argv[2]}"`);
-execFileSync("go", ["build", "-buildvcs=false", "-o", GENERATOR, "."], {
-  cwd: join(import.meta.dirname, "api-server-load"),
-  stdio: "inherit",
-});
+buildGenerator();
 for (const { name, size, steadyMs, lists } of SETUPS) {
   const options = { size, isTls: true, requiresClientCertificate: true };
   const seen = await interleavedOn<MeasuredCluster, Round>(
@@ -121,7 +114,7 @@ async function measureRound(cluster: MeasuredCluster, steadyMs: number, shapes: 
 /** Measures the servers and the steady load until `during` resolves, and waits for the writes of that time. */
 async function measurePhase(
   { kind, members }: MeasuredCluster,
-  writer: ReturnType<typeof startGenerator>,
+  writer: LoadGenerator,
   during: () => Promise<unknown>,
 ): Promise<Phase> {
   const sample = () => members.map((member) => ({ all: member.cpuSeconds(), main: member.mainThreadSeconds() }));
@@ -145,31 +138,6 @@ async function measurePhase(
 async function stop({ kind, members }: MeasuredCluster, what: string): Promise<void> {
   for (const member of members) await member.stop();
   console.log(`${kind}: ${what} took ${Math.round(members[0]!.uptimeMs / 1000)} s`);
-}
-
-function startGenerator({ kind, members }: MeasuredCluster, command: string, ...flags: string[]) {
-  const common = [
-    `-endpoints=${members.map(({ place }) => place.clientUrl).join(",")}`,
-    `-keys=${dirname(members[0]!.place.dataDirectory)}`,
-    `-pods=${scaled(150_000)}`,
-  ];
-  const child = spawn(GENERATOR, [command, ...common, ...flags], { stdio: ["pipe", "pipe", "inherit"] });
-  const exited = once(child, "exit");
-  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
-  // If the generator has exited, `next` reports it.
-  child.stdin.on("error", () => {});
-  return {
-    send: (line: "begin" | "end") => child.stdin.write(`${line}\n`),
-    async next<Report>(): Promise<Report> {
-      const { done, value } = await lines.next();
-      if (done === true) throw new Error(`the load generator's command "${command}" has failed against ${kind}`);
-      return JSON.parse(value);
-    },
-    async stop(): Promise<void> {
-      child.kill();
-      await exited;
-    },
-  };
 }
 
 async function report(setup: string, shapes: readonly List[], seen: ByServer<Round>): Promise<void> {
