@@ -130,7 +130,9 @@ export async function follow(
     const { name, sequence, afterRevision } = increment;
     const next = increments[at + 1];
     const expected = link!.sequence + at;
-    if (sequence !== expected) {
+    if (sequence !== expected && at === 0 && backup.series !== "" && backup.link === undefined) {
+      problem = `the increments after ${backup.name} have expired`;
+    } else if (sequence !== expected) {
       problem = `the increment ${chainPrefix(backup.clusterId, link!.chain)}${String(expected).padStart(8, "0")}-* is missing`;
     } else if (next?.sequence === sequence) {
       problem = `the increments ${name} and ${next.name} overlap: a clone of the member may have written one`;

@@ -4,7 +4,7 @@
  * machines, and they overlap if clusters share the destination.
  */
 import { localTimeText } from "@quorate/platform/formats";
-import { type Archive, endOf, type ListedBackup, type Moment } from "./archive.ts";
+import { type Archive, endOf, incrementsAfter, type ListedBackup, type Moment } from "./archive.ts";
 
 /** A moment cannot be restored. The lines are for the user. */
 export class UnreachableError extends Error {
@@ -18,52 +18,81 @@ export class UnreachableError extends Error {
   }
 }
 
-interface Line {
-  readonly backups: readonly ListedBackup[];
-  /** The first and the last moment that its files have, as revisions or as times. */
-  readonly first: number;
-  readonly last: number;
-}
+type Line = readonly ListedBackup[];
+
+/** A name's time is rounded down, and the members' clocks differ a little. */
+const TIME_SLACK_MS = 2000;
 
 /**
- * Returns the backups of the line that was written at `moment`, or else last before it, oldest first. Throws
- * {@link UnreachableError} if there is none, or if two lines could be meant.
+ * Returns the backups of the line that was written at `moment`, or else last before it, oldest first; or those of the
+ * line of `named`. Throws {@link UnreachableError} if there is none, or if two lines could be meant.
  */
-export function lineAt(archive: Archive, moment: Moment): readonly ListedBackup[] {
+export function lineAt(archive: Archive, moment: Moment, named?: ListedBackup): Line {
   const measure = moment.revision === undefined ? "timeMs" : "revision";
-  const groups = new Map<string, ListedBackup[]>();
-  for (const backup of archive.backups) {
-    const id = `${backup.clusterId} ${backup.series}`;
-    groups.set(id, [...(groups.get(id) ?? []), backup]);
-  }
-  const lines = [...groups.values()].map((backups): Line => {
-    const ends = backups.map((each) => endOf(archive, each)[measure]);
-    return { backups, first: Math.min(...backups.map((each) => each[measure])), last: Math.max(...ends) };
+  const lines = linesOf(archive).map((backups) => {
+    const ends = backups.map((each) => endOf(archive, each));
+    const end = {
+      revision: Math.max(...ends.map(({ revision }) => revision)),
+      timeMs: Math.max(...ends.map(({ timeMs }) => timeMs)),
+    };
+    return { backups, first: backups[0]![measure], end };
   });
+  if (named !== undefined) return lines.find(({ backups }) => backups.includes(named))!.backups;
   if (lines.length === 0) throw new UnreachableError("there are no backups");
+  lines.sort((a, b) => a.first - b.first);
   const begun = lines.filter(({ first }) => first <= (moment[measure] ?? Number.POSITIVE_INFINITY));
-  const chosen = (begun.length > 0 ? begun : lines).reduce((best, each) =>
-    (begun.length > 0 ? each.first >= best.first : each.first < best.first) ? each : best,
-  );
-  // A line may begin where the previous one ends, but not earlier. Other clusters' revisions mean other writes.
-  const isRival = ({ backups, last }: Line): boolean =>
-    last > chosen.first || (last === moment.revision && backups[0]!.clusterId !== chosen.backups[0]!.clusterId);
-  const rivals = begun.filter((each) => each !== chosen && isRival(each));
+  const chosen = begun.at(-1) ?? lines[0]!;
+  const rivals = begun.filter(({ backups, end }) => {
+    if (backups === chosen.backups) return false;
+    // A line may begin where the previous one ends, but not earlier. Another cluster's revision means other writes.
+    const isOtherCluster = backups[0]!.clusterId !== chosen.backups[0]!.clusterId;
+    if (end[measure] > chosen.first || (isOtherCluster && end.revision === moment.revision)) return true;
+    // A recovery raises the revision. A lower one may be that of an empty cluster, which started when the disks were lost.
+    return end.revision > chosen.backups[0]!.revision;
+  });
   if (rivals.length === 0) return chosen.backups;
   throw new UnreachableError(
-    "several clusters have backups of that moment here, or one that was restored or cloned. Name the backup to begin with:",
-    ...[chosen, ...rivals].map(({ backups }) => {
-      const backup = basesFor(archive, backups, moment)[0]!;
-      const { revision, timeMs } = endOf(archive, backup);
-      return `  ${backup.name}  (up to revision ${revision} at ${localTimeText(timeMs)})`;
-    }),
+    "several clusters have backups here, or one that was cloned, restored or started anew. Name a backup of the one that you mean:",
+    ...[chosen, ...rivals]
+      .sort((a, b) => b.end.revision - a.end.revision)
+      .map(
+        ({ backups, end }) =>
+          `  ${backups.at(-1)!.name}  (up to revision ${end.revision} at ${localTimeText(end.timeMs)})`,
+      ),
   );
 }
 
-/** Returns the backups that began before `moment`: first those whose increments reach farthest, and of those the newest. */
-export function basesFor(archive: Archive, backups: readonly ListedBackup[], moment: Moment): ListedBackup[] {
+/** Groups the backups by cluster ID and series. A copy of a destination may lack the series, so a line also ends where the revision goes back. */
+function linesOf(archive: Archive): Line[] {
+  const lines: ListedBackup[][] = [];
+  for (const backup of archive.backups) {
+    const { clusterId, series, revision, timeMs } = backup;
+    const line = lines.findLast(([first]) => first!.clusterId === clusterId && first!.series === series);
+    const isAhead = (each: { revision: number; timeMs: number }): boolean =>
+      each.revision > revision && each.timeMs + TIME_SLACK_MS < timeMs;
+    const hasGoneBack =
+      series === "" && line?.some((each) => isAhead(each) || incrementsAfter(archive, each).some(isAhead));
+    if (line === undefined || hasGoneBack) lines.push([backup]);
+    else line.push(backup);
+  }
+  return lines;
+}
+
+/** Returns the backups that began before `moment`: first those whose increments come closest to it, and of those the newest. */
+export function basesFor(archive: Archive, backups: Line, moment: Moment): ListedBackup[] {
   const { revision = Number.POSITIVE_INFINITY, timeMs = Number.POSITIVE_INFINITY } = moment;
-  const before = backups.filter((each) => each.revision <= revision && each.timeMs <= timeMs);
-  const reach = new Map(before.map((each) => [each, Math.min(revision, endOf(archive, each).revision)]));
-  return before.reverse().sort((a, b) => reach.get(b)! - reach.get(a)! || b.revision - a.revision);
+  const ranked = backups
+    .filter((each) => each.revision <= revision && each.timeMs <= timeMs)
+    .map((backup) => {
+      const end = endOf(archive, backup);
+      // Leases and users change without a revision. So a backup of the wanted revision may have later ones, and one of
+      // the last revision may lack the last ones.
+      const closeness =
+        moment.revision === undefined ? Math.min(timeMs, end.timeMs) : Number(backup.revision < revision);
+      return { backup, reach: Math.min(revision, end.revision), closeness };
+    });
+  ranked
+    .reverse()
+    .sort((a, b) => b.reach - a.reach || b.closeness - a.closeness || b.backup.revision - a.backup.revision);
+  return ranked.map(({ backup }) => backup);
 }

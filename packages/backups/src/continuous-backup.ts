@@ -93,7 +93,11 @@ export class ContinuousBackup {
     this.#deps = deps;
     this.#limits = deps.limits ?? CHAIN_LIMITS;
     this.#startedMs = this.#nowMs;
-    this.#restartBackoff = new Backoff({ minMs: Math.min(1000, deps.backupEveryMs), maxMs: deps.backupEveryMs, factor: 4 });
+    this.#restartBackoff = new Backoff({
+      minMs: Math.min(1000, deps.backupEveryMs),
+      maxMs: deps.backupEveryMs,
+      factor: 4,
+    });
   }
 
   /** True if the other members should be asked for their reports, which {@link observe} takes. */

@@ -55,10 +55,20 @@ class Destination {
 
   backup(
     revision: number,
-    { chain = A, sequence = 0, compacted = 1, clusterId = "c1", series = "s", late = 0, isListed = true } = {},
+    {
+      chain = A,
+      sequence = 0,
+      compacted = 1,
+      clusterId = "c1",
+      series = "s",
+      late = 0,
+      isListed = true,
+      seconds = 0,
+      timeOf = at,
+    } = {},
   ) {
     const stamps = new RevisionMetadataTable({ scan: () => {} });
-    for (const each of range(2, revision)) stamps.add(each, at(each), "", "", "put");
+    for (const each of range(2, revision)) stamps.add(each, Math.round(timeOf(each)), "", "", "put");
     const rows: [Buffer, Uint8Array][] = [];
     stamps.takeChanges((key, value) => rows.push([Buffer.from(key), value!]));
     const isKept = (each: number) => each >= compacted || (each % 5 !== 0 && each % 5 !== 4);
@@ -79,7 +89,7 @@ class Destination {
     });
     const name = `${clusterId}-${series}-${revision}.db`;
     const link = isListed ? { chain, sequence } : undefined;
-    this.backups.push({ name, clusterId, series, timeMs: at(revision - late), revision, link });
+    this.backups.push({ name, clusterId, series, timeMs: at(seconds || revision - late), revision, link });
     this.files.set(name, file);
     return this;
   }
@@ -112,7 +122,7 @@ class Destination {
     return this;
   }
 
-  open = async ({ name }: { name: string }) => sourceOf(this.files.get(name)!);
+  open = async ({ name }: { name: string }) => sourceOf(this.files.get(name) ?? assert.fail(`${name} is corrupt`));
   load = async ({ name }: { name: string }) => {
     if (!this.files.has(name)) throw new Error("it is truncated or corrupt");
     return () => this.files.get(name)!;
@@ -136,13 +146,13 @@ test("every revision and every time is restored, from the last backup before it"
   const archive = new Destination().backup(4).backup(13, { sequence: 1, compacted: 12 }).chain([3, 9, 14, 20]);
   for (const revision of range(4, 20)) {
     const { base, remarks } = await archive.restore({ revision });
-    assert.deepEqual([base.backup.revision, remarks], [revision < 13 ? 4 : 13, []]);
+    assert.deepEqual([base.backup.revision, remarks], [revision <= 13 ? 4 : 13, []]);
     assert.equal((await archive.restore({ timeMs: at(revision + 0.5) })).revision, revision);
     assert.equal((await archive.restore({ timeMs: at(revision) })).revision, revision);
   }
   assert.deepEqual((await archive.restore({})).revision, 20);
   assert.match((await archive.restore({ timeMs: at(99) })).remarks[0]!, /Nothing later is stored/);
-  await assert.rejects(archive.restore({ revision: 21 }), /no later write is stored\n.*revision 20 .*--to 20$/);
+  await assert.rejects(archive.restore({ revision: 21 }), /no later increment is stored\n.*revision 20 .*--to 20$/);
 });
 
 test("a backup whose snapshot began after the time in its name does not bring later writes along", async () => {
@@ -244,8 +254,57 @@ test("of two clusters in one destination, the one that ran at the time is restor
   );
   archive.chain([9, 15], { sequence: 1 });
   for (const moment of [{}, { revision: 13 }, { timeMs: at(13) }])
-    await assert.rejects(archive.restore(moment), /Name the backup to begin with:\n {2}c2-s-12.db .*\n {2}c1-s-4.db /);
+    await assert.rejects(archive.restore(moment), /that you mean:\n {2}c2-s-12.db .*\n {2}c1-s-4.db /);
   assert.equal((await archive.restore({}, archive.backups[0])).revision, 15);
+});
+
+test("a cluster that was set back or started empty is not taken for the one before it, even without markers", async () => {
+  for (const [series, next] of [
+    ["", {}],
+    ["s", { series: "t" }],
+    ["s", { clusterId: "c2" }],
+  ] as const) {
+    const archive = new Destination()
+      .backup(4, { series })
+      .chain([4, 20])
+      .backup(6, { series, chain: B, seconds: 30, ...next });
+    for (const moment of [{}, { timeMs: at(40) }])
+      await assert.rejects(archive.restore(moment), /you mean:\n.*revision 20 .*\n.*revision 6 /);
+    assert.equal((await archive.restore({}, archive.backups[0])).revision, 20);
+  }
+});
+
+test("a time before a cluster was set back is not taken from the history that it was set back to", async () => {
+  const archive = new Destination().backup(4).chain([4, 9]);
+  archive.backup(12, { series: "t", chain: B, seconds: 50, timeOf: (each) => at(each <= 4 ? each : 40 + each / 10) });
+  await assert.rejects(archive.restore({ timeMs: at(20) }), /set back.*\n.*--to 9$/);
+});
+
+test("a backup without increments hides neither a corrupt increment nor a later change of a lease", async () => {
+  const extra = (out: Writer, revision: number): void => {
+    if (revision !== 20) return;
+    writeRequest(out, 1, at(20.5));
+    writeRow(out, LEASE);
+  };
+  const archive = new Destination()
+    .backup(4)
+    .chain([4, 9, 14, 20], { extra })
+    .backup(12, { chain: B, isListed: false });
+  archive.backup(20, { chain: B, isListed: false, late: 1 });
+  assert.equal((await archive.restore({})).leases.length, 1);
+  archive.backups.pop();
+  archive.files.delete(archive.increments[1]!.name);
+  for (const moment of [{}, { timeMs: at(18) }])
+    await assert.rejects(archive.restore(moment), /rev9-14.inc cannot be used.*\n.*--to 12$/);
+});
+
+test("a corrupt backup is replaced by an earlier one if its increments reach as far, and is otherwise named", async () => {
+  const archive = new Destination().backup(4).backup(13, { sequence: 1 }).chain([3, 9, 14, 20]);
+  archive.files.delete("c1-s-13.db");
+  const { revision, remarks } = await archive.restore({});
+  assert.deepEqual([revision, remarks], [20, ["Another backup is used, because c1-s-13.db is corrupt."]]);
+  archive.backup(22, { chain: B }).files.delete("c1-s-22.db");
+  await assert.rejects(archive.restore({}), /c1-s-22.db is corrupt/);
 });
 
 test("names and links are parsed back, and changed bytes never cause more than a MalformedMessage", () => {

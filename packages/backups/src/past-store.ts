@@ -23,13 +23,14 @@ import {
   visitMetadataRows,
   writeDatabase,
 } from "@quorate/mvcc";
-import { assert } from "@quorate/platform";
+import { assert, throwIfBroken } from "@quorate/platform";
 import { localTimeText } from "@quorate/platform/formats";
 import { Writer } from "@quorate/protobuf";
 import {
   type Archive,
   type ArchiveFiles,
   type Base,
+  endOf,
   type Followed,
   follow,
   type ListedBackup,
@@ -37,6 +38,7 @@ import {
   openBase,
 } from "./archive.ts";
 import { basesFor, lineAt, UnreachableError } from "./backup-choice.ts";
+import type { Increment } from "./increment-names.ts";
 
 export interface PastStore {
   /** The full backup that it is based on. */
@@ -54,10 +56,12 @@ export interface PastStore {
 const CREDIBLE_MS = 10 * 60_000;
 /** The TTL of a lease of which only the ID is known. */
 const UNKNOWN_TTL_SECONDS = 60;
+/** A wrong identity fails for every backup, and each costs a download. */
+const UNREAD_MAX = 2;
 
 /**
- * Finds the store at `moment`, beginning with the backup `named` if one is given. Rejects with {@link UnreachableError},
- * or like `files.open`.
+ * Finds the store at `moment`. `named` is any backup of the wanted cluster, for a destination with several. Rejects with
+ * {@link UnreachableError}, or like `files.open`.
  */
 export async function storeAt(
   archive: Archive,
@@ -65,45 +69,41 @@ export async function storeAt(
   files: ArchiveFiles,
   named?: ListedBackup,
 ): Promise<PastStore> {
-  const line = named === undefined ? lineAt(archive, moment) : [named];
-  const opened = new Map<ListedBackup, Promise<Base>>();
-  const open = (backup: ListedBackup): Promise<Base> =>
-    opened.get(backup) ?? opened.set(backup, openBase(backup, files)).get(backup)!;
-  let reached: Reached | null = null;
-  for (const backup of basesFor(archive, line, moment)) {
-    const base = await open(backup);
-    // A snapshot is taken a moment after the time in its name.
-    if (moment.timeMs !== undefined && timesOf(base, moment.timeMs).revisionAfter !== 0) continue;
-    const contents = new Contents(base, backup.revision);
-    reached = { base, contents, ...(await follow(archive, base, moment, files, contents)) };
-    break;
-  }
-  if (reached?.isReached) return storeOf(reached, []);
+  const line = lineAt(archive, moment, named);
+  const { reached, tooNew, unread } = await followBest(archive, line, moment, files);
+  const skipped = unread.map(({ message }) => `Another backup is used, because ${message}.`);
+  if (reached?.isReached) return storeOf(reached, skipped);
 
   const { clusterId, timeMs: sinceMs } = reached?.base.backup ?? { ...line[0]!, timeMs: 0 };
   const isLater = (each: Omit<ListedBackup, "series">): boolean =>
     each.clusterId === clusterId && each.timeMs >= sinceMs && each.revision > (reached?.revision ?? 0);
-  const isLatest = moment.revision === undefined && moment.timeMs === undefined;
-  const later = isLatest ? [] : (named === undefined ? archive.backups : line).filter(isLater);
-  const next = later.find(({ revision }) => revision >= (moment.revision ?? 0));
+  const isAfter = (each: ListedBackup): boolean =>
+    tooNew.has(each) || each.revision > (moment.revision ?? Infinity) || each.timeMs > (moment.timeMs ?? Infinity);
+  // After a reboot of all machines, the next backup is of another series.
+  const next = [...line, ...(named === undefined ? archive.backups : [])].find(
+    (each) => isLater(each) && isAfter(each),
+  );
   if (next === undefined) {
-    if (reached === null) throw new UnreachableError(`no backup has revision ${moment.revision}`);
-    if (reached.problem !== null || moment.revision !== undefined)
-      throw unreachable(reached, "no later write is stored");
-    const stray = named === undefined ? archive.increments.find(isLater) : undefined;
+    if (reached === null) throw unread[0] ?? new UnreachableError("no backup has that moment");
+    const isOthers = ({ chain }: Increment): boolean =>
+      archive.backups.some((each) => each.link?.chain === chain && !line.includes(each));
+    const stray = archive.increments.find((each) => isLater(each) && !isOthers(each));
+    const problem = reached.problem ?? (line.some(isLater) || stray !== undefined ? unread[0]?.message : undefined);
+    if (problem !== undefined) throw unreachable(reached, problem);
     if (stray !== undefined) throw unreachable(reached, `the full backup that ${stray.name} follows is missing`);
-    return storeOf(
-      reached,
-      isLatest ? [] : ["Nothing later is stored. Any write between then and the requested time is lost."],
-    );
+    if (line.some(isLater) || moment.revision !== undefined) throw unreachable(reached, "no later increment is stored");
+    const lost = "Nothing later is stored. Any write between then and the requested time is lost.";
+    return storeOf(reached, moment.timeMs === undefined ? skipped : [...skipped, lost]);
   }
-  const base = await open(next);
+  const base = tooNew.get(next) ?? (await openBase(next, files));
   const revision = moment.revision ?? revisionAt(base, moment.timeMs!, reached?.revision ?? 0);
-  if (reached !== null && revision === reached.revision && reached.problem === null) return storeOf(reached, []);
+  if (reached !== null && revision === reached.revision && reached.problem === null) return storeOf(reached, skipped);
   if (revision === null || revision < base.compactRevision) {
     const after = `The next moment is revision ${base.compactRevision}, which ${next.name} has in its history.`;
     throw unreachable(reached, "the increments end before it", after);
   }
+  if (revision < (reached?.revision ?? 0))
+    throw unreachable(reached, `the cluster was set back before it made ${next.name}`);
   const contents = new Contents(base, revision);
   const timeMs = stampsOf(base).of([revision])[0]?.timeMs || null;
   const remarks = [
@@ -114,6 +114,43 @@ export async function storeAt(
 }
 
 type Reached = Followed & { readonly base: Base; readonly contents: Contents };
+
+/**
+ * Follows the increments of the best backup before `moment`, and those of others as long as their names promise more.
+ * `tooNew` are the backups that turned out to have later writes, and `unread` the errors of those that cannot be opened.
+ */
+async function followBest(
+  archive: Archive,
+  line: readonly ListedBackup[],
+  moment: Moment,
+  files: ArchiveFiles,
+): Promise<{ reached: Reached | null; tooNew: Map<ListedBackup, Base>; unread: Error[] }> {
+  let reached: Reached | null = null;
+  const [tooNew, unread] = [new Map<ListedBackup, Base>(), [] as Error[]];
+  for (const backup of basesFor(archive, line, moment)) {
+    if (reached?.isReached || unread.length === UNREAD_MAX) break;
+    const isOnSameChain =
+      backup.link?.chain === reached?.base.link?.chain && backup.revision <= (reached?.revision ?? 0);
+    if (reached !== null && (isOnSameChain || endOf(archive, backup).revision <= reached.revision)) continue;
+    const base = await openBase(backup, files).catch((error: Error) => {
+      throwIfBroken(error);
+      unread.push(error);
+    });
+    if (base === undefined) continue;
+    // A snapshot is taken a moment after the time in its name.
+    if (moment.timeMs !== undefined && timesOf(base, moment.timeMs).revisionAfter !== 0) {
+      tooNew.set(backup, base);
+      continue;
+    }
+    const contents = new Contents(base, backup.revision);
+    const followed = await follow(archive, base, moment, files, contents);
+    const earlier = reached as Reached | null;
+    if (earlier !== null && followed.revision <= earlier.revision) continue;
+    const isShort = earlier !== null && followed.revision < endOf(archive, earlier.base.backup).revision;
+    reached = { base, contents, ...followed, problem: followed.problem ?? (isShort ? earlier.problem : null) };
+  }
+  return { reached, tooNew, unread };
+}
 
 function storeOf(found: Omit<Reached, "isReached" | "problem">, remarks: string[]): PastStore {
   const { base, contents, revision, timeMs, replay } = found;

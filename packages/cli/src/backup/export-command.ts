@@ -24,7 +24,7 @@ quorate backup export before.db --to 5119 --from s3://backups/quorate`,
     flag(
       "from",
       "string",
-      "a directory or s3:// URL with backups, or the backup to begin with (default: the members')",
+      "a directory or s3:// URL with backups, or any backup of the cluster in it (default: the members')",
     ),
     flag("identity", "strings", "files with the age private keys that decrypt encrypted backups"),
   ],

@@ -9,7 +9,7 @@ import { pastTimeOf } from "../time/time-arguments.ts";
 
 export interface PointInTimeRequest {
   readonly moment: Moment;
-  /** A directory or s3://BUCKET/PREFIX, or the backup in it to begin with. */
+  /** A directory or s3://BUCKET/PREFIX, or any backup of the wanted cluster in it. */
   readonly source: string;
   readonly environment: NodeJS.ProcessEnv;
   /** The age private keys for encrypted files. */

@@ -44,7 +44,7 @@ function attempt(
       everyMs: 3_600_000,
       keep: parseRetention("1h"),
       continuousMs: null,
-    encryption: null,
+      encryption: null,
       serverSideEncryption: null,
       settings: { to: "" },
     },

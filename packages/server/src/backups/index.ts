@@ -45,11 +45,15 @@ export async function listArchive(destination: BackupDestination): Promise<Archi
   const increments = (await destination.names(INCREMENT_PREFIX)).flatMap((name) => incrementOf(name) ?? []);
   // A copy of a destination may lack the markers. A wrong guess does no harm, because a backup's trailer decides.
   const guessed = (backup: Backup): Backup => {
-    const { clusterId, revision } = backup;
-    const link = increments.find(
-      (each) => each.clusterId === clusterId && each.afterRevision <= revision && each.revision > revision,
-    );
-    return backup.series === "" && backup.link === undefined && link !== undefined ? { ...backup, link } : backup;
+    const { clusterId, revision, timeMs, series } = backup;
+    if (series !== "" || backup.link !== undefined) return backup;
+    const follows = (each: Increment): boolean =>
+      each.clusterId === clusterId &&
+      each.afterRevision <= revision &&
+      each.revision >= revision &&
+      each.timeMs >= timeMs;
+    const [next] = increments.filter(follows).sort((a, b) => a.timeMs - b.timeMs);
+    return next === undefined ? backup : { ...backup, link: { chain: next.chain, sequence: next.sequence } };
   };
   return { destination, backups: backups.map(guessed), increments };
 }

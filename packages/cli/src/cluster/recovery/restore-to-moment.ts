@@ -12,7 +12,7 @@ import { type BackupSearch, knownDestinations, provenanceWarnings, sourceOf } fr
 import { backupSearch, type RecoveryContext } from "./recovery-context.ts";
 
 /**
- * `to` is the value of --to. `given` is the backup to begin with or a destination, if the operator has named one. Prints
+ * `to` is the value of --to. `given` is a backup of the wanted cluster or a destination, if the operator has named one. Prints
  * which revision the result is. Rejects with UsageError or a user-facing Error.
  */
 export async function readMoment(context: RecoveryContext, to: string, given: string | undefined): Promise<Copy> {
