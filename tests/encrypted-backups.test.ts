@@ -164,6 +164,13 @@ describe("an encrypted backup", () => {
     assert.deepEqual(plaintextCopies(), []);
   });
 
+  it("lets get read its keys, with --identity", async () => {
+    const getting = `get secret --from=backups/${backup}`;
+    assert.match((await run(getting)).stderr, /encrypted.*--identity/);
+    assert.equal(await succeed(`${getting} --identity=key.txt`), `secret\n${PLANTED}\n`);
+    assert.deepEqual(plaintextCopies(), []);
+  });
+
   it("is refused with one sentence if it is truncated or the identity is wrong, and nothing changes", async () => {
     writeFileSync(join(root, "cut.age"), readFileSync(join(root, "backups", backup)).subarray(0, -1));
     const causes = {

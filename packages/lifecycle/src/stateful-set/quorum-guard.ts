@@ -2,7 +2,7 @@
  * With --keep-quorum, a pod that receives SIGTERM keeps serving for as long as its cluster needs the pod for a quorum.
  *
  * The StatefulSet controller does not protect the quorum. With `podManagementPolicy: Parallel` the controller replaces
- * pods from the highest ordinal down, and waits only for pods with higher ordinals (kubernetes/kubernetes#96218). But
+ * pods from the highest ordinal down, and waits only for pods with higher ordinals (Kubernetes' issue 96218). But
  * the controller does wait for a terminating pod, so a member that delays its shutdown pauses the rollout.
  *
  * Each member reports its state to the other voters, normally "serving". On SIGTERM:
