@@ -171,7 +171,9 @@ class PastReader {
     const lastRevision = Math.min(storedRevision, endsWithPeriod ? this.#possible.lastRevision : storedRevision);
     const gap = (each: Gap): void => {
       this.#endKeys();
-      if (each.after === 0) this.#beginKeys(each.until, this.#revision === 0 ? beginningText(source) : this.#endReason);
+      const why = this.#revision === 0 ? beginningText(source) : this.#endReason;
+      // A file that --from names may be compacted beyond the point where the member's history takes over.
+      if (each.after === 0) this.#beginKeys(Math.min(each.until, storedRevision), why);
       else if (each.until > this.#revision) this.#gaps.push(each);
     };
     const request = { range, lastRevision, identities, gap };
