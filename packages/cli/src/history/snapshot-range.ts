@@ -23,7 +23,7 @@ export async function rangeOfSnapshot(values: FlagValues, request: Init<RangeReq
       found.set(key.toString("latin1"), { ...record, key, value: needsValues ? Buffer.from(record.value) : NO_BYTES });
   };
   const path = values.text("from");
-  const read = await visitSnapshotRecords(path, visit, undefined, await identitiesOf(values));
+  const read = await visitSnapshotRecords(path, visit, await identitiesOf(values));
   // A compaction may have removed the record of the last revision.
   const revision = Math.max(1, read.revision, read.compactRevision);
   if (wanted > revision || (wanted > 0 && wanted < read.compactRevision)) {

@@ -243,11 +243,7 @@ test("every reader accepts a gzipped snapshot, whatever its name, and leaves no 
     return [
       await snapshotStatus(path, silentLog),
       await keysHashOf({ path, revision: 0, timeoutMs: 0, log: silentLog }),
-      await visitSnapshotRecords(
-        path,
-        () => {},
-        () => {},
-      ),
+      await visitSnapshotRecords(path, () => {}),
     ];
   };
   writeFileSync(path, whole);

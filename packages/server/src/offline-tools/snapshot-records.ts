@@ -1,17 +1,11 @@
 /**
- * Reads all versions of all keys in a snapshot file, for the commands `quorate undelete` and `quorate cluster merge`.
+ * Reads all versions of all keys in a snapshot file, for the commands `quorate get --from` and `quorate cluster merge`.
  * Memory use does not depend on the file size.
  */
 import { KeyValue } from "@quorate/api/messages";
 import { AuthStore } from "@quorate/auth";
 import type { AuthContents } from "@quorate/lifecycle/disaster-recovery/auth-differences";
-import {
-  BboltStorage,
-  metadataLookup,
-  type RevisionMetadata,
-  readTrailerSection,
-  storedCompactions,
-} from "@quorate/mvcc";
+import { BboltStorage, storedCompactions } from "@quorate/mvcc";
 import { MalformedMessage } from "@quorate/protobuf";
 import { IntegrityError } from "./errors.ts";
 import { SnapshotFile } from "./snapshot-file.ts";
@@ -19,37 +13,28 @@ import { SnapshotFile } from "./snapshot-file.ts";
 /**
  * Visits every record in revision order. Returns the last revision and the compaction revision, which is below 1 if the
  * store was never compacted. A deletion has only its key and `modRevision`. Key and value bytes are borrowed until
- * `visit` returns. The file's digest, if any, is verified first. The file may be removed once `opened` has been called.
- * `identities` decrypt an encrypted file. If the file has revision metadata (`hasMetadata`), a deletion is visited with
- * that of its revision. Rejects with FileError, RefusedError, DigestError, IntegrityError or SnapshotCorruptError.
+ * `visit` returns. The file's digest, if any, is verified first. `identities` decrypt an encrypted file. Rejects with
+ * FileError, RefusedError, DigestError, IntegrityError or SnapshotCorruptError.
  */
 export async function visitSnapshotRecords(
   path: string,
-  visit: (record: KeyValue, metadata?: RevisionMetadata) => void,
-  opened?: () => void,
+  visit: (record: KeyValue) => void,
   identities?: readonly string[],
-): Promise<{ readonly revision: number; readonly compactRevision: number; readonly hasMetadata: boolean }> {
+): Promise<{ readonly revision: number; readonly compactRevision: number }> {
   const source = await SnapshotFile.open(path, identities);
   let revision = 0;
   try {
-    opened?.();
     if (source.hasDigest) source.checkDigest();
     const storage = new BboltStorage(path, source);
-    const stamps = readTrailerSection(path, source, "stamps");
-    const metadataOf = stamps === null ? null : metadataLookup(path, stamps);
     storage.scanRecords(0, 0, {
-      visit(main, _sub, isTombstone, bytes, start, end) {
+      visit(main, _sub, _isTombstone, bytes, start, end) {
         revision = main;
         // An empty record only bumps the revision after a restore, and is skipped.
-        if (end > start)
-          visit(
-            { ...KeyValue.decode(bytes, start, end), modRevision: main },
-            isTombstone ? metadataOf?.(main) : undefined,
-          );
+        if (end > start) visit({ ...KeyValue.decode(bytes, start, end), modRevision: main });
         return true;
       },
     });
-    return { revision, compactRevision: storedCompactions(storage).scheduled, hasMetadata: stamps !== null };
+    return { revision, compactRevision: storedCompactions(storage).scheduled };
   } catch (error) {
     if (!(error instanceof MalformedMessage)) throw error;
     throw new IntegrityError(`snapshot ${path} is corrupt at revision ${revision}: ${error.message}`, { cause: error });
