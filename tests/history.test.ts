@@ -219,6 +219,8 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     assert.deepEqual(await pairsOf("c/"), ["c/kept=saved", "c/late=newest", "c/b=saved", "c/a=saved"]);
     assert.match(await ok("history c/kept"), /127.0.0.1 +put +created +saved\n$/);
 
+    assert.equal((await run("history c/kept")).stderr, `the history before revision ${since + 2} is compacted\n`);
+
     // A file is shown by itself, because nothing says that it is this cluster's.
     const saved = await run(`history c/early --from ${file}`);
     assert.match(saved.stdout, /^REVISION.*\n\d+ +unknown .* deleted\n\d+ +unknown .* created +saved\n$/);
@@ -312,11 +314,22 @@ describe("compacted history with --backup-continuous", { timeout: 300_000 }, () 
       "history app/a",
       "diff app/ --since 1h -w json",
       `diff app/ --since ${since} --until ${last} --values`,
+      `history ${WIDGET} -w yaml`,
+      `diff /registry/ --since ${since} -w yaml`,
     ];
     for (const words of commands) printed.set(words, (await run(words)).stdout);
-    const [history, , diff] = printed.values();
+    const [history, , diff, historyYaml, diffYaml] = printed.values();
     assert.match(history!, /created +3\n.*deleted\n.*changed +2\n.*127\.0\.0\.1 +put +created +1\n$/);
     assert.match(diff!, /^1 added, 2 changed, 0 deleted between revisions 5 and 10; 1 key written without/m);
+    assert.match(historyYaml!, /^---\n# revision: 9\n# time: .*\n# user: ""\n# address: 127\.0\.0\.1\n/);
+    assert.match(
+      historyYaml!,
+      /# change: changed\napiVersion: example.com\/v1\n.* {2}replicas: 5\n---\n.* {2}replicas: 1\n$/s,
+    );
+    assert.match(
+      diffYaml!,
+      /\nfields:\n- path: spec.replicas\n {2}before: 1\n {2}after: 5\n {2}manager: kubectl-scale\n$/,
+    );
 
     await compact(revision);
     for (const [words, stdout] of printed) assert.deepEqual(await run(words), { code: 0, stdout, stderr: "" }, words);

@@ -10,6 +10,7 @@ import { flag } from "../command-line/flags.ts";
 import { type CtlCommand, onlyOperand } from "../ctl/command.ts";
 import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
+import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
 import { backupsToShow, SOURCE_FLAGS, withReaderToShow } from "./backup-reader.ts";
 import { changesOf, type RevisionRange } from "./change-stream.ts";
 import { byKeyAndRevision, ExternalSorter, foldedByKey, type Row, type Version } from "./external-sort.ts";
@@ -45,7 +46,13 @@ quorate diff app/ --revision 5120      # what one request did
 quorate diff app/ --since 1h -w json   # a line of JSON for each key
 quorate diff /registry/ --since 1h -w yaml   # the changed fields of Kubernetes' objects
 quorate diff app/ --since 1d --from s3://backups/main`,
-  flags: [...PERIOD_FLAGS, flag("values", "bool", "show the values before and after", "false"), ...SOURCE_FLAGS],
+  flags: [
+    ...PERIOD_FLAGS,
+    flag("values", "bool", "show the values before and after", "false"),
+    ...SOURCE_FLAGS,
+    ENCRYPTION_FLAG,
+  ],
+  writesYaml: true,
   async run(session, operands) {
     const range = rangeOfPrefix(bytesOf(onlyOperand(operands, 'diff takes one prefix; "" means all keys')));
     const boundaries = boundariesOf(session.values, Date.now());

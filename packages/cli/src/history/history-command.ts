@@ -9,6 +9,7 @@ import { flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
 import { bytesOf } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
+import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
 import {
   type BackupSource,
   type BackupsRequest,
@@ -57,7 +58,9 @@ quorate history app/config --from snapshot.db`,
     flag("limit", "uint", "show only so many versions (default: all)", "0"),
     flag("values", "bool", "show whole values, and not only their beginnings", "false"),
     ...SOURCE_FLAGS,
+    ENCRYPTION_FLAG,
   ],
+  writesYaml: true,
   async run(session, operands) {
     const key = bytesOf(onlyOperand(operands, "history takes one key"));
     if (key.length === 0) throw badArguments("the key is empty");

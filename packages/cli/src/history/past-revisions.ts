@@ -113,7 +113,10 @@ export async function visitPast(
     }
   }
   output.endProgress();
-  return past.result();
+  const result = past.result();
+  if (result.source === null && session.values.isSet("from"))
+    output.notice("the history reaches back far enough: no backup is read");
+  return result;
 }
 
 /** Without a member, any revision may be in a period of time, until its own time tells. */

@@ -15,5 +15,36 @@ export interface YamlWriter {
 
 /** Resolves with null unless the output format is yaml. Rejects with CommandError. */
 export async function yamlWriterOf(session: Session): Promise<YamlWriter | null> {
-  return session && null;
+  if (session.printer.format !== "yaml") return null;
+  const { decoderOf, documentOf } = await import("../kubernetes/object-decoder.ts");
+  const { changedFields } = await import("@quorate/kubernetes/decoding/changed-fields");
+  const { yamlOf } = await import("@quorate/kubernetes/decoding/yaml");
+  const decode = await decoderOf(session);
+  const wholeOf = (version: Version | undefined) => version && documentOf(version, decode);
+  const objectOf = (version: Version | undefined) => {
+    const decoded = version && decode(version.key, version.value, version.modRevision);
+    return decoded?.kind === "object" ? decoded.object : undefined;
+  };
+  // Each field is a document of its own, because yamlOf sorts names, and these read best in their given order.
+  const inOrder = (fields: object): string =>
+    Object.entries(fields)
+      .map(([name, value]) => (value === undefined ? "" : yamlOf({ [name]: value })))
+      .join("");
+  return {
+    version(facts, version) {
+      const object = version.createRevision === 0 ? "" : yamlOf(wholeOf(version));
+      return `---\n${inOrder(facts).replace(/^(?=.)/gm, "# ")}${object}`.slice(0, -1);
+    },
+    difference(facts, { before, after }, hasValues) {
+      const [old, now] = [objectOf(before), objectOf(after)];
+      const isPair = old !== undefined && now !== undefined;
+      const fields = (isPair ? changedFields(old, now) : []).map(
+        (field) => `- ${inOrder(field).replace(/\n(?=.)/g, "\n  ")}`,
+      );
+      const list = isPair ? `fields:${fields.length === 0 ? " []" : ""}\n${fields.join("")}` : "";
+      const isWhole = hasValues || (!isPair && before !== undefined && after !== undefined);
+      const values = isWhole ? inOrder({ before: wholeOf(before), after: wholeOf(after) }) : "";
+      return `---\n${inOrder(facts)}${list}${values}`.slice(0, -1);
+    },
+  };
 }

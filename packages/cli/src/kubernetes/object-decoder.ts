@@ -33,7 +33,7 @@ export async function decoderOf({ values }: { readonly values: FlagValues }): Pr
 }
 
 /** Returns what `-w yaml` shows for any value: the object, or else the key, the value and why it is no object. */
-export function documentOf({ key, value, modRevision }: KeyValue, decode: Decoder): object {
+export function documentOf({ key, value, modRevision }: Omit<KeyValue, "version">, decode: Decoder): object {
   const decoded = decode(key, value, modRevision);
   if (decoded.kind === "object") return decoded.object;
   const named = bytesJson("key", key);
