@@ -54,7 +54,7 @@ export class ChainWriter {
   readonly #rows = new Writer();
   #journalBytes = 0;
   #sequence = 0;
-  /** The last revision that is cut. It is pinned until the chain breaks. */
+  /** It is pinned until the chain breaks. */
   #revision: number;
   #breakReason: string | null = null;
 
@@ -79,6 +79,11 @@ export class ChainWriter {
 
   get hasChanges(): boolean {
     return this.#state.store.revision > this.#revision || this.#journal.length > 0;
+  }
+
+  /** The last revision that is cut. */
+  get revision(): number {
+    return this.#revision;
   }
 
   /** True if a compaction waits for the next increment. */

@@ -23,12 +23,20 @@ export interface SpooledIncrement {
   readonly isRetry: boolean;
 }
 
+/** The backup that a chain continues has been deleted, so further increments would be useless. */
+export class BaseMissingError extends Error {
+  readonly kind = "BaseMissing";
+}
+
 /** Takes one chain's increments to the destination. Calls do not overlap, and `done` is never called synchronously. */
 export interface Uploader {
   /** Writes a part of a body into the spool, which holds one increment. `slice` is borrowed until `done`. */
   spool(slice: Uint8Array, position: number, done: Done): void;
-  /** Stores the spooled increment durably. After a failure the spool still has it. */
-  store(spooled: SpooledIncrement, done: Done): void;
+  /**
+   * Stores the spooled increment durably. After a failure the spool still has it. Now and then it checks that the full
+   * backup `baseName` still exists, and fails with {@link BaseMissingError} if not.
+   */
+  store(spooled: SpooledIncrement, baseName: string | null, done: Done): void;
   /** May be called at any time. */
   close(): void;
 }
@@ -71,6 +79,11 @@ interface Run {
   /** Since when the next increment is being cut and uploaded; null while none is. */
   busySinceMs: number | null;
   failureCount: number;
+  /** Since when a change waits to be stored, at the latest, and when the increment in the spool was cut. */
+  unstoredSinceMs: number | null;
+  cutMs: number;
+  /** The oldest compaction that waits for the chain. */
+  waiting: { readonly revision: number; readonly sinceMs: number } | null;
 }
 
 export class ContinuousBackup {
@@ -112,9 +125,9 @@ export class ContinuousBackup {
     );
   }
 
-  /** False while this member should not begin a chain. */
+  /** False while another member should make the next full backup. */
   get isReady(): boolean {
-    return this.#nowMs >= this.#pausedUntilMs;
+    return this.#nowMs >= this.#pausedUntilMs && !this.#isStalled;
   }
 
   /** `hasObstacle` is true if this member may lag behind its cluster. */
@@ -125,9 +138,12 @@ export class ContinuousBackup {
     let lagMs = this.#nowMs - this.#startedMs;
     if (stored !== null && stored.revision >= member.state.store.revision) lagMs = 0;
     else if (stored !== null) lagMs = wallMs - (this.#timeOf(stored.revision + 1) ?? stored.timeMs);
+    // The writer also knows of changes that create no revision, and needs no other member's clock.
+    if (run !== null && run.baseName !== null && (run.busySinceMs !== null || run.writer.hasChanges))
+      lagMs = Math.max(1, this.#nowMs - (run.unstoredSinceMs ?? this.#nowMs));
     return {
       everyMs,
-      isWriting: run !== null && run.baseName !== null && !hasObstacle && this.#busyMs(run) < this.#limits.stalledMs,
+      isWriting: run !== null && run.baseName !== null && !hasObstacle && !this.#isStalled,
       lagMs: Math.round(Math.max(0, lagMs)),
       ...(stored === null ? {} : { stored: { ...stored, ageMs: Math.round(Math.max(0, wallMs - stored.timeMs)) } }),
       ...(problem === null ? {} : { problem }),
@@ -148,7 +164,7 @@ export class ContinuousBackup {
     // The chain goes on until it has reached the other member's backup, so that no moment is left out.
     const hasHandedOver =
       run.busySinceMs === null && (!run.writer.hasChanges || (run.stored?.revision ?? 0) >= last.revision);
-    if (hasHandedOver || this.#busyMs(run) >= this.#limits.stalledMs) this.#end(run, "another member has taken over");
+    if (hasHandedOver || this.#isStalled) this.#end(run, "another member has taken over", this.#isStalled);
   }
 
   /** Call just before a backup's snapshot begins. Begins a chain if there is none. */
@@ -158,7 +174,7 @@ export class ContinuousBackup {
     this.#run ??= {
       writer: new ChainWriter(this.#deps.newChainId(), state, options.clock, this.#limits),
       ...{ baseName: null, uploader: null, isWorking: false, stored: null, pending: null },
-      ...{ dueMs: 0, busySinceMs: null, failureCount: 0 },
+      ...{ dueMs: 0, busySinceMs: null, failureCount: 0, unstoredSinceMs: null, cutMs: 0, waiting: null },
     };
     return this.#run.writer.link();
   }
@@ -173,36 +189,46 @@ export class ContinuousBackup {
   attempted(backup: (Omit<LastBackup, "ageMs"> & { readonly link?: ChainLink | undefined }) | null): void {
     const run = this.#run;
     if (backup !== null) this.#learnBackup(backup);
+    if (backup !== null && run?.failureCount === 0) this.#problem = null;
     if (run === null) return;
     if (backup?.link?.chain === run.writer.link().chain) run.baseName = backup.name;
-    if (run.baseName === null) this.#end(run, "its first full backup has failed");
+    if (run.baseName === null) this.#end(run, "its first full backup has failed", false);
     else this.#learn(run.stored);
   }
 
-  /** Call at least every second. */
-  tick(): void {
+  /** Call at least every second. `obstacle` says why this member's data must not be stored, if that is so. */
+  tick(obstacle: string | null = null): void {
     const run = this.#run;
     if (run === null) return;
-    const { breakReason, isDelayingCompaction } = run.writer;
-    if (breakReason !== null) this.#end(run, breakReason);
-    else if (this.#busyMs(run) >= this.#limits.stalledMs * (isDelayingCompaction ? 1 : ABANDONED_FACTOR))
-      this.#end(run, `no increment could be stored${isDelayingCompaction ? " before the history was compacted" : ""}`);
+    const { writer } = run;
+    const { stalledMs } = this.#limits;
+    if (writer.hasChanges) run.unstoredSinceMs ??= this.#nowMs;
+    if (run.waiting !== null && writer.revision >= run.waiting.revision) run.waiting = null;
+    if (writer.isDelayingCompaction)
+      run.waiting ??= { revision: this.#deps.member.state.store.compactRevision, sinceMs: this.#nowMs };
+    // Nothing can be stored while the first backup is verified, which takes minutes for a large database.
+    const waitMsMax = stalledMs * (run.baseName === null ? ABANDONED_FACTOR : 1);
+    const reason = writer.breakReason ?? obstacle;
+    if (reason !== null) this.#end(run, reason, true);
+    else if (run.waiting !== null && this.#nowMs - run.waiting.sinceMs >= waitMsMax)
+      this.#end(run, "the increments have not kept up with the compactions", true);
+    else if (this.#busyMs(run) >= stalledMs * ABANDONED_FACTOR) this.#end(run, "no increment could be stored", true);
     else this.#storeIfDue(run);
   }
 
+  /** Does not wait for the destination. The next full backup has the changes that are left. */
   stop(): void {
-    this.#run?.writer.close("the member is stopping");
-    this.#run?.uploader?.close();
-    this.#run = null;
+    const run = this.#run;
+    if (run === null) return;
+    const isComplete = run.busySinceMs === null && !run.writer.hasChanges;
+    this.#end(run, `the member is stopping${isComplete ? "" : ", and its last changes are not stored"}`, false);
   }
 
-  #end(run: Run, reason: string): void {
-    const { breakReason } = run.writer;
+  #end(run: Run, reason: string, isFailure: boolean): void {
     run.writer.close(reason);
     run.uploader?.close();
     this.#run = null;
     // A destination that takes backups but no increments must not get one full backup after another.
-    const isFailure = breakReason !== null || this.#busyMs(run) >= this.#limits.stalledMs;
     if (isFailure) this.#pausedUntilMs = this.#nowMs + this.#restartBackoff.delayMs(++this.#stalledCount);
     this.#deps.log[isFailure ? "warn" : "info"]("ended a chain of increments", { reason });
   }
@@ -215,6 +241,7 @@ export class ContinuousBackup {
     run.isWorking = true;
     run.busySinceMs ??= this.#nowMs;
     run.dueMs = this.#nowMs + this.#deps.everyMs;
+    if (run.pending === null) run.cutMs = this.#nowMs;
     const cutting = writer.cut();
     let sizeBytes = 0;
     const step: Done = (error) => {
@@ -233,7 +260,7 @@ export class ContinuousBackup {
         throwIfBroken(failure);
         return this.#finished(run, failure as Error);
       }
-      uploader.store(run.pending, (failure) => this.#run === run && this.#finished(run, failure));
+      uploader.store(run.pending, run.baseName, (failure) => this.#run === run && this.#finished(run, failure));
     };
     step(null);
   }
@@ -242,6 +269,7 @@ export class ContinuousBackup {
     const { log } = this.#deps;
     run.isWorking = false;
     this.#problem = error?.message.slice(0, PROBLEM_LENGTH_MAX) ?? null;
+    if (error instanceof BaseMissingError) return this.#end(run, error.message, true);
     if (error !== null) {
       if (run.failureCount++ === 0) log.warn("failed to store an increment", { error: this.#problem });
       run.dueMs = this.#nowMs + Math.min(this.#deps.everyMs, RETRY_BACKOFF.delayMs(run.failureCount));
@@ -252,7 +280,9 @@ export class ContinuousBackup {
     run.stored = { revision: increment.revision, timeMs: increment.timeMs };
     [run.pending, run.busySinceMs, run.failureCount, this.#stalledCount] = [null, null, 0, 0];
     if (run.baseName !== null) this.#learn(run.stored);
-    if (!isRetry && sizeBytes < this.#limits.incrementBytes) return;
+    const isFull = sizeBytes >= this.#limits.incrementBytes;
+    if (!isFull) run.unstoredSinceMs = run.writer.hasChanges ? run.cutMs : null;
+    if (!isRetry && !isFull) return;
     run.dueMs = 0;
     this.tick();
   }
@@ -275,6 +305,10 @@ export class ContinuousBackup {
 
   #busyMs({ busySinceMs }: Run): number {
     return busySinceMs === null ? 0 : this.#nowMs - busySinceMs;
+  }
+
+  get #isStalled(): boolean {
+    return this.#run !== null && this.#busyMs(this.#run) >= this.#limits.stalledMs;
   }
 
   get #watchMs(): number {

@@ -172,6 +172,8 @@ async function removeExpired(
   let problem: string | null = null;
   const { expired, released } = deps.review(backups);
   for (const backup of new Set([...released, ...expired])) {
+    // Each attempt lists a whole chain, and would fail as the last one did.
+    if (problem !== null && released.includes(backup)) continue;
     try {
       if (released.includes(backup)) {
         await callWorker(SHORT_TIMEOUT_MS, "release", config.destination, backup);

@@ -196,7 +196,8 @@ export class BackupController {
       if (latest !== null) this.#learn({ ...summaryOf(latest), ageMs: Math.max(0, position.nowMs - latest.timeMs) });
     }).then(() => this.#poll());
     this.#intervals.every(Math.min(POLL_INTERVAL_MS_MAX, config.everyMs / 4), () => void this.#poll());
-    if (this.#continuous !== null) this.#intervals.every(INCREMENT_TICK_MS, () => this.#continuous!.tick());
+    if (this.#continuous !== null)
+      this.#intervals.every(INCREMENT_TICK_MS, () => this.#continuous!.tick(this.#dataObstacle()));
     if (parseDestination(config.destination).kind === "folder") {
       this.#intervals.every(VOLUME_CHECK_INTERVAL_MS, () => this.#recheckVolume());
     }
@@ -514,11 +515,17 @@ export class BackupController {
   }
 
   #obstacle(): string | null {
-    const { id, consensus, state, isLearner } = this.#options.member;
+    const { consensus, isLearner } = this.#options.member;
     if (!this.#isStarted) return "it is starting";
     if (isLearner) return "it is a learner";
     if (consensus.leader === NO_NODE) return "it knows no leader";
     if (consensus.commitIndex - consensus.appliedIndex > FAR_BEHIND_ENTRIES) return "it is lagging";
+    return this.#dataObstacle();
+  }
+
+  /** Returns why this member's data must not be stored, however current it is, or null. */
+  #dataObstacle(): string | null {
+    const { id, state } = this.#options.member;
     if (state.corruption.text !== null) return "its database is corrupt";
     const isCorrupt = state.alarms.list(AlarmType.CORRUPT).some(({ memberId }) => memberId === id);
     return isCorrupt ? "its data differ from the others'" : this.#plaintextObstacle;

@@ -5,6 +5,7 @@
 import { openSync, readSync, rmSync, writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { ServerSideEncryption } from "../config/backups.ts";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { exitWithParent, SHARED_DESCRIPTOR } from "../system/worker-process.ts";
@@ -15,6 +16,13 @@ import { tailOf } from "./directory-destination.ts";
 import { type BackupDestination, openDestination } from "./index.ts";
 import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList, release } from "./owner-markers.ts";
 import type { WorkerCommands, WorkerRequest, WorkerResponse } from "./worker-process.ts";
+
+/** Opens the destination of increments once, so that not every increment needs new credentials and a new connection. */
+const keptOpen = (() => {
+  let opened: BackupDestination | undefined;
+  return async (destination: string, encryption: ServerSideEncryption | null): Promise<BackupDestination> =>
+    (opened ??= await openDestination(destination, process.env, encryption));
+})();
 
 const COMMANDS: WorkerCommands = {
   checkVolume: async (destination, dataDirectory) => {
@@ -52,7 +60,7 @@ const COMMANDS: WorkerCommands = {
     const opened = await openDestination(destination, process.env, encryption);
     await opened.put(path, name, wantsProgress ? progressReporter() : undefined);
   },
-  putIncrement: async (destination, { name, sizeBytes, isRetry, scratch, recipients }, encryption) => {
+  putIncrement: async (destination, { name, sizeBytes, isRetry, path, recipients }, encryption) => {
     const body = Buffer.allocUnsafeSlow(sizeBytes);
     for (let at = 0, count = 1; at < sizeBytes; at += count) {
       count = readSync(SHARED_DESCRIPTOR, body, at, sizeBytes - at, at);
@@ -62,24 +70,21 @@ const COMMANDS: WorkerCommands = {
     let contents: Uint8Array = packIncrement(name, body);
     if (recipients !== null)
       contents = await (await import("../offline-tools/encrypted-snapshot.ts")).encryptBytes(contents, recipients);
-    const path = `${scratch}/increment-${name.split("-")[2]}`;
     try {
       writeFileSync(path, contents, { mode: 0o600 });
-      incrementDestination ??= await openDestination(destination, process.env, encryption);
+      const opened = await keptOpen(destination, encryption);
       // A directory refuses to replace a file. If a bucket refuses the deletion, the upload replaces the object.
-      if (isRetry) await incrementDestination.remove(name).catch(() => {});
-      await incrementDestination.put(path, name, progressReporter());
+      if (isRetry) await opened.remove(name).catch(() => {});
+      await opened.put(path, name, progressReporter());
     } finally {
       rmSync(path, { force: true });
     }
   },
+  has: async (destination, name) => (await (await openDestination(destination)).names(name)).includes(name),
   release: async (destination, backup) => release(await openDestination(destination), backup, progressReporter()),
   expire: async (destination, backup) => expire(await openDestination(destination), backup),
   remove: async (destination, name) => (await openDestination(destination)).remove(name),
 };
-
-/** It stays open, so that not every increment needs new credentials and a new connection. */
-let incrementDestination: BackupDestination | undefined;
 
 const CLAIM_JITTER_MS = 500;
 const PROGRESS_EVERY_MS = 1000;

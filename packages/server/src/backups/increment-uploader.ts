@@ -3,9 +3,9 @@
  * unlinked file, from which a worker process compresses, encrypts and stores it. That process stays until it fails.
  */
 import { close, write } from "node:fs";
-import { mkdir } from "node:fs/promises";
+import { mkdir, rm } from "node:fs/promises";
 import { promisify } from "node:util";
-import type { SpooledIncrement, Uploader } from "@quorate/backups/continuous-backup";
+import { BaseMissingError, type SpooledIncrement, type Uploader } from "@quorate/backups/continuous-backup";
 import { incrementName } from "@quorate/backups/increment-names";
 import type { BackupConfig } from "../config/backups.ts";
 import { openUnlinked } from "../system/unlinked-file.ts";
@@ -23,9 +23,14 @@ export interface UploaderDeps {
   checkVolume(callWorker: CallWorker): Promise<void>;
 }
 
+const BASE_CHECK_MS = 60_000;
+
 export class IncrementUploader implements Uploader {
   readonly #deps: UploaderDeps;
   #descriptor: number | null = null;
+  /** The worker's finished file, which stays if the worker is killed. */
+  #path: string | null = null;
+  #checkedMs = Number.NEGATIVE_INFINITY;
   #callWorker: Promise<CallWorker> | null = null;
   #endWorker = (): void => {};
   /** Settles when the current call has, after which the descriptor may be closed. */
@@ -48,10 +53,17 @@ export class IncrementUploader implements Uploader {
     });
   }
 
-  store({ increment, sizeBytes, isRetry }: SpooledIncrement, done: (error: Error | null) => void): void {
+  store(
+    { increment, sizeBytes, isRetry }: SpooledIncrement,
+    baseName: string | null,
+    done: (error: Error | null) => void,
+  ): void {
     const { config, scratch } = this.#deps;
     const recipients = config.encryption?.recipients ?? null;
-    const request = { name: incrementName(increment, recipients !== null), sizeBytes, isRetry, scratch, recipients };
+    const name = incrementName(increment, recipients !== null);
+    const path = `${scratch}/increment-${increment.chain}`;
+    const request = { name, sizeBytes, isRetry, path, recipients };
+    this.#path = path;
     this.#run(done, async () => {
       this.#callWorker ??= new Promise((resolve, reject) => {
         const ended = new Promise<void>((end) => {
@@ -65,6 +77,11 @@ export class IncrementUploader implements Uploader {
       });
       const callWorker = await this.#callWorker;
       await this.#deps.checkVolume(callWorker);
+      if (baseName !== null && performance.now() - this.#checkedMs >= BASE_CHECK_MS) {
+        if (!(await callWorker(SHORT_TIMEOUT_MS, "has", config.destination, baseName)))
+          throw new BaseMissingError(`the backup ${baseName} has been deleted`);
+        this.#checkedMs = performance.now();
+      }
       await callWorker(SHORT_TIMEOUT_MS, "putIncrement", config.destination, request, config.serverSideEncryption);
       // The pages are dropped before the kernel would write them to the disk.
       await truncate({ descriptor: this.#descriptor! }).catch(() => {});
@@ -79,6 +96,11 @@ export class IncrementUploader implements Uploader {
       // Truncating frees the space even if a hung worker still has the file open.
       await truncate({ descriptor }).catch(() => {});
       close(descriptor, () => {});
+      const path = this.#path;
+      if (path !== null)
+        await checkWritableInBackground(path)
+          .then(() => rm(path))
+          .catch(() => {});
     });
   }
 

@@ -46,6 +46,7 @@ export interface WorkerCommands {
   ): Promise<void>;
   /** Compresses, encrypts and stores the increment whose body is in the worker's SHARED_DESCRIPTOR. */
   putIncrement(destination: string, request: IncrementRequest, encryption: ServerSideEncryption | null): Promise<void>;
+  has(destination: string, name: string): Promise<boolean>;
   release(destination: string, backup: Backup): Promise<void>;
   expire(destination: string, backup: Backup): Promise<boolean>;
   /**
@@ -60,8 +61,8 @@ export interface IncrementRequest {
   readonly sizeBytes: number;
   /** True if an earlier attempt may have stored the file. */
   readonly isRetry: boolean;
-  /** A directory on the member's disk for the finished file. */
-  readonly scratch: string;
+  /** A path on the member's disk for the finished file. */
+  readonly path: string;
   /** The age recipients, or null for no encryption. */
   readonly recipients: readonly string[] | null;
 }
@@ -119,16 +120,16 @@ export class BackupWorkers {
     if (this.#alive.size >= PROCESSES_MAX)
       throw new Error(`${PROCESSES_MAX} earlier attempts still hang, and cannot be killed`);
     let onMessage = (_answer: WorkerResponse): void => {};
-    let onFailure = (_error: Error): void => {};
-    const gone = new Promise<Error>((resolve) => {
-      onFailure = resolve;
-    });
+    let failure: WorkerResponse | null = null;
     const worker: BackupWorker = new WorkerProcess({
       name: "backup worker",
       script: workerScript("backup-worker", import.meta.url),
       shared,
       onMessage: (answer) => onMessage(answer),
-      onFailure,
+      onFailure: ({ message }) => {
+        failure = { problem: message };
+        onMessage(failure);
+      },
       onExit: () => this.#alive.delete(worker),
     });
     this.#alive.add(worker);
@@ -148,8 +149,7 @@ export class BackupWorkers {
           };
         });
         worker.send({ kind, args });
-        const answer = await Promise.race([gone, answered]);
-        if (answer instanceof Error) throw answer;
+        const answer = failure ?? (await answered);
         if (answer.problem !== undefined) throw new Error(answer.problem);
         return answer.result;
       } finally {

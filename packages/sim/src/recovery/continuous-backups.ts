@@ -206,7 +206,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
           done(this.#rng.oneIn(300) ? new Error("no space left") : null);
         });
       },
-      store: ({ increment }, done) => {
+      store: ({ increment }, _baseName, done) => {
         process.after(this.#rng.between(0, config.electionMs / 2), () => {
           if (!runs()) return;
           if (time.nowMs < this.#awayUntilMs) return done(new Error("the destination is away"));
