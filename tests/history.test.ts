@@ -161,6 +161,24 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     assert.deepEqual(await pairsOf("t/"), ["t/\xff\0=\xfe", "t/twice=second"]);
   });
 
+  test("a Kubernetes object that was being deleted is refused, and the named command prints it as it was", async () => {
+    const object = (metadata: object): string => JSON.stringify({ apiVersion: "v1", kind: "Thing", metadata });
+    for (const path of ["namespaces/shop", "things/shop/a", "things/other/a"])
+      await calls.put(`/k8s/${path}`, object({ name: path.split("/").at(-1), uid: path }));
+    await calls.put("/k8s/namespaces/shop", object({ name: "shop", deletionTimestamp: "2026-12-24T18:00:00Z" }));
+    await remove("/k8s/");
+    const { code, stdout, stderr } = await run("undelete /k8s/ --since 1h --yes -w json");
+    assert.deepEqual([code, JSON.parse(stdout).plan], [1, { "put-back": 1, "being-deleted": 2 }]);
+    assert.equal((await keysOf("/k8s/")).length, 1);
+    const advised = await runQuorate(/ (undelete .*) \| kubectl apply -f -/.exec(stderr)![1]!.split(" "));
+    const documents = ["shop", "a"].map((name) => `---\napiVersion: v1\nkind: Thing\nmetadata:\n  name: ${name}\n`);
+    assert.deepEqual([advised.code, advised.stdout], [0, documents.join("")]);
+    assert.match(advised.stderr, /because they exist again\n {2}things\/other\/a/);
+    assert.match((await run("undelete /k8s/ --since 1h --namespace shop --yes")).stderr, /--namespace needs -w yaml/);
+    assert.match((await run("undelete /k8s/ --since 1h --namespace= -w yaml")).stderr, /name of one namespace/);
+    assert.match((await run("undelete /registy/ --since 1h -w yaml")).stderr, /no API server has stored anything/);
+  });
+
   test("a key is restored with its lease, but locks and keys with an expired lease only on request", async () => {
     for (const ID of [0xa1n, 0xa2n]) await call("Lease/LeaseGrant", "LeaseGrant", { ID, TTL: 3600 });
     await calls.put("l/service", "", { lease: 0xa1n });

@@ -1,6 +1,6 @@
 /**
  * `quorate undelete PREFIX --since …`: builds a plan (undelete-plan.ts), prints it (undelete-report.ts), asks for
- * confirmation, and applies it (undelete-writer.ts).
+ * confirmation, and applies it (undelete-writer.ts). With `-w yaml` it is kubernetes/undelete-objects.ts.
  */
 import { CompactedError, NoSpaceError } from "@quorate/client";
 import { methods, pause } from "@quorate/client/cluster";
@@ -11,6 +11,7 @@ import { type FlagValues, flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
 import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
+import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
 import { unambiguousTimeText } from "../time/time-arguments.ts";
 import { SOURCE_FLAGS } from "./backup-reader.ts";
 import type { Row } from "./external-sort.ts";
@@ -18,11 +19,12 @@ import { type HistoryReader, withHistoryReader } from "./history-reader.ts";
 import { counted, displayText, type Output } from "./output-format.ts";
 import { boundariesOf, PERIOD_FLAGS } from "./time-range.ts";
 import { LEASED, type Plan, planOf, Tallies, type UndeleteOptions } from "./undelete-plan.ts";
-import { listKeys, reportJson, showPlan, showSkipped } from "./undelete-report.ts";
+import { listKeys, objectAdvice, reportJson, showPlan, showSkipped } from "./undelete-report.ts";
 import { restoreKeys } from "./undelete-writer.ts";
 
 export const undelete: CtlCommand = {
   name: "undelete",
+  writesYaml: true,
   operands: "<prefix> --since <time>",
   summary: "Shows who deleted keys and when, and puts them back",
   description: `Shows what was deleted under a prefix, when and by whom, and which of those keys somebody has
@@ -30,12 +32,16 @@ written since. Then it asks, and puts the others back with their last values, in
 they were created. It never overwrites a key, so it may be stopped and run again.
 
 Where the history is compacted it reads the members' backups and increments, or those that --from names.
-Encrypted backups need --identity.`,
+Encrypted backups need --identity.
+
+What was deleted through Kubernetes must come back through its API server. With -w yaml, this command
+changes nothing, and prints the objects for kubectl (docs/guides/undelete-kubernetes.md).`,
   examples: `quorate undelete app/ --since 1d --dry-run    # who deleted them?
 quorate undelete app/ --since 02:00
 quorate undelete app/ --revision 5120         # only this deletion
 quorate undelete app/ --since 1h --by deploy  # only this user's
-quorate undelete app/ --since yesterday --from snapshot.db`,
+quorate undelete app/ --since yesterday --from snapshot.db
+quorate undelete /registry/ --namespace shop --since 2h -w yaml | kubectl apply -f -`,
   flags: [
     ...PERIOD_FLAGS,
     ...CONFIRMATION_FLAGS,
@@ -50,20 +56,30 @@ quorate undelete app/ --since yesterday --from snapshot.db`,
       choices: LEASED,
     },
     ...SOURCE_FLAGS,
+    flag("namespace", "string", "with -w yaml: only this Kubernetes namespace and its objects"),
+    ENCRYPTION_FLAG,
     flag("list", "bool", "list every key with what becomes of it", "false"),
     flag("all-keys", "bool", "all keys of the store, in place of a prefix", "false"),
   ],
   async run(session, operands) {
     const prefix = prefixOf(session.values, operands);
+    const typed = session.values;
     const options = { ...optionsOf(session.values), range: rangeOfPrefix(prefix) };
+    if ((typed.isSet("write-out") ? typed.text("write-out") : session.io.environment.ETCDCTL_WRITE_OUT) === "yaml")
+      return (await import("../kubernetes/undelete-objects.ts")).undeleteObjects(session, operands[0] ?? "");
+    if (typed.isSet("namespace")) throw badArguments("--namespace needs -w yaml, whose output is for kubectl apply");
     await withHistoryReader(session, options.range, async (reader, output) => {
-      const plan = await planWithRetries(session, reader, options, output);
+      let plan = await planWithRetries(session, reader, options, output);
       try {
+        // All keys of an API server begin with a slash.
+        if (prefix.length === 0 || operands[0]!.startsWith("/"))
+          plan = await (await import("../kubernetes/being-deleted.ts")).refuseBeingDeleted(session, plan, output);
         if (plan.backups === null && session.values.isSet("from"))
           output.notice("the history reaches back far enough: no backup is read");
         const subject = `${prefix.length === 0 ? "in the store" : `under ${displayText(prefix)}`}${options.by === null ? "" : ` by ${displayText(options.by)}`}`;
         if (session.values.isTrue("list")) listKeys(plan, output);
         if (!output.isJson) await showPlan(reader, plan, subject, output);
+        if (plan.tallies.has("being-deleted")) output.notice(objectAdvice(typed, operands[0] ?? "", plan));
         if (reader !== null) return await finish(session, reader, plan, output);
         if (output.isJson) output.json([reportJson(plan, null)]);
         if (session.values.isTrue("dry-run")) return;
@@ -140,6 +156,9 @@ async function finish(session: Session, reader: HistoryReader, plan: Plan, outpu
   }
   const tooLarge = done?.count("too-large") ?? 0;
   if (tooLarge > 0) throw new CommandError(EXIT.error, `too large to put back: ${counted(tooLarge)}`);
+  const refused = plan.tallies.count("being-deleted");
+  if (refused > 0 && !session.values.isTrue("dry-run"))
+    throw new CommandError(EXIT.error, `not put back, because Kubernetes would delete them again: ${counted(refused)}`);
   const uncovered = plan.backups?.uncovered ?? null;
   if (uncovered === null || session.values.isTrue("dry-run") || session.values.text("from") === "none") return;
   const text = `keys that were deleted up to revision ${uncovered.revision}, if any, are not back: ${uncovered.why}`;

@@ -44,6 +44,7 @@ export type KeyOutcome =
   | "lease-ended"
   | "leased"
   | "lock"
+  | "being-deleted"
   | "too-large";
 
 /** The number of deleted keys that have the same outcome. */
@@ -130,9 +131,7 @@ export async function planOf(
   output: Output,
 ): Promise<Plan> {
   const found = new ExternalSorter<Found>(byKeyAndRevision, { isThinned: true });
-  const keys = new ExternalSorter<KeyOutcome>(
-    (a, b) => a.createRevision - b.createRevision || Buffer.compare(a.key, b.key),
-  );
+  const keys = new ExternalSorter<KeyOutcome>(byCreation);
   try {
     const [chosen, unsure] = [new Deletions(), new Deletions()];
     const lists: Lists = { found, chosen, unsure, files: [] };
@@ -302,6 +301,29 @@ async function decide(
     count += batch.length;
     output.progress(() => `reading the values: ${counted(count)}`);
   }
+}
+
+function byCreation(a: Row, b: Row): number {
+  return a.createRevision - b.createRevision || Buffer.compare(a.key, b.key);
+}
+
+/** Returns a plan that replaces `plan`, in which the keys that `isRefused` picks are not put back. */
+export function withRefusals(plan: Plan, isRefused: (row: Row) => boolean): Plan {
+  const { tallies, sums, period, backups } = plan;
+  const keys = new ExternalSorter<KeyOutcome>(byCreation);
+  for (const row of plan.keys) {
+    const outcome = row.tag === "put-back" && isRefused(row) ? "being-deleted" : row.tag;
+    keys.add(row, outcome, row.source);
+    if (outcome === row.tag) continue;
+    tallies.add(outcome, row);
+    if (--tallies.get("put-back")!.count === 0) tallies.delete("put-back");
+    sums.sizeBytes -= row.key.length + row.value.length;
+    if (row.lease !== 0n) sums.leased--;
+    if (row.source > 0) backups!.read[row.source - 1]!.keyCount--;
+    else if (row.createRevision >= period.firstSureRevision) sums.young--;
+  }
+  plan.keys.close();
+  return { ...plan, keys };
 }
 
 export function outcomeOfExistingKey(now: Pick<Row, "value">, before: Pick<Row, "value">): KeyOutcome {

@@ -1,5 +1,10 @@
 /** Prints the plan and the result of `quorate undelete`, as text or as JSON. */
+import { rootOf } from "@quorate/kubernetes/recovery/storage-keys";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
+import { connectionFlags, ownCommand, shellQuote } from "../cluster/suggested-commands.ts";
+import type { FlagValues } from "../command-line/flags.ts";
+import { printable } from "../ctl/terminal.ts";
+import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
 import type { DeletionRun, Deletions } from "./deletion-summary.ts";
 import type { HistoryReader } from "./history-reader.ts";
 import { bytesJson, Columns, counted, displayText, type Output, STAMP_HEADINGS, stampJson } from "./output-format.ts";
@@ -14,6 +19,7 @@ const REASONS: Readonly<Record<Exclude<KeyOutcome, "put-back">, string>> = {
     "whose lease has expired or was revoked (--leased all puts such keys back without a lease, permanently)",
   leased: "whose lease is still alive (--leased living puts such keys back)",
   lock: "of locks or elections, which their programs acquire again automatically",
+  "being-deleted": "of Kubernetes objects that were being deleted",
   "too-large": "too large for the members' --max-request-bytes with the condition that guards the put",
 };
 
@@ -172,6 +178,27 @@ export function reportJson({ chosen, unsure, backups, bounds, tallies }: Plan, d
     plan: counts(tallies),
     done: done === null ? null : counts(done),
   };
+}
+
+/** Names the command that brings back the Kubernetes objects which the plan refuses. */
+export function objectAdvice(typed: FlagValues, prefix: string, { tallies }: Plan): string {
+  const root = rootOf(Buffer.from(tallies.get("being-deleted")!.examples[0]!.key).toString()) ?? "";
+  const words = [prefix.startsWith(root) ? prefix : root, ...givenFlags(typed, "since", "until", "revision")];
+  const command = undeleteCommandLine(typed, [...words, ...givenFlags(typed, ENCRYPTION_FLAG.name), "-w", "yaml"]);
+  return `Bring Kubernetes objects back through the API server:\n  ${printable(command)} | kubectl apply -f -`;
+}
+
+/** Returns an `undelete` command for the same cluster and backups. `typed` are the flags without the environment's. */
+export function undeleteCommandLine(typed: FlagValues, words: readonly string[]): string {
+  const names = ["client-file", "endpoints", "cacert", "cert", "key", "user"].filter((name) => typed.isSet(name));
+  const values = Object.fromEntries(names.map((name) => [name, typed.text(name)]));
+  const skipsVerification = { "insecure-skip-tls-verify": typed.isTrue("insecure-skip-tls-verify") };
+  const own = [...words, ...givenFlags(typed, "from", "identity")].map(shellQuote);
+  return [ownCommand(), "undelete", ...own, ...connectionFlags({ ...values, ...skipsVerification }, null)].join(" ");
+}
+
+function givenFlags(values: FlagValues, ...names: readonly string[]): string[] {
+  return names.filter((name) => values.isSet(name)).map((name) => `--${name}=${values.text(name)}`);
 }
 
 function indented(lines: readonly string[]): string[] {
