@@ -5,6 +5,7 @@ import { readFileSync } from "node:fs";
 import { devNull } from "node:os";
 import { join } from "node:path";
 import { describe, it, test } from "node:test";
+import { parse } from "yaml";
 import { pathOf, without } from "../harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
@@ -56,6 +57,12 @@ describe("the chart", { skip: without("helm") }, () => {
 
   it("passes large numbers on as they were written", () => {
     assert.match(statefulSet('--set-json=env={"ETCD_QUOTA_BACKEND_BYTES":8589934592}'), /value: "8589934592"\n/);
+  });
+
+  it("turns on continuous backup with the values of the guide", () => {
+    const guide = readFileSync(join(ROOT, "docs/guides/kubernetes.md"), "utf8");
+    const { env } = parse(/^env:\n {2}ETCD_BACKUP_TO[^`]*/m.exec(guide)![0]);
+    assert.match(statefulSet(`--set-json=env=${JSON.stringify(env)}`), /"ETCD_BACKUP_CONTINUOUS"\s+value: "10s"\n/);
   });
 
   it("sets no user or group IDs on OpenShift unless they are given", () => {

@@ -25,7 +25,7 @@ const CONTROLLERS = [
 ];
 
 /** Leaves out what only a large cluster needs. */
-const LEAN_API_SERVER = ["--watch-cache=false", "--enable-priority-and-fairness=false"];
+export const LEAN_API_SERVER: readonly string[] = ["--watch-cache=false", "--enable-priority-and-fairness=false"];
 
 /** The admission plugins that need a kube-apiserver. */
 const ADMISSION_PLUGINS = [
@@ -68,13 +68,20 @@ export class ControlPlane {
   async start(): Promise<void> {
     this.#store = await ServerProcess.quorate({ flags: ["--unsafe-no-fsync"] });
     await this.startApiServer(`http://${this.#store.endpoint}`, LEAN_API_SERVER);
+    await this.startControllers();
+  }
+
+  /** Starts the controllers that a StatefulSet needs, and `others`. The API server must run. */
+  async startControllers(others: readonly string[] = [], flags: readonly string[] = []): Promise<void> {
     this.#controllers.launch({
       program: pathOf("kube-controller-manager"),
       args: [
         `--kubeconfig=${this.kubeconfig}`,
-        `--controllers=${CONTROLLERS}`,
+        `--controllers=${[...CONTROLLERS, ...others]}`,
+        `--service-account-private-key-file=${join(this.#directory, "accounts.key")}`,
         "--leader-elect=false",
         "--secure-port=0",
+        ...flags,
       ],
     });
     await this.#until(this.#controllers, "/api/v1/namespaces/default/serviceaccounts/default");

@@ -18,6 +18,7 @@ existingSecret: ""
 
 # Additional member flags, as environment variables, such as ETCD_AUTO_COMPACTION_RETENTION: 1h
 # Encrypted backups: { ETCD_BACKUP_TO: s3://BUCKET/PREFIX, ETCD_BACKUP_ENCRYPT_TO: age1..., ETCD_BACKUP_S3_SSE: AES256 }
+# With those, continuous backup, for a restore to any moment: { ETCD_BACKUP_CONTINUOUS: 10s }
 # An audit log among the pods' logs: { ETCD_AUDIT_LOG: stdout }
 env: {}
 # Environment variables from Secrets, such as the AWS_* for ETCD_BACKUP_TO: [{ secretRef: { name: s3-keys } }]
