@@ -195,7 +195,11 @@ export function coveringSourceOf(
   found: BackupSource | string,
   wanted: CompactedPeriod,
 ): BackupSource | string {
-  const covering = typeof found === "string" ? [] : coveringOf(found.backups, wanted);
+  // A member without --backup-continuous may have made backups beside a chain, which has more than they do.
+  const isNeeded = (backup: Source, at: number, all: readonly Source[]): boolean =>
+    backup.increments !== null ||
+    !all.slice(0, at).some((each) => each.increments !== null && lastFileOf(each).revision >= backup.revision);
+  const covering = typeof found === "string" ? [] : coveringOf(found.backups.filter(isNeeded), wanted);
   const fullOnly = covering.filter(({ increments }) => increments === null);
   const isContinuous = fullOnly.length < covering.length;
   if (values.isSet("by") && !values.isSet("identity") && !isContinuous && values.text("from") !== "none") {
