@@ -49,6 +49,11 @@ export interface DeletedKey {
   now: "absent" | "present" | "being-deleted";
 }
 
+/** True if `part` began while `whole` was under way. */
+export function isDuring(part: Deletion, whole: Deletion): boolean {
+  return whole.firstRevision <= part.firstRevision && part.firstRevision <= whole.lastRevision;
+}
+
 const UTF8 = new TextDecoder();
 
 export class DeletionHistory {
@@ -157,7 +162,7 @@ export class DeletionHistory {
     const larger = [
       ...containersOf(key.place)
         .flatMap((path) => this.keys.get(path)?.deletions ?? [])
-        .filter(({ lastRevision }) => lastRevision >= firstRevision),
+        .filter((each) => isDuring(deletion, each)),
       ...ownerUids.flatMap((uid) => this.#byUid.get(uid) ?? []),
     ].filter((each) => each.firstRevision <= firstRevision && !seen.has(each));
     return Math.min(firstRevision, ...larger.map((each) => this.#beginningOf(each, seen)));

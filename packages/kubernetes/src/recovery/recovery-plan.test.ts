@@ -147,6 +147,14 @@ describe("the selection", () => {
     assert.deepEqual(store.plan("minions/").paths, ["minions/a"]);
   });
 
+  it("has all objects of a namespace whose deletion only ended in the period", () => {
+    const stuck = new Store();
+    stuck.tag = "outside";
+    stuck.put("namespaces/shop").put("secrets/shop/a").put("secrets/shop/b").remove("secrets/shop/b");
+    stuck.put("namespaces/shop", {}, MARK).remove("secrets/shop/a").tag = "inside";
+    assert.deepEqual(stuck.remove("namespaces/shop").plan().paths, ["namespaces/shop", "secrets/shop/a"]);
+  });
+
   it("reports an object whose namespace stays deleted", () => {
     const plan = store.plan("secrets/shop/");
     assert.deepEqual([plan.why("secrets/shop/a"), plan.isComplete], ["namespaces/shop must be back first", false]);

@@ -7,7 +7,7 @@
  * What exists is left out, so the plan can be made and applied again after any failure.
  */
 import { type Decoded, withoutUnknownFields } from "../decoding/decode-object.ts";
-import { type Decode, type Deletion, DeletionHistory, type Version } from "./deletion-history.ts";
+import { type Decode, type Deletion, DeletionHistory, isDuring, type Version } from "./deletion-history.ts";
 import { type ApiObject, isBeingDeleted, type OwnerReference, objectOf, remove } from "./object-fields.ts";
 import { addressesOf, type Context, claimOf, MADE_AGAIN, RECORDS, rankOf, ruleOf } from "./resource-rules.ts";
 import { containersOf, definitionOf, type Place, placeOf, SERVICES, VOLUMES } from "./storage-keys.ts";
@@ -105,12 +105,11 @@ class Planner {
   /** A namespace or definition brings its objects along, and a claim its volume, which only the volume's value tells. */
   #choose(): void {
     const { keys } = this.#history;
-    const lastOf = (path: string): Deletion | undefined =>
-      keys.get(path)?.deletions.findLast((each) => each.isInPeriod);
-    for (const [path, { place }] of keys) {
-      const containers = containersOf(place).flatMap((each) => lastOf(each)?.key.place ?? []);
-      const isSelected = [place, ...containers].some((each) => this.#selection.has(each));
-      const deletion = lastOf(path);
+    for (const [path, { place, deletions }] of keys) {
+      const larger = containersOf(place).flatMap((each) => keys.get(each)?.deletions.filter(isInPeriod) ?? []);
+      const isSelected = [place, ...larger.map(({ key }) => key.place)].some((each) => this.#selection.has(each));
+      // A namespace may be stuck for hours, so that its objects were deleted before the period.
+      const deletion = deletions.findLast((each) => each.isInPeriod || larger.some((whole) => isDuring(each, whole)));
       if (deletion !== undefined && (isSelected || place.resource === VOLUMES)) this.#chosen.set(path, deletion);
     }
   }
@@ -176,7 +175,7 @@ class Planner {
       context.note(`it loses the reference to its deleted owner, the ${kind} ${name}`);
     metadata.ownerReferences = owners.filter(({ uid }) => presentUids.has(uid));
     if (metadata.ownerReferences.length === 0) remove(metadata, "ownerReferences");
-    if (deletion.key.deletions.filter(({ isInPeriod }) => isInPeriod).length > 1)
+    if (deletion.key.deletions.filter(isInPeriod).length > 1)
       context.note("it was deleted more than once. This is the last one, and --until selects an earlier one");
     if (!deletion.isSeenBeginning) context.note("its deletion began before the period: give an earlier --since");
     if (unknownFields.length > 0) context.note(`it loses fields that this release does not know: ${unknownFields}`);
@@ -228,4 +227,8 @@ class Planner {
     this.#leaveOut(place, reason);
     this.#plan.isComplete = false;
   }
+}
+
+function isInPeriod(deletion: Deletion): boolean {
+  return deletion.isInPeriod;
 }
