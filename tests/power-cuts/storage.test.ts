@@ -44,6 +44,23 @@ describe("a power cut", { skip: withoutVolumes() }, () => {
       }
     }));
 
+  it("during an increment leaves a chain that restores every write that was reported as stored", () =>
+    withBackupStorage(async (site, member, directory, ledger) => {
+      const isStored = async (): Promise<boolean> =>
+        /^quorate_backup_lag_seconds 0$/m.test(await (await fetch(`${member.clientUrl}/metrics`)).text());
+      await site.revert();
+      await site.start([member], [`--backup-to=${directory}`, "--backup-continuous=1s"]);
+      await until("there is a backup", isStored);
+      await ledger.write(member);
+      await until("there is an increment", isStored);
+      await site.cutAt(at(/^sync .*\.inc\..*\.partial$/), {
+        begin: () => new Ledger().write(member).then(() => () => false),
+      });
+      await site.run(member, "backup", "export", `${directory}.db`, "--to=latest", `--from=${directory}`);
+      await site.cut();
+      await verifyBackup(site, member, `${directory}.db`, ledger);
+    }));
+
   it("during `ctl snapshot save` leaves a complete file or none", () =>
     withBackupStorage(async (site, member, directory, ledger) => {
       const backup = `${directory}.db`;

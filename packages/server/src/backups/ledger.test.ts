@@ -181,3 +181,18 @@ test("a copy of a data directory has a different location, whatever attributes t
   cpSync(join(root, "a"), join(root, "b"), { recursive: true, preserveTimestamps: true });
   assert.notEqual(locationOf(join(root, "a")).directory, locationOf(join(root, "b")).directory);
 });
+
+test("increments reach back over the first span, and a backup that is kept longer loses them", () => {
+  const policy = { everyMs: HOUR_MS, keep: parseRetention("2h,2d") };
+  const listed = [22, 23, 24, 25, 26, 27].map((hour): Backup => {
+    const [timeMs, link] = [START_MS + hour * HOUR_MS, { chain: "aaaaaaaa", sequence: hour }];
+    return { name: `${hour}`, timeMs, revision: hour, series: "s", clusterId: "c1", sizeBytes: 0, link };
+  });
+  const nowMs = listed.at(-1)!.timeMs;
+  const records = [{ id: "s", lastTimeMs: nowMs, lastRevision: 27, isInherited: false, ...policy }];
+  const { expired, released } = review(listed, records, { clusterId: "c1", revision: 27, nowMs }, policy, 0);
+  assert.deepEqual(
+    [released, expired].map((backups) => backups.map(({ name }) => name).join()),
+    ["22,23,24", "22,24"],
+  );
+});

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { type Config, configOf } from "./config.ts";
-import { configFrom, parseEnvironment } from "./read-config.ts";
+import { configFrom, parseArguments, parseEnvironment } from "./read-config.ts";
 
 function configWith(settings: Readonly<Record<string, string>>): Config {
   return configOf(new Map(Object.entries(settings)), false);
@@ -32,6 +32,7 @@ test("invalid values are rejected with their flag's name", () => {
   const refused = {
     "backup-to": ["gs://vault"],
     "backup-every": ["", "0", "-1h", "10ms", "5", "hourly"],
+    "backup-continuous": ["10", "100ms", "often"],
     "backup-keep": ["", "7", "0h", "30d,24h", "24h,1d", "24h,", "1.5h", "1y", "12m"],
   };
   for (const [name, texts] of Object.entries(refused)) {
@@ -43,6 +44,23 @@ test("invalid values are rejected with their flag's name", () => {
       );
     }
   }
+});
+
+test("--backup-continuous takes an interval, or stands alone for 10 s, and must not keep too many increments", () => {
+  const intervalOf = (...args: string[]) =>
+    configOf(parseArguments([...args, "--backup-to=/b"]), false).backups!.continuousMs;
+  const typed = [
+    [],
+    ["--backup-continuous"],
+    ["--backup-continuous", "1m"],
+    ["--backup-continuous=true"],
+    ["--backup-continuous=false"],
+  ];
+  assert.deepEqual(
+    typed.map((args) => intervalOf(...args)),
+    [null, 10_000, 60_000, 10_000, null],
+  );
+  assert.throws(() => intervalOf("--backup-continuous=1s", "--backup-keep=7d"), /more than 500000 increments/);
 });
 
 test("an interval without a destination causes a warning", () => {
