@@ -19,7 +19,13 @@ import { pathOf, without } from "../harness/programs.ts";
 import { Calls } from "../harness/rpc.ts";
 import { goModuleDirectory, KUBERNETES_MODULE_VERSION } from "../programs/table.ts";
 
-const MODULES = ["k8s.io/api", "k8s.io/apimachinery", "k8s.io/apiextensions-apiserver", "k8s.io/kube-aggregator"];
+const MODULES = [
+  "k8s.io/api",
+  "k8s.io/apimachinery",
+  "k8s.io/apiextensions-api",
+  "k8s.io/apiextensions-apiserver",
+  "k8s.io/kube-aggregator",
+];
 const missing = MODULES.find((module) => !existsSync(goModuleDirectory(module)));
 const withoutModules =
   missing !== undefined && `the source of ${missing} ${KUBERNETES_MODULE_VERSION} is not installed`;

@@ -74,12 +74,15 @@ function install(source: Source): void {
       });
       return;
     case "go-source":
-      // It is copied, because Go's own cache is read-only, and may not be kept with this one.
       cached({}, (directory) => {
-        // With -json, the reason of a failure would not be among the messages.
-        run(directory, "go", "mod", "download", source.package);
-        const { Dir } = JSON.parse(run(directory, "go", "mod", "download", "-json", source.package));
-        run(directory, "cp", "-R", "--no-preserve=mode", Dir, "source");
+        // Go downloads and verifies the archive even if it is too old for the module, and only then reports an error.
+        const env = { ...process.env, GOTOOLCHAIN: "local" };
+        const options = { cwd: directory, env, encoding: "utf8", timeout: STEP_TIMEOUT_MS } as const;
+        const { stdout, stderr } = spawnSync("go", ["mod", "download", "-json", source.package], options);
+        const { Zip, Sum } = JSON.parse(stdout || "{}");
+        if (Sum === undefined) throw new Error(`cannot download ${source.package}: ${stdout}${stderr}`);
+        run(directory, "python3", "-m", "zipfile", "--extract", Zip, ".");
+        run(directory, "mv", source.package, "source");
       });
       return;
     case "own-go":

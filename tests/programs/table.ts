@@ -44,11 +44,8 @@ const npm = (name: string, specifier: string, path: string): Source => ({
   links: { [name]: path },
 });
 
-/**
- * The release of Kubernetes' Go modules from which packages/kubernetes derives its table, and whose fixtures test it.
- * It is the newest that Go 1.26 installs: v0.38 needs Go 1.27.
- */
-export const KUBERNETES_MODULE_VERSION = "v0.37.4";
+/** The release of Kubernetes' Go modules from which packages/kubernetes derives its table, and whose fixtures test it. */
+export const KUBERNETES_MODULE_VERSION = "v0.38.0";
 const goSource = (module: string): Source => ({ kind: "go-source", package: `${module}@${KUBERNETES_MODULE_VERSION}` });
 
 /** Returns the directory of the cache for what is installed under this title. */
@@ -100,6 +97,7 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   // The types of Kubernetes' built-in kinds, and a fixture of each.
   [TESTS, goSource("k8s.io/api")],
   [TESTS, goSource("k8s.io/apimachinery")],
+  [TESTS, goSource("k8s.io/apiextensions-api")],
   [TESTS, goSource("k8s.io/apiextensions-apiserver")],
   [TESTS, goSource("k8s.io/kube-aggregator")],
   // The S3 servers. Debian's rclone is too old to have one. MinIO has Object Lock and STS, and SeaweedFS queues conditional writes.
@@ -127,5 +125,5 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   // The image, and kubeadm.
   [PLATFORMS, debian("runc umoci skopeo podman buildah containernetworking-plugins iptables docker-registry")],
   // Kubernetes 1.37 lists by RangeStream. conda-forge does not have it, but its server of custom resources builds as a Go module.
-  [PLATFORMS, go("apiextensions-apiserver", "k8s.io/apiextensions-apiserver@v0.37.4")],
+  [PLATFORMS, go("apiextensions-apiserver", "k8s.io/apiextensions-apiserver@v0.38.0")],
 ];

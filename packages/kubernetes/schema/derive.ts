@@ -14,7 +14,7 @@ const META = "k8s.io/apimachinery/pkg/apis/meta/v1";
 /** The packages with kinds, as patterns below their modules. */
 const WITH_KINDS: Readonly<Record<string, string>> = {
   "k8s.io/api": "*/v*",
-  "k8s.io/apiextensions-apiserver": "pkg/apis/apiextensions/v*",
+  "k8s.io/apiextensions-api": "pkg/apis/apiextensions/v*",
   "k8s.io/kube-aggregator": "pkg/apis/apiregistration/v*",
   "k8s.io/apimachinery": "pkg/apis/meta/v1",
 };
