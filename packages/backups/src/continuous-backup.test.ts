@@ -8,8 +8,8 @@ import { ManualTime } from "@quorate/platform/testing";
 import { CHAIN_LIMITS } from "./chain-writer.ts";
 import { BaseMissingError, ContinuousBackup, type ContinuousDeps } from "./continuous-backup.ts";
 
-/** Returns a member whose first full backup is stored. Its increments hold about one revision each. */
-function writer() {
+/** Returns a member whose first full backup is stored, or else will be with `storeBase`. Its increments hold about one revision each. */
+function writer(isStored = true) {
   const time = new ManualTime();
   const backend = new Backend({ storage: new MemoryStorage() });
   const store = Store.open({ backend, leases: noLeases, log: silentLog });
@@ -27,8 +27,11 @@ function writer() {
     }),
   });
   const link = continuous.link();
-  continuous.claimed(link);
-  continuous.attempted({ name: "base", timeMs: time.wallMs(), revision: 1, link });
+  const storeBase = (): void => {
+    continuous.claimed(link);
+    continuous.attempted({ name: "base", timeMs: time.wallMs(), revision: 1, link });
+  };
+  if (isStored) storeBase();
   const pass = (seconds: number): void => {
     for (let i = 0; i < seconds; i++) {
       continuous.tick();
@@ -36,7 +39,7 @@ function writer() {
     }
   };
   const put = (): unknown => store.put({ ...PutRequest.zero(), key: Buffer.from("a") }, false);
-  return { continuous, store, uploads, pass, put };
+  return { continuous, store, uploads, pass, put, storeBase };
 }
 
 test("a member whose uploads stall leaves the next backup to the others, and resumes if none has taken over", () => {
@@ -67,6 +70,16 @@ test("a destination that is slower than the writes delays a compaction for a min
   assert.equal(store.pinCount, 1);
   pass(3);
   assert.deepEqual([store.pinCount, continuous.needsChain], [0, true]);
+});
+
+test("the time that the first full backup takes does not count towards that minute", () => {
+  const { continuous, store, pass, put, storeBase } = writer(false);
+  for (let i = 0; i < 20; i++) put();
+  store.compact(store.revision);
+  pass(300);
+  storeBase();
+  pass(30);
+  assert.deepEqual([store.pinCount, continuous.needsChain], [1, false]);
 });
 
 test("a chain ends when its backup is deleted, or when the member's data must not be stored", () => {

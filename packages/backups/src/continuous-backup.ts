@@ -191,6 +191,7 @@ export class ContinuousBackup {
     if (backup !== null) this.#learnBackup(backup);
     if (backup !== null && run?.failureCount === 0) this.#problem = null;
     if (run === null) return;
+    if (run.baseName === null) run.waiting = null;
     if (backup?.link?.chain === run.writer.link().chain) run.baseName = backup.name;
     if (run.baseName === null) this.#end(run, "its first full backup has failed", false);
     else this.#learn(run.stored);
