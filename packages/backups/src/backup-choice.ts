@@ -78,6 +78,17 @@ function linesOf(archive: Archive): Line[] {
   return lines;
 }
 
+/** Leaves out each series that went farther than a later backup: its last writes were undone, as by a VM's rollback. */
+export function withoutAbandoned(archive: Archive, backups: Line): Line {
+  const abandoned = backups.filter((each) => {
+    const { revision, timeMs } = endOf(archive, each);
+    return backups.some((later) => later.series !== each.series && later.revision < revision && later.timeMs > timeMs);
+  });
+  return backups.filter(
+    (each) => !abandoned.some(({ series, timeMs }) => series === each.series && timeMs >= each.timeMs),
+  );
+}
+
 /** Returns the backups that began before `moment`: first those whose increments come closest to it, and of those the newest. */
 export function basesFor(archive: Archive, backups: Line, moment: Moment): ListedBackup[] {
   const { revision = Number.POSITIVE_INFINITY, timeMs = Number.POSITIVE_INFINITY } = moment;

@@ -7,7 +7,7 @@ import { KeyValue } from "@quorate/api/messages";
 import { metadataLookup, RecordView, type RevisionMetadata } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import { type Archive, type ArchiveFiles, endOf, follow, type ListedBackup, type Moment, openBase } from "./archive.ts";
-import { basesFor } from "./backup-choice.ts";
+import { basesFor, withoutAbandoned } from "./backup-choice.ts";
 import { textOf } from "./past-store.ts";
 
 export interface RevisionsRequest {
@@ -44,7 +44,7 @@ export interface RevisionsRead {
  */
 export async function visitRevisions(
   archive: Archive,
-  { backups, since, lastRevision = Number.POSITIVE_INFINITY, range, gap }: RevisionsRequest,
+  { backups: listed, since, lastRevision = Number.POSITIVE_INFINITY, range, gap }: RevisionsRequest,
   files: ArchiveFiles,
   visit: RevisionVisitor,
 ): Promise<RevisionsRead> {
@@ -54,6 +54,7 @@ export async function visitRevisions(
     gaps: [] as RevisionsRead["gaps"][number][],
     files: [] as ListedBackup[],
   };
+  const backups = withoutAbandoned(archive, listed);
   const view = new RecordView();
   const live = new Set<string>();
   let [stamp, name]: [RevisionMetadata | undefined, string] = [undefined, ""];
@@ -132,9 +133,10 @@ export async function visitRevisions(
     if (followed.isReached) return read;
     problem = followed.problem;
     const chain = base.link?.chain;
+    const hasOtherIncrements = (each: ListedBackup): boolean =>
+      !read.files.includes(each) && (each.link?.chain !== chain || each.revision === read.revision);
     const goesFarther = (each: ListedBackup): boolean =>
-      each.revision > read.revision ||
-      (each.link?.chain !== chain && !read.files.includes(each) && endOf(archive, each).revision > read.revision);
+      (hasOtherIncrements(each) ? endOf(archive, each) : each).revision > read.revision;
     backup = backups.find(goesFarther);
   }
   if (problem !== null) {

@@ -87,7 +87,7 @@ class Destination {
       const end = writeTrailerSection(sink, writeDatabase(contents, sink, () => {}).sizeBytes, "stamps", payload);
       return writeTrailerSection(sink, end, "chain", Buffer.from(linkText({ chain, sequence })));
     });
-    const name = `${clusterId}-${series}-${revision}.db`;
+    const name = `${clusterId}-${series}-${revision}${seconds || ""}.db`;
     const link = isListed ? { chain, sequence } : undefined;
     this.backups.push({ name, clusterId, series, timeMs: at(seconds || revision - late), revision, link });
     this.files.set(name, file);
@@ -278,6 +278,40 @@ test("a time before a cluster was set back is not taken from the history that it
   const archive = new Destination().backup(4).chain([4, 9]);
   archive.backup(12, { series: "t", chain: B, seconds: 50, timeOf: (each) => at(each <= 4 ? each : 40 + each / 10) });
   await assert.rejects(archive.restore({ timeMs: at(20) }), /set back.*\n.*--to 9$/);
+});
+
+test("a restore of a named series says that another one has later writes", async () => {
+  const archive = new Destination().backup(4).chain([4, 9]).backup(12, { series: "t", chain: B });
+  for (const moment of [{}, { timeMs: at(18) }]) {
+    const { revision, remarks } = await archive.restore(moment, archive.backups[0]);
+    assert.equal(revision, 9);
+    assert.match(remarks.join(), /^c1-t-12\.db has later writes/);
+  }
+});
+
+test("a time without writes between two chains is restored, although the next change is compacted", async () => {
+  const archive = new Destination().backup(9).backup(9, { chain: B, seconds: 100 });
+  archive.backup(20, { chain: "cccccccc", compacted: 20, seconds: 200, timeOf: (each) => at(100 + each) });
+  assert.equal((await archive.restore({ timeMs: at(50) })).revision, 9);
+});
+
+test("the history leaves out a series whose writes were undone, and goes on with a later backup of the same revision", async () => {
+  const read = async (archive: Destination) => {
+    const seen: number[] = [];
+    const request = { backups: archive.backups, since: {} };
+    const { files, gaps } = await visitRevisions(archive, request, archive, (each) => seen.push(each.modRevision));
+    return { seen, gaps, series: files.map(({ series }) => series) };
+  };
+  const setBack = new Destination().backup(4).chain([4, 20]).backup(8, { series: "t", chain: B, seconds: 30 });
+  setBack.chain([8, 26], { chain: B, timeOf: (each) => at(30 + each) });
+  assert.deepEqual(await read(setBack), { seen: range(2, 26), gaps: [], series: ["t"] });
+
+  const expired = new Destination().backup(9, { isListed: false }).backup(9, { sequence: 1, seconds: 10 });
+  assert.deepEqual(await read(expired.chain([9, 20], { sequence: 1 })), {
+    seen: range(2, 20),
+    gaps: [],
+    series: ["s", "s"],
+  });
 });
 
 test("a backup without increments hides neither a corrupt increment nor a later change of a lease", async () => {

@@ -79,6 +79,8 @@ export async function storeAt(
     each.clusterId === clusterId && each.timeMs >= sinceMs && each.revision > (reached?.revision ?? 0);
   const isAfter = (each: ListedBackup): boolean =>
     tooNew.has(each) || each.revision > (moment.revision ?? Infinity) || each.timeMs > (moment.timeMs ?? Infinity);
+  const isIdle = line.some((each) => each.revision === reached?.revision && !tooNew.has(each) && isAfter(each));
+  if (isIdle && reached?.problem === null) return storeOf(reached, skipped);
   // After a reboot of all machines, the next backup is of another series.
   const next = [...line, ...(named === undefined ? archive.backups : [])].find(
     (each) => isLater(each) && isAfter(each),
@@ -91,9 +93,12 @@ export async function storeAt(
     const problem = reached.problem ?? (line.some(isLater) || stray !== undefined ? unread[0]?.message : undefined);
     if (problem !== undefined) throw unreachable(reached, problem);
     if (stray !== undefined) throw unreachable(reached, `the full backup that ${stray.name} follows is missing`);
-    if (line.some(isLater) || moment.revision !== undefined) throw unreachable(reached, "no later increment is stored");
+    if (line.some(isLater)) throw unreachable(reached, "no later increment is stored");
+    const other = archive.backups.findLast(isLater);
+    const hint = other && `${other.name} has later writes, of a clone or from after a restart of all members.`;
+    if (moment.revision !== undefined) throw unreachable(reached, hint ?? "no later increment is stored");
     const lost = "Nothing later is stored. Any write between then and the requested time is lost.";
-    return storeOf(reached, moment.timeMs === undefined ? skipped : [...skipped, lost]);
+    return storeOf(reached, hint === undefined && moment.timeMs === undefined ? skipped : [...skipped, hint ?? lost]);
   }
   const base = tooNew.get(next) ?? (await openBase(next, files));
   const revision = moment.revision ?? revisionAt(base, moment.timeMs!, reached?.revision ?? 0);

@@ -214,9 +214,9 @@ export function coveringSourceOf(
     const names = covering.map(({ name }) => name).join(", ");
     return `${whereIs(absent)} cannot be read from here (${readErrorOf(absent)}); bring ${names} into a local directory, and name it with --from`;
   }
-  // Increments go on beyond the compaction, which may advance while they are read.
-  const later = isContinuous ? found.backups.slice(found.backups.indexOf(covering.at(-1)!) + 1) : [];
-  const backups = [...covering, ...later.filter((each) => readErrorOf(each) === null)];
+  // Increments go on beyond the compaction, which may advance while they are read. Any backup may bridge a corrupt one.
+  const all = isContinuous ? found.backups.slice(found.backups.indexOf(covering[0]!)) : covering;
+  const backups = all.filter((each) => covering.includes(each) || readErrorOf(each) === null);
   return sourceFrom(backups, found.isNamed, found.foreignCount);
 }
 
