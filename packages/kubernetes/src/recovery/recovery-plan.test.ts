@@ -239,6 +239,14 @@ describe("a claim", () => {
     }
   });
 
+  it("waits for a retained volume that is still being deleted, or was deleted after the period", () => {
+    const [terminating, late] = [withDeletedClaim(), withDeletedClaim()];
+    terminating.put(VOLUME, volume("Retain", "Bound")).put(VOLUME, volume("Retain", "Released"), MARK);
+    late.put(VOLUME, volume("Retain", "Released")).tag = "outside";
+    for (const plan of [terminating.plan("", "shop"), late.remove(VOLUME).plan("", "shop")])
+      assert.deepEqual([plan.paths, plan.at(CLAIM).spec, plan.isComplete], [[CLAIM], { volumeName: "disk" }, false]);
+  });
+
   it("asks for a new volume if its own was reclaimed, or has another claim", () => {
     const reclaimed = withDeletedClaim().put(VOLUME, volume("Delete", "Released")).remove(VOLUME);
     for (const plan of [

@@ -77,6 +77,7 @@ class Planner {
   /** The last deletion in the period of each selected key, by path. */
   readonly #chosen = new Map<string, Deletion>();
   readonly #candidates = new Map<string, Candidate>();
+  readonly #ruledOut = new Set<string>();
   readonly #reserved = new Set<string | number>();
   #present = new Map<string, ApiObject>();
 
@@ -156,8 +157,10 @@ class Planner {
     const rule = ruleOf(place);
     const reason = rule.leaveOut?.(object, context);
     const missing = containersOf(place).find((path) => context.isDeleted(path) && !this.#candidates.has(path));
-    if (reason) this.#leaveOut(place, reason);
-    else if (deletion.key.now === "present") {
+    if (reason) {
+      this.#leaveOut(place, reason);
+      this.#ruledOut.add(place.path);
+    } else if (deletion.key.now === "present") {
       this.#leaveOut(place, "they exist again");
       rule.resume?.(this.#present.get(place.path) ?? object, context);
     } else if (deletion.key.now === "being-deleted") this.#miss(place, "they are still being deleted");
@@ -177,9 +180,8 @@ class Planner {
     if (metadata.ownerReferences.length === 0) remove(metadata, "ownerReferences");
     if (deletion.key.deletions.filter(isInPeriod).length > 1)
       context.note("it was deleted more than once. This is the last one, and --until selects an earlier one");
-    if (!deletion.isSeenBeginning) context.note("its deletion began before the period: give an earlier --since");
-    if (unknownFields.length > 0) context.note(`it loses fields that this release does not know: ${unknownFields}`);
-    this.#plan.isComplete &&= deletion.isSeenBeginning && unknownFields.length === 0;
+    if (!deletion.isSeenBeginning) context.lack("its deletion began before the period: give an earlier --since");
+    if (unknownFields.length > 0) context.lack(`it loses fields that this release does not know: ${unknownFields}`);
     const cleaned = this.#cleaned(place, object);
     ruleOf(place).prepare?.(cleaned, context);
     this.#plan.objects.push({ place, object: cleaned, deletion });
@@ -205,8 +207,13 @@ class Planner {
       present: (path) => this.#present.get(path),
       returning: (path) => this.#candidates.get(path)?.object,
       isDeleted: (path) => (this.#history.keys.get(path)?.now ?? "present") !== "present",
+      isRuledOut: (path) => this.#ruledOut.has(path),
       reserve: (address) => !this.#reserved.has(address) && this.#reserved.add(address).has(address),
       note: (text) => this.#plan.notes.push([place.path, text]),
+      lack: (text) => {
+        this.#plan.notes.push([place.path, text]);
+        this.#plan.isComplete = false;
+      },
       update: (path) => {
         const present = this.#present.get(path)!;
         const { resourceVersion } = present.metadata;

@@ -15,11 +15,15 @@ export interface Context {
   /** Returns the deleted object at this path, if the plan brings it back. */
   returning(path: string): ApiObject | undefined;
   isDeleted(path: string): boolean;
+  /** True if the `leaveOut` of its rule has excluded the object at this path. */
+  isRuledOut(path: string): boolean;
   /** Reserves a cluster IP or node port. Returns false if another Service has it. */
   reserve(address: string | number): boolean;
   /** Adds an object that exists to the output, so that kubectl changes it. */
   update(path: string): void;
   note(text: string): void;
+  /** Like `note`, for something that the output lacks. The plan is then incomplete. */
+  lack(text: string): void;
 }
 
 interface Rule {
@@ -120,15 +124,13 @@ function prepareClaim(claim: ApiObject, context: Context): void {
   const name = claim.spec?.volumeName;
   if (!name) return;
   const path = `${VOLUMES}/${name}`;
-  const volume = context.returning(path) ?? context.present(path);
-  const other = volume && claimOf(volume);
-  if (context.isDeleted(path) && context.returning(path) === undefined) {
+  const volume = context.isDeleted(path) ? context.returning(path) : context.present(path);
+  const holder = (volume && claimOf(volume)) ?? context.place.path;
+  if (volume === undefined ? context.isRuledOut(path) : holder !== context.place.path) {
     remove(claim.spec, "volumeName");
-    context.note(`its volume ${name} is deleted, so it asks for a new, empty one`);
-  } else if (other !== undefined && other !== context.place.path) {
-    remove(claim.spec, "volumeName");
-    context.note(`its volume ${name} now belongs to ${other}, so it asks for a new, empty one`);
-  } else if (volume === undefined) context.note(`it waits for its volume ${name}, which was not found`);
+    const fate = volume === undefined ? "is deleted" : `now belongs to ${holder}`;
+    context.note(`its volume ${name} ${fate}, so it asks for a new, empty one`);
+  } else if (volume === undefined) context.lack(`it waits for its volume ${name}, which is not in the output`);
   else rebind(claim, context);
 }
 
