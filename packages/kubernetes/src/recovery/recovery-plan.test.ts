@@ -247,6 +247,13 @@ describe("a claim", () => {
       assert.deepEqual([plan.paths, plan.at(CLAIM).spec, plan.isComplete], [[CLAIM], { volumeName: "disk" }, false]);
   });
 
+  it("that is being deleted does not get back a volume that was rescued with the policy Retain", () => {
+    const store = new Store().put(VOLUME, volume("Delete", "Bound")).put(CLAIM).put(CLAIM, {}, MARK);
+    store.put(VOLUME, volume("Delete", "Bound"), MARK).put(VOLUME, volume("Retain", "Bound"), MARK);
+    const { spec } = store.remove(VOLUME).plan(VOLUME).at(VOLUME);
+    assert.deepEqual([spec?.persistentVolumeReclaimPolicy, spec?.claimRef?.uid], ["Retain", ""]);
+  });
+
   it("asks for a new volume if its own was reclaimed, or has another claim", () => {
     const reclaimed = withDeletedClaim().put(VOLUME, volume("Delete", "Released")).remove(VOLUME);
     for (const plan of [

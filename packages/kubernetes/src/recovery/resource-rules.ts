@@ -2,7 +2,7 @@
  * The resources that need more than the general rules of recovery-plan.ts, and the order in which objects are created.
  * Resources are named as in their keys, so a custom resource of the kind "Service" is not taken for the built-in one.
  */
-import { type ApiObject, remove } from "./object-fields.ts";
+import { type ApiObject, isBeingDeleted, remove } from "./object-fields.ts";
 import { DEFINITIONS, type Place, SERVICES, VOLUMES } from "./storage-keys.ts";
 
 /** What a rule knows of the rest of the cluster, and what it can add to the plan. */
@@ -52,7 +52,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ["namespaces", {}],
   [DEFINITIONS, {}],
   ["storageclasses", {}],
-  [VOLUMES, { leaveOut: isReclaimed, prepare: reserveForClaim }],
+  [VOLUMES, { leaveOut: isReclaimed, prepare: prepareVolume }],
   // A claim precedes its StatefulSet, which would otherwise make an empty one of the same name.
   ["persistentvolumeclaims", { holdsData: true, prepare: prepareClaim, resume: rebind }],
   ["configmaps", { leaveOut: (_, { place }) => place.name === "kube-root-ca.crt" && MADE_AGAIN }],
@@ -107,13 +107,21 @@ function isReclaimed(_: ApiObject, { last: { spec, status } }: Context): string 
   return isDeleted && "the reclaim policy Delete has deleted their storage";
 }
 
+/** An administrator who notices the mistake sets the policy to Retain while the volume is already being deleted. */
+function prepareVolume(volume: ApiObject, context: Context): void {
+  const policy = context.last.spec?.persistentVolumeReclaimPolicy;
+  if (policy !== undefined) volume.spec = { ...volume.spec, persistentVolumeReclaimPolicy: policy };
+  reserveForClaim(volume, context);
+}
+
 /**
  * A volume with the UID of a deleted claim binds to no other, and may be reclaimed. With only the name, it waits for
  * that claim. The UID is emptied rather than removed, because `kubectl apply` keeps a field that the input lacks.
  */
 function reserveForClaim(volume: ApiObject, { present }: Context): void {
   const reference = volume.spec?.claimRef;
-  if (reference !== undefined && reference.uid !== present(claimOf(volume)!)?.metadata.uid)
+  const claim = reference && present(claimOf(volume)!);
+  if (reference !== undefined && (reference.uid !== claim?.metadata.uid || isBeingDeleted(claim)))
     Object.assign(reference, { uid: "", resourceVersion: "" });
 }
 
