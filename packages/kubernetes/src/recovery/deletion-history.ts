@@ -35,6 +35,8 @@ export interface Deletion {
   lastRevision: number;
   /** When it began (Unix time, ms); 0 if unknown. */
   readonly timeMs: number;
+  /** True if the key's removal has no time, as between two backups. Its last versions may then be unknown. */
+  isEndUndated?: boolean;
   /** True if it began or ended in the period. */
   isInPeriod: boolean;
   /** False if the history has no version from before it. */
@@ -133,8 +135,11 @@ export class DeletionHistory {
       if (key.now === "present") [intact, open] = [object?.metadata ?? {}, undefined];
       else open ??= this.#begin(key, version, intact, object?.metadata);
       // An object that was put back with its deletionTimestamp is removed a second time by the same deletion.
-      if (key.now === "absent") open!.lastRevision = version.modRevision;
-      if (key.now === "absent" && version.tag === "inside") open!.isInPeriod = true;
+      if (key.now === "absent") {
+        open!.lastRevision = version.modRevision;
+        open!.isEndUndated = !version.stamp?.timeMs;
+        open!.isInPeriod ||= version.tag === "inside";
+      }
       if (isLast) intact = open = undefined;
     }
   }

@@ -14,6 +14,7 @@ const DEFINITION = "apiextensions.k8s.io/customresourcedefinitions/widgets.examp
 /** A store's history. An object's UID is its path, unless another is given. */
 class Store {
   tag: Version["tag"] = "inside";
+  stamp: Version["stamp"] = { timeMs: 1 };
   decodedCount = 0;
   readonly #versions: Version[] = [];
 
@@ -36,7 +37,8 @@ class Store {
   write(path: string, text: string): this {
     const [key, value] = [Buffer.from(`/registry/${path}`), Buffer.from(text)];
     const modRevision = this.#versions.length + 2;
-    this.#versions.push({ key, value, modRevision, createRevision: text === "" ? 0 : 2, tag: this.tag });
+    const { tag, stamp } = this;
+    this.#versions.push({ key, value, modRevision, createRevision: text === "" ? 0 : 2, tag, stamp });
     return this;
   }
 
@@ -252,6 +254,14 @@ describe("a claim", () => {
     store.put(VOLUME, volume("Delete", "Bound"), MARK).put(VOLUME, volume("Retain", "Bound"), MARK);
     const { spec } = store.remove(VOLUME).plan(VOLUME).at(VOLUME);
     assert.deepEqual([spec?.persistentVolumeReclaimPolicy, spec?.claimRef?.uid], ["Retain", ""]);
+  });
+
+  it("asks for a new volume if its own had the policy Delete, and vanished between two backups", () => {
+    const store = withDeletedClaim().put(VOLUME, volume("Delete", "Bound"));
+    store.stamp = undefined;
+    const plan = store.remove(VOLUME).plan("", "shop");
+    assert.deepEqual([plan.paths, plan.at(CLAIM).spec], [[CLAIM], {}]);
+    assert.match(plan.why(VOLUME), /probably deleted their storage/);
   });
 
   it("asks for a new volume if its own was reclaimed, or has another claim", () => {

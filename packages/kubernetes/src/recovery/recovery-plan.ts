@@ -200,10 +200,10 @@ class Planner {
     return object;
   }
 
-  #contextOf({ place, last }: Candidate): Context {
+  #contextOf(candidate: Candidate): Context {
+    const { place } = candidate;
     return {
-      place,
-      last,
+      ...candidate,
       present: (path) => this.#present.get(path),
       returning: (path) => this.#candidates.get(path)?.object,
       isDeleted: (path) => (this.#history.keys.get(path)?.now ?? "present") !== "present",

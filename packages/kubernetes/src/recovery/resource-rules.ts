@@ -2,12 +2,14 @@
  * The resources that need more than the general rules of recovery-plan.ts, and the order in which objects are created.
  * Resources are named as in their keys, so a custom resource of the kind "Service" is not taken for the built-in one.
  */
+import type { Deletion } from "./deletion-history.ts";
 import { type ApiObject, isBeingDeleted, remove } from "./object-fields.ts";
 import { DEFINITIONS, type Place, SERVICES, VOLUMES } from "./storage-keys.ts";
 
 /** What a rule knows of the rest of the cluster, and what it can add to the plan. */
 export interface Context {
   readonly place: Place;
+  readonly deletion: Deletion;
   /** The object's last version before its key was removed. */
   readonly last: ApiObject;
   /** Returns the object that exists at this path now. It knows Services, and what the object refers to by name. */
@@ -101,10 +103,11 @@ export function claimOf({ spec }: ApiObject): string | undefined {
   return spec?.claimRef && `persistentvolumeclaims/${spec.claimRef.namespace}/${spec.claimRef.name}`;
 }
 
-/** A volume that was removed while it was bound was not reclaimed, so its storage is still there. */
-function isReclaimed(_: ApiObject, { last: { spec, status } }: Context): string | false {
-  const isDeleted = spec?.persistentVolumeReclaimPolicy === "Delete" && status?.phase === "Released";
-  return isDeleted && "the reclaim policy Delete has deleted their storage";
+/** A volume that was removed while it was bound was not reclaimed. But a backup may be from before its release. */
+function isReclaimed(_: ApiObject, { last: { spec, status }, deletion }: Context): string | false {
+  if (spec?.persistentVolumeReclaimPolicy !== "Delete") return false;
+  if (status?.phase === "Released") return "the reclaim policy Delete has deleted their storage";
+  return deletion.isEndUndated === true && "the reclaim policy Delete has probably deleted their storage";
 }
 
 /** An administrator who notices the mistake sets the policy to Retain while the volume is already being deleted. */
