@@ -141,6 +141,12 @@ describe("the selection", () => {
     assert.deepEqual(store.plan("namespaces/shop2").paths, ["namespaces/shop2", "secrets/shop2/a"]);
   });
 
+  it("has what a namespace owns outside of it", () => {
+    const [namespace, binding] = ["namespaces/shop", "clusterrolebindings/a"];
+    const owning = new Store().put(namespace).put(binding, {}, ownedBy(namespace, false));
+    assert.deepEqual(owning.remove(namespace, binding).plan("", "shop").paths, [namespace, binding]);
+  });
+
   it("has records of the running cluster only if the prefix names them", () => {
     assert.deepEqual(
       store.plan().paths.filter((path) => /^(events|minions)/.test(path)),

@@ -108,10 +108,14 @@ class Planner {
     const { keys } = this.#history;
     for (const [path, { place, deletions }] of keys) {
       const larger = containersOf(place).flatMap((each) => keys.get(each)?.deletions.filter(isInPeriod) ?? []);
-      const isSelected = [place, ...larger.map(({ key }) => key.place)].some((each) => this.#selection.has(each));
       // A namespace may be stuck for hours, so that its objects were deleted before the period.
       const deletion = deletions.findLast((each) => each.isInPeriod || larger.some((whole) => isDuring(each, whole)));
-      if (deletion !== undefined && (isSelected || place.resource === VOLUMES)) this.#chosen.set(path, deletion);
+      if (deletion === undefined) continue;
+      // A namespace may also own objects outside of it, such as a ClusterRoleBinding.
+      const owners = deletion.ownerUids.flatMap((uid) => this.#history.deletionOf(uid) ?? []);
+      const wholes = [deletion, ...larger, ...owners.filter(({ key }) => key.place.resource === "namespaces")];
+      if (place.resource === VOLUMES || wholes.some(({ key }) => this.#selection.has(key.place)))
+        this.#chosen.set(path, deletion);
     }
   }
 
