@@ -309,6 +309,13 @@ describe("the rules for kinds", () => {
     assert.equal(planOf("serviceaccounts/shop/default", { imagePullSecrets: [{ name: "a" }] }).paths.length, 1);
   });
 
+  it("report the settings that a new default account lacks", () => {
+    const [path, settings] = ["serviceaccounts/shop/default", { imagePullSecrets: [{ name: "a" }] }];
+    const store = new Store().put(path, settings).remove(path).put(path);
+    assert.match(store.plan().said, /lacks its old settings/);
+    assert.deepEqual([store.plan().isComplete, store.put(path, settings).plan().isComplete], [false, true]);
+  });
+
   it("run nothing again that had finished", () => {
     assert.deepEqual(planOf("pods/shop/a", { status: { phase: "Succeeded" } }).paths, []);
     assert.deepEqual(

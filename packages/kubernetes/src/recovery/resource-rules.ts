@@ -60,7 +60,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ["configmaps", { leaveOut: (_, { place }) => place.name === "kube-root-ca.crt" && MADE_AGAIN }],
   [SERVICES, { prepare: prepareService }],
   ["services/endpoints", { leaveOut: followsSelector }],
-  ["serviceaccounts", { leaveOut: isPlainDefaultAccount }],
+  ["serviceaccounts", { leaveOut: isPlainDefaultAccount, resume: reportLostSettings }],
   // The token controller deletes a token whose account is missing.
   ["secrets", { holdsData: true, prepare: prepareToken }],
   // The API server lets only some users bind a role that does not exist.
@@ -185,6 +185,11 @@ function isPlainDefaultAccount(account: ApiObject): string | false {
   const { name, labels, annotations } = account.metadata;
   const hasSettings = "imagePullSecrets" in account || "automountServiceAccountToken" in account;
   return name === "default" && !hasSettings && (labels ?? annotations) === undefined && MADE_AGAIN;
+}
+
+/** The controller makes a plain default account as soon as the namespace is back. */
+function reportLostSettings(account: ApiObject, { lack }: Context): void {
+  if (isPlainDefaultAccount(account)) lack("it lacks its old settings, such as imagePullSecrets: set them again");
 }
 
 /** A token names the UIDs of its account and its Secret. The token controller fills an empty Secret with a new one. */
