@@ -270,6 +270,12 @@ describe("a claim", () => {
     assert.match(plan.why(VOLUME), /probably deleted their storage/);
   });
 
+  it("comes back after a StatefulSet has deleted it with its Pod", () => {
+    const path = `${CLAIM}-db-0`;
+    const store = new Store().put(path, {}, ownedBy("pods/shop/db-0", true, "Pod")).remove(path);
+    assert.deepEqual(store.plan(path).at(path).metadata, { name: "data-db-0" });
+  });
+
   it("asks for a new volume if its own was reclaimed, or has another claim", () => {
     const reclaimed = withDeletedClaim().put(VOLUME, volume("Delete", "Released")).remove(VOLUME);
     for (const plan of [

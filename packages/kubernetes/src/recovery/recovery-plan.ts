@@ -126,7 +126,9 @@ class Planner {
     if (place.resource === VOLUMES && !this.#selection.has(place) && !this.#chosen.has((object && claimOf(object))!))
       return;
     const controller = object?.metadata.ownerReferences?.find((owner) => owner.controller === true);
-    if (controller !== undefined && (!ruleOf(place).holdsData || controller.kind === "Pod")) {
+    // What a Pod owns is ephemeral, except a StatefulSet's claim under `whenScaled: Delete`, which is named after it.
+    const isEphemeral = controller?.kind === "Pod" && !place.name.endsWith(`-${controller.name}`);
+    if (controller !== undefined && (!ruleOf(place).holdsData || isEphemeral)) {
       this.#leaveOut(place, this.#fateUnder(controller));
     } else if (before.kind === "object" && object !== undefined) {
       const { unknownFields } = before;
