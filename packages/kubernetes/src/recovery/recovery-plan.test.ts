@@ -141,6 +141,11 @@ describe("the selection", () => {
     assert.deepEqual(store.plan("namespaces/shop2").paths, ["namespaces/shop2", "secrets/shop2/a"]);
   });
 
+  it("has only whole names", () => {
+    assert.deepEqual(store.plan("namespaces/shop").paths, store.plan("", "shop").paths);
+    assert.deepEqual([...store.plan("secrets/shop").leftOut.values()], [["secrets/shop/a"]]);
+  });
+
   it("has what a namespace owns outside of it", () => {
     const [namespace, binding] = ["namespaces/shop", "clusterrolebindings/a"];
     const owning = new Store().put(namespace).put(binding, {}, ownedBy(namespace, false));

@@ -18,7 +18,7 @@ export class Selection {
   readonly #prefix: Place;
   readonly #namespace: string;
 
-  /** `prefix` is a prefix of keys under `root`. An empty `namespace` selects all objects. */
+  /** `prefix` is a key under `root`, or its first whole segments. An empty `namespace` selects all objects. */
   constructor(root: string, prefix: string, namespace: string) {
     this.root = root;
     this.#prefix = placeOf(prefix.slice(root.length));
@@ -27,7 +27,7 @@ export class Selection {
 
   has({ path, namespace }: Place): boolean {
     const isInNamespace = ["", namespace].includes(this.#namespace) || path === `namespaces/${this.#namespace}`;
-    return isInNamespace && path.startsWith(this.#prefix.path);
+    return isInNamespace && `/${path}/`.startsWith(`/${this.#prefix.path}`.replace(/\/?$/, "/"));
   }
 
   /** True if the plan needs this key's history: for the object itself, or as an owner, a volume or a Service. */
