@@ -13,7 +13,7 @@ import { badArguments } from "../ctl/command.ts";
 import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
-import { byKeyAndRevision, ExternalSorter } from "../history/external-sort.ts";
+import { ExternalSorter } from "../history/external-sort.ts";
 import { withHistoryReader } from "../history/history-reader.ts";
 import { alignedLines, counted } from "../history/output-format.ts";
 import { visitPast } from "../history/past-revisions.ts";
@@ -22,6 +22,8 @@ import { undeleteCommandLine } from "../history/undelete-report.ts";
 import { decoderOf } from "./object-decoder.ts";
 
 const EXAMPLES = 10;
+/** The `source` of the rows that the member has now. */
+const SORTED_LAST = 1;
 /** `kubectl apply` copies an object into an annotation, as JSON, and the annotations may have 256 KiB. */
 const LARGE_CHARACTERS = 200_000;
 
@@ -33,19 +35,25 @@ export async function undeleteObjects(session: Session, prefix: string): Promise
   const decode = await decoderOf(session);
   const range = rangeOfPrefix(bytesOf(selection.root));
   await withHistoryReader(session, range, async (reader, output) => {
-    const versions = new ExternalSorter<Version["tag"]>(byKeyAndRevision);
+    const versions = new ExternalSorter<Version["tag"]>(
+      (a, b) => Buffer.compare(a.key, b.key) || a.source - b.source || a.modRevision - b.modRevision,
+    );
+    const isNeeded = ({ key }: Pick<Version, "key">): boolean => selection.needs(Buffer.from(key).toString());
     try {
       let isEmpty = true;
-      const { uncovered, period } = await visitPast(
+      const { uncovered, period, source } = await visitPast(
         session,
         { reader, range, boundaries },
         (record, stamp, isInPeriod) => {
           isEmpty = false;
-          if (selection.needs(Buffer.from(record.key).toString()))
-            versions.add(record, isInPeriod ? "inside" : "outside", 0, stamp);
+          if (isNeeded(record)) versions.add(record, isInPeriod ? "inside" : "outside", 0, stamp);
         },
         output,
       );
+      // A backup from before a restore or rebuild may have deleted a key at a higher revision than it has now.
+      if (reader !== null && source !== null)
+        for await (const keys of reader.keysAt(0))
+          for (const record of keys.filter(isNeeded)) versions.add(record, "outside", SORTED_LAST);
       if (isEmpty && uncovered.length === 0)
         throw new CommandError(EXIT.error, `no API server has stored anything under ${selection.root}`);
       const plan = planRecovery(selection, versions, decode);

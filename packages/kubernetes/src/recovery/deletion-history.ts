@@ -66,7 +66,7 @@ export class DeletionHistory {
   readonly #versions: Iterable<Version>;
   readonly #decode: Decode;
 
-  /** `versions` are sorted by key and revision, all begin with `root`, and can be iterated several times. */
+  /** `versions` are sorted by key and age, all begin with `root`, and can be iterated several times. */
   constructor(root: string, versions: Iterable<Version>, decode: Decode) {
     this.#root = root;
     this.#versions = versions;

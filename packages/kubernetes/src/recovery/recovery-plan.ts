@@ -64,7 +64,7 @@ const SET_BY_SERVER = "uid resourceVersion generation selfLink managedFields cre
 
 /**
  * `versions` are those of the keys that the selection needs, from before the period until now. They are sorted by key
- * and revision, and are iterated four times.
+ * and age, and are iterated four times.
  */
 export function planRecovery(selection: Selection, versions: Iterable<Version>, decode: Decode): RecoveryPlan {
   return new Planner(selection, new DeletionHistory(selection.root, versions, decode)).run();

@@ -1,0 +1,45 @@
+/** What `undelete` and `diff` refuse or hide of Kubernetes' objects. No API server is needed to store those. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { type CommandResult, runQuorate, ServerProcess, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
+import { Calls } from "../harness/rpc.ts";
+
+function object(kind: string, value = "", metadata: object = {}): string {
+  return JSON.stringify({ apiVersion: "v1", kind, metadata: { name: "a", ...metadata }, data: { value } });
+}
+
+describe("Kubernetes' objects at a member", () => {
+  let server: ServerProcess;
+  let calls: Calls;
+  before(async () => {
+    server = await ServerProcess.quorate({ flags: ["--unsafe-no-fsync"] });
+    calls = new Calls(server.ports.client);
+  });
+  after(async () => {
+    calls.close();
+    await server.dispose();
+  });
+
+  const run = (words: string, { endpoint } = server): Promise<CommandResult> =>
+    runQuorate([...words.split(" "), `--endpoints=${endpoint}`, `--command-timeout=${WAIT_TIMEOUT_MS}ms`]);
+
+  test("an object that exists is left out, although a backup from before a rebuild has its deletion", async (t) => {
+    const [key, file] = ["/rebuilt/configmaps/shop/a", join(server.directory, "old.db")];
+    await calls.put(key, object("ConfigMap", "old"));
+    await run(`del ${key}`);
+    await run(`snapshot save ${file}`);
+    const rebuilt = await ServerProcess.quorate({ flags: ["--unsafe-no-fsync"] });
+    const others = new Calls(rebuilt.ports.client);
+    t.after(async () => {
+      others.close();
+      await rebuilt.dispose();
+    });
+    await others.put(key, object("ConfigMap", "live"));
+    for (let i = 0; i < 8; i++) await others.put("other");
+    await run("ctl compaction 10", rebuilt);
+    const { stdout, stderr } = await run(`undelete /rebuilt/ --since 2 --from ${file} -w yaml --yes`, rebuilt);
+    assert.equal(stdout, "");
+    assert.match(stderr, /because they exist again\n {2}configmaps\/shop\/a/);
+  });
+});
