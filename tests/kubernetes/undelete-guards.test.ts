@@ -42,4 +42,23 @@ describe("Kubernetes' objects at a member", () => {
     assert.equal(stdout, "");
     assert.match(stderr, /because they exist again\n {2}configmaps\/shop\/a/);
   });
+
+  test("objects are printed only with --yes if a Secret is missing, or if no member answers", async () => {
+    const file = join(server.directory, "partial.db");
+    await calls.put("/partial/secrets/shop/a", "k8s:enc:kms:v2:vault:data");
+    const since = await calls.put("/partial/configmaps/shop/a", object("ConfigMap"));
+    await run("del /partial/ --prefix");
+    await run(`snapshot save ${file}`);
+    const stopped = await ServerProcess.quorate({ flags: ["--unsafe-no-fsync"] });
+    await stopped.dispose();
+    for (const [words, member] of [
+      ["undelete /partial/ --since 1h -w yaml", server],
+      [`undelete /partial/configmaps/ --revision ${since + 1} --from ${file} -w yaml`, stopped],
+    ] as const) {
+      const { code, stdout, stderr } = await run(words, member);
+      assert.deepEqual([code, stdout], [1, ""]);
+      assert.match(stderr, /--yes prints the objects anyway/);
+      assert.match((await run(`${words} --yes`, member)).stdout, /kind: ConfigMap/);
+    }
+  });
 });

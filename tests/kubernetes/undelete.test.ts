@@ -250,7 +250,7 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
 
   it("brings back a large object, and Secrets whose keys it lacks, with the commands that it prints", async () => {
     const undelete = shown("2h -w yaml | kubectl").replace("shop", "vault").replace(/\|.*/, "");
-    const { stderr } = await type(`${undelete} > vault.yaml`, 1);
+    const { stderr } = await type(`${undelete} --yes > vault.yaml`, 1);
     const apply = `${/kubectl apply --server-side.*/.exec(stderr)![0]} < vault.yaml`;
     await type(apply);
     assert.match((await type(`${/^ {2}(.* undelete .*)/m.exec(stderr)![1]} --yes`)).stdout, /Put back 1 key/);
@@ -301,7 +301,7 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
     assert.equal(stdout, "deployment.apps/web created (server dry run)\n");
     await plane.stop();
     await store.end("SIGTERM");
-    const offline = await type(`${undelete} --from backups`, 1);
+    const offline = await type(`${undelete} --from backups --yes`, 1);
     assert.equal(offline.stdout, readFileSync(join(directory, "web.yaml"), "utf8"));
     assert.match(offline.stderr, /No member answers/);
   });

@@ -35,7 +35,8 @@ Where the history is compacted it reads the members' backups and increments, or 
 Encrypted backups need --identity.
 
 What was deleted through Kubernetes must come back through its API server. With -w yaml, this command
-changes nothing, and prints the objects for kubectl (docs/guides/undelete-kubernetes.md).`,
+changes nothing, and prints the objects for kubectl (docs/guides/undelete-kubernetes.md). If some are
+missing, or no member answers, it prints them only with --yes.`,
   examples: `quorate undelete app/ --since 1d --dry-run    # who deleted them?
 quorate undelete app/ --since 02:00
 quorate undelete app/ --revision 5120         # only this deletion

@@ -27,7 +27,7 @@ const SORTED_LAST = 1;
 /** `kubectl apply` copies an object into an annotation, as JSON, and the annotations may have 256 KiB. */
 const LARGE_CHARACTERS = 200_000;
 
-/** Rejects with CommandError, after printing the rest, if something that was asked for is not in the output. */
+/** Rejects with CommandError if something that was asked for is missing. Only --yes prints the rest before that. */
 export async function undeleteObjects(session: Session, prefix: string): Promise<void> {
   const typed = session.values;
   const selection = selectionOf(prefix, typed);
@@ -58,7 +58,6 @@ export async function undeleteObjects(session: Session, prefix: string): Promise
         throw new CommandError(EXIT.error, `no API server has stored anything under ${selection.root}`);
       const plan = planRecovery(selection, versions, decode);
       const documents = plan.objects.map(({ object }) => `---\n${yamlOf(object)}`);
-      if (!typed.isTrue("dry-run")) for (const document of documents) session.io.out(Buffer.from(document));
       const report = [
         ...planLines(plan, periodText(period), typed.isTrue("list") ? Infinity : EXAMPLES),
         ...kubectlLines(plan, documents),
@@ -67,8 +66,14 @@ export async function undeleteObjects(session: Session, prefix: string): Promise
         ...uncovered,
       ];
       output.notice(report.map(printable).join("\n"));
-      if (!plan.isComplete || uncovered.length > 0)
-        throw new CommandError(EXIT.error, "not everything that was deleted is in the output, as explained above");
+      const isComplete = plan.isComplete && uncovered.length === 0;
+      if (!typed.isTrue("dry-run")) {
+        // In a pipe, kubectl applies the output before anybody has read a warning.
+        if ((!isComplete || reader === null) && !typed.isTrue("yes"))
+          throw new CommandError(EXIT.error, "the plan is unsafe, as explained above: --yes prints the objects anyway");
+        for (const document of documents) session.io.out(Buffer.from(document));
+      }
+      if (!isComplete) throw new CommandError(EXIT.error, "not everything can be brought back, as explained above");
     } finally {
       versions.close();
     }
