@@ -61,4 +61,12 @@ describe("Kubernetes' objects at a member", () => {
       assert.match((await run(`${words} --yes`, member)).stdout, /kind: ConfigMap/);
     }
   });
+
+  test("nothing is put back into a namespace that is still being deleted", async () => {
+    await calls.put("/stuck/namespaces/shop", object("Namespace", "", { deletionTimestamp: "2026-12-24T18:00:00Z" }));
+    for (const namespace of ["shop", "other"]) await calls.put(`/stuck/configmaps/${namespace}/a`, object("ConfigMap"));
+    await run("del /stuck/configmaps/ --prefix");
+    const { code, stdout } = await run("undelete /stuck/configmaps/ --since 1h --yes -w json");
+    assert.deepEqual([code, JSON.parse(stdout).plan], [1, { "put-back": 1, "being-deleted": 1 }]);
+  });
 });

@@ -73,8 +73,10 @@ quorate undelete /registry/ --namespace shop --since 2h -w yaml | kubectl apply 
       let plan = await planWithRetries(session, reader, options, output);
       try {
         // All keys of an API server begin with a slash.
-        if (prefix.length === 0 || operands[0]!.startsWith("/"))
-          plan = await (await import("../kubernetes/being-deleted.ts")).refuseBeingDeleted(session, plan, output);
+        if (prefix.length === 0 || operands[0]!.startsWith("/")) {
+          const { refuseBeingDeleted } = await import("../kubernetes/being-deleted.ts");
+          plan = await refuseBeingDeleted(session, reader, plan, output);
+        }
         if (plan.backups === null && session.values.isSet("from"))
           output.notice("the history reaches back far enough: no backup is read");
         const subject = `${prefix.length === 0 ? "in the store" : `under ${displayText(prefix)}`}${options.by === null ? "" : ` by ${displayText(options.by)}`}`;

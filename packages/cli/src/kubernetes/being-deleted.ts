@@ -3,34 +3,53 @@
  * object has a deletionTimestamp, so the controllers would delete it again. What was in its namespace, or of its
  * definition, stays deleted with it: it would be an orphan, and `undelete -w yaml` would take it for one that is back.
  */
+import { textOf } from "@quorate/kubernetes/decoding/values";
 import { isBeingDeleted, objectOf } from "@quorate/kubernetes/recovery/object-fields";
 import { containersOf, placeOf, rootOf, SERVICES } from "@quorate/kubernetes/recovery/storage-keys";
+import { errorKindOf } from "../ctl/command.ts";
 import type { Session } from "../ctl/session.ts";
 import type { Row } from "../history/external-sort.ts";
+import type { HistoryReader } from "../history/history-reader.ts";
 import { counted, type Output } from "../history/output-format.ts";
 import { type Plan, withRefusals } from "../history/undelete-plan.ts";
-import { decoderOf } from "./object-decoder.ts";
+import { type Decoder, decoderOf } from "./object-decoder.ts";
 
-export async function refuseBeingDeleted(session: Session, plan: Plan, output: Output): Promise<Plan> {
+export async function refuseBeingDeleted(
+  session: Session,
+  reader: HistoryReader | null,
+  plan: Plan,
+  output: Output,
+): Promise<Plan> {
   const decode = await decoderOf(session);
-  const marked = new Set<string>();
+  const [marked, containers] = [new Set<string>(), new Set<string>()];
   let encryptedCount = 0;
   for (const { key, value, tag } of plan.keys) {
     if (tag !== "put-back") continue;
     const decoded = decode(key, value);
     if (decoded.kind === "encrypted") encryptedCount++;
-    if (isBeingDeleted(objectOf(decoded))) marked.add(Buffer.from(key).toString());
+    if (isBeingDeleted(objectOf(decoded))) marked.add(textOf(key));
+    if (decoded.kind !== "other") for (const each of wholesOf({ key, value }, decode).slice(1)) containers.add(each);
   }
   if (encryptedCount > 0)
     output.notice(`${counted(encryptedCount, "encrypted value")} could not be checked for a deletionTimestamp`);
-  const isRefused = (row: Row): boolean => {
-    const key = Buffer.from(row.key).toString();
-    const root = rootOf(key) ?? "";
-    const place = placeOf(key.slice(root.length));
-    // An IPAddress that is back without its Service would keep that from getting its cluster IP again.
-    const parent = place.resource === "ipaddresses" && objectOf(decode(row.key, row.value))?.spec?.parentRef;
-    const whole = parent ? placeOf(`${SERVICES}/${parent.namespace}/${parent.name}`) : place;
-    return [whole.path, ...containersOf(whole)].some((path) => marked.has(root + path));
-  };
-  return marked.size === 0 ? plan : withRefusals(plan, isRefused);
+  try {
+    // A namespace or definition that is stuck in its deletion still exists, and so is not in the plan.
+    for await (const batch of reader?.read(containers, (key) => [{ key: Buffer.from(key), revision: 0 }]) ?? [])
+      for (const [key, [now]] of batch)
+        if (now && isBeingDeleted(objectOf(decode(now.key, now.value)))) marked.add(key);
+  } catch (error) {
+    if (errorKindOf(error) !== "PermissionDenied") throw error;
+    output.notice("this user may not read whether the objects' namespaces and definitions are being deleted");
+  }
+  return marked.size === 0 ? plan : withRefusals(plan, (row) => wholesOf(row, decode).some((key) => marked.has(key)));
+}
+
+/** Returns the keys whose deletion takes this one along: first the object's, then its namespace's and definition's. */
+function wholesOf({ key, value }: Pick<Row, "key" | "value">, decode: Decoder): string[] {
+  const root = rootOf(textOf(key)) ?? "";
+  const place = placeOf(textOf(key).slice(root.length));
+  // An IPAddress that is back without its Service would keep that from getting its cluster IP again.
+  const parent = place.resource === "ipaddresses" && objectOf(decode(key, value))?.spec?.parentRef;
+  const whole = parent ? placeOf(`${SERVICES}/${parent.namespace}/${parent.name}`) : place;
+  return [whole.path, ...containersOf(whole)].map((path) => root + path);
 }
