@@ -69,4 +69,14 @@ describe("Kubernetes' objects at a member", () => {
     const { code, stdout } = await run("undelete /stuck/configmaps/ --since 1h --yes -w json");
     assert.deepEqual([code, JSON.parse(stdout).plan], [1, { "put-back": 1, "being-deleted": 1 }]);
   });
+
+  test("diff names the changed data of a Secret, and shows it only with --values", async () => {
+    await calls.put("/diff/secrets/shop/a", object("Secret", "hunter1"));
+    const revision = await calls.put("/diff/secrets/shop/a", object("Secret", "hunter2"));
+    const words = `diff /diff/ --revision ${revision} -w yaml`;
+    const { stdout } = await run(words);
+    assert.match(stdout, /path: data.value\n.*hidden.*\n.*hidden, changed/);
+    assert.doesNotMatch(stdout, /hunter/);
+    assert.match((await run(`${words} --values`)).stdout, /before: hunter1\n {2}after: hunter2/);
+  });
 });

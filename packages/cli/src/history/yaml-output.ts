@@ -8,7 +8,7 @@ export interface YamlWriter {
   version(facts: object, version: Version): string;
   /**
    * A changed object is shown as its changed fields, and any other changed value as a whole. What was added or deleted
-   * is shown only with `hasValues`.
+   * is shown only with `hasValues`, and so is a Secret's data.
    */
   difference(facts: object, ends: Record<"before" | "after", Version | undefined>, hasValues: boolean): string;
 }
@@ -18,6 +18,7 @@ export async function yamlWriterOf(session: Session): Promise<YamlWriter | null>
   if (session.printer.format !== "yaml") return null;
   const { decoderOf, documentOf } = await import("../kubernetes/object-decoder.ts");
   const { changedFields } = await import("@quorate/kubernetes/decoding/changed-fields");
+  const { withHiddenData } = await import("@quorate/kubernetes/decoding/hidden-data");
   const { yamlOf } = await import("@quorate/kubernetes/decoding/yaml");
   const decode = await decoderOf(session);
   const wholeOf = (version: Version | undefined) => version && documentOf(version, decode);
@@ -37,12 +38,14 @@ export async function yamlWriterOf(session: Session): Promise<YamlWriter | null>
     },
     difference(facts, { before, after }, hasValues) {
       const [old, now] = [objectOf(before), objectOf(after)];
-      const isPair = old !== undefined && now !== undefined;
-      const fields = (isPair ? changedFields(old, now) : []).map(
-        (field) => `- ${inOrder(field).replace(/\n(?=.)/g, "\n  ")}`,
-      );
-      const list = isPair ? `fields:${fields.length === 0 ? " []" : ""}\n${fields.join("")}` : "";
-      const isWhole = hasValues || (!isPair && before !== undefined && after !== undefined);
+      const isHidden = !hasValues && (old?.kind === "Secret" || now?.kind === "Secret");
+      const changes =
+        old &&
+        now &&
+        (isHidden ? changedFields(withHiddenData(old), withHiddenData(now, old)) : changedFields(old, now));
+      const fields = changes?.map((field) => `- ${inOrder(field).replace(/\n(?=.)/g, "\n  ")}`);
+      const list = fields ? `fields:${fields.length === 0 ? " []" : ""}\n${fields.join("")}` : "";
+      const isWhole = hasValues || (!fields && !isHidden && before !== undefined && after !== undefined);
       const values = isWhole ? inOrder({ before: wholeOf(before), after: wholeOf(after) }) : "";
       return `---\n${inOrder(facts)}${list}${values}`.slice(0, -1);
     },
