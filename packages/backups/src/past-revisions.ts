@@ -5,10 +5,9 @@
  */
 import { KeyValue } from "@quorate/api/messages";
 import { metadataLookup, RecordView, type RevisionMetadata } from "@quorate/mvcc";
-import { NO_BYTES } from "@quorate/platform";
+import { latin1Text, NO_BYTES } from "@quorate/platform/bytes";
 import { type Archive, type ArchiveFiles, endOf, follow, type ListedBackup, type Moment, openBase } from "./archive.ts";
 import { basesFor, withoutAbandoned } from "./backup-choice.ts";
-import { textOf } from "./past-store.ts";
 
 export interface RevisionsRequest {
   /** The backups that are of the wanted cluster, oldest first. Never empty. Revision 0 means "unknown". */
@@ -63,7 +62,7 @@ export async function visitRevisions(
     if (start === end) return null;
     view.parse(bytes, start, end, main, sub);
     const key = bytes.subarray(view.keyStart, view.keyEnd);
-    return range === undefined || isInRange(key, range) ? textOf(key) : null;
+    return range === undefined || isInRange(key, range) ? latin1Text(key) : null;
   };
   const take = (
     key: string,

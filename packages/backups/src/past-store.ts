@@ -24,6 +24,7 @@ import {
   writeDatabase,
 } from "@quorate/mvcc";
 import { assert, throwIfBroken } from "@quorate/platform";
+import { latin1Text } from "@quorate/platform/bytes";
 import { localTimeText } from "@quorate/platform/formats";
 import { Writer } from "@quorate/protobuf";
 import {
@@ -36,6 +37,7 @@ import {
   type ListedBackup,
   type Moment,
   openBase,
+  type Visitor,
 } from "./archive.ts";
 import { basesFor, lineAt, UnreachableError } from "./backup-choice.ts";
 import type { Increment } from "./increment-names.ts";
@@ -216,26 +218,19 @@ class Contents {
     if (found !== named) throw new UnreachableError(`the backup ${name} has revision ${found}, unlike its name`);
   }
 
-  readonly record = (
-    main: number,
-    sub: number,
-    isTombstone: boolean,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-  ): void => {
+  readonly record: Visitor["record"] = (main, sub, isTombstone, bytes, start, end) => {
     const position = this.#count++;
     // An empty record only raises the revision after a restore.
     if (start === end) return;
     this.#view.parse(bytes, start, end, main, sub);
-    const key = textOf(bytes.subarray(this.#view.keyStart, this.#view.keyEnd));
+    const key = latin1Text(bytes.subarray(this.#view.keyStart, this.#view.keyEnd));
     if (isTombstone) this.#live.delete(key);
     else this.#live.set(key, position);
   };
 
   readonly row = ({ table, key, value }: TableChange): void => {
-    if (value === null) this.#tables.get(table)!.delete(textOf(key));
-    else this.#tables.get(table)!.set(textOf(key), Uint8Array.from(value));
+    if (value === null) this.#tables.get(table)!.delete(latin1Text(key));
+    else this.#tables.get(table)!.set(latin1Text(key), Uint8Array.from(value));
   };
 
   /** Writes the store at `revision`. `replay` repeats the changes that were added. */
@@ -244,7 +239,7 @@ class Contents {
     const positions = Float64Array.from(this.#live.values()).sort();
     const scanRecords = (_main: number, _sub: number, to: RecordVisitor): void => {
       let [position, keptCount] = [0, 0];
-      const record: Contents["record"] = (main, sub, isTombstone, bytes, start, end) => {
+      const record: Visitor["record"] = (main, sub, isTombstone, bytes, start, end) => {
         const isLive = positions[keptCount] === position++;
         if (isLive) keptCount++;
         // As in a compaction, all records of the last revision stay.
@@ -268,7 +263,7 @@ class Contents {
   }
 
   /** Visits the base's records up to the wanted revision, and returns the revision of its last record. */
-  #scanBase(record: Contents["record"]): number {
+  #scanBase(record: Visitor["record"]): number {
     let last = 0;
     this.#base.storage.scanRecords(0, 0, {
       visit: (main, sub, isTombstone, bytes, start, end) => {
@@ -284,15 +279,11 @@ class Contents {
   #addLease(id: bigint): void {
     const key = Buffer.alloc(8);
     key.writeBigInt64BE(id);
-    if (this.#tables.get("lease")!.has(textOf(key))) return;
+    if (this.#tables.get("lease")!.has(latin1Text(key))) return;
     const value = new Writer();
     value.byte(0x08);
     value.varintBig(id);
     value.raw(Uint8Array.of(0x10, UNKNOWN_TTL_SECONDS), 0, 2);
     this.row({ table: "lease", key, value: value.bytes() });
   }
-}
-
-export function textOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
 }
