@@ -84,10 +84,11 @@ export function incrementsAfter(
     .sort((a, b) => a.sequence - b.sequence);
 }
 
-/** Returns the newest revision and time that a backup and its increments have, according to their names. */
-export function endOf(archive: Archive, backup: ListedBackup): { revision: number; timeMs: number } {
-  const last = incrementsAfter(archive, backup).at(-1) ?? backup;
-  return { revision: Math.max(backup.revision, last.revision), timeMs: Math.max(backup.timeMs, last.timeMs) };
+/** Returns the newest revision and time that the backups and their increments have, according to their names. */
+export function endOf(archive: Archive, ...backups: readonly ListedBackup[]): { revision: number; timeMs: number } {
+  const files = backups.flatMap((backup) => [backup, incrementsAfter(archive, backup).at(-1) ?? backup]);
+  const newest = (measure: keyof Moment): number => Math.max(...files.map((file) => file[measure]));
+  return { revision: newest("revision"), timeMs: newest("timeMs") };
 }
 
 /** How far the increments of a base were read. */

@@ -29,14 +29,8 @@ const TIME_SLACK_MS = 2000;
  */
 export function lineAt(archive: Archive, moment: Moment, named?: ListedBackup): Line {
   const measure = moment.revision === undefined ? "timeMs" : "revision";
-  const lines = linesOf(archive).map((backups) => {
-    const ends = backups.map((each) => endOf(archive, each));
-    const end = {
-      revision: Math.max(...ends.map(({ revision }) => revision)),
-      timeMs: Math.max(...ends.map(({ timeMs }) => timeMs)),
-    };
-    return { backups, first: backups[0]![measure], end };
-  });
+  const spanOf = (backups: Line) => ({ backups, first: backups[0]![measure], end: endOf(archive, ...backups) });
+  const lines = linesOf(archive).map(spanOf);
   if (named !== undefined) return lines.find(({ backups }) => backups.includes(named))!.backups;
   if (lines.length === 0) throw new UnreachableError("there are no backups");
   lines.sort((a, b) => a.first - b.first);

@@ -78,7 +78,7 @@ export async function latestHistoryIn(archive: Archive): Promise<Set<string>> {
       const { clusterId, revision } = line[0]!;
       const backups = archive.backups.filter((each) => each.clusterId === clusterId && !names.has(each.name));
       line = lineAt({ ...archive, backups }, {});
-      const skipped = revision - Math.max(...line.map((each) => endOf(archive, each).revision));
+      const skipped = revision - endOf(archive, ...line).revision;
       if (skipped < 0 || skipped >= REVISION_JUMP) break;
     }
   } catch (error) {
