@@ -6,20 +6,25 @@
 import { KeyValue } from "@quorate/api/messages";
 import { metadataLookup, RecordView, type RevisionMetadata } from "@quorate/mvcc";
 import { latin1Text, NO_BYTES } from "@quorate/platform/bytes";
-import { type Archive, type ArchiveFiles, endOf, follow, type ListedBackup, type Moment, openBase } from "./archive.ts";
-import { basesFor, withoutAbandoned } from "./backup-choice.ts";
+import { type Archive, type ArchiveFiles, endOf, follow, type ListedBackup, openBase } from "./archive.ts";
+import { withoutAbandoned } from "./backup-choice.ts";
 
 export interface RevisionsRequest {
-  /** The backups that are of the wanted cluster, oldest first. Never empty. Revision 0 means "unknown". */
+  /** The backups of the wanted cluster, oldest first, where the reading begins. Never empty. Revision 0 means "unknown". */
   readonly backups: readonly ListedBackup[];
-  /** The reading begins with the last backup before this moment; if there is none, or for `{}`, with the oldest. */
-  readonly since: Moment;
   /** The reading ends with this revision. Default: the newest that is stored. */
   readonly lastRevision?: number | undefined;
   /** The wanted keys, as in etcd's API. Default: all. */
   readonly range?: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } | undefined;
   /** Called before the records that follow a gap. The first call, after 0, is for what the first backup has compacted. */
-  gap?(gap: RevisionsRead["gaps"][number]): void;
+  gap?(gap: Gap): void;
+}
+
+/** The changes after the revision `after`, up to `until`, are not all stored. `why` is a clause. */
+export interface Gap {
+  readonly after: number;
+  readonly until: number;
+  readonly why: string;
 }
 
 /** Receives a record, its time and author if they are known, and the name of its file. The bytes are borrowed. */
@@ -30,8 +35,7 @@ export interface RevisionsRead {
   readonly compactRevision: number;
   /** The last revision that was read. */
   readonly revision: number;
-  /** The revisions after `after` up to `until`, whose changes are not all stored. `why` is a clause. */
-  readonly gaps: readonly { readonly after: number; readonly until: number; readonly why: string }[];
+  readonly gaps: readonly Gap[];
   /** The full backups that were read. */
   readonly files: readonly ListedBackup[];
 }
@@ -43,16 +47,11 @@ export interface RevisionsRead {
  */
 export async function visitRevisions(
   archive: Archive,
-  { backups: listed, since, lastRevision = Number.POSITIVE_INFINITY, range, gap }: RevisionsRequest,
+  { backups: listed, lastRevision = Number.POSITIVE_INFINITY, range, gap }: RevisionsRequest,
   files: ArchiveFiles,
   visit: RevisionVisitor,
 ): Promise<RevisionsRead> {
-  const read = {
-    compactRevision: 0,
-    revision: 0,
-    gaps: [] as RevisionsRead["gaps"][number][],
-    files: [] as ListedBackup[],
-  };
+  const read = { compactRevision: 0, revision: 0, gaps: [] as Gap[], files: [] as ListedBackup[] };
   const backups = withoutAbandoned(archive, listed);
   const view = new RecordView();
   const live = new Set<string>();
@@ -64,23 +63,13 @@ export async function visitRevisions(
     const key = bytes.subarray(view.keyStart, view.keyEnd);
     return range === undefined || isInRange(key, range) ? latin1Text(key) : null;
   };
-  const take = (
-    key: string,
-    main: number,
-    isTombstone: boolean,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-  ): void => {
+  const take = (key: string, main: number, isTombstone: boolean, record: KeyValue): void => {
     if (isTombstone) live.delete(key);
     else live.add(key);
-    visit({ ...KeyValue.decode(bytes, start, end), modRevision: main }, stamp?.timeMs ? stamp : undefined, name);
+    visit({ ...record, modRevision: main }, stamp?.timeMs ? stamp : undefined, name);
   };
 
-  // A snapshot is taken a moment after the time in its name, and has that moment in its history.
-  const before = { revision: since.revision === undefined ? undefined : since.revision - 1, timeMs: since.timeMs };
-  const isOpen = since.revision === undefined && since.timeMs === undefined;
-  let backup: ListedBackup | undefined = (isOpen ? undefined : basesFor(archive, backups, before)[0]) ?? backups[0];
+  let backup = backups[0];
   let problem: string | null = null;
   while (backup !== undefined) {
     const base = await openBase(backup, files);
@@ -111,7 +100,7 @@ export async function visitRevisions(
         vanished.delete(key);
         if (main <= after) return true;
         stamp = stampOf?.(main);
-        take(key, main, isTombstone, bytes, start, end);
+        take(key, main, isTombstone, KeyValue.decode(bytes, start, end));
         return true;
       },
     });
@@ -124,7 +113,7 @@ export async function visitRevisions(
       },
       record(main, sub, isTombstone, bytes, start, end) {
         const key = main > after ? keyOf(main, sub, bytes, start, end) : null;
-        if (key !== null) take(key, main, isTombstone, bytes, start, end);
+        if (key !== null) take(key, main, isTombstone, KeyValue.decode(bytes, start, end));
       },
       row() {},
     });
@@ -145,7 +134,8 @@ export async function visitRevisions(
   return read;
 }
 
-function isInRange(key: Uint8Array, range: NonNullable<RevisionsRequest["range"]>): boolean {
+/** True if `key` is in a range of etcd's API. */
+export function isInRange(key: Uint8Array, range: NonNullable<RevisionsRequest["range"]>): boolean {
   const { key: first, rangeEnd: end } = range;
   const order = Buffer.compare(key, first);
   if (end.length === 0) return order === 0;

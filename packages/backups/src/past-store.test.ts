@@ -222,16 +222,11 @@ test("a gap between two chains is bridged by the history in the next backup, as 
   assert.equal((await archive.restore({})).revision, 22);
 
   const seen: string[] = [];
-  const read = await visitRevisions(
-    archive,
-    { backups: archive.backups, since: { revision: 6 } },
-    archive,
-    (record, stamp) => {
-      seen.push(
-        `${record.modRevision}${record.createRevision === 0 ? ` -${Buffer.from(record.key)}` : ""}${stamp ? "" : " ?"}`,
-      );
-    },
-  );
+  const read = await visitRevisions(archive, { backups: archive.backups }, archive, (record, stamp) => {
+    seen.push(
+      `${record.modRevision}${record.createRevision === 0 ? ` -${Buffer.from(record.key)}` : ""}${stamp ? "" : " ?"}`,
+    );
+  });
   assert.equal(seen.join(), "2,3,4,5 -k4,6,7,8,9,11,12,12 -k9 ?,13,14,15 -k14,16,17,18,19,20 -k19,21,22");
   assert.deepEqual([read.revision, read.gaps.map(({ after, until }) => [after, until])], [22, [[9, 12]]]);
 });
@@ -298,7 +293,7 @@ test("a time without writes between two chains is restored, although the next ch
 test("the history leaves out a series whose writes were undone, and goes on with a later backup of the same revision", async () => {
   const read = async (archive: Destination) => {
     const seen: number[] = [];
-    const request = { backups: archive.backups, since: {} };
+    const request = { backups: archive.backups };
     const { files, gaps } = await visitRevisions(archive, request, archive, (each) => seen.push(each.modRevision));
     return { seen, gaps, series: files.map(({ series }) => series) };
   };

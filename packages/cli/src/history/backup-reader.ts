@@ -11,18 +11,10 @@
  */
 import { accessSync, constants, existsSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import type { KeyValue, Stamp } from "@quorate/api/messages";
+import type { Gap, RevisionVisitor } from "@quorate/backups/past-revisions";
 import { throwIfBroken } from "@quorate/platform";
 import { localTimeText } from "@quorate/platform/formats";
-import {
-  type Archive,
-  backupOf,
-  hasIncrements,
-  isEncryptedName,
-  listArchive,
-  openDestination,
-  visitRevisions,
-} from "@quorate/server/backups";
+import { type Archive, backupOf, isEncryptedName, listArchive, openDestination } from "@quorate/server/backups";
 import { latestHistoryIn, ownAmong } from "../backup/clone-detection.ts";
 import { inventoryOfDestination, inventoryOfMembers, type ListedBackup, sourceOf } from "../backup/inventory.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
@@ -81,12 +73,7 @@ export interface BackupSource {
   readonly foreignCount: number;
 }
 
-/** The changes after the revision `after`, up to `until`, are not all stored. `why` is a clause. */
-export interface Gap {
-  readonly after: number;
-  readonly until: number;
-  readonly why: string;
-}
+export type { Gap };
 
 /** The name under which all increments are reported as one file. */
 export const INCREMENTS = "increments";
@@ -165,10 +152,9 @@ async function withIncrements(backups: readonly ListedBackup[], environment: Nod
   const { incrementsAfter } = await import("@quorate/backups/archive");
   return backups.map((backup) => {
     const archive = archives.get(backup.place)!;
-    if (typeof archive === "string" || !hasIncrements(archive, [backup]))
-      return { ...backup, archive, increments: null };
-    const listed = archive.backups.find(({ name }) => name === backup.name)!;
-    return { ...backup, archive, increments: incrementsAfter(archive, listed) };
+    if (typeof archive === "string") return { ...backup, archive, increments: null };
+    const listed = archive.backups.find(({ name }) => name === backup.name);
+    return { ...backup, archive, increments: listed?.link === undefined ? null : incrementsAfter(archive, listed) };
   });
 }
 
@@ -234,10 +220,7 @@ export function coveringOf<Each extends Pick<StoredFile, "timeMs" | "revision">>
   return backups.slice(start, end < 0 ? undefined : end + 1);
 }
 
-function isBefore(
-  { timeMs, revision }: Pick<StoredFile, "timeMs" | "revision">,
-  { since, firstRevision }: Period,
-): boolean {
+function isBefore({ timeMs, revision }: Omit<StoredFile, "name">, { since, firstRevision }: Period): boolean {
   // Add one second, because a backup's time is truncated to whole seconds.
   return revision < firstRevision || (timeMs > 0 && timeMs + 1000 <= (since.timeMs ?? 0));
 }
@@ -267,13 +250,13 @@ export interface BackupsRequest {
 
 /**
  * Visits all records of the first backup, and then the later changes that are in the same place, in ascending order.
- * `file` is a backup's name or INCREMENTS. Resolves with what was read, the last revision, and the gap at which the
+ * A file's name is a backup's, or INCREMENTS. Resolves with what was read, the last revision, and the gap at which the
  * reading has ended early, if any. Rejects with CommandError if a backup is corrupt or cannot be decrypted.
  */
 export async function readBackups(
   all: readonly Source[],
   request: BackupsRequest,
-  visit: (record: KeyValue, stamp: Stamp | undefined, file: string) => void,
+  visit: RevisionVisitor,
   output: Output,
 ): Promise<{ files: StoredFile[]; revision: number; end: Gap | undefined }> {
   const backups = all.filter(({ place }) => place === all[0]!.place);
@@ -284,9 +267,14 @@ export async function readBackups(
   }
   const names = new Set(backups.map(({ name }) => name));
   const progress = (text: string): void => output.progress(() => text);
-  const take = (record: KeyValue, stamp: Stamp | undefined, name: string): void =>
-    visit(record, stamp, names.has(name) ? name : INCREMENTS);
-  const reading = visitRevisions(archiveOf(backups[0]!), { ...request, backups, since: {}, progress }, take);
+  const take: RevisionVisitor = (record, stamp, name) => visit(record, stamp, names.has(name) ? name : INCREMENTS);
+  const { visitRevisions } = await import("@quorate/backups/past-revisions");
+  const { DestinationFiles } = await import("@quorate/server/archive-files");
+  const archive = archiveOf(backups[0]!);
+  // A member's listing does not have the links.
+  const linked = backups.map((each) => archive.backups.find(({ name }) => name === each.name) ?? each);
+  const opened = new DestinationFiles(archive.destination, { ...request, progress, keepsAll: false });
+  const reading = visitRevisions(archive, { ...request, backups: linked }, opened, take).finally(() => opened.close());
   const { revision, gaps, ...read } = await reading.catch((error: Error) => {
     throwIfBroken(error);
     if (error instanceof CommandError) throw error;

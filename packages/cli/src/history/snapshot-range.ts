@@ -1,5 +1,6 @@
 /** `quorate get --from FILE`: answers a range request from a snapshot or backup file, as a member with that data would. */
 import type { Init, KeyValue, RangeRequest, RangeResponse } from "@quorate/api/messages";
+import { isInRange } from "@quorate/backups/past-revisions";
 import { NO_BYTES } from "@quorate/platform";
 import { visitSnapshotRecords } from "@quorate/server/offline-tools";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
@@ -8,15 +9,12 @@ import { identitiesOf } from "./backup-reader.ts";
 
 /** Reads the file of --from, in key order and without filters. Rejects with CommandError, or like `visitSnapshotRecords`. */
 export async function rangeOfSnapshot(values: FlagValues, request: Init<RangeRequest>): Promise<RangeResponse> {
-  const { key: first = NO_BYTES, rangeEnd: end = NO_BYTES, revision: wanted = 0 } = request;
-  const isInRange = (key: Uint8Array): boolean =>
-    end.length === 0
-      ? Buffer.compare(key, first) === 0
-      : Buffer.compare(key, first) >= 0 && ((end.length === 1 && end[0] === 0) || Buffer.compare(key, end) < 0);
+  const range = { key: request.key ?? NO_BYTES, rangeEnd: request.rangeEnd ?? NO_BYTES };
+  const wanted = request.revision ?? 0;
   const needsValues = !request.keysOnly && !request.countOnly;
   const found = new Map<string, KeyValue>();
   const visit = (record: KeyValue): void => {
-    if (!isInRange(record.key) || (wanted > 0 && record.modRevision > wanted)) return;
+    if (!isInRange(record.key, range) || (wanted > 0 && record.modRevision > wanted)) return;
     const key = Buffer.from(record.key);
     if (record.createRevision === 0) found.delete(key.toString("latin1"));
     else

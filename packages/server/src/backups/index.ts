@@ -1,7 +1,6 @@
 /** The backup API for CLI commands: open a destination, list its backups, and download one. */
 
 import { INCREMENT_PREFIX, type Increment, incrementOf } from "@quorate/backups/increment-names";
-import type { RevisionsRead, RevisionsRequest, RevisionVisitor } from "@quorate/backups/past-revisions";
 import { type Backup, parseDestination } from "../config/backup-names.ts";
 import type { ServerSideEncryption } from "../config/backups.ts";
 import type { BackupDestination } from "./destination.ts";
@@ -56,25 +55,4 @@ export async function listArchive(destination: BackupDestination): Promise<Archi
     return next === undefined ? backup : { ...backup, link: { chain: next.chain, sequence: next.sequence } };
   };
   return { destination, backups: backups.map(guessed), increments };
-}
-
-/** True if one of `backups` was made with --backup-continuous, and its increments have not expired. */
-export function hasIncrements(archive: Archive, backups: readonly Pick<Backup, "name">[]): boolean {
-  return archive.backups.some(({ name, link }) => link !== undefined && backups.some((each) => each.name === name));
-}
-
-/** See backups/src/past-revisions.ts. `identities` decrypt encrypted files. Rejects with a user-facing Error. */
-export async function visitRevisions(
-  archive: Archive,
-  request: RevisionsRequest & { readonly identities: readonly string[]; progress?(text: string): void },
-  visit: RevisionVisitor,
-): Promise<RevisionsRead> {
-  const [{ visitRevisions: read }, { DestinationFiles }] = await Promise.all([
-    import("@quorate/backups/past-revisions"),
-    import("./archive-files.ts"),
-  ]);
-  // A member's listing does not have the links.
-  const backups = request.backups.map((each) => archive.backups.find(({ name }) => name === each.name) ?? each);
-  const files = new DestinationFiles(archive.destination, { ...request, keepsAll: false });
-  return read(archive, { ...request, backups }, files, visit).finally(() => files.close());
 }

@@ -115,7 +115,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
     for (let i = 0; i < RESTORES; i++)
       await this.#restore(archive, files, first + this.#rng.below(ledger.revision - first + 1));
     const found = new Map<number, KeyEvent[]>();
-    const read = await visitRevisions(archive, { backups: archive.backups, since: {} }, files, (record) => {
+    const read = await visitRevisions(archive, { backups: archive.backups }, files, (record) => {
       const event = { key: textOf(record.key), state: record.createRevision === 0 ? null : keyStateOf(record) };
       found.set(record.modRevision, [...(found.get(record.modRevision) ?? []), event]);
     });
