@@ -15,12 +15,17 @@ import { type ChainLink, chainPrefix, type Increment, linkOf } from "./increment
 /** A full backup, as its name and its markers describe it. */
 export interface ListedBackup {
   readonly name: string;
+  /** The cluster ID in hexadecimal. */
   readonly clusterId: string;
-  /** Tells apart the clusters that share a cluster ID; "" if it is unknown. */
+  /**
+   * A random ID that distinguishes clusters with the same cluster ID, such as clones. It is 8 hex digits, read from a
+   * marker file next to the backup, or "" if unknown.
+   */
   readonly series: string;
-  /** The Unix time at which the backup began, in ms, rounded down to a second. */
+  /** The Unix time at which the backup began, by its member's clock, in ms, rounded down to a second. */
   readonly timeMs: number;
   readonly revision: number;
+  /** The increments that continue it, according to its hold marker. Absent if there is none. */
   readonly link?: ChainLink | undefined;
 }
 

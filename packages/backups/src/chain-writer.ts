@@ -37,6 +37,8 @@ export const CHAIN_LIMITS: ChainLimits = {
 /** The memory of a journal entry besides its bytes, and the cost of a record in a slice besides its bytes. */
 const OVERHEAD_BYTES = 200;
 
+type State = MemberView["state"]["state"];
+
 /** The encoded rows of one request, and the store's revision after it. */
 interface JournalEntry {
   readonly revision: number;
@@ -47,7 +49,7 @@ interface JournalEntry {
 export class ChainWriter {
   readonly #chain: string;
   readonly #machine: MemberView["state"];
-  readonly #state: MemberView["state"]["state"];
+  readonly #state: State;
   readonly #clock: Clock;
   readonly #limits: ChainLimits;
   readonly #journal: JournalEntry[] = [];
@@ -147,7 +149,7 @@ class BodyEncoder implements RecordVisitor {
   revision: number;
   timeMs = 0;
   takenCount = 0;
-  readonly #state: MemberView["state"]["state"];
+  readonly #state: State;
   readonly #journal: readonly JournalEntry[];
   readonly #limits: ChainLimits;
   readonly #cutMs: number;
@@ -159,13 +161,7 @@ class BodyEncoder implements RecordVisitor {
   #sliceRecords = 0;
   #writtenBytes = 0;
 
-  constructor(
-    state: MemberView["state"]["state"],
-    afterRevision: number,
-    journal: readonly JournalEntry[],
-    limits: ChainLimits,
-    nowMs: number,
-  ) {
+  constructor(state: State, afterRevision: number, journal: JournalEntry[], limits: ChainLimits, nowMs: number) {
     this.#state = state;
     this.revision = afterRevision;
     this.#journal = journal;

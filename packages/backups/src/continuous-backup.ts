@@ -14,7 +14,7 @@ import { Backoff, type Log, throwIfBroken } from "@quorate/platform";
 import { CHAIN_LIMITS, type ChainLimits, ChainWriter } from "./chain-writer.ts";
 import type { ChainLink, Increment } from "./increment-names.ts";
 
-type Done = (error: Error | null) => void;
+export type Done = (error: Error | null) => void;
 
 /** An increment whose body is complete in the spool. `isRetry` is true if an earlier attempt may have stored it. */
 export interface SpooledIncrement {

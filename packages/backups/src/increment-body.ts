@@ -58,8 +58,8 @@ export function writeRow(to: Writer, { table, key, value }: TableChange): void {
   if (value !== null) to.bytesField(0, value, 0, value.length);
 }
 
-/** Visits the changes of a body. Returns false if the visitor has stopped the reading. Throws MalformedMessage. */
-export function readChanges(body: Buffer, visitor: ChangeVisitor): boolean {
+/** Visits the changes of a body, until the visitor stops the reading. Throws MalformedMessage. */
+export function readChanges(body: Buffer, visitor: ChangeVisitor): void {
   const reader = new Reader();
   reader.reset(body, 0, body.length);
   const cutMs = reader.uint64();
@@ -89,5 +89,4 @@ export function readChanges(body: Buffer, visitor: ChangeVisitor): boolean {
       throw new MalformedMessage("an unknown kind of change", reader.position);
     }
   }
-  return verdict !== "stop";
 }

@@ -124,13 +124,8 @@ async function verifiedSnapshot(
           .callWorker(timeoutMs, "encrypt", { to: path, recipients: encryption.recipients, ca, expected, link })
           .catch(failedAt("the snapshot could not be verified and encrypted")));
     if (verdict === "same") {
-      const snapshot = {
-        timeMs: nowMs,
-        revision,
-        clusterId,
-        sizeBytes: (await stat(path)).size,
-        ...(link && { link }),
-      };
+      const { size } = await stat(path);
+      const snapshot = { timeMs: nowMs, revision, clusterId, sizeBytes: size, ...(link && { link }) };
       return { path, snapshot, timeoutMs, caProblem };
     }
     await rm(path, { force: true });

@@ -5,7 +5,7 @@
 import { close, write } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
 import { promisify } from "node:util";
-import { BaseMissingError, type SpooledIncrement, type Uploader } from "@quorate/backups/continuous-backup";
+import { BaseMissingError, type Done, type SpooledIncrement, type Uploader } from "@quorate/backups/continuous-backup";
 import { incrementName } from "@quorate/backups/increment-names";
 import type { BackupConfig } from "../config/backups.ts";
 import { openUnlinked } from "../system/unlinked-file.ts";
@@ -40,7 +40,7 @@ export class IncrementUploader implements Uploader {
     this.#deps = deps;
   }
 
-  spool(slice: Uint8Array, position: number, done: (error: Error | null) => void): void {
+  spool(slice: Uint8Array, position: number, done: Done): void {
     this.#run(done, async () => {
       const { scratch } = this.#deps;
       if (position === 0) {
@@ -53,11 +53,7 @@ export class IncrementUploader implements Uploader {
     });
   }
 
-  store(
-    { increment, sizeBytes, isRetry }: SpooledIncrement,
-    baseName: string | null,
-    done: (error: Error | null) => void,
-  ): void {
+  store({ increment, sizeBytes, isRetry }: SpooledIncrement, baseName: string | null, done: Done): void {
     const { config, scratch } = this.#deps;
     const recipients = config.encryption?.recipients ?? null;
     const name = incrementName(increment, recipients !== null);
@@ -104,7 +100,7 @@ export class IncrementUploader implements Uploader {
     });
   }
 
-  #run(done: (error: Error | null) => void, work: () => Promise<void>): void {
+  #run(done: Done, work: () => Promise<void>): void {
     const outcome = work().then(
       () => null,
       (error: Error) => {

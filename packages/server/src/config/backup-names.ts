@@ -9,26 +9,10 @@
  * it.
  */
 import { resolve } from "node:path";
-import type { ChainLink } from "@quorate/backups/increment-names";
+import type { ListedBackup } from "@quorate/backups/archive";
 
-export interface Backup {
-  readonly name: string;
-  /**
-   * The Unix time at which the backup started, by the clock of the member that took it. Always a whole number of
-   * seconds.
-   */
-  readonly timeMs: number;
-  readonly revision: number;
-  /**
-   * A random ID that distinguishes clusters with the same cluster ID, such as clones. It is 8 hex digits, read from a
-   * marker file next to the backup, or "" if unknown.
-   */
-  readonly series: string;
-  /** The cluster ID in hexadecimal. */
-  readonly clusterId: string;
+export interface Backup extends ListedBackup {
   readonly sizeBytes: number;
-  /** The increments that continue it, according to its hold marker. Absent if there is none. */
-  readonly link?: ChainLink | undefined;
 }
 
 const NAME = /^quorate-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-rev(\d{1,16})-([0-9a-f]{1,16})\.db(?:\.age)?$/;
