@@ -2,7 +2,7 @@
  * Fetches, decrypts and verifies the backups and increments of a destination, for the commands that read the past
  * (backups/src/archive.ts). Downloads and decrypted data exist only as unlinked files once they are complete.
  */
-import { createHash, randomUUID } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { closeSync, readFileSync, readSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,10 +10,10 @@ import type { ArchiveFiles, ListedBackup } from "@quorate/backups/archive";
 import type { Increment } from "@quorate/backups/increment-names";
 import type { PastStore } from "@quorate/backups/past-store";
 import { readTrailerSection, writeTrailerSection } from "@quorate/mvcc";
-import { type DiskFile, throwIfBroken } from "@quorate/platform";
+import { throwIfBroken } from "@quorate/platform";
 import { isEncryptedName } from "../config/backup-names.ts";
 import { decryptBytes } from "../offline-tools/encrypted-snapshot.ts";
-import { SnapshotFile } from "../offline-tools/snapshot-file.ts";
+import { digestOfFile, SnapshotFile } from "../offline-tools/snapshot-file.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { openUnlinked, pathOfDescriptor } from "../system/unlinked-file.ts";
 import type { BackupDestination } from "./destination.ts";
@@ -29,8 +29,6 @@ export interface ArchiveFilesOptions {
   /** Called with the name of each file before it is fetched. */
   readonly progress?: ((text: string) => void) | undefined;
 }
-
-const CHUNK_BYTES = 1024 * 1024;
 
 export class DestinationFiles implements ArchiveFiles {
   readonly #destination: BackupDestination;
@@ -145,14 +143,4 @@ function spooled(descriptor: number, position: number, length: number): () => Bu
     for (let at = 0; at < length; ) at += readSync(descriptor, compressed, at, length - at, position + at);
     return decompress(compressed);
   };
-}
-
-/** Returns the SHA-256 of a whole file. */
-export function digestOfFile(file: DiskFile): Buffer {
-  const hash = createHash("sha256");
-  const chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
-  for (let at = 0, sizeBytes = file.sizeBytes(); at < sizeBytes; at += CHUNK_BYTES) {
-    hash.update(chunk.subarray(0, file.read(chunk, CHUNK_BYTES, at)));
-  }
-  return hash.digest();
 }

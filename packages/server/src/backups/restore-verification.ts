@@ -9,9 +9,8 @@ import { type ChainLink, linkText } from "@quorate/backups/increment-names";
 import { CompactedError, writeTrailerSection } from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
 import { restoreSnapshot } from "../offline-tools/restore-snapshot.ts";
-import { type KeysHash, keysHashOf } from "../offline-tools/snapshot-file.ts";
+import { digestOfFile, type KeysHash, keysHashOf } from "../offline-tools/snapshot-file.ts";
 import { NodeDisk } from "../system/disk.ts";
-import { digestOfFile } from "./archive-files.ts";
 import { checkFreeSpace } from "./directory-destination.ts";
 import { DIGEST_BYTES } from "./owner-markers.ts";
 

@@ -100,11 +100,7 @@ export class SnapshotFile implements BboltSource {
     const databaseBytes = this.sizeBytes() - DIGEST_BYTES;
     const expected = Buffer.alloc(DIGEST_BYTES);
     this.read(expected, DIGEST_BYTES, databaseBytes);
-    const hash = createHash("sha256");
-    const chunk = Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, databaseBytes));
-    for (let at = 0; at < databaseBytes; at += chunk.length)
-      hash.update(chunk.subarray(0, this.read(chunk, Math.min(chunk.length, databaseBytes - at), at)));
-    const actual = hash.digest();
+    const actual = digestOfFile(this, databaseBytes);
     if (actual.equals(expected)) return;
     throw new DigestError(`expected sha256 [${[...expected].join(" ")}], got [${[...actual].join(" ")}]`);
   }
@@ -135,6 +131,15 @@ export class SnapshotFile implements BboltSource {
   close(): void {
     closeSync(this.#descriptor);
   }
+}
+
+/** Returns the SHA-256 of the first `sizeBytes` of a file. */
+export function digestOfFile(file: BboltSource, sizeBytes: number = file.sizeBytes()): Buffer {
+  const hash = createHash("sha256");
+  const chunk = Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, sizeBytes));
+  for (let at = 0; at < sizeBytes; at += chunk.length)
+    hash.update(chunk.subarray(0, file.read(chunk, Math.min(chunk.length, sizeBytes - at), at)));
+  return hash.digest();
 }
 
 /**
