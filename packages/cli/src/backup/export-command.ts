@@ -34,33 +34,17 @@ quorate backup export before.db --to 5119 --from s3://backups/quorate`,
     if (!values.isSet("to")) throw badArguments("say which moment, as in --to 14:05, --to 5119 or --to latest");
     if (path === "" || lstatSync(path, { throwIfNoEntry: false }) !== undefined)
       throw badArguments(path === "" ? "the file's name is empty" : `${path} exists already`);
-    const [{ momentOf, withPointInTime }, { readIdentities }, { NodeDisk }] = await Promise.all([
-      import("./point-in-time.ts"),
-      import("@quorate/server/offline-tools"),
-      import("@quorate/server/disk"),
-    ]);
+    const { momentOf, writePointInTime } = await import("./point-in-time.ts");
+    const { readIdentities } = await import("@quorate/server/offline-tools");
     const moment = momentOf(values.text("to"), Date.now());
     const source = await sourceFor(session);
-    const [directory, part, keyFiles] = [
-      dirname(resolve(path)),
-      `${path}.${process.pid}.part`,
-      values.text("identity"),
-    ];
+    const directory = dirname(resolve(path));
+    const part = `${path}.${process.pid}.part`;
+    const keyFiles = values.text("identity");
     try {
       const identities = readIdentities(existsSync(keyFiles) ? [keyFiles] : keyFiles.split(",").filter(Boolean));
-      const plan = await withPointInTime(
-        { moment, source, environment: io.environment, identities, directory },
-        (found) => {
-          const file = new NodeDisk().open(part, "create");
-          try {
-            found.files.writeSnapshot(found.store, file, false);
-            file.sync();
-          } finally {
-            file.close();
-          }
-          return found.plan;
-        },
-      );
+      const request = { moment, source, environment: io.environment, identities, directory };
+      const { plan } = await writePointInTime(request, part);
       renameSync(part, path);
       await syncDirectory(directory);
       for (const line of [...plan, `Snapshot saved at ${path}`]) io.out(Buffer.from(`${printable(line)}\n`));

@@ -1,7 +1,7 @@
-/** Finds the store at the moment of --to, for `quorate cluster restore` and `quorate backup export`. */
+/** Writes a snapshot of the store at the moment of --to, for `quorate cluster restore` and `quorate backup export`. */
 import { basename, dirname } from "node:path";
 import { endOf, type Moment } from "@quorate/backups/archive";
-import { type PastStore, storeAt } from "@quorate/backups/past-store";
+import { storeAt } from "@quorate/backups/past-store";
 import { localTimeText } from "@quorate/platform/formats";
 import { DestinationFiles } from "@quorate/server/archive-files";
 import { backupOf, listArchive, openDestination } from "@quorate/server/backups";
@@ -19,8 +19,10 @@ export interface PointInTimeRequest {
 }
 
 export interface PointInTime {
-  readonly store: PastStore;
-  readonly files: DestinationFiles;
+  /** The snapshot file. */
+  readonly path: string;
+  /** The Unix time of its newest change, in ms. */
+  readonly timeMs: number;
   /** The path or URL of the full backup that it is based on. */
   readonly origin: string;
   /** Sentences that say which revision it is, and what it lacks. */
@@ -35,11 +37,12 @@ export function momentOf(typed: string, nowMs: number): Moment {
   return { timeMs: pastTimeOf("to", text, nowMs) };
 }
 
-/** Calls `use` while the files are open. Rejects with UnreachableError, another user-facing Error, or that of `use`. */
-export async function withPointInTime<Result>(
-  { moment, source, environment, identities, directory }: PointInTimeRequest,
-  use: (found: PointInTime) => Result,
-): Promise<Result> {
+/**
+ * Writes the new file `newPath`, or else an unlinked one that also has the backup's CA. Rejects with UnreachableError, or
+ * another user-facing Error.
+ */
+export async function writePointInTime(request: PointInTimeRequest, newPath?: string): Promise<PointInTime> {
+  const { moment, source, environment, identities, directory } = request;
   const name = backupOf(basename(source))?.name;
   const destination = await openDestination(name === undefined ? source : dirname(source), environment);
   const archive = await listArchive(destination).catch((cause: Error) => {
@@ -56,17 +59,15 @@ export async function withPointInTime<Result>(
     const own = archive.backups.filter(
       ({ clusterId, series }) => clusterId === backup.clusterId && series === backup.series,
     );
-    const [end] = own.map((each) => endOf(archive, each)).sort((a, b) => b.revision - a.revision);
+    const end = own.map((each) => endOf(archive, each)).sort((a, b) => b.revision - a.revision)[0]!;
+    const later = `The backups go on to revision ${end.revision} of ${localTimeText(end.timeMs)}. Those later writes are left out.`;
     const plan = [
       `That is revision ${store.revision}, with the last change at ${localTimeText(store.timeMs)}.`,
       ...store.remarks,
-      ...(end!.revision > store.revision
-        ? [
-            `The backups go on to revision ${end!.revision} of ${localTimeText(end!.timeMs)}. Those later writes are left out.`,
-          ]
-        : []),
+      ...(end.revision > store.revision ? [later] : []),
     ];
-    return use({ store, files, origin: `${destination.text}/${backup.name}`, plan });
+    const path = files.writeSnapshot(store, newPath);
+    return { path, timeMs: store.timeMs, origin: `${destination.text}/${backup.name}`, plan };
   } finally {
     files.close();
   }

@@ -81,25 +81,21 @@ export class DestinationFiles implements ArchiveFiles {
   }
 
   /**
-   * Writes `store` into the empty `file` as a snapshot with its digest. It gets the CA that its backup carries, which
-   * stays encrypted, if `carriesCa`. Throws file system errors.
+   * Writes `store` as a snapshot with its digest, durably into the new file `newPath`, and returns its path. Without
+   * `newPath` it goes into an unlinked file, whose path is valid until the process exits. Only that one gets the CA that
+   * its backup carries, which stays encrypted. Throws file system errors.
    */
-  writeSnapshot(store: PastStore, file: DiskFile, carriesCa: boolean): void {
+  writeSnapshot(store: PastStore, newPath?: string): string {
     const { backup } = store.base;
-    const ca = carriesCa ? readTrailerSection(backup.name, this.#opened.get(backup)!, "ca") : null;
-    const databaseBytes = store.write(file);
-    const sizeBytes = ca === null ? databaseBytes : writeTrailerSection(file, databaseBytes, "ca", ca);
-    file.write(digestOfFile(file), 0, 32, sizeBytes);
-  }
-
-  /**
-   * Like {@link writeSnapshot} with the CA, into an unlinked file. Returns a path that is valid until the process exits.
-   */
-  writeUnlinkedSnapshot(store: PastStore): string {
-    const path = pathOfDescriptor(openUnlinked(this.#directory));
-    const file = new NodeDisk().open(path, "write");
+    const isUnlinked = newPath === undefined;
+    const path = newPath ?? pathOfDescriptor(openUnlinked(this.#directory));
+    const file = new NodeDisk().open(path, isUnlinked ? "write" : "create");
     try {
-      this.writeSnapshot(store, file, true);
+      const ca = isUnlinked ? readTrailerSection(backup.name, this.#opened.get(backup)!, "ca") : null;
+      const databaseBytes = store.write(file);
+      const sizeBytes = ca === null ? databaseBytes : writeTrailerSection(file, databaseBytes, "ca", ca);
+      file.write(digestOfFile(file), 0, 32, sizeBytes);
+      if (!isUnlinked) file.sync();
       return path;
     } finally {
       file.close();

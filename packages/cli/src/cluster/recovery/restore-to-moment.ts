@@ -5,7 +5,7 @@ import { throwIfBroken } from "@quorate/platform";
 import { backupOf } from "@quorate/server/backups";
 import { readIdentities } from "@quorate/server/offline-tools";
 import type { Copy } from "@quorate/server/recovery";
-import { momentOf, withPointInTime } from "../../backup/point-in-time.ts";
+import { momentOf, writePointInTime } from "../../backup/point-in-time.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { UsageError } from "../option-parser.ts";
 import { type BackupSearch, knownDestinations, provenanceWarnings, sourceOf } from "./backup-lookup.ts";
@@ -26,14 +26,14 @@ export async function readMoment(context: RecoveryContext, to: string, given: st
     directory: dirname(target.freePath()),
   };
   printLine(`Reading ${request.source} ...`);
-  const { path, origin, plan, store } = await withPointInTime(request, (found) => {
-    return { ...found, path: found.files.writeUnlinkedSnapshot(found.store) };
-  }).catch((error: Error & { lines?: string[] }) => {
-    throwIfBroken(error);
-    throw error.lines === undefined ? error : new CommandFailure(error.lines, { cause: error });
-  });
+  const { path, origin, plan, timeMs } = await writePointInTime(request).catch(
+    (error: Error & { lines?: string[] }) => {
+      throwIfBroken(error);
+      throw error.lines === undefined ? error : new CommandFailure(error.lines, { cause: error });
+    },
+  );
   printLine([...plan, ...(await provenanceWarnings(origin, search))]);
-  return { ...(await target.read(path)), path: origin, writtenMs: store.timeMs };
+  return { ...(await target.read(path)), path: origin, writtenMs: timeMs };
 }
 
 function parsed(to: string): ReturnType<typeof momentOf> {
