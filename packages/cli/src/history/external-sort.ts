@@ -6,11 +6,10 @@
  *     row:  key length (4) │ value length (4) │ revision (8) │ create revision (8) │ lease (8) │ tag (1) │ source (2) │
  *           time (8) │ caller (4) │ key │ value
  */
-import { randomUUID } from "node:crypto";
-import { closeSync, openSync, readSync, unlinkSync, writeSync } from "node:fs";
+import { closeSync, readSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
 import type { Stamp } from "@quorate/api/messages";
+import { openUnlinked } from "@quorate/server/unlinked-file";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { reasonOf } from "../command-line/go-formatting.ts";
 
@@ -182,11 +181,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
 
   #append(bytes: Uint8Array): void {
     try {
-      if (this.#descriptor === null) {
-        const path = join(tmpdir(), `quorate-${randomUUID()}`);
-        this.#descriptor = openSync(path, "wx+", 0o600);
-        unlinkSync(path);
-      }
+      this.#descriptor ??= openUnlinked(tmpdir());
       for (let at = 0; at < bytes.length; ) {
         at += writeSync(this.#descriptor, bytes, at, bytes.length - at, this.#fileBytes + at);
       }
