@@ -74,8 +74,13 @@ function useNotes(reading: Reading) {
   return { isHidden: isSecret && !isRevealed, notes };
 }
 
+interface StoredProps {
+  readonly keyBytes: Uint8Array;
+  readonly stored: Stored;
+}
+
 /** The row of a key's facts that names its object. */
-export function ObjectFact({ keyBytes, stored }: { keyBytes: Uint8Array; stored: Stored }) {
+export function ObjectFact({ keyBytes, stored }: StoredProps) {
   const reading = useReading(keyBytes, stored);
   const object = typeof reading === "string" ? null : reading.reads[0]!.object;
   if (object === null) return null;
@@ -89,15 +94,7 @@ export function ObjectFact({ keyBytes, stored }: { keyBytes: Uint8Array; stored:
   );
 }
 
-export function StoredValue({
-  keyBytes,
-  stored,
-  fileName,
-}: {
-  keyBytes: Uint8Array;
-  stored: Stored;
-  fileName: string;
-}) {
+export function StoredValue({ keyBytes, stored, fileName }: StoredProps & { readonly fileName: string }) {
   const reading = useReading(keyBytes, stored);
   const { isHidden, notes } = useNotes(reading);
   const forms = useMemo((): Form[] => {
