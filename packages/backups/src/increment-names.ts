@@ -9,13 +9,10 @@
  * The name of an encrypted increment ends in `.inc.age`. Earlier releases ignore these files.
  */
 
-export interface Increment {
+export interface Increment extends ChainLink {
   readonly name: string;
   /** The cluster ID in hexadecimal. */
   readonly clusterId: string;
-  /** The chain's random ID: 8 hexadecimal digits. */
-  readonly chain: string;
-  readonly sequence: number;
   /** The Unix time of the newest change, in ms. A name keeps whole seconds. */
   readonly timeMs: number;
   /** The increment has the revisions after `afterRevision` up to `revision`: none if only leases or users changed. */
@@ -25,6 +22,7 @@ export interface Increment {
 
 /** Where the increments of a full backup are: those of `chain` from `sequence` on have every later change. */
 export interface ChainLink {
+  /** The chain's random ID: 8 hexadecimal digits. */
   readonly chain: string;
   readonly sequence: number;
 }

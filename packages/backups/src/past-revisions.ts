@@ -13,9 +13,9 @@ export interface RevisionsRequest {
   /** The backups of the wanted cluster, oldest first, where the reading begins. Never empty. Revision 0 means "unknown". */
   readonly backups: readonly ListedBackup[];
   /** The reading ends with this revision. Default: the newest that is stored. */
-  readonly lastRevision?: number | undefined;
+  readonly lastRevision?: number;
   /** The wanted keys, as in etcd's API. Default: all. */
-  readonly range?: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } | undefined;
+  readonly range?: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array };
   /** Called before the records that follow a gap. The first call, after 0, is for what the first backup has compacted. */
   gap?(gap: Gap): void;
 }

@@ -3,19 +3,15 @@ import { basename, dirname } from "node:path";
 import { endOf, type Moment } from "@quorate/backups/archive";
 import { storeAt } from "@quorate/backups/past-store";
 import { localTimeText } from "@quorate/platform/formats";
-import { DestinationFiles } from "@quorate/server/archive-files";
+import { type ArchiveFilesOptions, DestinationFiles } from "@quorate/server/archive-files";
 import { backupOf, listArchive, openDestination } from "@quorate/server/backups";
 import { pastTimeOf } from "../time/time-arguments.ts";
 
-export interface PointInTimeRequest {
+export interface PointInTimeRequest extends Pick<ArchiveFilesOptions, "identities" | "directory"> {
   readonly moment: Moment;
   /** A directory or s3://BUCKET/PREFIX, or any backup of the wanted cluster in it. */
   readonly source: string;
   readonly environment: NodeJS.ProcessEnv;
-  /** The age private keys for encrypted files. */
-  readonly identities: readonly string[];
-  /** The directory for temporary files. */
-  readonly directory: string;
 }
 
 export interface PointInTime {

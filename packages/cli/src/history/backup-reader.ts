@@ -11,7 +11,7 @@
  */
 import { accessSync, constants, existsSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import type { Gap, RevisionVisitor } from "@quorate/backups/past-revisions";
+import type { Gap, RevisionsRequest, RevisionVisitor } from "@quorate/backups/past-revisions";
 import { throwIfBroken } from "@quorate/platform";
 import { localTimeText } from "@quorate/platform/formats";
 import { type Archive, backupOf, isEncryptedName, listArchive, openDestination } from "@quorate/server/backups";
@@ -239,13 +239,9 @@ export function narrowed(period: Period, { backups }: BackupSource): Period {
   return { ...period, firstRevision, lastRevision };
 }
 
-export interface BackupsRequest {
-  readonly range: KeyRange;
-  readonly lastRevision: number;
+export interface BackupsRequest extends Required<Omit<RevisionsRequest, "backups">> {
   /** The age private keys. */
   readonly identities: readonly string[];
-  /** Called before the records that follow a gap. The first gap, after 0, ends where the first backup's history begins. */
-  gap(gap: Gap): void;
 }
 
 /**

@@ -8,19 +8,13 @@
  */
 import { closeSync, readSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
-import type { Stamp } from "@quorate/api/messages";
+import type { KeyValue, Stamp } from "@quorate/api/messages";
 import { openUnlinked } from "@quorate/server/unlinked-file";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { reasonOf } from "../command-line/go-formatting.ts";
 
-/** A version of a key. */
-export interface Row<Tag extends string = string> {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  readonly modRevision: number;
-  /** The key's create revision; 0 for a deletion. */
-  readonly createRevision: number;
-  readonly lease: bigint;
+/** A version of a key. Its `createRevision` is 0 for a deletion. */
+export interface Row<Tag extends string = string> extends Readonly<Omit<KeyValue, "version">> {
   /** A label that the caller chooses. One sorter supports at most 256 distinct tags. */
   readonly tag: Tag;
   /** Where the row comes from: 0 for the cluster's history, or a backup's number, from 1 to 65,535. */

@@ -1,4 +1,5 @@
 /** Starts the backup worker process (backup-worker.ts) and sends it requests. */
+import type { SpooledIncrement } from "@quorate/backups/continuous-backup";
 import type { ChainLink } from "@quorate/backups/increment-names";
 import type { BackupSeries } from "@quorate/health";
 import { formatDuration, type Timer, type Timers } from "@quorate/platform";
@@ -56,11 +57,8 @@ export interface WorkerCommands {
   remove(destination: string, name: string): Promise<void>;
 }
 
-export interface IncrementRequest {
+export interface IncrementRequest extends Omit<SpooledIncrement, "increment"> {
   readonly name: string;
-  readonly sizeBytes: number;
-  /** True if an earlier attempt may have stored the file. */
-  readonly isRetry: boolean;
   /** A path on the member's disk for the finished file. */
   readonly path: string;
   /** The age recipients, or null for no encryption. */

@@ -9,15 +9,13 @@ import { Button, Fact } from "../../components/controls.tsx";
 import { Table } from "../../components/lists.tsx";
 import { Notice } from "../../components/notice.tsx";
 import { shownText, textOf } from "../../member/bytes.ts";
+import type { KeyRecord } from "../key-calls.ts";
 import { DiffView } from "./diff-view.tsx";
 import type * as Kubernetes from "./kubernetes.ts";
 import { type Form, ValueView } from "./value-view.tsx";
 
 /** One version of a key's value. It is empty for a deletion. */
-interface Stored {
-  readonly value: Uint8Array;
-  readonly modRevision: number;
-}
+type Stored = Pick<KeyRecord, "value" | "modRevision">;
 
 type Reading =
   | "plain"
