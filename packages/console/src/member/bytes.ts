@@ -1,17 +1,14 @@
 /** Helpers for keys and values, which are arbitrary bytes that the API encodes in base64. */
+import { base64Of } from "@quorate/kubernetes/decoding/values";
 import { nullOnError } from "@quorate/platform/assert";
+
+export { base64Of };
 
 export function bytesOfBase64(base64: string | undefined): Uint8Array {
   const binary = atob(base64 ?? "");
   const bytes = new Uint8Array(binary.length);
   for (let i = 0; i < binary.length; i++) bytes[i] = binary.charCodeAt(i);
   return bytes;
-}
-
-export function base64Of(bytes: Uint8Array): string {
-  let binary = "";
-  for (let i = 0; i < bytes.length; i += 0x8000) binary += String.fromCharCode(...bytes.subarray(i, i + 0x8000));
-  return btoa(binary);
 }
 
 export interface KeyRange {
