@@ -231,7 +231,7 @@ test("100 random revisions, across leader changes, compactions and kills, equal 
   const archive = await listArchive(destination);
   for (let i = 0; i < 100; i++) {
     const wanted = 1 + rng.below(revision);
-    const files = new DestinationFiles(destination, { identities: [], keepsAll: true });
+    const files = new DestinationFiles(destination, { identities: [], directory: tmpdir(), keepsAll: true });
     const store = await storeAt(archive, { revision: wanted }, files);
     const restored = keysOf(openSnapshot(bytesOf((sink) => store.write(sink))).store);
     files.close();

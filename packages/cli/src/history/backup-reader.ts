@@ -10,6 +10,7 @@
  * after a deletion may have the exact version that was deleted.
  */
 import { accessSync, constants, existsSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import type { Gap, RevisionsRequest, RevisionVisitor } from "@quorate/backups/past-revisions";
 import { throwIfBroken } from "@quorate/platform";
@@ -262,14 +263,14 @@ export async function readBackups(
     throw unreadable(`the backup ${whereIs(encrypted)} cannot be read: ${reason}`);
   }
   const names = new Set(backups.map(({ name }) => name));
-  const progress = (text: string): void => output.progress(() => text);
+  const options = { ...request, directory: tmpdir(), progress: (text: string) => output.progress(() => text) };
   const take: RevisionVisitor = (record, stamp, name) => visit(record, stamp, names.has(name) ? name : INCREMENTS);
   const { visitRevisions } = await import("@quorate/backups/past-revisions");
   const { DestinationFiles } = await import("@quorate/server/archive-files");
   const archive = archiveOf(backups[0]!);
   // A member's listing does not have the links.
   const linked = backups.map((each) => archive.backups.find(({ name }) => name === each.name) ?? each);
-  const opened = new DestinationFiles(archive.destination, { ...request, progress, keepsAll: false });
+  const opened = new DestinationFiles(archive.destination, { ...options, keepsAll: false });
   const reading = visitRevisions(archive, { ...request, backups: linked }, opened, take).finally(() => opened.close());
   const { revision, gaps, ...read } = await reading.catch((error: Error) => {
     throwIfBroken(error);

@@ -4,7 +4,6 @@
  */
 import { randomUUID } from "node:crypto";
 import { closeSync, readFileSync, readSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ArchiveFiles, ListedBackup } from "@quorate/backups/archive";
 import type { Increment } from "@quorate/backups/increment-names";
@@ -22,8 +21,8 @@ import { decompress, verifiedBody } from "./increment-file.ts";
 export interface ArchiveFilesOptions {
   /** The age private keys for encrypted files. */
   readonly identities: readonly string[];
-  /** The directory for temporary files. Default: the system's. */
-  readonly directory?: string | undefined;
+  /** The directory for temporary files. */
+  readonly directory: string;
   /** If true, files can be read twice, for which all stay on disk. Otherwise only the newest of each kind is kept. */
   readonly keepsAll: boolean;
   /** Called with the name of each file before it is fetched. */
@@ -33,7 +32,6 @@ export interface ArchiveFilesOptions {
 export class DestinationFiles implements ArchiveFiles {
   readonly #destination: BackupDestination;
   readonly #options: ArchiveFilesOptions;
-  readonly #directory: string;
   readonly #opened = new Map<ListedBackup, SnapshotFile>();
   /** The unlinked file to which the compressed bodies of increments are appended. */
   #spool: { readonly descriptor: number; sizeBytes: number } | null = null;
@@ -42,14 +40,13 @@ export class DestinationFiles implements ArchiveFiles {
   constructor(destination: BackupDestination, options: ArchiveFilesOptions) {
     this.#destination = destination;
     this.#options = options;
-    this.#directory = options.directory ?? tmpdir();
   }
 
   async open(backup: ListedBackup): Promise<SnapshotFile> {
-    const { identities, keepsAll } = this.#options;
+    const { identities, directory, keepsAll } = this.#options;
     if (!keepsAll) this.close();
     try {
-      const file = await this.#fetched(backup.name, (path) => SnapshotFile.open(path, identities, this.#directory));
+      const file = await this.#fetched(backup.name, (path) => SnapshotFile.open(path, identities, directory));
       this.#opened.set(backup, file);
       // A file that is not named like a backup may be a copy of etcd's database, which has no digest.
       if (file.hasDigest) file.checkDigest();
@@ -74,7 +71,7 @@ export class DestinationFiles implements ArchiveFiles {
       const unread = [body];
       return () => decompress(unread.pop()!);
     }
-    this.#spool ??= { descriptor: openUnlinked(this.#directory), sizeBytes: 0 };
+    this.#spool ??= { descriptor: openUnlinked(this.#options.directory), sizeBytes: 0 };
     writeFileSync(this.#spool.descriptor, body);
     this.#spool.sizeBytes += body.length;
     return spooled(this.#spool.descriptor, this.#spool.sizeBytes - body.length, body.length);
@@ -88,7 +85,7 @@ export class DestinationFiles implements ArchiveFiles {
   writeSnapshot(store: PastStore, newPath?: string): string {
     const { backup } = store.base;
     const isUnlinked = newPath === undefined;
-    const path = newPath ?? pathOfDescriptor(openUnlinked(this.#directory));
+    const path = newPath ?? pathOfDescriptor(openUnlinked(this.#options.directory));
     const file = new NodeDisk().open(path, isUnlinked ? "write" : "create");
     try {
       const ca = isUnlinked ? readTrailerSection(backup.name, this.#opened.get(backup)!, "ca") : null;
@@ -114,7 +111,7 @@ export class DestinationFiles implements ArchiveFiles {
     const { text } = this.#destination;
     this.#options.progress?.(`reading ${name}`);
     if (!text.startsWith("s3://")) return use(join(text, name));
-    const path = join(this.#directory, `quorate-${randomUUID()}`);
+    const path = join(this.#options.directory, `quorate-${randomUUID()}`);
     const remove = (): void => rmSync(path, { force: true });
     const interrupted = (): never => process.exit(130);
     process.on("exit", remove);
