@@ -47,7 +47,7 @@ test("without a member, a series goes back across reboots, but not across a rest
   const [first, second, third] = [at(1, OURS), at(2, CLONE), at(3, "cccccccc")];
   assert.deepEqual(await latest(first, second, third), [0, 1, 2]);
   assert.deepEqual(await latest(first, second, { ...third, revision: 1e9 + 2 }), [2]);
-  assert.deepEqual(await latest(first, second, { ...third, revision: 1 }), [2]);
+  await assert.rejects(latest(first, second, { ...third, revision: 1 }), /several clusters share/);
   assert.deepEqual(await latest(first, second, { ...third, clusterId: "c2", revision: 1e9 + 2 }), [2]);
   await assert.rejects(latest(first, second, { ...third, clusterId: "c2" }), /several clusters share/);
   await assert.rejects(
