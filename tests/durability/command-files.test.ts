@@ -1,5 +1,6 @@
 /** A file that a command reports as written is durable. */
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import fs from "node:fs";
 import { test } from "node:test";
 import { RecordedDisk } from "./recorded-disk.ts";
@@ -20,6 +21,22 @@ test("a saved snapshot is durable before it gets its name, and its name when it 
   assert.deepEqual(disk.lost(), []);
   disk.failSyncs();
   await assert.rejects(save(), /could not fsync snapshot/);
+});
+
+test("an exported moment is durable before it gets its name, and its name when it is reported", async (t) => {
+  const { exportCommand } = await import("../../packages/cli/src/backup/export-command.ts");
+  const { writeDatabase } = await import("@quorate/mvcc");
+  const { bytesOf } = await import("../../packages/sim/src/recovery/continuous-backups.ts");
+  const disk = new RecordedDisk(t);
+  const empty = bytesOf((sink) => writeDatabase({ scan() {}, scanRecords() {} }, sink, () => {}).sizeBytes);
+  const backup = Buffer.concat([empty, createHash("sha256").update(empty).digest()]);
+  disk.given({ "backups/quorate-20260101T000000Z-rev1-c1.db": backup });
+  const flags: Record<string, string> = { to: "latest", from: disk.path("backups") };
+  const values = { isSet: (name: string) => name in flags, text: (name: string) => flags[name] ?? "" };
+  const atRename = disk.lostBefore("rename", "past.db");
+  await exportCommand.run({ values, io: { environment: {}, out() {} } } as never, [disk.path("past.db")]);
+  assert.deepEqual(atRename, [[`name of past.db.${process.pid}.part`]]);
+  assert.deepEqual(disk.lost(), []);
 });
 
 test("a new or renewed client file is durable, also behind a symbolic link", async (t) => {

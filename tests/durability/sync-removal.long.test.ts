@@ -18,11 +18,13 @@ const SOURCES = "{platform,server,local-cluster,cli,library,client/src/machine}/
 
 /** The test file that guards a source file, and a pattern for the names of the tests that do. */
 const GUARDS: Readonly<Record<string, readonly [file: string, names: string]>> = {
+  "cli/src/backup/export-command.ts": ["command-files", "exported moment"],
   "cli/src/cluster/certificates/client-credentials-file.ts": ["command-files", "client file"],
   "cli/src/cluster/local/cluster-config.ts": ["command-files", "local cluster"],
   "cli/src/compile-cache.ts": ["command-files", "compile cache"],
   "cli/src/ctl/commands/snapshot.ts": ["command-files", "saved snapshot"],
   "platform/src/small-files.ts": ["server-files", "a private file"],
+  "server/src/backups/archive-files.ts": ["command-files", "exported moment"],
   "server/src/backups/directory-destination.ts": ["server-files", "a backup"],
   "server/src/data-directory/open-data-directory.ts": ["data-directories", "a new data directory"],
   "server/src/data-directory/staging-and-quarantine.ts": ["data-directories", "copy of its CA"],
