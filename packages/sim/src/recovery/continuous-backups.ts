@@ -179,7 +179,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
       const captured = isOver || node.member.isStopping ? null : capture(state.backend.storage, linkText(link));
       if (captured === null) return end(null);
       const clusterId = state.membership.clusterId.toString(16);
-      const backup = { ...captured, name: `backup-${this.#rng.below(2 ** 30)}`, clusterId, series: "", link };
+      const backup = { ...captured, name: `backup-${this.#rng.below(2 ** 30)}`, clusterId, series: "5e71e500", link };
       node.process.after(this.#rng.between(0, config.electionMs), () => {
         if (isOver || !this.#runs(node, continuous)) return;
         continuous.claimed(link);
