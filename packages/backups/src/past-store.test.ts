@@ -276,18 +276,19 @@ test("a time before a cluster was set back is not taken from the history that it
 });
 
 test("a restore of a named series says that another one has later writes", async () => {
-  const archive = new Destination().backup(4).chain([4, 9]).backup(12, { series: "t", chain: B });
+  const archive = new Destination().backup(4).chain([4, 9]).backup(9, { series: "t", chain: B });
+  archive.chain([9, 20], { chain: B });
   for (const moment of [{}, { timeMs: at(18) }]) {
     const { revision, remarks } = await archive.restore(moment, archive.backups[0]);
     assert.equal(revision, 9);
-    assert.match(remarks.join(), /^c1-t-12\.db has later writes/);
+    assert.match(remarks.join(), /^c1-t-9\.db has later writes/);
   }
 });
 
-test("a time without writes between two chains is restored, although the next change is compacted", async () => {
+test("a time between two chains is refused if the next change is compacted, because users may have changed", async () => {
   const archive = new Destination().backup(9).backup(9, { chain: B, seconds: 100 });
   archive.backup(20, { chain: "cccccccc", compacted: 20, seconds: 200, timeOf: (each) => at(100 + each) });
-  assert.equal((await archive.restore({ timeMs: at(50) })).revision, 9);
+  await assert.rejects(archive.restore({ timeMs: at(50) }), /--to 9$/m);
 });
 
 test("the history leaves out a series whose writes were undone, and goes on with a later backup of the same revision", async () => {

@@ -81,8 +81,6 @@ export async function storeAt(
     each.clusterId === clusterId && each.timeMs >= sinceMs && each.revision > (reached?.revision ?? 0);
   const isAfter = (each: ListedBackup): boolean =>
     tooNew.has(each) || each.revision > (moment.revision ?? Infinity) || each.timeMs > (moment.timeMs ?? Infinity);
-  const isIdle = line.some((each) => each.revision === reached?.revision && !tooNew.has(each) && isAfter(each));
-  if (isIdle && reached?.problem === null) return storeOf(reached, skipped);
   // After a reboot of all machines, the next backup is of another series.
   const next = [...line, ...(named === undefined ? archive.backups : [])].find(
     (each) => isLater(each) && isAfter(each),
@@ -96,7 +94,9 @@ export async function storeAt(
     if (problem !== undefined) throw unreachable(reached, problem);
     if (stray !== undefined) throw unreachable(reached, `the full backup that ${stray.name} follows is missing`);
     if (line.some(isLater)) throw unreachable(reached, "no later increment is stored");
-    const other = archive.backups.findLast(isLater);
+    const other = archive.backups.findLast(
+      (each) => !line.includes(each) && isLater({ ...each, ...endOf(archive, each) }),
+    );
     const hint = other && `${other.name} has later writes, of a clone or from after a restart of all members.`;
     if (moment.revision !== undefined) throw unreachable(reached, hint ?? "no later increment is stored");
     const lost = "Nothing later is stored. Any write between then and the requested time is lost.";
