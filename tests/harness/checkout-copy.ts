@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
 const ROOT = join(import.meta.dirname, "../..");
-const NEEDED = /^(packages\/[^/]+\/(src\/.*|[^/]+\.(js|json|md|sh))|build\/.*|[^/]+\.(json|md)|LICENSE|\.gitignore)$/;
+const NEEDED =
+  /^(packages\/[^/]+\/((src|schema)\/.*|[^/]+\.(js|json|md|sh))|build\/.*|[^/]+\.(json|md)|LICENSE|\.gitignore)$/;
 
 /** Copies the sources, without installed modules, to the new directory `folder`, and returns it. */
 export function copyCheckout(folder: string): string {
