@@ -189,7 +189,9 @@ describe("three members", () => {
     assert.ok(named.has("quorate_findings"));
     const metrics = async (at = members[0]!): Promise<string> => (await fetch(`http://${at.endpoint}/metrics`)).text();
     await until("a probe was answered", async () => (await metrics()).includes("quorate_peer_clock_ahead_seconds"));
-    const backingUp = await ServerProcess.quorate({ flags: [`--backup-to=${fileOf("backups")}`, "--unsafe-no-fsync"] });
+    const backingUp = await ServerProcess.quorate({
+      flags: [`--backup-to=${fileOf("backups")}`, "--backup-continuous", "--unsafe-no-fsync"],
+    });
     t.after(() => backingUp.dispose());
     const observer = await ServerProcess.quorate({ name: "o1", cluster: [backingUp], flags: ["--observer"] });
     t.after(() => observer.dispose());
