@@ -34,7 +34,7 @@ test("an exported moment is durable before it gets its name, and its name when i
   const flags: Record<string, string> = { to: "latest", from: disk.path("backups") };
   const values = { isSet: (name: string) => name in flags, text: (name: string) => flags[name] ?? "" };
   const atRename = disk.lostBefore("rename", "past.db");
-  await exportCommand.run({ values, io: { environment: {}, out() {} } } as never, [disk.path("past.db")]);
+  await exportCommand.run({ values, io: { environment: {}, out() {} } } as never, [disk.path("past.db")], null);
   assert.deepEqual(atRename, [[`name of past.db.${process.pid}.part`]]);
   assert.deepEqual(disk.lost(), []);
 });
