@@ -46,7 +46,7 @@ export function lineAt(archive: Archive, moment: Moment, named?: ListedBackup): 
   });
   if (rivals.length === 0) return chosen.backups;
   throw new UnreachableError(
-    "several clusters have backups here, or one that was cloned, restored or started anew. Name a backup of the one that you mean:",
+    "several clusters have backups here, or one that was cloned, restored or re-initialized. Name a backup of the one that you mean:",
     ...[chosen, ...rivals]
       .sort((a, b) => b.end.revision - a.end.revision)
       .map(

@@ -23,7 +23,7 @@ export interface ChainLimits {
   readonly sliceBytes: number;
   /** The chain breaks if its journal would need more memory. */
   readonly journalBytes: number;
-  /** If an increment takes this long, another member may take over, and a compaction waits no longer. */
+  /** After an upload of this duration, another member may take over. Also the longest delay of a compaction. */
   readonly stalledMs: number;
 }
 

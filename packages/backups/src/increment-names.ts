@@ -34,7 +34,7 @@ const NAME =
 
 export function incrementName(increment: Omit<Increment, "name">, isEncrypted: boolean): string {
   const { clusterId, chain, sequence, timeMs, afterRevision, revision } = increment;
-  // biome-ignore lint/style/noRestrictedGlobals: it writes a time that is given, and asks for none.
+  // biome-ignore lint/style/noRestrictedGlobals: Date only formats the given time, and reads no clock.
   const time = new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, "");
   const rest = `${String(sequence).padStart(8, "0")}-${time}-rev${afterRevision}-${revision}`;
   return `${chainPrefix(clusterId, chain)}${rest}.inc${isEncrypted ? ".age" : ""}`;
@@ -48,7 +48,7 @@ export function chainPrefix(clusterId: string, chain: string): string {
 /** Parses a file name. Returns null unless {@link incrementName} could have produced it. */
 export function incrementOf(name: string): Increment | null {
   const [, clusterId, chain = "", sequence, year, month, hour, minute, second, after, last] = NAME.exec(name) ?? [];
-  // biome-ignore lint/style/noRestrictedGlobals: it reads a date, and asks for none.
+  // biome-ignore lint/style/noRestrictedGlobals: Date only parses the text, and reads no clock.
   const timeMs = Date.parse(`${year}-${month}-${hour}:${minute}:${second}`);
   if (clusterId === undefined || Number.isNaN(timeMs)) return null;
   const numbers = { sequence: Number(sequence), timeMs, afterRevision: Number(after), revision: Number(last) };

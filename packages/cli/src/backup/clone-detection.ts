@@ -85,7 +85,7 @@ export async function latestHistoryIn(archive: Archive): Promise<Set<string>> {
     if (!(error instanceof UnreachableError)) throw error;
   }
   const first = archive.backups.find(({ name }) => names.has(name));
-  // Of clusters with different IDs, only one that was restored is known to have replaced the others.
+  // A cluster with another ID counts as replaced only if the revision has jumped, as it does in a restore.
   const isReplaced = ({ clusterId, revision }: Backup): boolean =>
     clusterId === first!.clusterId || first!.revision - revision >= REVISION_JUMP;
   if (first !== undefined && archive.backups.every(isReplaced)) return names;

@@ -56,7 +56,7 @@ test("the owner of a set's other items is not blamed for a removed one", () => {
   ]);
 });
 
-test("whoever owns a value as a whole has written each change in it", () => {
+test("the field manager of a whole value has written each change in it", () => {
   const owned = { helm: { "f:args": {}, "f:rules": {} } };
   assert.deepEqual(changes({ args: ["a"], rules: [{ to: 1 }] }, { args: ["a", "b"], rules: [{ to: 2 }] }, owned), [
     'spec.args: ["a"] > ["a","b"] by helm',

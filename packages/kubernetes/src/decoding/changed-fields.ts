@@ -1,7 +1,7 @@
 /**
  * Compares two versions of an object field by field, and finds who wrote each change.
  *
- * The API server records the owners of fields in `metadata.managedFields`, and whoever changes a field becomes its only
+ * The API server records the owners of fields in `metadata.managedFields`, and a manager that changes a field becomes its only
  * owner. Each manager has a tree of the fields that it owns, whose names also say what identifies a list's items:
  *
  *     { "f:spec": { "f:containers": { 'k:{"name":"web"}': { "f:image": {} } } }, "f:finalizers": { 'v:"a"': {} } }
@@ -18,7 +18,7 @@ export interface ChangedField {
   readonly before: unknown;
   /** Undefined if the field was removed. */
   readonly after: unknown;
-  /** Who owns the new value; several are joined by commas. Kubernetes does not record who removed a field. */
+  /** The field managers of the new value, joined by commas. Kubernetes records none for a removed field. */
   readonly manager?: string;
 }
 

@@ -107,7 +107,7 @@ function lengthDelimited(value: WireValue): Uint8Array {
 /** Formats a time in UTC as RFC 3339 does. Go's zero time has no fields, and its JSON is null. */
 function timeText(seconds: unknown, fraction: string): string | null {
   if (seconds === undefined) return null;
-  // biome-ignore lint/style/noRestrictedGlobals: it writes a time that is given, and asks for none.
+  // biome-ignore lint/style/noRestrictedGlobals: Date only formats the given time, and reads no clock.
   const text = nullOnError(() => new Date(Number(seconds) * 1000).toISOString());
   if (text === null) throw new MalformedValue("a time is out of range");
   return `${text.slice(0, -".000Z".length)}${fraction}Z`;
