@@ -1,6 +1,6 @@
 /** `quorate history`, `diff` and `undelete` at one member, each test under a prefix of its own. The tests that compact come last. */
 import assert from "node:assert/strict";
-import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, cpSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
@@ -174,6 +174,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     const documents = ["shop", "a"].map((name) => `---\napiVersion: v1\nkind: Thing\nmetadata:\n  name: ${name}\n`);
     assert.deepEqual([advised.code, advised.stdout], [0, documents.join("")]);
     assert.match(advised.stderr, /because they exist again\n {2}things\/other\/a/);
+    assert.match((await run("undelete /k8s/namespaces/sh --since 1h --dry-run")).stderr, / \/k8s\/namespaces\/shop --/);
     assert.match((await run("undelete /k8s/ --since 1h --namespace shop --yes")).stderr, /--namespace needs -w yaml/);
     assert.match((await run("undelete /k8s/ --since 1h --namespace= -w yaml")).stderr, /name of one namespace/);
     assert.match((await run("undelete /registy/ --since 1h -w yaml")).stderr, /no API server has stored anything/);
@@ -265,6 +266,14 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     assert.match(reader.stderr, /only root can see.*0 of 2 keys are back.*permission denied/s);
     const said = await ok(`undelete u/ --since ${since} --by deploy --yes --list --user root:p`);
     assert.match(said, /^put-back +u\/a\n.* deploy +127.0.0.1 +delete +1 +u\/a\n.*Put back 1 key\./s);
+  });
+
+  test("a user who may not read an object's namespace is told that it was not checked", async () => {
+    await ok("ctl role grant-permission deploy readwrite /k8s/things/ --prefix --user root:p");
+    await ok("del /k8s/things/other/a --user root:p");
+    const { code, stdout, stderr } = await run("undelete /k8s/things/other/ --since 1h --yes --user deploy:p");
+    assert.match(stdout + stderr, /may not read whether the objects' namespaces and definitions are being deleted/);
+    assert.match(stdout, /Put back 1 key\./, `${code} ${stderr}`);
   });
 });
 
@@ -437,4 +446,53 @@ describe("compacted history with --backup-continuous", { timeout: 300_000 }, () 
     assert.deepEqual([code, /several clusters share/.test(stderr)], [1, true], stderr);
     assert.equal((await run(`history app/a ${choice}`)).stdout, printed.get("history app/a"));
   });
+});
+
+test("writes that a rollback of the disk has undone are not shown as history", { timeout: 300_000 }, async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "quorate-history-"));
+  const [folder, data, copy] = ["backups", "data/member", "copy"].map((name) => join(directory, name)) as [
+    string,
+    string,
+    string,
+  ];
+  let server: ServerProcess;
+  t.after(() => server.dispose().then(() => rmSync(directory, { recursive: true })));
+  const run = (words: string): Promise<CommandResult> =>
+    runQuorate([...words.split(" "), `--endpoints=${server.endpoint}`, `--command-timeout=${WAIT_TIMEOUT_MS}ms`]);
+  async function start(): Promise<void> {
+    const flags = [`--backup-to=${folder}`, "--backup-continuous=1s"];
+    server = await ServerProcess.quorate({ directory, flags, ...(server && { ports: server.ports }) });
+    await until("a backup is made", () => server.logged("made a backup").length > 0);
+  }
+  async function put(value: string, count: number): Promise<number> {
+    const calls = new Calls(server.ports.client);
+    let revision = 0;
+    for (let i = 0; i < count; i++) revision = await calls.put(`k/${value}`, `${i}`);
+    calls.close();
+    const isStored = (name: string): boolean => name.endsWith(`-${revision}.inc`);
+    await until("an increment is stored", () => readdirSync(folder).filter(isStored).length > 0);
+    return revision;
+  }
+
+  await start();
+  await put("before", 2);
+  process.kill(server!.pid!, "SIGSTOP");
+  cpSync(data, copy, { recursive: true, filter: (path) => !lstatSync(path).isSocket() });
+  process.kill(server!.pid!, "SIGCONT");
+  await put("undone", 6);
+  await server!.end("SIGTERM");
+  // A rollback counts as one if the names are farther apart than the members' clocks may be.
+  const stoppedMs = Date.now();
+  await until("three seconds have passed", () => Date.now() > stoppedMs + 3000);
+  // The directory itself stays, because a member takes a new one for a copy.
+  for (const name of readdirSync(data)) rmSync(join(data, name), { recursive: true });
+  cpSync(copy, data, { recursive: true });
+  await start();
+  assert.equal((await run(`ctl compact ${await put("after", 9)}`)).code, 0);
+
+  const { stdout, stderr } = await run("diff k/ --since 1h");
+  assert.match(stdout, /k\/after/, stderr);
+  assert.doesNotMatch(stdout, /undone/);
+  assert.match((await run("history k/undone")).stderr, /nothing is kept of the key/);
+  assert.equal((await run("history k/after -w json")).stdout.trim().split("\n").length, 9);
 });

@@ -4,7 +4,7 @@
  * machines, and they overlap if clusters share the destination.
  */
 import { localTimeText } from "@quorate/platform/formats";
-import { type Archive, endOf, incrementsAfter, type ListedBackup, type Moment } from "./archive.ts";
+import { type Archive, endOf, type ListedBackup, type Moment } from "./archive.ts";
 
 /** A moment cannot be restored. The lines are for the user. */
 export class UnreachableError extends Error {
@@ -56,31 +56,23 @@ export function lineAt(archive: Archive, moment: Moment, named?: ListedBackup): 
   );
 }
 
-/** Groups the backups by cluster ID and series. A copy of a destination may lack the series, so a line also ends where the revision goes back. */
-function linesOf(archive: Archive): Line[] {
+/** Groups the backups by cluster ID and series. A line also ends where writes were undone, as the series may not tell. */
+export function linesOf(archive: Archive): Line[] {
   const lines: ListedBackup[][] = [];
   for (const backup of archive.backups) {
-    const { clusterId, series, revision, timeMs } = backup;
-    const line = lines.findLast(([first]) => first!.clusterId === clusterId && first!.series === series);
-    const isAhead = (each: { revision: number; timeMs: number }): boolean =>
-      each.revision > revision && each.timeMs + TIME_SLACK_MS < timeMs;
-    const hasGoneBack =
-      series === "" && line?.some((each) => isAhead(each) || incrementsAfter(archive, each).some(isAhead));
-    if (line === undefined || hasGoneBack) lines.push([backup]);
+    const line = lines.findLast(([first]) => first!.clusterId === backup.clusterId && first!.series === backup.series);
+    if (line === undefined || line.some((each) => isUndoneBy(endOf(archive, each), backup))) lines.push([backup]);
     else line.push(backup);
   }
   return lines;
 }
 
-/** Leaves out each series that went farther than a later backup: its last writes were undone, as by a VM's rollback. */
-export function withoutAbandoned(archive: Archive, backups: Line): Line {
-  const abandoned = backups.filter((each) => {
-    const { revision, timeMs } = endOf(archive, each);
-    return backups.some((later) => later.series !== each.series && later.revision < revision && later.timeMs > timeMs);
-  });
-  return backups.filter(
-    (each) => !abandoned.some(({ series, timeMs }) => series === each.series && timeMs >= each.timeMs),
-  );
+/**
+ * True if `backup` is later than the last stored write of a chain, but has a lower revision. The cluster has then lost
+ * that write, as in a rollback of all its disks, and uses the same revisions for other writes.
+ */
+export function isUndoneBy(last: Pick<ListedBackup, "revision" | "timeMs">, backup: ListedBackup): boolean {
+  return last.revision > backup.revision && last.timeMs + TIME_SLACK_MS < backup.timeMs;
 }
 
 /** Returns the backups that began before `moment`: first those whose increments come closest to it, and of those the newest. */

@@ -7,7 +7,6 @@ import { KeyValue } from "@quorate/api/messages";
 import { metadataLookup, RecordView, type RevisionMetadata } from "@quorate/mvcc";
 import { latin1Text, NO_BYTES } from "@quorate/platform/bytes";
 import { type Archive, type ArchiveFiles, endOf, follow, type ListedBackup, openBase } from "./archive.ts";
-import { withoutAbandoned } from "./backup-choice.ts";
 
 export interface RevisionsRequest {
   /** The backups of the wanted cluster, oldest first, where the reading begins. Never empty. Revision 0 means "unknown". */
@@ -40,22 +39,24 @@ export interface RevisionsRead {
   readonly files: readonly ListedBackup[];
 }
 
+const ROLLED_BACK = "the cluster's disks were rolled back between the two";
+
 /**
  * Visits all records of the first backup, and then every later change, each once and in ascending order. A deletion has
  * only its key and `modRevision`. Of a gap, the records that survive in the next backup are visited, and then a deletion
- * at its end, without a stamp, for each key that has vanished. Rejects like `files.open`, or with `visit`'s error.
+ * at its end, without a stamp, for each key that has vanished. Rejects like `files.open`, with `visit`'s error, or if a
+ * backup contradicts what was visited.
  */
 export async function visitRevisions(
   archive: Archive,
-  { backups: listed, lastRevision = Number.POSITIVE_INFINITY, range, gap }: RevisionsRequest,
+  { backups, lastRevision = Number.POSITIVE_INFINITY, range, gap }: RevisionsRequest,
   files: ArchiveFiles,
   visit: RevisionVisitor,
 ): Promise<RevisionsRead> {
   const read = { compactRevision: 0, revision: 0, gaps: [] as Gap[], files: [] as ListedBackup[] };
-  const backups = withoutAbandoned(archive, listed);
   const view = new RecordView();
   const live = new Set<string>();
-  let [stamp, name]: [RevisionMetadata | undefined, string] = [undefined, ""];
+  let [stamp, name] = [undefined as RevisionMetadata | undefined, ""];
   /** Returns the key of a wanted record, and otherwise null. */
   const keyOf = (main: number, sub: number, bytes: Uint8Array, start: number, end: number): string | null => {
     if (start === end) return null;
@@ -75,13 +76,16 @@ export async function visitRevisions(
     const base = await openBase(backup, files);
     const [after, until] = [read.revision, base.compactRevision];
     const hasGap = read.files.push(backup) > 1 && until > after;
+    const stampOf = base.stamps === null ? null : metadataLookup(backup.name, base.stamps);
+    // Names do not show a rollback if the cluster had passed its former revision again when it made this backup.
+    if (stamp?.timeMs && (stampOf?.(stamp.revision)?.timeMs || stamp.timeMs) !== stamp.timeMs)
+      throw new Error(`the backup ${backup.name} has another revision ${stamp.revision} than ${name}: ${ROLLED_BACK}`);
     if (read.files.length === 1) read.compactRevision = until;
     if (hasGap)
       read.gaps.push({ after, until, why: problem ?? `no increment has them, and ${backup.name} is compacted` });
     if (hasGap && until > lastRevision) return read;
     if (hasGap || read.files.length === 1) gap?.(read.gaps.at(-1) ?? { after, until, why: "" });
     let reached = until;
-    const stampOf = base.stamps === null ? null : metadataLookup(backup.name, base.stamps);
     let vanished = new Set(hasGap ? live : []);
     name = backup.name;
     const endGap = (): void => {

@@ -256,6 +256,7 @@ test("of two clusters in one destination, the one that ran at the time is restor
 test("a cluster that was set back or started empty is not taken for the one before it, even without markers", async () => {
   for (const [series, next] of [
     ["", {}],
+    ["s", {}],
     ["s", { series: "t" }],
     ["s", { clusterId: "c2" }],
   ] as const) {
@@ -291,23 +292,21 @@ test("a time between two chains is refused if the next change is compacted, beca
   await assert.rejects(archive.restore({ timeMs: at(50) }), /--to 9$/m);
 });
 
-test("the history leaves out a series whose writes were undone, and goes on with a later backup of the same revision", async () => {
-  const read = async (archive: Destination) => {
-    const seen: number[] = [];
-    const request = { backups: archive.backups };
-    const { files, gaps } = await visitRevisions(archive, request, archive, (each) => seen.push(each.modRevision));
-    return { seen, gaps, series: files.map(({ series }) => series) };
-  };
-  const setBack = new Destination().backup(4).chain([4, 20]).backup(8, { series: "t", chain: B, seconds: 30 });
-  setBack.chain([8, 26], { chain: B, timeOf: (each) => at(30 + each) });
-  assert.deepEqual(await read(setBack), { seen: range(2, 26), gaps: [], series: ["t"] });
+test("the history goes on with a later backup of the same revision", async () => {
+  const archive = new Destination().backup(9, { isListed: false }).backup(9, { sequence: 1, seconds: 10 });
+  archive.chain([9, 20], { sequence: 1 });
+  const seen: number[] = [];
+  const { files, gaps } = await visitRevisions(archive, archive, archive, (each) => seen.push(each.modRevision));
+  assert.deepEqual([seen, gaps, files.length], [range(2, 20), [], 2]);
+});
 
-  const expired = new Destination().backup(9, { isListed: false }).backup(9, { sequence: 1, seconds: 10 });
-  assert.deepEqual(await read(expired.chain([9, 20], { sequence: 1 })), {
-    seen: range(2, 20),
-    gaps: [],
-    series: ["s", "s"],
-  });
+test("the history is not continued with a backup that has other writes at the same revisions", async () => {
+  const archive = new Destination().backup(4).chain([4, 9]);
+  archive.backup(12, { series: "t", chain: B, seconds: 50, timeOf: (each) => at(each <= 6 ? each : 40 + each / 10) });
+  await assert.rejects(
+    visitRevisions(archive, archive, archive, () => {}),
+    /c1-t-1250.db has another revision 9 than increment-\S+: the cluster's disks were rolled back/,
+  );
 });
 
 test("a backup without increments hides neither a corrupt increment nor a later change of a lease", async () => {

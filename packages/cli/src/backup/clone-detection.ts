@@ -70,7 +70,7 @@ const REVISION_JUMP = 5e8;
  */
 export async function latestHistoryIn(archive: Archive): Promise<Set<string>> {
   const { endOf } = await import("@quorate/backups/archive");
-  const { lineAt, UnreachableError } = await import("@quorate/backups/backup-choice");
+  const { lineAt, linesOf, UnreachableError } = await import("@quorate/backups/backup-choice");
   const names = new Set<string>();
   try {
     for (let line = lineAt(archive, {}); ; ) {
@@ -90,10 +90,9 @@ export async function latestHistoryIn(archive: Archive): Promise<Set<string>> {
     clusterId === first!.clusterId || first!.revision - revision >= REVISION_JUMP;
   if (first !== undefined && archive.backups.every(isReplaced)) return names;
   const { text } = archive.destination;
-  const choices = [...groupedBy(archive.backups, "clusterId").values()]
-    .flatMap((withId) => [...groupedBy(withId, "series").values()])
+  const choices = linesOf(archive)
     .slice(-SHOWN_MAX)
-    .map((series) => `--from ${text}/${(series.find(({ link }) => link !== undefined) ?? series.at(-1)!).name}`);
+    .map((line) => `--from ${text}/${(line.find(({ link }) => link !== undefined) ?? line.at(-1)!).name}`);
   throw new CommandError(EXIT.error, `several clusters share ${text}: choose one with ${choices.join(" or ")}`);
 }
 
