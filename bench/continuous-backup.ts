@@ -1,7 +1,7 @@
 /**
  * What does --backup-continuous cost under the control plane's steady load (control-plane.ts)? Rounds with and without
- * the flag alternate on three members. Then the load runs for MINUTES (default: 60) after one full backup, and
- * `backup export` reconstructs its last moment, which is all that a restore to a moment adds to an ordinary one.
+ * the flag alternate on three members. Then one member has the load for MINUTES (default: 60) after one full backup,
+ * and `backup export` reconstructs its last moment, which is all that a restore to a moment adds to an ordinary one.
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import { globSync, readdirSync, readFileSync, statSync } from "node:fs";
@@ -20,11 +20,17 @@ const COMPACT_EVERY_MINUTES = 5;
 
 buildGenerator();
 const options = { isTls: true, requiresClientCertificate: true };
-await MeasuredCluster.with("quorate", measure, options);
+await MeasuredCluster.with("quorate", measureCpu, options);
+await MeasuredCluster.with("quorate", measureRestore, { ...options, size: 1 });
 
-async function measure(cluster: MeasuredCluster): Promise<void> {
-  const place = join(dirname(cluster.members[0]!.place.dataDirectory), "backups");
+/** Loads the pods, and returns a destination for the backups. */
+async function prepare(cluster: MeasuredCluster): Promise<string> {
   await startGenerator(cluster, "load").next();
+  return join(dirname(cluster.members[0]!.place.dataDirectory), "backups");
+}
+
+async function measureCpu(cluster: MeasuredCluster): Promise<void> {
+  const place = await prepare(cluster);
   const cores: [without: number[], continuous: number[]] = [[], []];
   for (let round = 0; round < ROUNDS; round++) {
     cores[0].push(await underLoad(cluster, null, () => coresOf(cluster)));
@@ -34,15 +40,17 @@ async function measure(cluster: MeasuredCluster): Promise<void> {
   console.log(
     `cores: ${median(cores[0]).toFixed(2)} without the flag, ${median(cores[1]).toFixed(2)} with it; ratios ${ratios}`,
   );
+}
 
-  const before = new Set(readdirSync(place));
+async function measureRestore(cluster: MeasuredCluster): Promise<void> {
+  const place = await prepare(cluster);
   await underLoad(cluster, place, async () => {
     for (let minute = 1; minute <= MINUTES; minute++) {
       await sleep(60_000);
       if (minute % COMPACT_EVERY_MINUTES === 0) await startGenerator(cluster, "compact").next();
     }
   });
-  const increments = readdirSync(place).filter((name) => name.endsWith(".inc") && !before.has(name));
+  const increments = readdirSync(place).filter((name) => name.endsWith(".inc"));
   const bytes = increments.reduce((sum, name) => sum + statSync(join(place, name)).size, 0);
   console.log(`${MINUTES} minutes and the warm-up: ${increments.length} increments, ${(bytes / 1e6).toFixed(0)} MB`);
   const command = [process.execPath, QUORATE, "backup", "export", `${place}.db`, "--to=latest", `--from=${place}`];
