@@ -19,6 +19,7 @@ export class UnreachableError extends Error {
 }
 
 type Line = readonly ListedBackup[];
+type End = ReturnType<typeof endOf>;
 
 /** A name's time is rounded down, and the members' clocks differ a little. */
 const TIME_SLACK_MS = 2000;
@@ -61,18 +62,28 @@ export function linesOf(archive: Archive): Line[] {
   const lines: ListedBackup[][] = [];
   for (const backup of archive.backups) {
     const line = lines.findLast(([first]) => first!.clusterId === backup.clusterId && first!.series === backup.series);
-    if (line === undefined || line.some((each) => isUndoneBy(endOf(archive, each), backup))) lines.push([backup]);
-    else line.push(backup);
+    if (line?.some((each) => isUndoneBy(each, endOf(archive, each), backup)) ?? true) lines.push([backup]);
+    else line!.push(backup);
   }
   return lines;
 }
 
+/** Leaves out those of one cluster's backups that have undone writes, in themselves or in their increments. */
+export function withoutUndone<Each extends ListedBackup>(all: Each[], end: (each: Each) => End, nowMs: number): Each[] {
+  const undoes = (by: Each, each: Each): boolean => isUndoneBy(each, end(each), by);
+  // A backup with a lower revision that is dated in the future shows a wrong clock, and not a rollback.
+  const credible = all.filter((by) => by.timeMs < nowMs + 60_000 || !all.some((each) => undoes(by, each)));
+  return credible.filter((each) => !credible.some((by) => undoes(by, each)));
+}
+
 /**
- * True if `backup` is later than the last stored write of a chain, but has a lower revision. The cluster has then lost
- * that write, as in a rollback of all its disks, and uses the same revisions for other writes.
+ * True if the backup `by` is later than `end`, the last stored write of `backup` and its increments, but has a lower
+ * revision. The cluster has then lost that write, as in a rollback of all its disks, and uses the same revisions for other
+ * writes. Within one chain, only a clock can have gone back.
  */
-export function isUndoneBy(last: Pick<ListedBackup, "revision" | "timeMs">, backup: ListedBackup): boolean {
-  return last.revision > backup.revision && last.timeMs + TIME_SLACK_MS < backup.timeMs;
+function isUndoneBy(backup: ListedBackup, end: End, by: ListedBackup): boolean {
+  const isSameChain = by.link !== undefined && by.link.chain === backup.link?.chain;
+  return !isSameChain && end.revision > by.revision && end.timeMs + TIME_SLACK_MS < by.timeMs;
 }
 
 /** Returns the backups that began before `moment`: first those whose increments come closest to it, and of those the newest. */

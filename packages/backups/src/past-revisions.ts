@@ -39,8 +39,6 @@ export interface RevisionsRead {
   readonly files: readonly ListedBackup[];
 }
 
-const ROLLED_BACK = "the cluster's disks were rolled back between the two";
-
 /**
  * Visits all records of the first backup, and then every later change, each once and in ascending order. A deletion has
  * only its key and `modRevision`. Of a gap, the records that survive in the next backup are visited, and then a deletion
@@ -77,9 +75,14 @@ export async function visitRevisions(
     const [after, until] = [read.revision, base.compactRevision];
     const hasGap = read.files.push(backup) > 1 && until > after;
     const stampOf = base.stamps === null ? null : metadataLookup(backup.name, base.stamps);
-    // Names do not show a rollback if the cluster had passed its former revision again when it made this backup.
-    if (stamp?.timeMs && (stampOf?.(stamp.revision)?.timeMs || stamp.timeMs) !== stamp.timeMs)
-      throw new Error(`the backup ${backup.name} has another revision ${stamp.revision} than ${name}: ${ROLLED_BACK}`);
+    // Names do not show a rollback if the cluster had passed its former revision again when it made this backup, or
+    // if its clock was set back too.
+    const [last, conflict] = [stamp, `the backup ${backup.name} has another revision ${stamp?.revision} than ${name}`];
+    const check = (again: RevisionMetadata | undefined): void => {
+      if (last?.timeMs && again?.timeMs && again.revision === last.revision && again.timeMs !== last.timeMs)
+        throw new Error(`${conflict}: the cluster's disks were rolled back between the two`);
+    };
+    check(last && stampOf?.(last.revision));
     if (read.files.length === 1) read.compactRevision = until;
     if (hasGap)
       read.gaps.push({ after, until, why: problem ?? `no increment has them, and ${backup.name} is compacted` });
@@ -113,6 +116,7 @@ export async function visitRevisions(
     if (read.revision >= lastRevision) return read;
     const followed = await follow(archive, base, { revision: lastRevision }, files, {
       revision(begun, increment) {
+        check(begun);
         [stamp, name] = [begun, increment.name];
       },
       record(main, sub, isTombstone, bytes, start, end) {

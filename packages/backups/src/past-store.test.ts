@@ -13,7 +13,8 @@ import { InexactInteger, MalformedMessage, Writer } from "@quorate/protobuf";
 import { Prng } from "../../sim/src/engine/prng.ts";
 import { bytesOf, sourceOf } from "../../sim/src/recovery/continuous-backups.ts";
 import { keysOf, openSnapshot } from "../../sim/src/recovery/snapshot-file.ts";
-import type { ListedBackup, Moment } from "./archive.ts";
+import { endOf, type ListedBackup, type Moment } from "./archive.ts";
+import { withoutUndone } from "./backup-choice.ts";
 import {
   type ChangeVisitor,
   readChanges,
@@ -307,6 +308,36 @@ test("the history is not continued with a backup that has other writes at the sa
     visitRevisions(archive, archive, archive, () => {}),
     /c1-t-1250.db has another revision 9 than increment-\S+: the cluster's disks were rolled back/,
   );
+});
+
+test("nor is it continued with such increments, if the clock was set back with the disks", async () => {
+  const archive = new Destination().backup(4).chain([4, 9]).backup(6, { chain: B });
+  archive.chain([6, 12], { chain: B, timeOf: (each) => at(each + 0.5) });
+  await assert.rejects(
+    visitRevisions(archive, archive, archive, () => {}),
+    /has another revision 9 /,
+  );
+});
+
+test("a time after a rollback is not restored from the undone write of the same revision", async () => {
+  const archive = new Destination().backup(4).chain([4, 9]);
+  archive.backup(12, { series: "t", chain: B, seconds: 60, timeOf: (each) => at(each <= 6 ? each : 40 + each) });
+  const { revision, base } = await archive.restore({ timeMs: at(49.5) });
+  assert.deepEqual([revision, base.backup.series], [9, "t"]);
+});
+
+test("a clock that goes back within a chain is not taken for a rollback", async () => {
+  const archive = new Destination().backup(4).backup(6, { seconds: 30 }).chain([4, 9]);
+  assert.equal((await archive.restore({})).revision, 9);
+});
+
+test("the history leaves out backups with undone writes, but none for a backup that is dated in the future", () => {
+  const archive = new Destination().backup(3, { isListed: false }).backup(4).chain([4, 9]);
+  archive.backup(12, { isListed: false }).backup(6, { chain: B, seconds: 500 });
+  const keptAt = (seconds: number) =>
+    withoutUndone(archive.backups, (each) => endOf(archive, each), at(seconds)).map(({ revision }) => revision);
+  assert.deepEqual(keptAt(500), [3, 6]);
+  assert.deepEqual(keptAt(20), [3, 4, 12]);
 });
 
 test("a backup without increments hides neither a corrupt increment nor a later change of a lease", async () => {

@@ -104,7 +104,10 @@ export async function storeAt(
   }
   const base = tooNew.get(next) ?? (await openBase(next, files));
   const revision = moment.revision ?? revisionAt(base, moment.timeMs!, reached?.revision ?? 0);
-  if (reached !== null && revision === reached.revision && reached.problem === null) return storeOf(reached, skipped);
+  const timeMs = stampsOf(base).of([revision ?? 0])[0]?.timeMs || null;
+  // After a rollback of all disks, the same revision was written again later.
+  const isSame = revision === reached?.revision && (timeMs ?? 0) <= (reached.timeMs ?? Infinity);
+  if (isSame && reached.problem === null) return storeOf(reached, skipped);
   if (revision === null || revision < base.compactRevision) {
     const after = `The next moment is revision ${base.compactRevision}, which ${next.name} has in its history.`;
     throw unreachable(reached, "the increments end before it", after);
@@ -112,7 +115,6 @@ export async function storeAt(
   if (revision < (reached?.revision ?? 0))
     throw unreachable(reached, `the cluster was set back before it made ${next.name}`);
   const contents = new Contents(base, revision);
-  const timeMs = stampsOf(base).of([revision])[0]?.timeMs || null;
   const remarks = [
     `${reached?.problem ? `No increment can be used for that moment, because ${reached.problem}` : "No increment has that moment"}, so it is taken from the history in ${next.name}.`,
     `The keys are exact, but users, roles and leases are as of that backup. Keys whose lease had ended by then expire after ${UNKNOWN_TTL_SECONDS} s.`,

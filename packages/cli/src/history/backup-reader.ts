@@ -121,8 +121,7 @@ export async function findBackups(session: Session, reader: HistoryReader | null
     (each) => each.clusterId === clusterId.toString(16) && lastFileOf(each).revision <= revision,
   );
   const written = ownAmong(withId, isDestination ? (await inventoryOfMembers(session, 0)).backups : backups);
-  const { isUndoneBy } = await import("@quorate/backups/backup-choice");
-  const own = written.filter((each) => !each.increments || !written.some((by) => isUndoneBy(lastFileOf(each), by)));
+  const own = (await import("@quorate/backups/backup-choice")).withoutUndone(written, lastFileOf, Date.now());
   if (own.length > 0) return sourceFrom(own, false, 0);
   const others = backups.length === 0 ? "" : `, only ${backups.length} of another or an earlier one`;
   return `${places.join(", ")} has no backup of this cluster${others}; ${FROM}`;
@@ -158,8 +157,9 @@ async function withIncrements(backups: readonly ListedBackup[], environment: Nod
   return backups.map((backup) => {
     const archive = archives.get(backup.place)!;
     if (typeof archive === "string") return { ...backup, archive, increments: null };
-    const listed = archive.backups.find(({ name }) => name === backup.name);
-    return { ...backup, archive, increments: listed?.link === undefined ? null : incrementsAfter(archive, listed) };
+    // A member's listing does not have the links.
+    const linked = { ...backup, link: archive.backups.find(({ name }) => name === backup.name)?.link };
+    return { ...linked, archive, increments: linked.link === undefined ? null : incrementsAfter(archive, linked) };
   });
 }
 
@@ -272,10 +272,8 @@ export async function readBackups(
   const { visitRevisions } = await import("@quorate/backups/past-revisions");
   const { DestinationFiles } = await import("@quorate/server/archive-files");
   const archive = archiveOf(backups[0]!);
-  // A member's listing does not have the links.
-  const linked = backups.map((each) => archive.backups.find(({ name }) => name === each.name) ?? each);
   const opened = new DestinationFiles(archive.destination, { ...options, keepsAll: false });
-  const reading = visitRevisions(archive, { ...request, backups: linked }, opened, take).finally(() => opened.close());
+  const reading = visitRevisions(archive, { ...request, backups }, opened, take).finally(() => opened.close());
   const { revision, gaps, ...read } = await reading.catch((error: Error) => {
     throwIfBroken(error);
     if (error instanceof CommandError) throw error;
