@@ -174,7 +174,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     const documents = ["shop", "a"].map((name) => `---\napiVersion: v1\nkind: Thing\nmetadata:\n  name: ${name}\n`);
     assert.deepEqual([advised.code, advised.stdout], [0, documents.join("")]);
     assert.match(advised.stderr, /because they exist again\n {2}things\/other\/a/);
-    assert.match((await run("undelete /k8s/namespaces/sh --since 1h --dry-run")).stderr, / \/k8s\/namespaces\/shop --/);
+    assert.match((await run("undelete /k8s/namespaces/sh --since 1h -w yaml")).stderr, /0 objects.* whole names/);
     assert.match((await run("undelete /k8s/ --since 1h --namespace shop --yes")).stderr, /--namespace needs -w yaml/);
     assert.match((await run("undelete /k8s/ --since 1h --namespace= -w yaml")).stderr, /name of one namespace/);
     assert.match((await run("undelete /registy/ --since 1h -w yaml")).stderr, /no API server has stored anything/);

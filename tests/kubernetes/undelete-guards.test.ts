@@ -70,6 +70,23 @@ describe("Kubernetes' objects at a member", () => {
     assert.deepEqual([code, JSON.parse(stdout).plan], [1, { "put-back": 1, "being-deleted": 1 }]);
   });
 
+  test("a StatefulSet is not put back without its claim", async () => {
+    const marked = object("PersistentVolumeClaim", "", { deletionTimestamp: "2026-12-24T18:00:00Z" });
+    await calls.put("/claim/persistentvolumeclaims/shop/a", marked);
+    for (const space of ["shop", "other"]) await calls.put(`/claim/statefulsets/${space}/a`, object("StatefulSet"));
+    await run("del /claim/ --prefix");
+    const { code, stdout } = await run("undelete /claim/ --since 1h --yes -w json");
+    assert.deepEqual([code, JSON.parse(stdout).plan], [1, { "put-back": 1, "being-deleted": 2 }]);
+  });
+
+  test("an object with a null, which plain kubectl apply would drop, is named", async () => {
+    await calls.put("/null/example.com/charts/shop/a", object("Chart").replace('""', "null"));
+    await calls.put("/null/example.com/charts/shop/b", object("Chart"));
+    await run("del /null/ --prefix");
+    const { stderr } = await run("undelete /null/ --since 1h -w yaml --dry-run");
+    assert.deepEqual(stderr.match(/\S+(?=: .* --server-side)/g), ["example.com/charts/shop/a"]);
+  });
+
   test("diff names the changed data of a Secret, and shows it only with --values", async () => {
     await calls.put("/diff/secrets/shop/a", object("Secret", "hunter1"));
     const revision = await calls.put("/diff/secrets/shop/a", object("Secret", "hunter2"));

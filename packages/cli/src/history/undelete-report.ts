@@ -182,10 +182,8 @@ export function reportJson({ chosen, unsure, backups, bounds, tallies }: Plan, d
 
 /** Names the command that brings back the Kubernetes objects which the plan refuses. */
 export function objectAdvice(typed: FlagValues, prefix: string, { tallies }: Plan): string {
-  const key = Buffer.from(tallies.get("being-deleted")!.examples[0]!.key).toString();
-  // That command matches whole segments, so a partial name is completed.
-  const [root, rest] = [rootOf(key) ?? "", prefix.endsWith("/") ? "" : key.slice(prefix.length).split("/")[0]];
-  const words = [prefix.startsWith(root) ? prefix + rest : root, ...givenFlags(typed, "since", "until", "revision")];
+  const root = rootOf(Buffer.from(tallies.get("being-deleted")!.examples[0]!.key).toString()) ?? "";
+  const words = [prefix.startsWith(root) ? prefix : root, ...givenFlags(typed, "since", "until", "revision")];
   const command = undeleteCommandLine(typed, [...words, ...givenFlags(typed, ENCRYPTION_FLAG.name), "-w", "yaml"]);
   return `Bring Kubernetes objects back through the API server:\n  ${printable(command)} | kubectl apply -f -`;
 }

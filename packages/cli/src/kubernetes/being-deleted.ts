@@ -27,8 +27,10 @@ export async function refuseBeingDeleted(
     if (tag !== "put-back") continue;
     const decoded = decode(key, value);
     if (decoded.kind === "encrypted") encryptedCount++;
-    if (isBeingDeleted(objectOf(decoded))) marked.add(textOf(key));
-    if (decoded.kind !== "other") for (const each of wholesOf({ key, value }, decode).slice(1)) containers.add(each);
+    // A claim holds back its namespace, because a StatefulSet without its claim would make an empty one.
+    const [object, wholes] = [objectOf(decoded), decoded.kind === "other" ? [] : wholesOf({ key, value }, decode)];
+    if (isBeingDeleted(object)) marked.add(object!.kind === "PersistentVolumeClaim" ? wholes[1]! : textOf(key));
+    for (const each of wholes.slice(1)) containers.add(each);
   }
   if (encryptedCount > 0)
     output.notice(`${counted(encryptedCount, "encrypted value")} could not be checked for a deletionTimestamp`);

@@ -95,7 +95,7 @@ function planLines({ objects, leftOut, notes }: RecoveryPlan, period: string, ex
     deletion === undefined ? [] : [["", place.path, deletion.timeMs === 0 ? "" : localTimeText(deletion.timeMs)]],
   );
   return [
-    `To bring back: ${counted(rows.length, "object")}, deleted ${period}`,
+    `To bring back: ${counted(rows.length, "object")}, deleted ${period}${rows.length > 0 ? "" : ". The prefix matches whole names"}`,
     ...alignedLines(rows),
     ...[...leftOut].flatMap(([reason, paths]) => [
       `Left out: ${counted(paths.length, "object")}, because ${reason}`,
@@ -113,12 +113,13 @@ function planLines({ objects, leftOut, notes }: RecoveryPlan, period: string, ex
 /** Says what one plain `kubectl apply` cannot do. */
 function kubectlLines({ objects }: RecoveryPlan, documents: readonly string[]): string[] {
   const definitions = new Set(objects.map(({ place }) => definitionOf(place)));
-  return objects.flatMap(({ place: { path } }, i) => {
-    const lines: string[] = [];
+  return objects.flatMap(({ place: { path, resource } }, i) => {
+    const [lines, text] = [[] as string[], documents[i]!];
     // kubectl looks up all kinds before it creates anything.
     if (definitions.has(path)) lines.push(`${path}: kubectl rejects its objects at first. Run the same command again.`);
-    if (documents[i]!.length > LARGE_CHARACTERS)
-      lines.push(`${path}: it is large, so use kubectl apply --server-side --force-conflicts -f -`);
+    // Plain apply drops null values, which have a meaning in some custom resources.
+    if (text.length > LARGE_CHARACTERS || (resource.includes(".") && /(?<!creationTimestamp): null$/m.test(text)))
+      lines.push(`${path}: it is large or has a null, so use kubectl apply --server-side --force-conflicts -f -`);
     return lines;
   });
 }

@@ -341,3 +341,21 @@ describe("the rules for kinds", () => {
     assert.deepEqual(planOf("pods/shop/a", { spec: { nodeName: "a" } }).at("pods/shop/a").spec, {});
   });
 });
+
+describe("one selected object", () => {
+  it("brings along the claims and Secrets that it owned, also through other objects", () => {
+    const [widget, set, secret] = ["example.com/widgets/shop/a", "statefulsets/shop/db", "secrets/shop/password"];
+    const store = new Store().put(DEFINITION).put(widget).put(set, {}, ownedBy(widget)).put("secrets/shop/other");
+    store.put(secret, {}, ownedBy(widget)).put(CLAIM, {}, ownedBy(set));
+    store.put(DEFINITION, {}, MARK).remove(widget, DEFINITION, set, secret, CLAIM, "secrets/shop/other");
+    assert.deepEqual(store.plan(DEFINITION).paths, [DEFINITION, CLAIM, secret, widget]);
+    assert.deepEqual(store.plan(set).paths, [CLAIM]);
+  });
+
+  it("brings along the Endpoints of a Service without a selector", () => {
+    const [service, endpoints] = ["services/specs/shop/ext", "services/endpoints/shop/ext"];
+    const store = new Store().put(service, { spec: {} }).put(endpoints).remove(endpoints, service);
+    assert.deepEqual(store.plan(service).paths, [service, endpoints]);
+    assert.equal(store.plan(endpoints).why(endpoints), "their Service is deleted");
+  });
+});

@@ -103,18 +103,21 @@ class Planner {
     return this.#plan;
   }
 
-  /** A namespace or definition brings its objects along, and a claim its volume, which only the volume's value tells. */
+  /**
+   * An object brings along what its deletion took along: its contents, what it owned, and a Service its Endpoints. So
+   * does a claim its volume, which only the volume's value tells.
+   */
   #choose(): void {
     const { keys } = this.#history;
+    const during = (path: string) => keys.get(path)?.deletions.filter(isInPeriod) ?? [];
+    const around = (at: Place) => [...containersOf(at), at.path.replace(/^services\/\w+/, SERVICES)].flatMap(during);
+    const ownersOf = ({ ownerUids }: Deletion) => ownerUids.flatMap((uid) => this.#history.deletionOf(uid) ?? []);
     for (const [path, { place, deletions }] of keys) {
-      const larger = containersOf(place).flatMap((each) => keys.get(each)?.deletions.filter(isInPeriod) ?? []);
       // A namespace may be stuck for hours, so that its objects were deleted before the period.
-      const deletion = deletions.findLast((each) => each.isInPeriod || larger.some((whole) => isDuring(each, whole)));
-      if (deletion === undefined) continue;
-      // A namespace may also own objects outside of it, such as a ClusterRoleBinding.
-      const owners = deletion.ownerUids.flatMap((uid) => this.#history.deletionOf(uid) ?? []);
-      const wholes = [deletion, ...larger, ...owners.filter(({ key }) => key.place.resource === "namespaces")];
-      if (place.resource === VOLUMES || wholes.some(({ key }) => this.#selection.has(key.place)))
+      const deletion = deletions.findLast((own) => own.isInPeriod || around(place).some((all) => isDuring(own, all)));
+      const wholes = new Set(deletion && [deletion]);
+      for (const part of wholes) for (const whole of [...around(part.key.place), ...ownersOf(part)]) wholes.add(whole);
+      if (deletion && (place.resource === VOLUMES || [...wholes].some(({ key }) => this.#selection.has(key.place))))
         this.#chosen.set(path, deletion);
     }
   }

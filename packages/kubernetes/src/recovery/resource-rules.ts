@@ -178,7 +178,7 @@ function prepareService(service: ApiObject, { reserve, note }: Context): void {
 function followsSelector(_: ApiObject, { place, present, returning, isDeleted }: Context): string | false {
   const path = `${SERVICES}/${place.namespace}/${place.name}`;
   const service = returning(path) ?? present(path);
-  return (service === undefined ? isDeleted(path) : service.spec?.selector !== undefined) && MADE_AGAIN;
+  return service ? service.spec?.selector !== undefined && MADE_AGAIN : isDeleted(path) && "their Service is deleted";
 }
 
 function isPlainDefaultAccount(account: ApiObject): string | false {
