@@ -22,7 +22,7 @@ type Line = readonly ListedBackup[];
 type End = ReturnType<typeof endOf>;
 
 /** A name's time is rounded down, and the members' clocks differ a little. */
-const TIME_SLACK_MS = 2000;
+export const TIME_SLACK_MS = 2000;
 
 /**
  * Returns the backups of the line that was written at `moment`, or else last before it, oldest first; or those of the

@@ -39,7 +39,7 @@ import {
   openBase,
   type Visitor,
 } from "./archive.ts";
-import { basesFor, lineAt, UnreachableError } from "./backup-choice.ts";
+import { basesFor, lineAt, TIME_SLACK_MS, UnreachableError } from "./backup-choice.ts";
 import type { Increment } from "./increment-names.ts";
 
 export interface PastStore {
@@ -106,7 +106,7 @@ export async function storeAt(
   const revision = moment.revision ?? revisionAt(base, moment.timeMs!, reached?.revision ?? 0);
   const timeMs = stampsOf(base).of([revision ?? 0])[0]?.timeMs || null;
   // After a rollback of all disks, the same revision was written again later.
-  const isSame = revision === reached?.revision && (timeMs ?? 0) <= (reached.timeMs ?? Infinity);
+  const isSame = revision === reached?.revision && (timeMs ?? 0) <= (reached.timeMs ?? Infinity) + TIME_SLACK_MS;
   if (isSame && reached.problem === null) return storeOf(reached, skipped);
   if (revision === null || revision < base.compactRevision) {
     const after = `The next moment is revision ${base.compactRevision}, which ${next.name} has in its history.`;

@@ -121,7 +121,8 @@ export async function findBackups(session: Session, reader: HistoryReader | null
     (each) => each.clusterId === clusterId.toString(16) && lastFileOf(each).revision <= revision,
   );
   const written = ownAmong(withId, isDestination ? (await inventoryOfMembers(session, 0)).backups : backups);
-  const own = (await import("@quorate/backups/backup-choice")).withoutUndone(written, lastFileOf, Date.now());
+  const { withoutUndone } = await import("@quorate/backups/backup-choice");
+  const own = written.some(({ increments }) => increments) ? withoutUndone(written, lastFileOf, Date.now()) : written;
   if (own.length > 0) return sourceFrom(own, false, 0);
   const others = backups.length === 0 ? "" : `, only ${backups.length} of another or an earlier one`;
   return `${places.join(", ")} has no backup of this cluster${others}; ${FROM}`;

@@ -29,7 +29,7 @@ export async function refuseBeingDeleted(
     if (decoded.kind === "encrypted") encryptedCount++;
     // A claim holds back its namespace, because a StatefulSet without its claim would make an empty one.
     const [object, wholes] = [objectOf(decoded), decoded.kind === "other" ? [] : wholesOf({ key, value }, decode)];
-    if (isBeingDeleted(object)) marked.add(object!.kind === "PersistentVolumeClaim" ? wholes[1]! : textOf(key));
+    if (isBeingDeleted(object)) marked.add(wholes[0]!.includes("/persistentvolumeclaims/") ? wholes[1]! : textOf(key));
     for (const each of wholes.slice(1)) containers.add(each);
   }
   if (encryptedCount > 0)

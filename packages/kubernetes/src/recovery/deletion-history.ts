@@ -83,7 +83,7 @@ export class DeletionHistory {
     for (const [{ path }, version, isLast] of this.#walk()) {
       const deletion = chosen.get(path);
       if (deletion === undefined) continue;
-      beginning ??= this.#beginningOf(deletion, new Set());
+      beginning ??= Math.min(...this.wholesOf(deletion).map(({ firstRevision }) => firstRevision));
       const isRemoval = version.createRevision === 0;
       if (version.modRevision < beginning) before = isRemoval ? undefined : version;
       if (!isRemoval && version.modRevision <= deletion.lastRevision) {
@@ -110,6 +110,18 @@ export class DeletionHistory {
 
   deletionOf(uid: string): Deletion | undefined {
     return this.#byUid.get(uid);
+  }
+
+  /** Returns the deletion, and the larger ones that it is part of. Owners may form a cycle. */
+  wholesOf(deletion: Deletion): Deletion[] {
+    const wholes = new Set([deletion]);
+    for (const part of wholes) {
+      const containers = containersOf(part.key.place).flatMap((path) => this.keys.get(path)?.deletions ?? []);
+      for (const each of containers) if (isDuring(part, each)) wholes.add(each);
+      for (const owner of part.ownerUids.flatMap((uid) => this.#byUid.get(uid) ?? []))
+        if (owner.firstRevision <= part.firstRevision) wholes.add(owner);
+    }
+    return [...wholes];
   }
 
   /** Decodes at most the last version of a key, because most keys that change often are never deleted. */
@@ -158,19 +170,6 @@ export class DeletionHistory {
     key.deletions.push(deletion);
     if (uid !== undefined) this.#byUid.set(uid, deletion);
     return deletion;
-  }
-
-  /** Returns the first revision of the largest deletion that this one is part of. Owners may form a cycle. */
-  #beginningOf(deletion: Deletion, seen: Set<Deletion>): number {
-    const { key, firstRevision, ownerUids } = deletion;
-    seen.add(deletion);
-    const larger = [
-      ...containersOf(key.place)
-        .flatMap((path) => this.keys.get(path)?.deletions ?? [])
-        .filter((each) => isDuring(deletion, each)),
-      ...ownerUids.flatMap((uid) => this.#byUid.get(uid) ?? []),
-    ].filter((each) => each.firstRevision <= firstRevision && !seen.has(each));
-    return Math.min(firstRevision, ...larger.map((each) => this.#beginningOf(each, seen)));
   }
 
   #decoded(version: Version | undefined): Decoded {

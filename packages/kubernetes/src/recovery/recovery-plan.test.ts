@@ -352,6 +352,13 @@ describe("one selected object", () => {
     assert.deepEqual(store.plan(set).paths, [CLAIM]);
   });
 
+  it("leaves what was deleted before it, and a later object of the same name", () => {
+    const [widget, revoked, secret] = ["example.com/widgets/shop/a", "secrets/shop/revoked", "secrets/shop/password"];
+    const store = new Store().put(widget).put(revoked, {}, ownedBy(widget)).put(secret, {}, ownedBy(widget));
+    store.remove(revoked, widget, secret).put(secret, {}, { uid: "new" }).remove(secret);
+    assert.deepEqual(store.plan(widget).paths, [widget]);
+  });
+
   it("brings along the Endpoints of a Service without a selector", () => {
     const [service, endpoints] = ["services/specs/shop/ext", "services/endpoints/shop/ext"];
     const store = new Store().put(service, { spec: {} }).put(endpoints).remove(endpoints, service);

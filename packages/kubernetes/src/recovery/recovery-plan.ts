@@ -104,20 +104,20 @@ class Planner {
   }
 
   /**
-   * An object brings along what its deletion took along: its contents, what it owned, and a Service its Endpoints. So
-   * does a claim its volume, which only the volume's value tells.
+   * An object brings along what was deleted with it: its contents, what it owned, and a Service its Endpoints. So does a
+   * claim its volume, which only the volume's value tells.
    */
   #choose(): void {
     const { keys } = this.#history;
-    const during = (path: string) => keys.get(path)?.deletions.filter(isInPeriod) ?? [];
-    const around = (at: Place) => [...containersOf(at), at.path.replace(/^services\/\w+/, SERVICES)].flatMap(during);
-    const ownersOf = ({ ownerUids }: Deletion) => ownerUids.flatMap((uid) => this.#history.deletionOf(uid) ?? []);
     for (const [path, { place, deletions }] of keys) {
+      const service = place.resource === "services/endpoints" ? path.replace(place.resource, SERVICES) : [];
+      const larger = [containersOf(place), service].flat().flatMap((each) => keys.get(each)?.deletions ?? []);
       // A namespace may be stuck for hours, so that its objects were deleted before the period.
-      const deletion = deletions.findLast((own) => own.isInPeriod || around(place).some((all) => isDuring(own, all)));
-      const wholes = new Set(deletion && [deletion]);
-      for (const part of wholes) for (const whole of [...around(part.key.place), ...ownersOf(part)]) wholes.add(whole);
-      if (deletion && (place.resource === VOLUMES || [...wholes].some(({ key }) => this.#selection.has(key.place))))
+      const recent = larger.filter(isInPeriod);
+      const deletion = deletions.findLast((each) => each.isInPeriod || recent.some((whole) => isDuring(each, whole)));
+      if (deletion === undefined) continue;
+      const wholes = [...recent, ...this.#history.wholesOf(deletion)];
+      if (place.resource === VOLUMES || wholes.some(({ key }) => this.#selection.has(key.place)))
         this.#chosen.set(path, deletion);
     }
   }
