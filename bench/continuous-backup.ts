@@ -72,6 +72,7 @@ async function underLoad<Result>(
     ETCD_BACKUP_EVERY: "1d",
   });
   for (const member of cluster.members) cluster.begin(member);
+  Object.assign(process.env, { ETCD_BACKUP_TO: "", ETCD_BACKUP_CONTINUOUS: "false" });
   for (const member of cluster.members) await member.untilReady();
   while (place !== null && backupCount() === countBefore) await sleep(1000);
   const writer = startGenerator(cluster, "steady");
