@@ -84,6 +84,8 @@ describe("addresses", { skip: withoutNamespaces(), timeout: 240_000, concurrency
     const next = await renumber(machines, b);
     await next.serve(b.flags).untilLogged(READY);
     assert.deepEqual(readdirSync(next.directory), [`${b.address}.etcd`]);
+    // The other member reads no token and serves no TLS client until it has had this one's certificate registry.
+    await a.untilServing();
 
     // Release 1.1.0 does not record its token, so that one looks like any other expired token.
     const last = await renumber(machines, next);
