@@ -57,13 +57,14 @@ export function lineAt(archive: Archive, moment: Moment, named?: ListedBackup): 
   );
 }
 
-/** Groups the backups by cluster ID and series. A line also ends where writes were undone, as the series may not tell. */
+/** Groups the backups by cluster ID and series. A copy of a destination may lack the series, so a line also ends where the revision goes back. */
 export function linesOf(archive: Archive): Line[] {
   const lines: ListedBackup[][] = [];
   for (const backup of archive.backups) {
     const line = lines.findLast(([first]) => first!.clusterId === backup.clusterId && first!.series === backup.series);
-    if (line?.some((each) => isUndoneBy(each, endOf(archive, each), backup)) ?? true) lines.push([backup]);
-    else line!.push(backup);
+    const hasGoneBack = backup.series === "" && line?.some((each) => isUndoneBy(each, endOf(archive, each), backup));
+    if (line === undefined || hasGoneBack) lines.push([backup]);
+    else line.push(backup);
   }
   return lines;
 }

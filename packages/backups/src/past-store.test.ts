@@ -257,7 +257,6 @@ test("of two clusters in one destination, the one that ran at the time is restor
 test("a cluster that was set back or started empty is not taken for the one before it, even without markers", async () => {
   for (const [series, next] of [
     ["", {}],
-    ["s", {}],
     ["s", { series: "t" }],
     ["s", { clusterId: "c2" }],
   ] as const) {
@@ -326,9 +325,10 @@ test("a time after a rollback is not restored from the undone write of the same 
   assert.deepEqual([revision, base.backup.series], [9, "t"]);
 });
 
-test("a clock that goes back within a chain is not taken for a rollback", async () => {
+test("a wrong clock is not taken for a rollback within a chain, nor by a restore within a series", async () => {
   const archive = new Destination().backup(4).backup(6, { seconds: 30 }).chain([4, 9]);
-  assert.equal((await archive.restore({})).revision, 9);
+  assert.equal(withoutUndone(archive.backups, (each) => endOf(archive, each), at(99)).length, 2);
+  assert.equal((await archive.backup(7, { chain: B, seconds: 40 }).restore({})).revision, 9);
 });
 
 test("the history leaves out backups with undone writes, but none for a backup that is dated in the future", () => {

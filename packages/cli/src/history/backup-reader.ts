@@ -128,17 +128,15 @@ export async function findBackups(session: Session, reader: HistoryReader | null
   return `${places.join(", ")} has no backup of this cluster${others}; ${FROM}`;
 }
 
-/** A backup with increments stands for its line from there on, and any other file only for itself. */
+/** A backup with increments stands for its series from there on, and any other file only for itself. */
 async function namedSourceOf(place: string, name: string, environment: NodeJS.ProcessEnv): Promise<BackupSource> {
   const parsed = backupOf(basename(name, ".gz"));
   const listed = parsed?.name === name ? await inventoryOfDestination(place, environment).catch(() => null) : null;
   const all = await withIncrements(listed?.backups ?? [], environment);
   const first = all.find((each) => each.name === name);
   if (first?.increments) {
-    const { linesOf } = await import("@quorate/backups/backup-choice");
-    const line = linesOf(archiveOf(first)).find((backups) => backups.some((each) => each.name === name))!;
-    const own = all.filter((backup) => line.some((each) => each.name === backup.name));
-    return sourceFrom(own.slice(own.indexOf(first)), true, 0);
+    const isOwn = ({ clusterId, series }: Source): boolean => clusterId === first.clusterId && series === first.series;
+    return sourceFrom(all.slice(all.indexOf(first)).filter(isOwn), true, 0);
   }
   const archive = await openDestination(place, environment).then(
     (destination): Archive => ({ destination, backups: [], increments: [] }),
