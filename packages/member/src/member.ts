@@ -537,6 +537,7 @@ export class Member implements MemberView {
 
   #stateMachineCallbacks(): StateMachineCallbacks {
     return {
+      isOwn: (idHigh) => idHigh === this.ids.high,
       entryApplied: (idHigh, idLow, outcome) => this.proposals.entryApplied(idHigh, idLow, outcome),
       applyConfChange: (change) => this.consensus.applyConfChange(change),
       membershipChanged: (change) => {

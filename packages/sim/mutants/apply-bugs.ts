@@ -105,11 +105,6 @@ export const APPLY: readonly KnownBug[] = [
     losesData: true,
     edits: [
       {
-        file: "member/src/member.ts",
-        find: "      entryApplied: (idHigh,",
-        put: "      isOwn: (idHigh) => idHigh === this.ids.high,\n      entryApplied: (idHigh,",
-      },
-      {
         file: APPLIER,
         find: "        if (!isShortTxn(txn)) return",
         put: '        if (!this.#callbacks.isOwn(this.#request.idHigh)) txn.success = txn.success.filter(({ kind }) => kind !== "range");\n        if (!isShortTxn(txn)) return',

@@ -49,6 +49,7 @@ export class ScratchState {
     state.auth.begin();
     this.state = state;
     this.#applier = new Applier(state, LEARNERS_MAX, 0, this.#budget, new MemberCounters(clock), {
+      isOwn: () => false,
       entryApplied: (_high, _low, { error }) => {
         this.#error = error;
       },

@@ -38,6 +38,7 @@ class Fixture {
   readonly changes: string[] = [];
   readonly pace = unlimitedBudget();
   readonly applier: Applier;
+  isOwn = true;
   #index = 0;
 
   static async open(nowMs = 1000): Promise<Fixture> {
@@ -56,6 +57,7 @@ class Fixture {
       this.pace,
       new MemberCounters(this.simulated.platform),
       {
+        isOwn: () => this.isOwn,
         entryApplied: (_high, low, outcome) =>
           this.outcomes.push(`${low} ${outcome.error ?? "ok"} ${outcome.revision}`),
         applyConfChange: (change) => confState({ voters: change.nodeId === 0n ? [] : [change.nodeId] }),
@@ -367,4 +369,17 @@ test("a txn whose values are large in total yields between them", async () => {
   }
   assert.ok(turns >= 8, `${turns} turns`);
   assert.equal(fixture.simulated.resources.state.store.revision, 2);
+});
+
+test("a member that did not propose a transaction evaluates none of its ranges, and rejects it like the others", async () => {
+  const [own, other] = [await Fixture.open(), await Fixture.open()];
+  other.isOwn = false;
+  const applyAll = (fixture: Fixture): string[] =>
+    [{ key: a }, { key: a, rangeEnd: Buffer.of(0), countOnly: true }, { key: a, revision: 50 }].map((requestRange) =>
+      fixture.apply(RaftOp.Txn, TxnRequest.encode({ success: [{ requestPut: { key: a } }, { requestRange }] })),
+    );
+  const expected = ["ok 2", "ok 3", "FutureRevision 3"];
+  assert.deepEqual([applyAll(own), applyAll(other)], [expected, expected]);
+  const rangesOf = ({ simulated }: Fixture): number => simulated.member.state.store.counts.ranges;
+  assert.deepEqual([rangesOf(own), rangesOf(other)], [2, 0]);
 });

@@ -57,6 +57,8 @@ import { checkDelete, checkLease, checkPut, checkTxn } from "./key-permissions.t
 import { RevisionMetadataRecorder } from "./revision-metadata-recorder.ts";
 
 export interface ApplierCallbacks extends AuthApplierCallbacks {
+  /** True if this member has proposed the entry. Only then does its result have ranges and previous values. */
+  isOwn(idHigh: number): boolean;
   /**
    * Called after an entry is applied. The request ID identifies the entry's proposal. `outcome` is valid only during
    * this call.
@@ -234,7 +236,7 @@ export class Applier {
         const { txn } = decodeTxnRequest(buffer, start, end);
         if (this.#isAuthEnabled && this.#isRejected(checkTxn(this.#state, this.#caller, txn))) return null;
         if (!isShortTxn(txn)) return this.#applyLongTxn(txn);
-        this.#outcome.txn = this.#state.store.txn(txn, true);
+        this.#outcome.txn = this.#state.store.txn(txn, this.#responds);
         return null;
       }
       case RaftOp.Compaction:
@@ -288,6 +290,10 @@ export class Applier {
     return this.#state.auth.isEnabled;
   }
 
+  get #responds(): boolean {
+    return this.#callbacks.isOwn(this.#request.idHigh);
+  }
+
   get #caller(): Identity {
     return this.#auth.callerOf(this.#request);
   }
@@ -314,7 +320,7 @@ export class Applier {
         ignoreLease: put.ignoreLease,
       };
       if (isLong || put.ignoreValue) return this.#applyLongPut(request);
-      this.#outcome.put = store.put(request, true);
+      this.#outcome.put = store.put(request, this.#responds);
       return null;
     }
     if (put.lease !== 0n && !lessor.exists(put.lease)) {
@@ -328,7 +334,7 @@ export class Applier {
   }
 
   *#applyLongPut(request: PutInput): SlicedWork<void> {
-    this.#outcome.put = yield* this.#state.store.putIncrementally(request, true, this.#budget);
+    this.#outcome.put = yield* this.#state.store.putIncrementally(request, this.#responds, this.#budget);
   }
 
   #applyDeleteRange(buffer: Uint8Array, start: number, end: number): SlicedWork<void> | null {
@@ -341,16 +347,20 @@ export class Applier {
       prevKv: view.prevKv,
     };
     if (!isSingleKey(request.rangeEnd)) return this.#applyLongDelete(request);
-    this.#outcome.deleteRange = this.#state.store.deleteRange(request, true);
+    this.#outcome.deleteRange = this.#state.store.deleteRange(request, this.#responds);
     return null;
   }
 
   *#applyLongDelete(request: DeleteRangeInput): SlicedWork<void> {
-    this.#outcome.deleteRange = yield* this.#state.store.deleteRangeIncrementally(request, true, this.#budget);
+    this.#outcome.deleteRange = yield* this.#state.store.deleteRangeIncrementally(
+      request,
+      this.#responds,
+      this.#budget,
+    );
   }
 
   *#applyLongTxn(txn: TxnInput): SlicedWork<void> {
-    this.#outcome.txn = yield* this.#state.store.txnIncrementally(txn, true, this.#budget);
+    this.#outcome.txn = yield* this.#state.store.txnIncrementally(txn, this.#responds, this.#budget);
   }
 
   #applyGrant(buffer: Uint8Array, start: number, end: number): void {

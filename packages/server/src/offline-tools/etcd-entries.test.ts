@@ -47,6 +47,7 @@ test("every operation that counts as known can be applied", async () => {
   await simulated.open();
   const told = (): void => {};
   const owner: Partial<ApplierCallbacks> = {
+    isOwn: () => true,
     entryApplied: told,
     clusterVersionSet: told,
     loggedIn: told,
