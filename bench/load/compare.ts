@@ -3,6 +3,7 @@
  * single run by a factor of two, and only interleaving cancels that out.
  */
 import type { LoadResult } from "./closed-loop.ts";
+import { unfrozen } from "./freezes.ts";
 import {
   type Benchmark,
   type ByServer,
@@ -41,7 +42,9 @@ export async function interleaved<Seen>(
   measure: (kind: ServerKind) => Promise<Seen>,
 ): Promise<ByServer<Seen>> {
   const seen: Record<ServerKind, Seen[]> = { etcd: [], before: [], quorate: [] };
-  for (let round = 0; round < rounds; round++) for (const kind of orderOf(round)) seen[kind].push(await measure(kind));
+  for (let round = 0; round < rounds; round++) {
+    for (const kind of orderOf(round)) seen[kind].push(await unfrozen(() => measure(kind)));
+  }
   return seen;
 }
 

@@ -106,10 +106,10 @@ export function cellOf(kind: ServerKind, { benchmark, seen }: Row): string {
   return parts.join("; ");
 }
 
-/** Formats the ratio to another server with its spread. */
+/** Formats the ratio to another server with its spread. A spread that includes 1 shows no winner. */
 export function ratioCellOf(other: ServerKind, row: Row): string {
   const { median, worst, best } = ratioTo(other, row);
-  return `**${figure(median)}x** (${figure(worst)} to ${figure(best)})`;
+  return `${worst <= 1 && best >= 1 ? "about equal" : `**${figure(median)}x**`} (${figure(worst)} to ${figure(best)})`;
 }
 
 export function figure(value: number): string {

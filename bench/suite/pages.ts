@@ -38,18 +38,19 @@ export function tableOf(rows: readonly Row[], kinds: readonly ServerKind[]): str
 
 /** Returns the README's table and the sentences below it, from the comparisons that the text of RESULTS.md has. */
 export function summaryOf(results: string): string {
-  const compared = [...results.matchAll(/^\| ([^|]+) \| ([^|]+) \| ([^|]+) \| (\*\*([\d.,]+)x\*\* [^|]+) \|$/gm)];
+  const compared = [...results.matchAll(/^\| (.+) \| (.+) \| (.+) \| ((?:\*\*[\d.,]+x\*\*|about equal) .+) \|$/gm)];
   const lines = HEADLINES.flatMap(([name, label]) => {
     const cells = compared.find((each) => each[1] === name)?.slice(2, 5);
     return cells === undefined ? [] : [[label, ...cells.map((cell) => cell.split(";")[0]!)]];
   });
-  const behind = compared.filter((each) => each[5]!.startsWith("0."));
+  const behind = compared.filter((each) => each[4]!.startsWith("**0."));
+  const equal = compared.filter((each) => each[4]!.startsWith("about"));
   const runs = [...results.matchAll(/, (\d+) rounds(?:\n-|;) (\d+) cores/g)];
   const [rounds, cores] = [1, 2].map((i) => [...new Set(runs.map((run) => run[i]))].join(" or "));
   return `${markdown([["", "etcd", "Quorate", "times better (spread)"], ...lines])}
 
 These are medians of ${rounds} interleaved rounds, on ${cores} cores that the servers share with the load generator.
-[The benchmarks](bench/RESULTS.md) have the method and all ${compared.length} comparisons. etcd is ahead in ${behind.length} of them.`;
+[The benchmarks](bench/RESULTS.md) have the method and all ${compared.length} comparisons. etcd is ahead in ${behind.length} of them, and ${equal.length} are about equal.`;
 }
 
 /** Replaces the text between the marks named `name`. Throws if the page lacks them. */

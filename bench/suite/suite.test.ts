@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { throughputChart } from "../../docs/scripts/throughput-chart.ts";
 import { interleaved, overlapped } from "../load/compare.ts";
-import { type Benchmark, hasAllFigures, isBelow, lossOf, type Row, ratioTo } from "../load/rows.ts";
+import { type Benchmark, hasAllFigures, isBelow, lossOf, type Row, ratioCellOf, ratioTo } from "../load/rows.ts";
 import { KINDS, type ServerKind } from "../load/servers.ts";
 import { fileOf } from "./benchmark-process.ts";
 import { ENTRIES, sectionNamedBy } from "./benchmarks.ts";
@@ -63,9 +64,30 @@ test("a saved run keeps its rows, and rejects another commit", (t) => {
 });
 
 test("every round measures each server once, in the reverse order of the round before", async () => {
-  const order: ServerKind[] = [];
-  await interleaved(3, async (kind) => order.push(kind));
-  assert.deepEqual(order, [...KINDS, ...KINDS.toReversed(), ...KINDS]);
+  let count = 0;
+  const seen = await interleaved(3, async (kind) => ({ kind, at: count++ }));
+  const order = Object.values(seen)
+    .flat()
+    .sort((a, b) => a.at - b.at);
+  assert.deepEqual(
+    order.map(({ kind }) => kind),
+    [...KINDS, ...KINDS.toReversed(), ...KINDS],
+  );
+});
+
+test("a ratio whose spread includes 1 is shown as about equal", () => {
+  assert.equal(ratioCellOf("etcd", rowOf({ etcd: [10, 10, 10], quorate: [9, 12, 13] })), "about equal (0.900 to 1.30)");
+});
+
+test("a measurement during which the process stood still is repeated", () => {
+  const script = `import { execSync } from "node:child_process";
+    import { unfrozen } from ${JSON.stringify(join(import.meta.dirname, "../load/freezes.ts"))};
+    let count = 0;
+    const freeze = () => execSync("kill -STOP $PPID; sleep 0.6; kill -CONT $PPID");
+    await unfrozen(async () => ++count === 1 && freeze()).catch(() => {});
+    console.log(count);`;
+  const output = execFileSync(process.execPath, ["--input-type=module", "-e", script], { encoding: "utf8" });
+  assert.match(output, /^bench: the machine froze.*\n[23]\n$/s);
 });
 
 test("new figures replace only the text between their marks", () => {
