@@ -262,7 +262,7 @@ class LatencyHistogram {
  * Writes keys 0 to count-1 in ascending order with 256-byte values, as fast as the server accepts them. With
  * `putsPerTxn` above 1, of which `count` must be a multiple, the puts are sent in transactions.
  */
-export async function preload(port: number, count: number, putsPerTxn = 1): Promise<void> {
+export async function preload(port: number, count: number, putsPerTxn = 1, isTls = false): Promise<void> {
   const template = putsTemplate(putsPerTxn);
   let n = -putsPerTxn;
   const next = (): Call => {
@@ -270,7 +270,16 @@ export async function preload(port: number, count: number, putsPerTxn = 1): Prom
     return putsPerTxn === 1 ? numberedPut(n, n) : template.filled(n, n, 1);
   };
   const inFlight = putsPerTxn > 10 ? 10 : 100;
-  await closedLoop({ port, connections: 5, inFlight, total: count / putsPerTxn, warmupMs: 0, measureMs: 0, next });
+  await closedLoop({
+    port,
+    isTls,
+    connections: 5,
+    inFlight,
+    total: count / putsPerTxn,
+    warmupMs: 0,
+    measureMs: 0,
+    next,
+  });
 }
 
 export function sleep(ms: number): Promise<void> {

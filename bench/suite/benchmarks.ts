@@ -33,7 +33,13 @@ const SECONDS_BY_SECTION: Readonly<Record<string, Readonly<Record<string, number
     "encrypted-disk": 110,
     "encrypted-put": 100,
   },
-  "Three members": { "cluster-put": 270, "cluster-failover": 480, "cluster-catch-up": 690, "cluster-memory": 650 },
+  "Three members": {
+    "cluster-put": 270,
+    "cluster-costs": 700,
+    "cluster-failover": 480,
+    "cluster-catch-up": 690,
+    "cluster-memory": 650,
+  },
   Observers: {
     "observers:fan-out": 210,
     "observers:idle-watchers": 210,
