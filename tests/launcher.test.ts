@@ -63,3 +63,12 @@ describe("through the launcher", () => {
     assert.equal(execFileSync("nohup", args, { encoding: "utf8" }), "survived\n");
   });
 });
+
+it("a command that reads no input leaves stdin alone, because opening a pipe changes its mode for the caller too", () => {
+  const guard = 'data:text/javascript,Object.defineProperty(process, "stdin", { get: () => process.exit(9) })';
+  for (const words of [
+    ["ctl", "version"],
+    ["history", "--help"],
+  ])
+    execFileSync(NODE, ["--import", guard, COMMAND, ...words], { stdio: "pipe" });
+});

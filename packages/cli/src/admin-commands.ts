@@ -32,7 +32,7 @@ export async function runAdminCommand(name: AdminCommand, args: readonly string[
   // The operands of `exec` follow `--`, so before that only its flags are completed.
   const completable = name === "exec" ? { ...command, operands: "" } : command;
   if (handleCommandCompletion(completable, GLOBAL_FLAGS, args, output)) return EXIT.ok;
-  const io: CommandIo = name === "exec" ? given : { ...given, localClusterFlags };
+  const io: CommandIo = name === "exec" ? given : Object.assign(given, { localClusterFlags });
   const root = { name: "quorate", summary: "", commands: [inSession(command, io)] };
   const formatter = ctlFormatter([], "quorate ctl", GLOBAL_FLAGS, io.showsHints);
   const words = [name, ...(name === "exec" ? args : exactArguments(args))];

@@ -186,7 +186,7 @@ switch (command) {
       const { runAdminCommand } = await import("./admin-commands.ts");
       const { terminal } = await import("./ctl/terminal.ts");
       // These commands have no etcdctl output to match, so they always show hints.
-      const io = { ...terminal({ showsHints: true }), certificatesFor };
+      const io = Object.assign(terminal({ showsHints: true }), { certificatesFor });
       process.exitCode = await runAdminCommand(command as AdminCommand, args, io);
       break;
     }

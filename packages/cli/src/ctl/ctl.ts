@@ -81,7 +81,7 @@ export function startCtl(
   more: Pick<CommandIo, "certificatesFor" | "rangeOfSnapshot" | "printYaml"> = {},
 ): Promise<number> {
   // When invoked as etcdctl, the output matches etcdctl's exactly, even in a terminal.
-  return ctl(exactArguments(args), path, { ...terminal({ isExact: path === "etcdctl" }), ...more });
+  return ctl(exactArguments(args), path, Object.assign(terminal({ isExact: path === "etcdctl" }), more));
 }
 
 function options(globalFlags: readonly Flag[]): CtlCommand {

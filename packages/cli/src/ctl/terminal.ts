@@ -20,6 +20,7 @@ export function terminal({ isExact = false, showsHints = isatty(2) && !isExact }
   return {
     environment: process.env,
     // Open stdin lazily: opening a pipe changes its mode for all processes that share it, such as the calling script.
+    // Spreading this object would open it.
     get stdin() {
       return process.stdin;
     },
