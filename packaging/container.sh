@@ -1,5 +1,5 @@
 #!/bin/sh
-# `quorate` and `etcd` in the image. Without a configuration file a member gets container defaults, unless a flag or an environment
+# `quorate`, `etcd` and `etcdctl` in the image. Without a configuration file a member gets container defaults, unless a flag or an environment
 # variable overrides them. The image sets no environment variables, because a member rejects a flag whose variable is also set.
 program=${0##*/}
 
@@ -66,15 +66,18 @@ is_mistyped_address() {
 }
 
 # Keeps V8's compiled code in the volume, for faster starts. The image cannot include it: it differs by CPU and from run to run.
+# Only a member creates the directory, because it must belong to the member's user.
 use_compile_cache() {
   cache=/var/lib/quorate/compile-cache
   [ -z "$NODE_COMPILE_CACHE" ] || return
-  [ -e "$cache" ] || mkdir -m 700 "$cache" 2>/dev/null
+  [ -e "$cache" ] || [ "$program" = etcdctl ] || mkdir -m 700 "$cache" 2>/dev/null
   # Any user may write to the volume, and the member runs the code in this directory.
   [ -O "$cache" ] && [ ! -L "$cache" ] && export NODE_COMPILE_CACHE="$cache"
 }
 
-if [ "$program" = etcd ] || [ "$1" = serve ]; then
+if [ "$program" = etcdctl ]; then
+  use_compile_cache
+elif [ "$program" = etcd ] || [ "$1" = serve ]; then
   # This is the working directory of etcd's image. The default data directory is NAME.etcd there, so an existing volume stays in use.
   if [ -d /var/lib/etcd ] && [ "$PWD" = /var/lib/quorate ]; then
     cd /var/lib/etcd || exit 1

@@ -92,8 +92,9 @@ export function layOutImage(arch: Arch, standalone: string, root: string): void 
     copyFileSync(join(import.meta.dirname, "..", name), place(`opt/quorate/${name}`));
     chmodSync(place(`opt/quorate/${name}`), 0o755);
   }
-  for (const name of ["quorate", "etcd"]) symlinkSync("/opt/quorate/container.sh", place(`usr/local/bin/${name}`));
-  for (const name of ["etcdctl", "etcdutl"]) symlinkSync(`/opt/quorate/bin/${name}`, place(`usr/local/bin/${name}`));
+  for (const name of ["quorate", "etcd", "etcdctl"])
+    symlinkSync("/opt/quorate/container.sh", place(`usr/local/bin/${name}`));
+  symlinkSync("/opt/quorate/bin/etcdutl", place("usr/local/bin/etcdutl"));
 
   for (const path of ["dev", "proc", "root", "run", "sys", ...SHARED_DIRECTORIES]) mkdirSync(place(path));
   // The permissions must not depend on the builder's umask.

@@ -89,6 +89,7 @@ describe("the image", { skip: withoutRunc(), timeout: 1_200_000 }, () => {
       await sh(first, "etcdctl snapshot save a.db && etcdutl snapshot restore a.db --data-dir restored");
       assert.equal(await sh(first, "env a.b=c etcdctl lock name -- env | grep '^a.b='"), "a.b=c\n");
       await until("the compiled code is saved", () => globSync("compile-cache/server-*", { cwd: data }).length > 0);
+      assert.equal(globSync("compile-cache/ctl-*", { cwd: data }).length, 1);
       assert.equal(await first.stop(), 0);
       assert.doesNotMatch(first.log, /^(?!\{"level":"(info|warn)")./m);
 
