@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { crc32c, crc32cPrefixes, crc32cShift } from "./index.ts";
+import { crc32c, crc32cShift } from "./index.ts";
 
 test("crc32c matches the vectors of RFC 3720 appendix B.4", () => {
   assert.equal(crc32c(new Uint8Array(32)), 0x8a9136aa);
@@ -24,11 +24,4 @@ test("the combined checksums of two parts equal crc32c of the whole, whatever th
       assert.equal((crc32cShift(first, length) ^ second) >>> 0, crc32c(bytes, 0, 0, cut + length), `${cut}, ${length}`);
     }
   }
-});
-
-test("crc32cPrefixes stores the checksum of every prefix", () => {
-  const bytes = Buffer.from("the checksums of prefixes");
-  const crcs = new Int32Array(bytes.length + 1);
-  assert.equal(crc32cPrefixes(bytes, crc32c(bytes, 0, 0, 3), 3, bytes.length, crcs, 4), crc32c(bytes) | 0);
-  for (let end = 4; end <= bytes.length; end++) assert.equal(crcs[end], crc32c(bytes, 0, 0, end) | 0);
 });

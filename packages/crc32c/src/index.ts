@@ -70,28 +70,6 @@ function fill(tables: Int32Array): void {
   }
 }
 
-/**
- * Like {@link crc32c}, and also stores the checksum after each byte, from `into[at]` on. The stored checksums and the
- * result are signed 32-bit numbers.
- */
-export function crc32cPrefixes(
-  bytes: Uint8Array,
-  crc: number,
-  start: number,
-  end: number,
-  into: Int32Array,
-  at: number,
-): number {
-  const t = TABLES;
-  if (t[1] === 0) fill(t);
-  let c = ~crc;
-  for (let i = start; i < end; i++) {
-    c = t[(c ^ bytes[i]!) & 255]! ^ (c >>> 8);
-    into[at + i - start] = ~c;
-  }
-  return ~c;
-}
-
 /** {@link crc32cShift} splits a byte count into digits of this many bits. */
 const DIGIT_BITS = 6;
 const DIGITS = 1 << DIGIT_BITS;

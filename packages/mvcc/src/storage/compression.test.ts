@@ -1,9 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { crc32c } from "@quorate/crc32c";
 import { property, sweep } from "@quorate/platform/testing";
 import { Rng, recordBytes } from "../backend/testing/records.ts";
-import { CompressedCrc } from "./compressed-crc.ts";
 import { Compressor, Decompressor, DICTIONARY_BYTES_MAX } from "./compression.ts";
 
 /** Generates a record of random length from random bytes, runs, self-repetitions and pieces of earlier records. */
@@ -47,49 +45,6 @@ property("every record round-trips, with any later version of the dictionary and
       assert.ok(decompressed === null || decompressed.equals(records[i]!), `seed ${seed}, record ${i}`);
     }
   }
-});
-
-property("the CRC computed from a compressed record is the CRC of the record", (round) => {
-  const crcs = new CompressedCrc();
-  for (const { seed } of round.cases(6)) {
-    const rng = new Rng(seed);
-    const compressor = new Compressor(new Uint8Array(0));
-    const records: Buffer[] = [];
-    const compressed = new Map<Buffer, Buffer>();
-    for (let i = 0; i < 600; i++) {
-      const record = madeUp(rng, records);
-      const length = compressor.compress(record, 0, record.length);
-      records.push(record);
-      if (length >= 0) compressed.set(record, Buffer.concat([Buffer.alloc(3), compressor.output.subarray(0, length)]));
-    }
-    crcs.useDictionary(compressor.dictionary);
-    let computedCount = 0;
-    for (const [record, bytes] of compressed) {
-      const crc = crcs.crcOf(bytes, 3, bytes.length, record.length);
-      if (crc >= 0) computedCount++;
-      assert.ok(crc === -1 || crc === crc32c(record), `seed ${seed}`);
-    }
-    assert.ok(computedCount > compressed.size / 4, `seed ${seed}`);
-  }
-});
-
-property("arbitrary bytes get a CRC only if they decompress, and then the CRC of the result", (round) => {
-  const dictionary = recordBytes(new Rng(round.seed), 500);
-  const decompressor = new Decompressor(dictionary);
-  const crcs = new CompressedCrc();
-  crcs.useDictionary(dictionary);
-  let computedCount = 0;
-  for (const chance of round.cases(4000)) {
-    // Small numbers make well-formed sequences likely.
-    const bytes = Uint8Array.from({ length: chance.below(12) }, () => chance.below(chance.below(8) === 0 ? 256 : 40));
-    for (let sizeBytes = 0; sizeBytes < 60; sizeBytes++) {
-      const crc = crcs.crcOf(bytes, 0, bytes.length, sizeBytes);
-      if (crc === -1) continue;
-      computedCount++;
-      assert.equal(crc, crc32c(decompressor.decompress(bytes, 0, bytes.length, sizeBytes)!, 0, 500, 500 + sizeBytes));
-    }
-  }
-  assert.ok(computedCount > 200);
 });
 
 property("decompressing arbitrary bytes either fails or succeeds, but never throws", (round) => {

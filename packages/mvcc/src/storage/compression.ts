@@ -37,7 +37,7 @@ const KEPT_RECORD_BYTES_MAX = 128 * 1024;
  */
 const PLAIN_RUN = 16;
 
-export const MATCH_BYTES_MIN = 4;
+const MATCH_BYTES_MIN = 4;
 /**
  * The minimum length of a match that was found by hash lookup, rather than at the offset predicted from the previous
  * dictionary match. A shorter match saves fewer bytes than it takes to encode the match's location.

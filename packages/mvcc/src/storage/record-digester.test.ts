@@ -5,7 +5,7 @@ import { DIGEST_FIELDS, type Storage } from "../backend/storage.ts";
 import { Rng, recordBytes } from "../backend/testing/records.ts";
 import { record } from "../backend/testing/snapshot-suite.ts";
 import { batchOf, close, commit, defragment, dropsOf } from "../backend/testing/storage-suite.ts";
-import { CompressedCrc } from "./compressed-crc.ts";
+import { Decompressor } from "./compression.ts";
 import { SimulatedStorages } from "./testing/simulated-storages.ts";
 
 const MAINS = Array.from({ length: 300 }, (_, i) => 2 + i);
@@ -40,10 +40,11 @@ function expectedOf(storage: Storage): number[] {
 
 test("a large record is hashed again only if a rewrite has recompressed it", async (t) => {
   const { storages, storage } = await filled();
-  const { mock } = t.mock.method(CompressedCrc, "isWorthwhile");
+  const { mock } = t.mock.method(Decompressor.prototype, "decompress");
   const hashedCount = async (): Promise<number> => {
+    const expected = expectedOf(storage);
     mock.resetCalls();
-    assert.deepEqual(await digestsOf(storage), expectedOf(storage));
+    assert.deepEqual(await digestsOf(storage), expected);
     return mock.callCount();
   };
   assert.deepEqual([await hashedCount(), await hashedCount()], [300, 0]);

@@ -7,7 +7,6 @@ import { crc32c } from "@quorate/crc32c";
 import { throwIfBroken } from "@quorate/platform";
 import { comparePositions, type DigestRequest } from "../backend/storage.ts";
 import type { BlockCursor } from "./block.ts";
-import { CompressedCrc } from "./compressed-crc.ts";
 import type { Decompressor } from "./compression.ts";
 import { CACHED_RECORD_BYTES_MIN, CrcCache } from "./crc-cache.ts";
 import type { Catalog } from "./file-catalog.ts";
@@ -22,9 +21,6 @@ export class RecordDigester {
   readonly #platform: StorageDisk;
   readonly #catalog: Catalog;
   readonly #reader: RecordReader;
-  readonly #compressedCrc = new CompressedCrc();
-  /** The decompressor whose dictionary `#compressedCrc` uses. */
-  #crcDecompressor: Decompressor | null = null;
   /** The CRCs from the previous compaction, and those for the next one, which end with the record `#lastCached`. */
   #earlierCrcs = new CrcCache();
   #crcs = new CrcCache();
@@ -86,12 +82,6 @@ export class RecordDigester {
   /** Returns the CRC-32C of the uncompressed record, or -1 if it cannot be decompressed. */
   #crcOf({ bytes, start, end, sizeBytes }: BlockCursor, decompressor: Decompressor | null): number {
     if (decompressor === null) return crc32c(bytes, 0, start, end);
-    if (sizeBytes >= CACHED_RECORD_BYTES_MIN && CompressedCrc.isWorthwhile(end - start, sizeBytes)) {
-      if (this.#crcDecompressor !== decompressor) this.#compressedCrc.useDictionary(decompressor.dictionary);
-      this.#crcDecompressor = decompressor;
-      const crc = this.#compressedCrc.crcOf(bytes, start, end, sizeBytes);
-      if (crc >= 0) return crc;
-    }
     const { recordStart } = decompressor;
     const record = decompressor.decompress(bytes, start, end, sizeBytes);
     return record === null ? -1 : crc32c(record, 0, recordStart, recordStart + sizeBytes);
