@@ -11,14 +11,15 @@ import { MeasuredCluster } from "./load/servers.ts";
 import { ROUNDS, scaled } from "./load/settings.ts";
 import { measureThroughput } from "./load/throughput.ts";
 
-const SETTLE_MS = scaled(20_000);
+/** V8 compiles the heartbeats' code in the first minute. */
+const SETTLE_MS = scaled(60_000);
 const IDLE_MS = scaled(60_000);
 const COUNTED_KEYS = 100 * scaled(600);
-const TRANSACTIONS = 100;
+/** Enough for CPU times that are counted in steps of 10 ms. */
+const TRANSACTIONS = scaled(300);
 const options = { isTls: true };
 
-// Only the two clusters of a round run at once, because more idle processes make each wake-up cheaper.
-const idle = await overlapped(ROUNDS, 1, (kind, whileIdle) =>
+const idle = await overlapped(ROUNDS, ROUNDS, (kind, whileIdle) =>
   MeasuredCluster.with(
     kind,
     (cluster) =>
@@ -35,8 +36,8 @@ await rowsOf(idle)("three TLS members, idle: CPU of each", 1, (share) => share, 
 
 const seen = await interleaved(ROUNDS, (kind) => MeasuredCluster.with(kind, measure, options));
 await rowsOf(seen, "higher")("three TLS members: put 256 B, 1 client", 1, ({ puts }) => puts, "/s");
-const name = `three TLS members: ${TRANSACTIONS} transactions that put a key and count ${COUNTED_KEYS}: CPU of a follower`;
-await rowsOf(seen)(name, 1, ({ followerMs }) => followerMs, " ms");
+const name = `three TLS members: a put with a count of ${COUNTED_KEYS} keys: the followers' CPU, share of that without`;
+await rowsOf(seen)(name, 1, ({ countingShare }) => countingShare, " %");
 
 async function measure(cluster: MeasuredCluster) {
   const leader = await cluster.leader();
@@ -49,10 +50,16 @@ async function measure(cluster: MeasuredCluster) {
   );
   await preload(port, COUNTED_KEYS, 100, true);
   const followers = cluster.members.filter((member) => member !== leader);
-  const success = [{ requestPut: { key: keyOf(0) } }, { requestRange: { ...ALL_KEYS, countOnly: true } }];
-  const call = { path: PATHS.txn, message: TxnRequest.encode({ success }) };
-  await untilQuiet(cluster.members);
-  const before = cpuSecondsOf(followers);
-  await countedLoop({ ...oneClient, port, total: TRANSACTIONS, next: () => call });
-  return { puts, followerMs: (1000 * (cpuSecondsOf(followers) - before)) / followers.length };
+  const followerSecondsOf = async (...ranges: { requestRange: object }[]): Promise<number> => {
+    const message = TxnRequest.encode({ success: [{ requestPut: { key: keyOf(0) } }, ...ranges] });
+    await untilQuiet(cluster.members);
+    const before = cpuSecondsOf(followers);
+    await countedLoop({ ...oneClient, port, total: TRANSACTIONS, next: () => ({ path: PATHS.txn, message }) });
+    return cpuSecondsOf(followers) - before;
+  };
+  const count = { requestRange: { ...ALL_KEYS, countOnly: true } };
+  // The first transactions compile their code.
+  await followerSecondsOf(count);
+  const counting = await followerSecondsOf(count);
+  return { puts, countingShare: (100 * counting) / (await followerSecondsOf()) };
 }

@@ -35,7 +35,7 @@ const SECONDS_BY_SECTION: Readonly<Record<string, Readonly<Record<string, number
   },
   "Three members": {
     "cluster-put": 270,
-    "cluster-costs": 700,
+    "cluster-costs": 420,
     "cluster-failover": 480,
     "cluster-catch-up": 690,
     "cluster-memory": 650,
