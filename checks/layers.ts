@@ -37,7 +37,6 @@ export const SERVER_LAYERS: readonly string[] = [
   "backups",
   "witness",
   "recovery",
-  "warm-up",
   "tcp-gateway",
   "process",
 ];

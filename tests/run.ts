@@ -96,7 +96,7 @@ async function runAndReport(job: Job): Promise<void> {
     name: flags.name,
     testMinutesMax: TEST_MINUTES_MAX * slowdown,
     fileMinutesMax: FILE_MINUTES_MAX * slowdown,
-    environment: { ...environmentOf(job.files[0]!, { isThorough, seed, node }), ...machine },
+    environment: { ...environmentOf({ isThorough, seed, node }), ...machine },
   });
   await report.add(result);
 }

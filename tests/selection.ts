@@ -56,9 +56,6 @@ export const CHIEF_FILES: readonly string[] = [
   ...pathsOf("packages", CHIEF_UNIT_TESTS),
 ];
 
-/** The tests whose members run the JIT warm-up, as they do by default. It is half of the CPU time of a start. */
-export const WITH_WARM_UP: readonly string[] = ["packages/**", ON_PLATFORMS, "tests/{etcd3,embedding}.test.ts"];
-
 /**
  * - "main": what `npm test` runs.
  * - "chief": what .ci/run adds.

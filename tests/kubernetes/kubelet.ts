@@ -144,7 +144,6 @@ export class Kubelet {
     const environment: Record<string, string> = {
       KUBERNETES_SERVICE_HOST: this.#plane.address,
       KUBERNETES_SERVICE_PORT: String(this.#plane.port),
-      QUORATE_WARM_UP: process.env.QUORATE_WARM_UP ?? "1",
     };
     const expanded = (text: string): string => text.replaceAll(/\$\((\w+)\)/g, (all, name) => environment[name] ?? all);
     for (const each of env)

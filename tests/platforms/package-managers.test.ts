@@ -134,7 +134,6 @@ class Project {
       PATH: [join(global, "bin"), join(home, "bin"), join(process.execPath, ".."), process.env.PATH].join(delimiter),
       ...{ npm_config_prefix: global, PREFIX: global, PNPM_HOME: global, BUN_INSTALL: global },
       YARN_APPROVED_GIT_REPOSITORIES: manager.name === "Yarn 4" ? `${web.url}/*` : undefined,
-      QUORATE_WARM_UP: "0",
     };
     writeFileSync(join(this.directory, "package.json"), "{}");
     // Otherwise Yarn 4 takes any directory above that has a package.json for the project.

@@ -1,8 +1,7 @@
 /** The environment variables that the runner gives to the tests. */
 import { existsSync, mkdirSync, symlinkSync } from "node:fs";
-import { delimiter, join, matchesGlob, resolve } from "node:path";
+import { delimiter, join, resolve } from "node:path";
 import { usePinnedTools } from "../../packaging/tools.ts";
-import { WITH_WARM_UP } from "../selection.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -18,15 +17,14 @@ export interface EnvironmentOptions {
 /** What a test may take for granted besides Node. */
 const USUAL_COMMANDS = "sh env cat cp df dirname grep ls mkdir mkfifo readlink rm sed sleep true uname".split(" ");
 
-/** Returns the environment of a test file, whose path is from the repository's root. */
-export function environmentOf(file: string, { isThorough, seed, node }: EnvironmentOptions): Environment {
+/** Returns the environment of the tests. */
+export function environmentOf({ isThorough, seed, node }: EnvironmentOptions): Environment {
   return {
     // With this variable, the tests run the compiled build, which starts in a third of the CPU time.
     QUORATE_TEST_NODE: process.execPath,
     NODE_COMPILE_CACHE: resolve("node_modules/.cache/quorate"),
     // etcd, Helm and Kubernetes collect garbage less often, which costs memory and saves CPU time.
     GOGC: "400",
-    ...(WITH_WARM_UP.some((glob) => matchesGlob(file, glob)) ? {} : { QUORATE_WARM_UP: "0" }),
     ...process.env,
     ...(isThorough ? { QUORATE_TEST_THOROUGH: "1" } : {}),
     ...(seed === undefined ? {} : { QUORATE_TEST_SEED: seed }),

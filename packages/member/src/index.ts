@@ -43,7 +43,6 @@ export {
   type HashKvOutcome,
   type KeepAliveOutcome,
   type LeaderLink,
-  NO_LEADER_LINK,
   PEER_TEXTS,
   type PeerRequests,
   type PromoteOutcome,

@@ -332,11 +332,6 @@ export class Member implements MemberView {
     return this.upstream !== null || (this.options.observes && this.isLearner);
   }
 
-  /** True if the member knows a leader but has not yet applied the entry that publishes its name and client URLs. */
-  get isCatchingUp(): boolean {
-    return !this.#isPublished && !this.#isStopping && this.consensus.leader !== NO_NODE;
-  }
-
   /** True while this member's state or Raft log has a witness, which etcd and earlier releases cannot decode. */
   get requiresWitnessSupport(): boolean {
     return this.#witnessBarrier.isRaised;

@@ -1,7 +1,4 @@
-/**
- * A manually advanced clock and a seeded PRNG. They are used by tests, by the simulator, and by the temporary in-memory
- * members that the server runs at startup to warm up the JIT compiler.
- */
+/** A manually advanced clock and a seeded PRNG, for tests, benchmarks and the simulator. */
 import type { Clock, Random, Timer, Timers } from "./io-interfaces.ts";
 
 interface SetTimer extends Timer {

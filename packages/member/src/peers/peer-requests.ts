@@ -207,15 +207,6 @@ export interface LeaderLink {
   promote(peerUrls: readonly string[], id: bigint, token: string | null, done: (outcome: PromoteOutcome) => void): void;
 }
 
-/** A LeaderLink for a member that has no network. Every request to the leader fails immediately. */
-export const NO_LEADER_LINK: LeaderLink = {
-  leaseKeepAlive: (_urls, _ids, done) => done(UNREACHABLE),
-  leaseTimeToLive: (_urls, _id, _withKeys, done) => done(UNREACHABLE),
-  promote: (_urls, _id, _token, done) => done(UNREACHABLE),
-};
-
-const UNREACHABLE = { kind: "failed", message: "this member has no network connection to other members" } as const;
-
 /**
  * Sends one request to the leader and handles its outcome. Exactly one of `answered`, `leads` and `gaveUp` is called,
  * once.

@@ -21,7 +21,7 @@ import type { CorruptionMonitorOptions } from "../corruption/corruption-monitor.
 import { Counter } from "../counters/instruments.ts";
 import { Member, type MemberCallbacks, type PeerDeps } from "../member.ts";
 import type { MemberOptions, MemberSettings, RecordMemory } from "../member-options.ts";
-import { type LeaderLink, NO_LEADER_LINK } from "../peers/peer-requests.ts";
+import type { LeaderLink } from "../peers/peer-requests.ts";
 import type { PasswordHasher } from "../services/auth/passwords.ts";
 import { allMethods } from "../services/methods.ts";
 import type { Bootstrap, WalIdentity } from "../startup/bootstrap.ts";
@@ -408,3 +408,12 @@ export const plainPasswords: PasswordHasher = {
   },
   dropUser: () => {},
 };
+
+/** A LeaderLink for a member that has no network. Every request to the leader fails immediately. */
+const NO_LEADER_LINK: LeaderLink = {
+  leaseKeepAlive: (_urls, _ids, done) => done(UNREACHABLE),
+  leaseTimeToLive: (_urls, _id, _withKeys, done) => done(UNREACHABLE),
+  promote: (_urls, _id, _token, done) => done(UNREACHABLE),
+};
+
+const UNREACHABLE = { kind: "failed", message: "this member has no network connection to other members" } as const;

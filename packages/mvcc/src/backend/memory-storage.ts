@@ -1,5 +1,5 @@
 /**
- * In-memory Storage, for tests and the JIT warm-up. A {@link MemoryImage} plays the role of the disk: it changes only
+ * In-memory Storage, for tests. A {@link MemoryImage} plays the role of the disk: it changes only
  * when a commit completes and survives `crash()`, and a new MemoryStorage over the same image simulates a reopen. The
  * caller controls when a commit completes (`step` or `schedule`), so runs are deterministic.
  *

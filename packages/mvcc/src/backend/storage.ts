@@ -1,6 +1,6 @@
 /**
  * The interface to durable state: an ordered set of records and a few small metadata tables, changed in atomic batches.
- * RevisionStorage (../storage) implements it on disk, and MemoryStorage in memory for tests and the JIT warm-up.
+ * RevisionStorage (../storage) implements it on disk, and MemoryStorage in memory for tests.
  * storage-suite.ts and snapshot-suite.ts are its conformance tests.
  *
  * Every implementation behaves as follows:

@@ -35,13 +35,6 @@ import { StartupProgress } from "./startup-progress.ts";
  * The time that in-flight calls have to finish at shutdown. Watches and keep-alive streams never finish on their own.
  */
 const DRAIN_MS = 1000;
-/** The longest time that startup waits for the JIT warm-up. On an idle host the warm-up takes half of this time. */
-const WARM_UP_MS = 300;
-/**
- * The delay before the JIT warm-up. The member connects to its peers during this delay. While the warm-up runs, the
- * leader can then prepare the entries that this member lacks.
- */
-const CONNECT_MS = 30;
 /** The longest time that a stopping leader waits for the leadership transfer. */
 const LEADER_TRANSFER_MS = 1000;
 const VOTER_POLL_MS = 50;
@@ -197,7 +190,7 @@ export class RunningServer {
     if (isMember) this.#intervals.every(CHECK_EVERY_MS, () => void this.#opened.splits.check());
     observerController?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
     const waiting = new StartupProgress(member, platform.timers, log, (text) => this.#opened.hooks.waiting?.(text));
-    await Promise.all([this.#ready, this.#warmUp(), move?.updateMemberList()]).finally(() => waiting.end());
+    await Promise.all([this.#ready, move?.updateMemberList()]).finally(() => waiting.end());
     // After a disaster recovery, returning old members may have elected their own leader (split brain). Check for that
     // before serving clients.
     if (!this.#isStopping) await identityMonitor.ready();
@@ -308,25 +301,6 @@ export class RunningServer {
         resolve();
       });
     });
-  }
-
-  /**
-   * Warms up the JIT compiler while the member waits for a leader. This is skipped in two cases:
-   * - in a single-member cluster or on an observer, where there is no such wait and it would only delay the start;
-   * - without fsync, which indicates a test that wants a fast start and sends little load.
-   */
-  async #warmUp(): Promise<void> {
-    const { config, log, platform, rpc, member } = this.#opened;
-    if (config.initialCluster.length < 2 || member.options.observes || !config.isSynced) return;
-    // QUORATE_WARM_UP=0 skips the JIT warm-up. That halves the CPU time of each start for test suites that start many
-    // members.
-    if (process.env.QUORATE_WARM_UP === "0") return;
-    const { clock, timers } = platform;
-    await sleep(timers, CONNECT_MS);
-    const { warmUp } = await import("../warm-up/warm-up.ts");
-    const isIdle = (): boolean => rpc.connectionCount === 0;
-    const isCatchingUp = (): boolean => member.isCatchingUp;
-    await warmUp({ clock, timers, waitMs: WARM_UP_MS - CONNECT_MS, isIdle, isCatchingUp, log });
   }
 
   async #checkFiles(): Promise<void> {
