@@ -364,5 +364,8 @@ describe("one selected object", () => {
     const store = new Store().put(service, { spec: {} }).put(endpoints).remove(endpoints, service);
     assert.deepEqual(store.plan(service).paths, [service, endpoints]);
     assert.equal(store.plan(endpoints).why(endpoints), "their Service is deleted");
+    const owner = "example.com/widgets/shop/a";
+    const owned = new Store().put(owner).put(service, { spec: {} }, ownedBy(owner, false)).put(endpoints);
+    assert.deepEqual(owned.remove(owner, service, endpoints).plan(owner).paths, [service, endpoints, owner]);
   });
 });

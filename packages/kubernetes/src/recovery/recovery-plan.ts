@@ -116,7 +116,7 @@ class Planner {
       const recent = larger.filter(isInPeriod);
       const deletion = deletions.findLast((each) => each.isInPeriod || recent.some((whole) => isDuring(each, whole)));
       if (deletion === undefined) continue;
-      const wholes = [...recent, ...this.#history.wholesOf(deletion)];
+      const wholes = [deletion, ...recent].flatMap((each) => this.#history.wholesOf(each));
       if (place.resource === VOLUMES || wholes.some(({ key }) => this.#selection.has(key.place)))
         this.#chosen.set(path, deletion);
     }
