@@ -1,6 +1,7 @@
 /**
  * Takes the increments of one chain to the destination (backups/src/continuous-backup.ts). An increment waits in an
- * unlinked file, from which a worker process compresses, encrypts and stores it. That process stays until it fails.
+ * unlinked file, from which a worker process compresses, encrypts and stores it. One worker serves
+ * the whole chain, and is replaced after a failure.
  */
 import { close, write } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";

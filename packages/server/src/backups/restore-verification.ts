@@ -25,8 +25,8 @@ const PEER_URL = "http://127.0.0.1:2380";
 const SEGMENT_BYTES = 1024 * 1024;
 
 /**
- * Appends the link to the backup's increments, if it has any, and the SHA-256 digest with which a snapshot file ends.
- * Restore tools reject a file without the digest.
+ * Turns the database at `path` into a snapshot file by appending its SHA-256 digest, without which restore tools reject
+ * it. `link` names the increments that continue this backup. If given, it is written into the trailer first.
  */
 export async function appendDigest(path: string, link?: ChainLink): Promise<void> {
   const file = new NodeDisk().open(path, "write");

@@ -44,8 +44,8 @@ export function truncate({ descriptor }: Pick<UnlinkedTarget, "descriptor">): Pr
 
 /**
  * Writes a snapshot of the database, in the storage's own thread. `target` is the path of a new file, or an unlinked
- * file. Encrypted and continuous backups also get the revision metadata. That thread has finished with the file when the result settles.
- * Rejects with the storage's error, such as a full disk.
+ * file. Encrypted and continuous backups also get the revision metadata. The storage's thread has finished with the
+ * file when the result settles. Rejects with the storage's error, such as a full disk.
  */
 export async function capture(
   member: CaptureMember,
