@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PutRequest } from "@quorate/api/messages";
-import { Backend, MemoryStorage, noLeases, Store } from "@quorate/mvcc";
+import { Backend, noLeases, Store } from "@quorate/mvcc";
+import { MemoryStorage } from "@quorate/mvcc/testing";
 import { silentLog } from "@quorate/platform";
 import { ManualTime } from "@quorate/platform/testing";
 import { CHAIN_LIMITS } from "./chain-writer.ts";

@@ -11,7 +11,8 @@
  */
 
 import { silentLog } from "@quorate/platform";
-import { Backend, MemoryStorage, noLeases, RecordSpan, Store } from "../src/index.ts";
+import { MemoryStorage } from "../src/backend/testing/memory-storage.ts";
+import { Backend, noLeases, RecordSpan, Store } from "../src/index.ts";
 
 const KEY_COUNT = 100_000;
 const KEY_BYTES = 34;

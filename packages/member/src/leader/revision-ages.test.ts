@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Backend, MemoryStorage } from "@quorate/mvcc";
+import { Backend } from "@quorate/mvcc";
+import { MemoryStorage } from "@quorate/mvcc/testing";
 import { RevisionAges } from "./revision-ages.ts";
 
 const HOUR_MS = 3_600_000;

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Membership } from "@quorate/membership";
-import { Backend, MemoryImage, MemoryStorage, type Storage, type Table } from "@quorate/mvcc";
+import { Backend, type Storage, type Table } from "@quorate/mvcc";
+import { MemoryImage, MemoryStorage } from "@quorate/mvcc/testing";
 import { NO_BYTES } from "@quorate/platform";
 import { Entry, EntryType, index, term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
-import { Backend, MemoryStorage, Store } from "@quorate/mvcc";
+import { Backend, Store } from "@quorate/mvcc";
+import { MemoryStorage } from "@quorate/mvcc/testing";
 import { BrokenInvariant, silentLog } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { property } from "@quorate/platform/testing";

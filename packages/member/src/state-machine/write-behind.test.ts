@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
-import { Backend, MemoryStorage, type Store } from "@quorate/mvcc";
+import { Backend, type Store } from "@quorate/mvcc";
+import { MemoryStorage } from "@quorate/mvcc/testing";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { EMPTY_CONF_STATE, type HardState } from "@quorate/raft";

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sweep } from "@quorate/platform/testing";
 import { Backend } from "./backend.ts";
-import { MemoryStorage } from "./memory-storage.ts";
 import { RecordSpan, StorageFailedError, TABLE_KEY_BYTES_MAX, type Table, TableKeySizeError } from "./storage.ts";
+import { MemoryStorage } from "./testing/memory-storage.ts";
 import { collect, put, Rng, recordBytes, revisionName } from "./testing/records.ts";
 import { ReferenceBackend } from "./testing/reference-backend.ts";
 

@@ -2,7 +2,6 @@
 export { Backend } from "./backend.ts";
 export { BboltStorage } from "./bbolt-storage.ts";
 export { rowKeyOfName } from "./long-auth-name-key.ts";
-export { MemoryImage, MemoryStorage } from "./memory-storage.ts";
 export { RevisionMetadataTable } from "./revision-metadata.ts";
 export { REVISION_REQUEST_KINDS, type RevisionMetadata, type RevisionRequestKind } from "./revision-metadata-row.ts";
 export { readDatabase, writeDatabase } from "./snapshot-file.ts";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { property, sweep } from "@quorate/platform/testing";
-import { MemoryImage } from "./memory-storage.ts";
 import { readDatabase } from "./snapshot-file.ts";
 import { SnapshotCorruptError } from "./storage.ts";
+import { MemoryImage } from "./testing/memory-storage.ts";
 import { fileOf, minimal, named, record, revisionKey, sourceOf, tombstone } from "./testing/snapshot-suite.ts";
 
 // covers: WA-14

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Log, silentLog } from "@quorate/platform";
 import { Backend } from "../backend/backend.ts";
-import { MemoryStorage } from "../backend/memory-storage.ts";
+import { MemoryStorage } from "../backend/testing/memory-storage.ts";
 import { Store } from "./store.ts";
 import { decodeAll, range, TestLeases, TestStore } from "./testing/harness.ts";
 

@@ -6,8 +6,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sweep } from "@quorate/platform/testing";
-import { MemoryImage } from "../backend/memory-storage.ts";
 import { REVISION_KEY_BYTES, writeRevisionKey } from "../backend/revision-key.ts";
+import { MemoryImage } from "../backend/testing/memory-storage.ts";
 import { Rng } from "../backend/testing/records.ts";
 import type { CheckpointTask } from "./index-restore.ts";
 import type { DeleteRangeInput, PutInput, TxnInput } from "./requests.ts";

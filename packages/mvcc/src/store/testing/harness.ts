@@ -5,8 +5,8 @@
 
 import { silentLog } from "@quorate/platform";
 import { Backend } from "../../backend/backend.ts";
-import { MemoryImage, MemoryStorage } from "../../backend/memory-storage.ts";
 import { RecordSpan } from "../../backend/storage.ts";
+import { MemoryImage, MemoryStorage } from "../../backend/testing/memory-storage.ts";
 import type { CheckpointReader } from "../index-restore.ts";
 import { RecordView } from "../key-value.ts";
 import type { RecordList } from "../record-list.ts";

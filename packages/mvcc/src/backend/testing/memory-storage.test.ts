@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { StorageFailedError } from "../storage.ts";
 import { MemoryImage, MemoryStorage } from "./memory-storage.ts";
-import { StorageFailedError } from "./storage.ts";
-import { collect } from "./testing/records.ts";
-import { batchOf, storageSuite } from "./testing/storage-suite.ts";
+import { collect } from "./records.ts";
+import { batchOf, storageSuite } from "./storage-suite.ts";
 
 storageSuite("MemoryStorage", () => {
   const image = new MemoryImage();

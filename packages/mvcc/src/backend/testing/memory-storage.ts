@@ -8,8 +8,8 @@
  */
 import { assert, BrokenInvariant } from "@quorate/platform";
 import { firstNotBefore } from "@quorate/platform/binary-search";
-import { FRAME_HEADER_BYTES, FrameView } from "./record-frame.ts";
-import type { SnapshotTarget } from "./snapshot-file.ts";
+import { FRAME_HEADER_BYTES, FrameView } from "../record-frame.ts";
+import type { SnapshotTarget } from "../snapshot-file.ts";
 import {
   type RecordSpan,
   type RecordVisitor,
@@ -17,7 +17,7 @@ import {
   type StorageBatch,
   StorageFailedError,
   type Table,
-} from "./storage.ts";
+} from "../storage.ts";
 
 export interface MemoryStorageOptions {
   /** The state of the simulated disk. Default: empty. */
