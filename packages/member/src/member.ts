@@ -112,7 +112,7 @@ export interface PeerDeps {
 }
 
 const SWEEP_MS = 500;
-/** A watcher that starts at a compacted revision is notified within this time. */
+/** A watcher that starts at a compacted revision is notified within this time, or twice that with slack. */
 const REPLAY_MS = 100;
 /** The interval at which the leader checks whether the cluster version should change, as in etcd. */
 const VERSION_CHECK_MS = 4000;
@@ -352,9 +352,9 @@ export class Member implements MemberView {
     this.#witnessBarrier.start();
     this.#peers.begin(this.#initialPeers);
     this.#witness.membershipChanged();
-    this.#intervals.every(heartbeatMs, () => this.#tick());
+    this.#intervals.every(heartbeatMs, () => this.#tick(), 0);
     this.#intervals.every(SWEEP_MS, () => this.#sweep());
-    this.#intervals.every(REPLAY_MS, () => this.watchReplay.begin());
+    this.#intervals.every(REPLAY_MS, () => this.watchReplay.begin(), REPLAY_MS);
     this.#intervals.every(VERSION_CHECK_MS, () => {
       this.#leaderTasks.versions.check();
       this.#leaderTasks.disarmRemoved();

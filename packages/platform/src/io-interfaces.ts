@@ -20,8 +20,11 @@ export interface Clock {
 }
 
 export interface Timers {
-  /** Calls `fire` once after `delayMs`, which may be months. Never calls it synchronously. */
-  after(delayMs: number, fire: () => void): Timer;
+  /**
+   * Calls `fire` once after `delayMs`, which may be months. Never calls it synchronously. Timers that name a `slackMs`,
+   * even 0, share their wake-ups: each may wait that much longer, so as to fire together with another.
+   */
+  after(delayMs: number, fire: () => void, slackMs?: number): Timer;
   /** Calls `run` in the next turn of the event loop: after the events that have arrived, before waiting for new ones. */
   nextTurn(run: () => void): void;
 }
