@@ -7,11 +7,12 @@
  * (http/listener.ts).
  */
 import type { Agent, ClientRequest, IncomingMessage, OutgoingHttpHeaders, RequestOptions } from "node:http";
-import { connect, type OnReadOpts, Socket } from "node:net";
+import { connect, Socket } from "node:net";
 import { FEATURES, FEATURES_HEADER, OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { ioTimeout, nullOnError, type Timers } from "@quorate/platform";
 import { BoundedCache } from "../system/bounded-cache.ts";
+import { SharedReadBuffer } from "../system/socket-fast-path.ts";
 import { KEEP_ALIVE_MS, keepAlive } from "../system/sockets.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { dialAnonymously, dialMember, type ServerCheck, transportTo } from "../tls/dial.ts";
@@ -53,6 +54,7 @@ const SHARED_POOLS = 32;
 export class Dialer {
   readonly timers: Timers;
   readonly #sharedPools = new BoundedCache<Agent>(SHARED_POOLS);
+  readonly #readBuffer = new SharedReadBuffer();
   readonly #tls: Credentials | ServerCheck;
   readonly #dialMs: number;
   readonly #tracker: RequestTracker | null;
@@ -89,7 +91,7 @@ export class Dialer {
    * Like {@link request}, but the caller reads the response body from the {@link ResponseSocket}, bypassing node:http.
    */
   stream(url: ServiceUrl, request: DialRequest): { readonly request: ClientRequest; readonly answer: ResponseSocket } {
-    const answer = new ResponseSocket((onread) => this.#connect(url, onread));
+    const answer = new ResponseSocket(this.#connect(url), this.#readBuffer);
     return { request: this.#request(url, request, { createConnection: () => answer }), answer };
   }
 
@@ -136,14 +138,11 @@ export class Dialer {
     return agent;
   }
 
-  /**
-   * Opens a connection to the URL. Only plaintext connections use `onread`; TLS connections emit "data" events instead.
-   */
-  #connect(url: ServiceUrl, onread?: OnReadOpts): Socket {
+  #connect(url: ServiceUrl): Socket {
     const target = url.path === "" ? { host: hostOf(url), port: url.port, ...this.#from } : { path: url.path };
     let socket: Socket;
     if (!isTls(url)) {
-      socket = connect({ ...target, noDelay: true, ...(onread === undefined ? {} : { onread }) });
+      socket = connect({ ...target, noDelay: true });
       keepAlive(socket);
       this.#limit(socket, "connect", this.#dialMs);
       return socket;

@@ -3,6 +3,7 @@ import { type ClientRequest, request as httpRequest, type IncomingMessage } from
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { after, before, test } from "node:test";
 import { turns, until } from "@quorate/platform/testing";
+import { SharedReadBuffer } from "../system/socket-fast-path.ts";
 import { ResponseSocket } from "./response-socket.ts";
 
 let server: Server;
@@ -25,12 +26,15 @@ interface Asked {
 }
 
 /**
- * Sends a request. `useOnread` selects the read path of plain sockets instead of that of TLS sockets. `decide` is
+ * Sends a request. `sharesBuffer` is false for a Node version that cannot share a read buffer. `decide` is
  * called in the "response" event.
  */
-function ask(useOnread: boolean, decide: (answer: ResponseSocket, response: IncomingMessage) => void): Asked {
+function ask(sharesBuffer: boolean, decide: (answer: ResponseSocket, response: IncomingMessage) => void): Asked {
   const { port } = server.address() as AddressInfo;
-  const answer = new ResponseSocket((onread) => connect({ port, host: "127.0.0.1", ...(useOnread ? { onread } : {}) }));
+  const answer = new ResponseSocket(
+    connect(port, "127.0.0.1"),
+    sharesBuffer ? new SharedReadBuffer() : { attach: () => false },
+  );
   const request = httpRequest({ path: "/stream", createConnection: () => answer });
   const response = new Promise<IncomingMessage>((resolve, reject) => {
     request.on("error", reject);
@@ -45,11 +49,11 @@ function ask(useOnread: boolean, decide: (answer: ResponseSocket, response: Inco
 }
 
 /** Sends a request, consumes the body directly, and resolves with the data and the reason why it ended. */
-async function taken(useOnread: boolean): Promise<{ data: string; reason: string }> {
+async function taken(sharesBuffer: boolean): Promise<{ data: string; reason: string }> {
   let data = "";
   let request: ClientRequest | null = null;
   const reason = await new Promise<string>((resolve, reject) => {
-    const pending = ask(useOnread, (answer) => {
+    const pending = ask(sharesBuffer, (answer) => {
       answer.takeBody({
         received: (piece) => {
           data += piece.toString();
@@ -67,26 +71,26 @@ async function taken(useOnread: boolean): Promise<{ data: string; reason: string
 
 const HEAD = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
 
-for (const useOnread of [true, false]) {
-  const how = useOnread ? "lent bytes" : "data events";
+for (const sharesBuffer of [true, false]) {
+  const how = sharesBuffer ? "lent bytes" : "data events";
 
   test(`the consumer receives the exact body, however it is split: ${how}`, async () => {
     const bytes = Buffer.from(`${HEAD}5\r\nhello\r\n7\r\n, world\r\n0\r\n\r\n`);
     serve = (socket) => socket.write(bytes);
-    assert.deepEqual(await taken(useOnread), { data: "hello, world", reason: "EOF" });
+    assert.deepEqual(await taken(sharesBuffer), { data: "hello, world", reason: "EOF" });
     serve = async (socket) => {
       socket.setNoDelay(true);
       for (let at = 0; at < bytes.length; await turns(2)) socket.write(bytes.subarray(at, ++at));
     };
-    assert.deepEqual(await taken(useOnread), { data: "hello, world", reason: "EOF" });
+    assert.deepEqual(await taken(sharesBuffer), { data: "hello, world", reason: "EOF" });
   });
 
   test(`a truncated body and a malformed body are each reported: ${how}`, async () => {
     serve = (socket) => socket.end(`${HEAD}5\r\nhel`);
-    assert.deepEqual(await taken(useOnread), { data: "hel", reason: "unexpected EOF" });
+    assert.deepEqual(await taken(sharesBuffer), { data: "hel", reason: "unexpected EOF" });
     serve = (socket) => socket.write(`${HEAD}5\r\nhello\r\nworld\r\n`);
     const reason = "malformed chunked encoding";
-    assert.deepEqual(await taken(useOnread), { data: "hello", reason });
+    assert.deepEqual(await taken(sharesBuffer), { data: "hello", reason });
   });
 
   test(`a body left to node:http arrives complete, even if the connection closes right after it: ${how}`, async () => {
@@ -96,7 +100,7 @@ for (const useOnread of [true, false]) {
       ["HTTP/1.1 410 Gone\r\nConnection: close\r\n\r\n", true],
     ] as const) {
       serve = (socket) => (isEnded ? socket.end(head + text) : socket.write(head + text));
-      const { request, response } = ask(useOnread, (answer) => answer.leaveBody());
+      const { request, response } = ask(sharesBuffer, (answer) => answer.leaveBody());
       let body = "";
       for await (const piece of await response) body += String(piece);
       assert.equal(body, text);
@@ -106,7 +110,7 @@ for (const useOnread of [true, false]) {
 }
 
 test("a refused connection fails the request with the system error", async () => {
-  const answer = new ResponseSocket(() => connect({ port: 1, host: "127.0.0.1" }));
+  const answer = new ResponseSocket(connect(1, "127.0.0.1"), new SharedReadBuffer());
   const request = httpRequest({ createConnection: () => answer });
   const error = await new Promise<NodeJS.ErrnoException>((resolve) => {
     request.on("error", resolve);
@@ -115,13 +119,13 @@ test("a refused connection fails the request with the system error", async () =>
   assert.equal(error.code, "ECONNREFUSED");
 });
 
-for (const useOnread of [true, false]) {
-  const how = useOnread ? "lent bytes" : "data events";
+for (const sharesBuffer of [true, false]) {
+  const how = sharesBuffer ? "lent bytes" : "data events";
 
   test(`an informational (1xx) response closes the connection immediately: ${how}`, async () => {
     for (const rest of ["", HEAD, "x".repeat(100_000)]) {
       serve = (socket) => socket.write(`HTTP/1.1 103 Early Hints\r\n\r\n${rest}`);
-      const { response } = ask(useOnread, () => assert.fail("there is no answer"));
+      const { response } = ask(sharesBuffer, () => assert.fail("there is no answer"));
       await assert.rejects(response, /not an HTTP response head/);
     }
   });
@@ -133,7 +137,7 @@ for (const useOnread of [true, false]) {
       await until("the body has begun", () => noteActivity.length > 0);
       socket.resetAndDestroy();
     };
-    const { request, response } = ask(useOnread, (answer) => {
+    const { request, response } = ask(sharesBuffer, (answer) => {
       answer.takeBody({
         received: (piece) => noteActivity.push(piece.toString()) > 0,
         ended: (reason) => noteActivity.push(reason),

@@ -11,9 +11,10 @@
  * node:http sees every byte up to the end of the first head, and either all or none of the rest. If the connection
  * breaks, the request emits "error" and "close" as usual, regardless of who reads the body.
  */
-import type { OnReadOpts, Socket } from "node:net";
+import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { ChunkedBody } from "@quorate/rpc";
+import type { SharedReadBuffer } from "../system/socket-fast-path.ts";
 
 export interface BodyConsumer {
   /**
@@ -28,13 +29,6 @@ export interface BodyConsumer {
   ended(reason: string): void;
 }
 
-/**
- * Opens the connection. Incoming data is delivered through `onread` if the socket type supports it, and otherwise as
- * "data" events.
- */
-export type Connect = (onread: OnReadOpts) => Socket;
-
-const READ_BYTES = 64 * 1024;
 /** Small reads are copied into shared slabs of this size. */
 const SLAB_BYTES = 16 * 1024;
 
@@ -54,21 +48,18 @@ export class ResponseSocket extends Duplex {
   #slabUsed = 0;
   readonly #body = new ChunkedBody();
 
-  constructor(connect: Connect) {
+  /** `socket` is still connecting. It may share `readBuffer` with any others, because each read is copied first. */
+  constructor(socket: Socket, readBuffer: Pick<SharedReadBuffer, "attach">) {
     super();
-    const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
-    const socket = connect({
-      buffer,
-      callback: (length) => {
-        const kept = this.#allocate(length);
-        buffer.copy(kept, 0, 0, length);
-        this.#received(kept);
-        return true;
-      },
-    });
     this.#socket = socket;
+    const receive = (borrowed: Buffer): void => {
+      const kept = this.#allocate(borrowed.length);
+      kept.set(borrowed);
+      this.#received(kept);
+    };
+    // Until the connection is established, Node may replace the socket's handle to try another address.
+    socket.once("encrypted" in socket ? "secureConnect" : "connect", () => readBuffer.attach(socket, { receive }));
     for (const event of ["connect", "secureConnect", "timeout"]) socket.on(event, () => this.emit(event));
-    // Only sockets that do not support `onread`, such as TLS sockets, emit "data" events.
     socket.on("data", (bytes: Buffer) => this.#received(bytes));
     socket.on("end", () => this.#ended());
     socket.on("error", (error) => this.destroy(error));

@@ -1,5 +1,5 @@
 /**
- * Reads and writes a plaintext TCP or Unix socket with less work than Node's stream layer does. This matters when each
+ * Reads and writes a TCP or Unix socket with less work than Node's stream layer does. This matters when each
  * read holds a single request (bench/put.ts, 1000 connections). Node then allocates 64 KiB and an ArrayBuffer for every
  * read, and a request object and a tick for every write.
  *
@@ -27,6 +27,9 @@ export class SharedReadBuffer {
    * Makes `socket` read through this buffer, as the `onread` option does for an outgoing connection. Its bytes then go
    * to `reader`, which borrows each chunk until it returns. Only the bytes that arrive while the socket is paused are
    * emitted as "data", in their order. Returns false if this Node version does not allow it; all bytes are then emitted.
+   *
+   * A call on one TLS socket can make Node read it at once. So the reader of a TLS socket must copy a chunk before it
+   * does anything else.
    */
   attach(socket: Socket, reader: { receive(chunk: Buffer): void }): boolean {
     const internals = socket as unknown as SocketInternals;
@@ -50,8 +53,9 @@ export class SharedReadBuffer {
 }
 
 /**
- * Returns a function that passes `bytes[0, sizeBytes)` straight to the kernel, and returns how many of them the kernel
- * took. It never blocks, because sockets are non-blocking. It takes nothing while the socket has writes queued, or if
+ * Returns a function that passes `bytes[0, sizeBytes)` of a plaintext socket straight to the kernel, and returns how
+ * many of them the kernel took.
+ * It never blocks, because sockets are non-blocking. It takes nothing while the socket has writes queued, or if
  * the write fails. The caller passes the rest to `socket.write`, which waits or reports the error. The bytes do not
  * count in `socket.bytesWritten`.
  */
