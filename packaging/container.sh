@@ -1,6 +1,7 @@
 #!/bin/sh
-# `quorate`, `etcd` and `etcdctl` in the image. Without a configuration file a member gets container defaults, unless a flag or an environment
-# variable overrides them. The image sets no environment variables, because a member rejects a flag whose variable is also set.
+# `quorate`, `etcd` and `etcdctl` in the image. Without a configuration file a member gets container defaults,
+# unless a flag or an environment variable overrides them. The image sets no environment variables, because a member
+# rejects a flag whose variable is also set.
 program=${0##*/}
 
 # given FLAG VARIABLE

@@ -14,5 +14,9 @@ case $name in
   *) name=quorate ;;
 esac
 @HEAD@
+set -- "$lib/dist/quorate.js" "$@"
+# People run etcdctl as a probe. It verifies certificates itself, so this option only keeps Node from parsing its bundled CAs,
+# which is a tenth of the CPU time. Node would refuse it beside --use-bundled-ca.
+[ "$name" = etcdctl ] && [ -z "$NODE_OPTIONS" ] && set -- --use-openssl-ca "$@"
 # Links to Node, whose names tell processes apart: pidof etcd
-exec "$lib/$name" "$lib/dist/quorate.js" "$@"
+exec "$lib/$name" "$@"
