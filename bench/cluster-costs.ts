@@ -3,7 +3,7 @@
  * what the ranges in a transaction cost the members that do not answer it.
  */
 import { TxnRequest } from "@quorate/api/messages";
-import { countedLoop, preload, sleep } from "./load/closed-loop.ts";
+import { closedLoop, countedLoop, preload, sleep } from "./load/closed-loop.ts";
 import { interleaved, overlapped, rowsOf } from "./load/compare.ts";
 import { cpuSecondsOf, untilQuiet } from "./load/idle.ts";
 import { ALL_KEYS, keyOf, PATHS, randomPut } from "./load/requests.ts";
@@ -17,6 +17,8 @@ const IDLE_MS = scaled(60_000);
 const COUNTED_KEYS = 100 * scaled(600);
 /** Enough for CPU times that are counted in steps of 10 ms. */
 const TRANSACTIONS = scaled(300);
+/** V8 takes this long to compile the path of single puts in three members. */
+const WARMUP_MS = scaled(8000);
 const options = { isTls: true };
 
 const idle = await overlapped(ROUNDS, ROUNDS, (kind, whileIdle) =>
@@ -43,6 +45,7 @@ async function measure(cluster: MeasuredCluster) {
   const leader = await cluster.leader();
   const { port } = leader;
   const oneClient = { ...options, connections: 1, inFlight: 1 };
+  await closedLoop({ ...oneClient, port, warmupMs: WARMUP_MS, measureMs: 0, next: randomPut });
   const puts = await measureThroughput(
     { ...oneClient, name: "", least: 1, isLong: true, next: randomPut },
     port,

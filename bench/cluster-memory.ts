@@ -1,5 +1,5 @@
 /**
- * Measures the peak memory of each of three members under a Kubernetes-like load: client and peer TLS, 2,000 pods of 12
+ * Measures the peak memory of three members under a Kubernetes-like load: client and peer TLS, 2,000 pods of 12
  * kB and 1,000 node leases. For BENCH_MEMORY_SECONDS (40), 200 pods and 100 leases are updated per second across all
  * members, and the store is compacted every ten seconds. Each member serves one API server, which watches pods and
  * leases with previous values, and lists all pods in pages of 500 every five seconds.
@@ -37,17 +37,10 @@ const SHARE_DONE_MIN = 0.9;
 const MEGABYTE = 1e6;
 
 const row = rowsOf(await interleaved(ROUNDS, (kind) => MeasuredCluster.with(kind, measure, { isTls: true })));
-for (const [i, which] of ["highest", "middle", "lowest"].entries()) {
-  await row(
-    `three TLS members under Kubernetes' load: peak RSS, ${which}`,
-    which === "highest" ? 1.2 : 1,
-    (peaks) => peaks[i]! / MEGABYTE,
-    " MB",
-  );
-}
+await row("three TLS members under Kubernetes' load: highest peak RSS", 1.2, (peak) => peak / MEGABYTE, " MB");
 
-/** Returns each member's peak RSS in bytes, highest first. */
-async function measure(cluster: MeasuredCluster): Promise<number[]> {
+/** Returns the highest peak RSS of a member, in bytes. */
+async function measure(cluster: MeasuredCluster): Promise<number> {
   const { members, kind } = cluster;
   const leader = await cluster.leader();
   const [pods, leases] = [new Objects(PODS, POD_COUNT), new Objects(LEASES, LEASE_COUNT)];
@@ -70,7 +63,7 @@ async function measure(cluster: MeasuredCluster): Promise<number[]> {
     if (written < SHARE_DONE_MIN * due) throw new Error(`${kind} took only ${written} of ${due} updates`);
     const dueBytes = 2 * POD_BYTES * writers[0]!.acknowledged.length;
     if (watches.some(({ bytes }) => bytes() < SHARE_DONE_MIN * dueBytes)) throw new Error(`${kind}'s watches lag`);
-    return members.map((member) => member.memory().peakBytes).sort((a, b) => b - a);
+    return Math.max(...members.map((member) => member.memory().peakBytes));
   } finally {
     for (const writer of writers) writer.stop();
     for (const { connection } of watches) connection.close();

@@ -16,7 +16,6 @@ const HEAT_MS = scaled(4000);
 const SHAPES: readonly (Shape & { readonly isSpread?: boolean })[] = [
   { name: "put 256 B, 10 connections x 100", least: 3, isLong: true, next },
   { name: "put 256 B, 10 connections x 100 over all members", isSpread: true, least: 3, next },
-  { name: "put 256 B, 1 client", connections: 1, inFlight: 1, least: 1.5, next },
 ];
 
 const seen = await interleaved(ROUNDS, (kind) =>

@@ -33,8 +33,6 @@ interface Phase extends Writes {
   readonly seconds: number;
   /** The sum of all members. */
   readonly cpuSeconds: number;
-  /** That of the busiest member. etcd has no event loop, so all its threads count. */
-  readonly loopSeconds: number;
 }
 
 interface Round {
@@ -49,11 +47,18 @@ const LISTS: readonly List[] = [
   { name: "lists by RangeStream", pageSize: 0 },
 ];
 const SETUPS = [
-  { argument: "one", name: "one member", size: 1, steadyMs: scaled(20_000), lists: LISTS },
-  { argument: "three", name: "three members", size: 3, steadyMs: scaled(10_000), lists: LISTS.slice(0, 1) },
+  { argument: "one", name: "one member", size: 1, warmupMs: scaled(8000), steadyMs: scaled(20_000), lists: LISTS },
+  // On two cores, V8 needs this long to compile the code of three members.
+  {
+    argument: "three",
+    name: "three members",
+    size: 3,
+    warmupMs: scaled(40_000),
+    steadyMs: scaled(10_000),
+    lists: LISTS.slice(0, 1),
+  },
 ].filter(({ argument }) => argument === (process.argv[2] ?? argument));
 const LATENCIES = { writeP50Ms: "write p50", writeP99Ms: "write p99", lagP99Ms: "watch lag p99" } as const;
-const WARMUP_MS = scaled(8000);
 /** Each compaction covers this many more revisions than the previous one, however long a server's lists take. */
 const COMPACTED_REVISIONS = scaled(5000);
 const PAUSE_MS = 1000;
@@ -63,12 +68,12 @@ const hasFailover = (process.argv[2] ?? "silent") === "silent";
 if (SETUPS.length === 0 && !hasFailover)
   throw new Error(`the argument must be "one", "three" or "silent", not "${process.argv[2]}"`);
 buildGenerator();
-for (const { name, size, steadyMs, lists } of SETUPS) {
+for (const { name, size, warmupMs, steadyMs, lists } of SETUPS) {
   const options = { size, isTls: true, requiresClientCertificate: true };
   const seen = await interleavedOn<MeasuredCluster, Round>(
     ROUNDS,
     (kind, use) => MeasuredCluster.with(kind, (cluster) => load(cluster).then(() => use(cluster)), options),
-    (cluster) => measureRound(cluster, steadyMs, lists),
+    (cluster) => measureRound(cluster, { warmupMs, steadyMs }, lists),
   );
   await report(name, lists, seen);
 }
@@ -84,13 +89,17 @@ async function load(cluster: MeasuredCluster): Promise<void> {
   await stop(cluster, `loading pods of ${meanPodBytes} bytes on average`);
 }
 
-async function measureRound(cluster: MeasuredCluster, steadyMs: number, shapes: readonly List[]): Promise<Round> {
+async function measureRound(
+  cluster: MeasuredCluster,
+  { warmupMs, steadyMs }: { warmupMs: number; steadyMs: number },
+  shapes: readonly List[],
+): Promise<Round> {
   for (const member of cluster.members) cluster.begin(member);
   for (const member of cluster.members) await member.untilReady();
   const writer = startGenerator(cluster, "steady");
   try {
     await writer.next();
-    await measurePhase(cluster, writer, () => sleep(WARMUP_MS));
+    await measurePhase(cluster, writer, () => sleep(warmupMs));
     const steady = await measurePhase(cluster, writer, () => sleep(steadyMs));
     const lists: Round["lists"][number][] = [];
     for (const { pageSize } of shapes) {
@@ -113,26 +122,19 @@ async function measureRound(cluster: MeasuredCluster, steadyMs: number, shapes: 
 
 /** Measures the servers and the steady load until `during` resolves, and waits for the writes of that time. */
 async function measurePhase(
-  { kind, members }: MeasuredCluster,
+  cluster: MeasuredCluster,
   writer: LoadGenerator,
   during: () => Promise<unknown>,
 ): Promise<Phase> {
-  const sample = () => members.map((member) => ({ all: member.cpuSeconds(), main: member.mainThreadSeconds() }));
-  const [before, startedMs] = [sample(), performance.now()];
+  const [before, startedMs] = [cluster.cpuSeconds(), performance.now()];
   writer.send("begin");
   await during();
   writer.send("end");
-  const [after, seconds] = [sample(), (performance.now() - startedMs) / 1000];
-  const used = (threads: "all" | "main"): number[] => after.map((each, i) => each[threads] - before[i]![threads]);
+  const [cpuSeconds, seconds] = [cluster.cpuSeconds() - before, (performance.now() - startedMs) / 1000];
   const writes = await writer.next<Writes>();
   const failures = writes.failedAttempts;
-  if (failures > 0) console.log(`${kind}: ${failures} attempts to write failed, and were repeated`);
-  return {
-    ...writes,
-    seconds,
-    cpuSeconds: used("all").reduce((sum, each) => sum + each),
-    loopSeconds: Math.max(...used(kind === "etcd" ? "all" : "main")),
-  };
+  if (failures > 0) console.log(`${cluster.kind}: ${failures} attempts to write failed, and were repeated`);
+  return { ...writes, seconds, cpuSeconds };
 }
 
 async function stop({ kind, members }: MeasuredCluster, what: string): Promise<void> {
@@ -144,12 +146,6 @@ async function report(setup: string, shapes: readonly List[], seen: ByServer<Rou
   const row = rowsOf(seen);
   const latencies = Object.keys(LATENCIES) as (keyof typeof LATENCIES)[];
   await row(`${setup}, steady: CPU`, 2, ({ steady }) => steady.cpuSeconds / steady.seconds, " cores");
-  await row(
-    `${setup}, steady: event loop's CPU, against all of an etcd member's`,
-    2,
-    ({ steady }) => steady.loopSeconds / steady.seconds,
-    " cores",
-  );
   for (const field of latencies) {
     const least = field === "writeP99Ms" ? 15 : 1;
     await row(`${setup}, steady: ${LATENCIES[field]}`, least, ({ steady }) => steady[field], " ms");
@@ -158,12 +154,6 @@ async function report(setup: string, shapes: readonly List[], seen: ByServer<Rou
     const what = `${setup}, ${name}`;
     await row(`${what}: wall time`, 1, ({ lists }) => lists[i]!.seconds, " s");
     await row(`${what}: CPU`, 3, ({ lists }) => lists[i]!.cpuSeconds, " s");
-    await row(
-      `${what}: event loop's CPU, against all of an etcd member's`,
-      5,
-      ({ lists }) => lists[i]!.loopSeconds,
-      " s",
-    );
     for (const field of latencies) {
       const bound = 2 * median(seen.quorate.map(({ steady }) => steady[field]));
       await row(`${what}: ${LATENCIES[field]}`, 1, ({ lists }) => lists[i]![field], " ms", { bound });

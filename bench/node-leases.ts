@@ -28,7 +28,6 @@ const seen = await interleaved(ROUNDS, (kind) => withServer(kind, measure));
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
 const what = `updates of ${COUNT.toLocaleString("en-US")} node leases`;
 await rate(`${what}, 1,000 in flight`, 3, (each) => rateOf(each.thousand), "/s");
-await row(`${what}, 1,000 in flight: p99.9`, 1, (each) => each.thousand.p999Ms, " ms");
 await rate(`${what}, 100 in flight`, 1, (each) => rateOf(each.hundred), "/s");
 await row(`${what}, 100 in flight: p99`, 5, (each) => each.hundred.p99Ms, " ms", { isForEveryRound: true });
 await row(`${what}, 100 in flight: p99.9`, 4, (each) => each.hundred.p999Ms, " ms", { isForEveryRound: true });

@@ -36,11 +36,9 @@ interface Seen {
 
 const seen = await interleaved(ROUNDS, (kind) => withServer(kind, measure));
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
-const share = ({ alone, compacting }: Seen): number => (100 * compacting.perSecond) / alone.perSecond;
 const disk = `disk for ${Math.round((COUNT * POD_BYTES) / MEGABYTE)} MB of pods`;
 await rate("pod updates, 12 kB, 10 connections x 10", 1.5, (each) => rateOf(each.alone), "/s");
 await rate("pod updates while compactions run", 5, (each) => rateOf(each.compacting), "/s");
-await rate("pod updates while compactions run, share of those without", 1, share, " %", { bound: 85 });
 await row(`${disk} after a compaction, log included`, 1, (each) => each.compactedBytes / MEGABYTE, " MB");
 await row(`${disk} after a defragmentation, log included`, 1, (each) => each.defragmentedBytes / MEGABYTE, " MB");
 

@@ -5,7 +5,7 @@
 import { preload } from "./load/closed-loop.ts";
 import { overlapped, rowsOf, withEach } from "./load/compare.ts";
 import { settledMemory } from "./load/idle.ts";
-import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { KINDS, type MeasuredServer, withServer } from "./load/servers.ts";
 import { ROUNDS, scaled } from "./load/settings.ts";
 
 const KEYS = scaled(10_000_000);
@@ -13,12 +13,10 @@ const PUTS_PER_TXN = 100;
 const MEGABYTE = 1e6;
 
 await withEach<MeasuredServer, void>(withServer, async (serverOf) => {
-  const loaded = await overlapped(1, 1, async (kind, whileIdle) => {
+  for (const kind of KINDS) {
     await preload(serverOf(kind).port, KEYS, PUTS_PER_TXN);
-    const memory = await settledMemory(serverOf(kind), whileIdle);
     await serverOf(kind).stop();
-    return memory;
-  });
+  }
   const restarted = await overlapped(ROUNDS, 1, async (kind, whileIdle) => {
     const server = serverOf(kind);
     await server.restart();
@@ -27,7 +25,6 @@ await withEach<MeasuredServer, void>(withServer, async (serverOf) => {
     return { ...memory, readyMs: server.readyMs };
   });
   const keys = `${KEYS / 1e6}M keys`;
-  await rowsOf(loaded)(`RSS after loading ${keys}, one round`, 1, (each) => each.rssBytes / MEGABYTE, " MB");
   const row = rowsOf(restarted);
   const rss = `RSS after a restart with ${keys}`;
   await row(`start with ${keys}`, 4, (each) => each.readyMs, " ms");

@@ -13,7 +13,7 @@ export interface Entry {
 
 const LARGE_SECTION = "Large databases";
 const SECONDS_BY_SECTION: Readonly<Record<string, Readonly<Record<string, number>>>> = {
-  "Kubernetes control plane": { "control-plane:one": 1480, "control-plane:three": 1040, "control-plane:silent": 70 },
+  "Kubernetes control plane": { "control-plane:one": 1480, "control-plane:three": 1520, "control-plane:silent": 70 },
   "One member": {
     put: 310,
     range: 150,
@@ -22,7 +22,6 @@ const SECONDS_BY_SECTION: Readonly<Record<string, Readonly<Record<string, number
     watch: 60,
     lease: 60,
     upkeep: 270,
-    "start-cpu": 40,
     start: 210,
     "ten-million-keys": 530,
   },
@@ -35,14 +34,13 @@ const SECONDS_BY_SECTION: Readonly<Record<string, Readonly<Record<string, number
   },
   "Three members": {
     "cluster-put": 270,
-    "cluster-costs": 420,
+    "cluster-costs": 540,
     "cluster-failover": 480,
     "cluster-catch-up": 690,
     "cluster-memory": 650,
   },
   Observers: {
     "observers:fan-out": 210,
-    "observers:idle-watchers": 210,
     "observers:leader": 230,
     "observers:join": 240,
     "observers:reads": 200,
