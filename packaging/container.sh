@@ -114,4 +114,7 @@ elif [ "$program" = etcd ] || [ "$1" = serve ]; then
     fi
   fi
 fi
-exec "$(dirname "$(readlink -f "$0")")/bin/$program" "$@"
+# A second shell would not see the environment variables that this one has dropped, and so could not pass them on.
+self=$(readlink -f "$0")
+# shellcheck source=/dev/null
+. "${self%/*}/bin/$program"

@@ -1,6 +1,8 @@
 #!/bin/sh
 # Runs Quorate with the bundled Node: from any directory, through symbolic links, and also under the names of etcd's programs.
-program=$(readlink -f -- "$0") && lib=${program%/bin/*}/lib || exit 1
+program=$(readlink -f -- "$0") || exit 1
+# The image's container.sh, one directory up, sources this script.
+lib=${program%/*} && lib=${lib%/bin}/lib
 if ! [ -e @LOADER@ ]; then
   echo "quorate: this build is for linux-@ARCH@ with the GNU C library, and this machine has no @LOADER@." \
     "With a Node of its own (on Alpine: apk add nodejs npm), it can install the npm package instead." >&2

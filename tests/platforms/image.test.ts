@@ -87,7 +87,8 @@ describe("the image", { skip: withoutRunc(), timeout: 1_200_000 }, () => {
       assert.match((await first.exec(["touch", "/tmp/a"])).stderr, /Read-only file system/);
       assert.equal((await first.exec(healthCheck())).status, 0);
       await sh(first, "etcdctl snapshot save a.db && etcdutl snapshot restore a.db --data-dir restored");
-      assert.equal(await sh(first, "env a.b=c etcdctl lock name -- env | grep '^a.b='"), "a.b=c\n");
+      for (const command of ["etcdctl lock", "quorate ctl lock"])
+        assert.equal(await sh(first, `env a.b=c ${command} name -- env | grep '^a.b='`), "a.b=c\n");
       await until("the compiled code is saved", () => globSync("compile-cache/server-*", { cwd: data }).length > 0);
       assert.equal(globSync("compile-cache/ctl-*", { cwd: data }).length, 1);
       assert.equal(await first.stop(), 0);
