@@ -69,11 +69,11 @@ is_mistyped_address() {
 # Keeps V8's compiled code in the volume, for faster starts. The image cannot include it: it differs by CPU and from run to run.
 # Only a member creates the directory, because it must belong to the member's user.
 use_compile_cache() {
-  cache=/var/lib/quorate/compile-cache
+  quorate_cache=/var/lib/quorate/compile-cache
   [ -z "$NODE_COMPILE_CACHE" ] || return
-  [ -e "$cache" ] || [ "$program" = etcdctl ] || mkdir -m 700 "$cache" 2>/dev/null
+  [ -e "$quorate_cache" ] || [ "$program" = etcdctl ] || mkdir -m 700 "$quorate_cache" 2>/dev/null
   # Any user may write to the volume, and the member runs the code in this directory.
-  [ -O "$cache" ] && [ ! -L "$cache" ] && export NODE_COMPILE_CACHE="$cache"
+  [ -O "$quorate_cache" ] && [ ! -L "$quorate_cache" ] && export NODE_COMPILE_CACHE="$quorate_cache"
 }
 
 if [ "$program" = etcdctl ]; then
@@ -115,6 +115,6 @@ elif [ "$program" = etcd ] || [ "$1" = serve ]; then
   fi
 fi
 # A second shell would not see the environment variables that this one has dropped, and so could not pass them on.
-self=$(readlink -f "$0")
+quorate_script=$(readlink -f "$0")
 # shellcheck source=/dev/null
-. "${self%/*}/bin/$program"
+. "${quorate_script%/*}/bin/$program"

@@ -18,7 +18,7 @@ esac
 @HEAD@
 set -- "$lib/dist/quorate.js" "$@"
 # People run etcdctl as a probe. It verifies certificates itself, so this option only keeps Node from parsing its bundled CAs,
-# which is a tenth of the CPU time. Node would refuse it beside --use-bundled-ca.
-[ "$name" = etcdctl ] && [ -z "$NODE_OPTIONS" ] && set -- --use-openssl-ca "$@"
+# which is a tenth of the CPU time. Node would refuse it beside another choice of CAs.
+[ "$name" = etcdctl ] && [ -z "$NODE_OPTIONS$NODE_USE_SYSTEM_CA$NODE_EXTRA_CA_CERTS" ] && set -- --use-openssl-ca "$@"
 # Links to Node, whose names tell processes apart: pidof etcd
 exec "$lib/$name" "$@"

@@ -71,6 +71,13 @@ describe("the standalone archive", { skip: !isPossible || without("tar"), timeou
     assert.match(run(join(folder, "bin/quorate"), "version").stdout, /^quorate \d/);
   });
 
+  it("runs etcdctl whichever CAs Node is told to use", () => {
+    for (const choice of [{}, { NODE_USE_SYSTEM_CA: "1" }, { NODE_OPTIONS: "--use-bundled-ca" }]) {
+      const env = { PATH: path, ...choice };
+      assert.match(String(execFileSync(join(folder, "bin/etcdctl"), ["version"], { env })), /^etcdctl version: 3/);
+    }
+  });
+
   it("needs the C library that the release demands, and no older one would do", { skip: without("objdump") }, () => {
     assertSymbolVersions(folder);
   });
