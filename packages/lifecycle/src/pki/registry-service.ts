@@ -196,7 +196,7 @@ export class RegistryService {
     );
   }
 
-  /** Merges records that need not be durable at once. They are stored within {@link TICK_MS}. */
+  /** Merges records that need not be durable at once. They are stored at the next tick ({@link TICK_MS}). */
   record(registry: Registry): void {
     this.#replica.merge(registry);
   }
