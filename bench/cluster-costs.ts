@@ -6,7 +6,7 @@ import { TxnRequest } from "@quorate/api/messages";
 import { closedLoop, countedLoop, preload, sleep } from "./load/closed-loop.ts";
 import { interleaved, overlapped, rowsOf } from "./load/compare.ts";
 import { cpuSecondsOf, untilQuiet } from "./load/idle.ts";
-import { ALL_KEYS, keyOf, PATHS, randomPut } from "./load/requests.ts";
+import { keyOf, PATHS, randomPut } from "./load/requests.ts";
 import { MeasuredCluster } from "./load/servers.ts";
 import { ROUNDS, scaled } from "./load/settings.ts";
 import { measureThroughput } from "./load/throughput.ts";
@@ -16,7 +16,7 @@ const SETTLE_MS = scaled(60_000);
 const IDLE_MS = scaled(60_000);
 const COUNTED_KEYS = 100 * scaled(600);
 /** Enough for CPU times that are counted in steps of 10 ms. */
-const TRANSACTIONS = scaled(300);
+const TRANSACTIONS = scaled(500);
 /** V8 takes this long to compile the path of single puts in three members. */
 const WARMUP_MS = scaled(8000);
 const options = { isTls: true };
@@ -38,8 +38,14 @@ await rowsOf(idle)("three TLS members, idle: CPU of each", 1, (share) => share, 
 
 const seen = await interleaved(ROUNDS, (kind) => MeasuredCluster.with(kind, measure, options));
 await rowsOf(seen, "higher")("three TLS members: put 256 B, 1 client", 1, ({ puts }) => puts, "/s");
-const name = `three TLS members: a put with a count of ${COUNTED_KEYS} keys: the followers' CPU, share of that without`;
-await rowsOf(seen)(name, 1, ({ countingShare }) => countingShare, " %");
+const TXN = "three TLS members: a follower's CPU for a transaction that puts a key";
+await rowsOf(seen)(TXN, 1, ({ plainMicros }) => plainMicros, " us");
+await rowsOf(seen)(
+  `${TXN} and counts ${COUNTED_KEYS.toLocaleString("en-US")}`,
+  1,
+  ({ countingMicros }) => countingMicros,
+  " us",
+);
 
 async function measure(cluster: MeasuredCluster) {
   const leader = await cluster.leader();
@@ -53,16 +59,15 @@ async function measure(cluster: MeasuredCluster) {
   );
   await preload(port, COUNTED_KEYS, 100, true);
   const followers = cluster.members.filter((member) => member !== leader);
-  const followerSecondsOf = async (...ranges: { requestRange: object }[]): Promise<number> => {
+  const followerMicrosOf = async (...ranges: { requestRange: object }[]): Promise<number> => {
     const message = TxnRequest.encode({ success: [{ requestPut: { key: keyOf(0) } }, ...ranges] });
     await untilQuiet(cluster.members);
     const before = cpuSecondsOf(followers);
     await countedLoop({ ...oneClient, port, total: TRANSACTIONS, next: () => ({ path: PATHS.txn, message }) });
-    return cpuSecondsOf(followers) - before;
+    return ((cpuSecondsOf(followers) - before) * 1e6) / followers.length / TRANSACTIONS;
   };
-  const count = { requestRange: { ...ALL_KEYS, countOnly: true } };
+  const count = { requestRange: { key: keyOf(0), rangeEnd: keyOf(COUNTED_KEYS), countOnly: true } };
   // The first transactions compile their code.
-  await followerSecondsOf(count);
-  const counting = await followerSecondsOf(count);
-  return { puts, countingShare: (100 * counting) / (await followerSecondsOf()) };
+  await followerMicrosOf(count);
+  return { puts, countingMicros: await followerMicrosOf(count), plainMicros: await followerMicrosOf() };
 }

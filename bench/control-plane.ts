@@ -33,6 +33,8 @@ interface Phase extends Writes {
   readonly seconds: number;
   /** The sum of all members. */
   readonly cpuSeconds: number;
+  /** That of the busiest member. etcd has no event loop, so all its threads count. */
+  readonly loopSeconds: number;
 }
 
 interface Round {
@@ -41,12 +43,21 @@ interface Round {
   readonly peakBytes: number;
 }
 
+interface Setup {
+  readonly argument: string;
+  readonly name: string;
+  readonly size: number;
+  readonly warmupMs: number;
+  readonly steadyMs: number;
+  readonly lists: readonly List[];
+}
+
 const LISTS: readonly List[] = [
   { name: "lists in pages of 10,000", pageSize: 10_000 },
   { name: "lists in pages of 500", pageSize: 500 },
   { name: "lists by RangeStream", pageSize: 0 },
 ];
-const SETUPS = [
+const SETUPS: readonly Setup[] = [
   { argument: "one", name: "one member", size: 1, warmupMs: scaled(8000), steadyMs: scaled(20_000), lists: LISTS },
   // On two cores, V8 needs this long to compile the code of three members.
   {
@@ -68,14 +79,14 @@ const hasFailover = (process.argv[2] ?? "silent") === "silent";
 if (SETUPS.length === 0 && !hasFailover)
   throw new Error(`the argument must be "one", "three" or "silent", not "${process.argv[2]}"`);
 buildGenerator();
-for (const { name, size, warmupMs, steadyMs, lists } of SETUPS) {
-  const options = { size, isTls: true, requiresClientCertificate: true };
+for (const setup of SETUPS) {
+  const options = { size: setup.size, isTls: true, requiresClientCertificate: true };
   const seen = await interleavedOn<MeasuredCluster, Round>(
     ROUNDS,
     (kind, use) => MeasuredCluster.with(kind, (cluster) => load(cluster).then(() => use(cluster)), options),
-    (cluster) => measureRound(cluster, { warmupMs, steadyMs }, lists),
+    (cluster) => measureRound(cluster, setup),
   );
-  await report(name, lists, seen);
+  await report(setup, seen);
 }
 if (hasFailover) {
   const seen = await interleaved(ROUNDS, (kind) =>
@@ -89,11 +100,7 @@ async function load(cluster: MeasuredCluster): Promise<void> {
   await stop(cluster, `loading pods of ${meanPodBytes} bytes on average`);
 }
 
-async function measureRound(
-  cluster: MeasuredCluster,
-  { warmupMs, steadyMs }: { warmupMs: number; steadyMs: number },
-  shapes: readonly List[],
-): Promise<Round> {
+async function measureRound(cluster: MeasuredCluster, { warmupMs, steadyMs, lists: shapes }: Setup): Promise<Round> {
   for (const member of cluster.members) cluster.begin(member);
   for (const member of cluster.members) await member.untilReady();
   const writer = startGenerator(cluster, "steady");
@@ -122,19 +129,26 @@ async function measureRound(
 
 /** Measures the servers and the steady load until `during` resolves, and waits for the writes of that time. */
 async function measurePhase(
-  cluster: MeasuredCluster,
+  { kind, members }: MeasuredCluster,
   writer: LoadGenerator,
   during: () => Promise<unknown>,
 ): Promise<Phase> {
-  const [before, startedMs] = [cluster.cpuSeconds(), performance.now()];
+  const sample = () => members.map((member) => ({ all: member.cpuSeconds(), main: member.mainThreadSeconds() }));
+  const [before, startedMs] = [sample(), performance.now()];
   writer.send("begin");
   await during();
   writer.send("end");
-  const [cpuSeconds, seconds] = [cluster.cpuSeconds() - before, (performance.now() - startedMs) / 1000];
+  const [after, seconds] = [sample(), (performance.now() - startedMs) / 1000];
+  const used = (threads: "all" | "main"): number[] => after.map((each, i) => each[threads] - before[i]![threads]);
   const writes = await writer.next<Writes>();
   const failures = writes.failedAttempts;
-  if (failures > 0) console.log(`${cluster.kind}: ${failures} attempts to write failed, and were repeated`);
-  return { ...writes, seconds, cpuSeconds };
+  if (failures > 0) console.log(`${kind}: ${failures} attempts to write failed, and were repeated`);
+  return {
+    ...writes,
+    seconds,
+    cpuSeconds: used("all").reduce((sum, each) => sum + each),
+    loopSeconds: Math.max(...used(kind === "etcd" ? "all" : "main")),
+  };
 }
 
 async function stop({ kind, members }: MeasuredCluster, what: string): Promise<void> {
@@ -142,10 +156,18 @@ async function stop({ kind, members }: MeasuredCluster, what: string): Promise<v
   console.log(`${kind}: ${what} took ${Math.round(members[0]!.uptimeMs / 1000)} s`);
 }
 
-async function report(setup: string, shapes: readonly List[], seen: ByServer<Round>): Promise<void> {
+async function report({ name: setup, size, lists: shapes }: Setup, seen: ByServer<Round>): Promise<void> {
   const row = rowsOf(seen);
   const latencies = Object.keys(LATENCIES) as (keyof typeof LATENCIES)[];
   await row(`${setup}, steady: CPU`, 2, ({ steady }) => steady.cpuSeconds / steady.seconds, " cores");
+  // The event loop shows how far a member would get on more cores. Three members on two cores mostly wait for one.
+  if (size === 1)
+    await row(
+      `${setup}, steady: event loop's CPU, against all of an etcd member's`,
+      2,
+      ({ steady }) => steady.loopSeconds / steady.seconds,
+      " cores",
+    );
   for (const field of latencies) {
     const least = field === "writeP99Ms" ? 15 : 1;
     await row(`${setup}, steady: ${LATENCIES[field]}`, least, ({ steady }) => steady[field], " ms");
@@ -154,6 +176,13 @@ async function report(setup: string, shapes: readonly List[], seen: ByServer<Rou
     const what = `${setup}, ${name}`;
     await row(`${what}: wall time`, 1, ({ lists }) => lists[i]!.seconds, " s");
     await row(`${what}: CPU`, 3, ({ lists }) => lists[i]!.cpuSeconds, " s");
+    if (size === 1)
+      await row(
+        `${what}: event loop's CPU, against all of an etcd member's`,
+        5,
+        ({ lists }) => lists[i]!.loopSeconds,
+        " s",
+      );
     for (const field of latencies) {
       const bound = 2 * median(seen.quorate.map(({ steady }) => steady[field]));
       await row(`${what}: ${LATENCIES[field]}`, 1, ({ lists }) => lists[i]![field], " ms", { bound });

@@ -7,7 +7,7 @@ import { isMainThread, Worker, workerData } from "node:worker_threads";
 const SLEEP_MS = 50;
 /** A busy machine wakes a sleeping thread within a tenth of this. */
 const FROZEN_MS = 500;
-const ATTEMPTS_MAX = 3;
+const ATTEMPTS_MAX = 5;
 
 /** The number of freezes so far, and of the thread's wake-ups. */
 const counts: Int32Array = isMainThread ? new Int32Array(new SharedArrayBuffer(8)) : workerData;
@@ -31,11 +31,15 @@ function freezeCount(): number {
   return Atomics.load(counts, FREEZES);
 }
 
-/** Runs `measure`, and repeats it if the machine has frozen meanwhile. Rejects if that happens three times in a row. */
+/**
+ * Runs `measure`, and repeats it if the machine has frozen meanwhile, even if that has made it fail. Rejects after five
+ * such attempts.
+ */
 export async function unfrozen<Seen>(measure: () => Promise<Seen>): Promise<Seen> {
   for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
     const before = freezeCount();
-    const seen = await measure();
+    const seen = measure();
+    await Promise.allSettled([seen]);
     if (freezeCount() === before) return seen;
     console.log(`bench: the machine froze for over ${FROZEN_MS} ms, so that measurement is discarded`);
   }

@@ -187,8 +187,17 @@ export class MeasuredServer extends MemberProcess {
 
   /** User and system seconds of all threads so far; 0 if it does not run. */
   cpuSeconds(): number {
+    return this.#cpuSecondsIn("stat");
+  }
+
+  /** The main thread's part of {@link cpuSeconds}. In Quorate, that thread runs the event loop. */
+  mainThreadSeconds(): number {
+    return this.#cpuSecondsIn(`task/${this.pid}/stat`);
+  }
+
+  #cpuSecondsIn(file: string): number {
     if (this.pid === undefined) return 0;
-    const stat = readFileSync(`/proc/${this.pid}/stat`, "utf8");
+    const stat = readFileSync(`/proc/${this.pid}/${file}`, "utf8");
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     return (Number(fields[11]) + Number(fields[12])) / CLOCK_TICKS_PER_SECOND;
   }

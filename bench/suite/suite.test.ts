@@ -79,15 +79,15 @@ test("a ratio whose spread includes 1 is shown as about equal", () => {
   assert.equal(ratioCellOf("etcd", rowOf({ etcd: [10, 10, 10], quorate: [9, 12, 13] })), "about equal (0.900 to 1.30)");
 });
 
-test("a measurement during which the process stood still is repeated", () => {
+test("a measurement during which the process stood still is repeated, although it has failed", () => {
   const script = `import { execSync } from "node:child_process";
     import { unfrozen } from ${JSON.stringify(join(import.meta.dirname, "../load/freezes.ts"))};
     let count = 0;
     const freeze = () => execSync("kill -STOP $PPID; sleep 0.6; kill -CONT $PPID");
-    await unfrozen(async () => ++count === 1 && freeze()).catch(() => {});
+    await unfrozen(async () => ++count === 1 && freeze() && Promise.reject(new Error())).catch(() => {});
     console.log(count);`;
   const output = execFileSync(process.execPath, ["--input-type=module", "-e", script], { encoding: "utf8" });
-  assert.match(output, /^bench: the machine froze.*\n[23]\n$/s);
+  assert.match(output, /^bench: the machine froze.*\n[2-5]\n$/s);
 });
 
 test("new figures replace only the text between their marks", () => {
