@@ -169,7 +169,7 @@ export class Store {
 
   /**
    * Executes a put that passed `checkPut`. Throws LeaseNotFoundError or KeyNotFoundError before changing anything.
-   * `respond` is false if no client of this member is waiting, in which case the result has no records.
+   * `respond` is false if another member answers the client, in which case the result has no records.
    */
   put(put: PutInput, respond = true): PutResult {
     return this.#executor.put(put, respond);
@@ -203,8 +203,8 @@ export class Store {
 
   /**
    * Executes a txn that passed `checkTxn`. The txn may be read-only. Throws LeaseNotFoundError, KeyNotFoundError,
-   * CompactedError or FutureRevisionError before changing anything. `respond` is false if no client of this member is
-   * waiting, and ranges are then not evaluated and no records returned. `respond` affects nothing else, because all
+   * CompactedError or FutureRevisionError before changing anything. `respond` is false if another member answers the
+   * client, and ranges are then not evaluated and no records returned. `respond` affects nothing else, because all
    * members must apply and reject exactly the same requests.
    */
   txn(txn: TxnInput, respond = true): TxnResult {

@@ -1,6 +1,6 @@
 /**
  * Executes puts, deletes and txns. All checks run before the first change, so an error never leaves a partial
- * transaction. Every member executes the same steps. `respond` indicates only whether a client of this member is
+ * transaction. Every member executes the same steps. `respond` indicates only whether a client of this member may be
  * waiting for the response. It never affects what is accepted or written, since members would otherwise diverge.
  *
  *     compares, including nested ones ──▶ checks of every chosen operation ──▶ execution in order
