@@ -41,7 +41,7 @@ await rowsOf(seen, "higher")("three TLS members: put 256 B, 1 client", 1, ({ put
 const TXN = "three TLS members: a follower's CPU for a transaction that puts a key";
 await rowsOf(seen)(TXN, 1, ({ plainMicros }) => plainMicros, " us");
 await rowsOf(seen)(
-  `${TXN} and counts ${COUNTED_KEYS.toLocaleString("en-US")}`,
+  `${TXN} and counts ${COUNTED_KEYS.toLocaleString("en-US")} keys`,
   1,
   ({ countingMicros }) => countingMicros,
   " us",
@@ -64,7 +64,9 @@ async function measure(cluster: MeasuredCluster) {
     await untilQuiet(cluster.members);
     const before = cpuSecondsOf(followers);
     await countedLoop({ ...oneClient, port, total: TRANSACTIONS, next: () => ({ path: PATHS.txn, message }) });
-    return ((cpuSecondsOf(followers) - before) * 1e6) / followers.length / TRANSACTIONS;
+    const seconds = cpuSecondsOf(followers) - before;
+    if ((await cluster.leader()) !== leader) throw new Error(`${cluster.kind} has changed its leader`);
+    return (seconds * 1e6) / followers.length / TRANSACTIONS;
   };
   const count = { requestRange: { key: keyOf(0), rangeEnd: keyOf(COUNTED_KEYS), countOnly: true } };
   // The first transactions compile their code.

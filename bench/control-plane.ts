@@ -104,6 +104,7 @@ async function measureRound(cluster: MeasuredCluster, { warmupMs, steadyMs, list
   for (const member of cluster.members) cluster.begin(member);
   for (const member of cluster.members) await member.untilReady();
   const writer = startGenerator(cluster, "steady");
+  let lister: LoadGenerator | undefined;
   try {
     await writer.next();
     await measurePhase(cluster, writer, () => sleep(warmupMs));
@@ -112,18 +113,18 @@ async function measureRound(cluster: MeasuredCluster, { warmupMs, steadyMs, list
     for (const { pageSize } of shapes) {
       await sleep(PAUSE_MS);
       const revision = steady.revision - (shapes.length - 1 - lists.length) * COMPACTED_REVISIONS;
-      const lister = startGenerator(cluster, "list", `-page=${pageSize}`, `-compact=${revision}`);
+      lister = startGenerator(cluster, "list", `-page=${pageSize}`, `-compact=${revision}`);
       const phase = await measurePhase(cluster, writer, lister.next);
       lists.push({ ...phase, ...(await lister.next<{ compactionSeconds: number }>()) });
     }
     const peakBytes = Math.max(...cluster.members.map((member) => member.memory().peakBytes));
-    await writer.stop();
-    // The server with the longer lists would otherwise have more to compact in the next round.
-    await startGenerator(cluster, "compact").next();
     return { steady, lists, peakBytes };
   } finally {
-    await writer.stop();
-    await stop(cluster, "a round");
+    await Promise.all([writer.stop(), lister?.stop()]);
+    // The server with the longer lists, or with a repeated round, would otherwise have more to compact in the next one.
+    await startGenerator(cluster, "compact")
+      .next()
+      .finally(() => stop(cluster, "a round"));
   }
 }
 

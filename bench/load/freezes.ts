@@ -39,9 +39,10 @@ export async function unfrozen<Seen>(measure: () => Promise<Seen>): Promise<Seen
   for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
     const before = freezeCount();
     const seen = measure();
-    await Promise.allSettled([seen]);
+    const [outcome] = await Promise.allSettled([seen]);
     if (freezeCount() === before) return seen;
     console.log(`bench: the machine froze for over ${FROZEN_MS} ms, so that measurement is discarded`);
+    if (outcome.status === "rejected") console.error(outcome.reason);
   }
   throw new Error(`the machine froze in ${ATTEMPTS_MAX} measurements in a row`);
 }

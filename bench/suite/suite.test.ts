@@ -84,7 +84,7 @@ test("a measurement during which the process stood still is repeated, although i
     import { unfrozen } from ${JSON.stringify(join(import.meta.dirname, "../load/freezes.ts"))};
     let count = 0;
     const freeze = () => execSync("kill -STOP $PPID; sleep 0.6; kill -CONT $PPID");
-    await unfrozen(async () => ++count === 1 && freeze() && Promise.reject(new Error())).catch(() => {});
+    await unfrozen(async () => ++count === 1 && freeze() && Promise.reject("it has failed")).catch(() => {});
     console.log(count);`;
   const output = execFileSync(process.execPath, ["--input-type=module", "-e", script], { encoding: "utf8" });
   assert.match(output, /^bench: the machine froze.*\n[2-5]\n$/s);
