@@ -112,7 +112,7 @@ export interface PeerDeps {
 }
 
 const SWEEP_MS = 500;
-/** A watcher that starts at a compacted revision is notified within this time, or twice that with slack. */
+/** A watcher that starts at a compacted revision is notified within two of these intervals. */
 const REPLAY_MS = 100;
 /** The interval at which the leader checks whether the cluster version should change, as in etcd. */
 const VERSION_CHECK_MS = 4000;

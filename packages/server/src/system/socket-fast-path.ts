@@ -28,8 +28,8 @@ export class SharedReadBuffer {
    * to `reader`, which borrows each chunk until it returns. Only the bytes that arrive while the socket is paused are
    * emitted as "data", in their order. Returns false if this Node version does not allow it; all bytes are then emitted.
    *
-   * A call on one TLS socket can make Node read it at once. So the reader of a TLS socket must copy a chunk before it
-   * does anything else.
+   * The reader of a TLS socket must copy a chunk before it does anything else. Using another TLS socket can make Node
+   * read that socket synchronously, which would overwrite the chunk.
    */
   attach(socket: Socket, reader: { receive(chunk: Buffer): void }): boolean {
     const internals = socket as unknown as SocketInternals;
@@ -54,10 +54,9 @@ export class SharedReadBuffer {
 
 /**
  * Returns a function that passes `bytes[0, sizeBytes)` of a plaintext socket straight to the kernel, and returns how
- * many of them the kernel took.
- * It never blocks, because sockets are non-blocking. It takes nothing while the socket has writes queued, or if
- * the write fails. The caller passes the rest to `socket.write`, which waits or reports the error. The bytes do not
- * count in `socket.bytesWritten`.
+ * many of them the kernel took. It never blocks, because sockets are non-blocking. It takes nothing while the socket
+ * has writes queued, or if the write fails. The caller passes the rest to `socket.write`, which waits or reports the
+ * error. The bytes do not count in `socket.bytesWritten`.
  */
 export function directWriter(socket: Socket): (bytes: Uint8Array, sizeBytes: number) => number {
   const descriptor = (socket as unknown as SocketInternals)._handle?.fd ?? -1;
