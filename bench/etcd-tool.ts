@@ -18,7 +18,8 @@ import { dataRoot, MeasuredCluster, withServer } from "./load/servers.ts";
 import { ROUNDS, scaled } from "./load/settings.ts";
 
 const PACKAGE = "go.etcd.io/etcd/v3/tools/benchmark";
-const VERSION = "v3.7.4";
+/** The version of the load generator, which need not be that of the server. */
+const VERSION = "v3.7.1";
 const TOTAL = scaled(30_000);
 const PUT = ["put", `--key-size=${keyOf(0).length}`, `--key-space-size=${KEYS}`, `--val-size=${VALUE_BYTES}`];
 const RANGE = ["range", keyOf(0).toString()];
