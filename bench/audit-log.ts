@@ -3,6 +3,7 @@
  * side, one with the audit log on its data disk, and take short turns under load, so that the machine's drift affects
  * both alike. Each round starts new clusters, in alternating order, because two processes of one build can differ by
  * more than the audit log costs. The result is the mean of the rounds, with its 95 % confidence interval.
+ * It leaves out the disk's work, because the kernel writes the lines from the page cache about 30 seconds later.
  *
  *   node build/build.js && node bench/audit-log.ts      BENCH_ROUNDS (default 24) rounds of about 15 s
  *   node bench/audit-log.ts --three                     with three members instead of one; the leader takes the load

@@ -1,6 +1,6 @@
 /**
  * Upgrades a cluster from an earlier release and rolls it back, one member at a time, under client load.
- * docs/reference/compatibility.md guarantees both directions, and has the rollback commands.
+ * docs/reference/compatibility.md guarantees both directions, and older-releases.md has the rollback commands.
  */
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync } from "node:fs";
@@ -93,7 +93,7 @@ for (const { title, name, readsOurFormat, shownAs } of RELEASES) {
 
 /** Runs the documented rollback commands on a stopped member's directory. `main` is the older release's main file. */
 async function takeBack({ directory }: ClusterMember, main: string): Promise<void> {
-  const page = readFileSync(join(import.meta.dirname, "../../docs/reference/compatibility.md"), "utf8");
+  const page = readFileSync(join(import.meta.dirname, "../../docs/reference/older-releases.md"), "utf8");
   const [, commands] = /^## Go back.*?^```sh\n(.*?)^```$/ms.exec(page)!;
   const script = `quorate() { "$NODE" "$MAIN" "$@"; }\nolder() { "$NODE" "$OLDER" "$@"; }\n${commands}`;
   const env = { ...process.env, NODE, MAIN, OLDER: main, DATA: join(directory, "data") };
