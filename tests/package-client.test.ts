@@ -92,6 +92,8 @@ describe("the client's package", { timeout: 300_000 }, () => {
     mkdirSync(oldest);
     run("npm", [...INSTALL, "--prefix", oldest, `typescript@${OLDEST_TYPESCRIPT}`], oldest);
     for (const ending of ["mts", "cts"]) writeFileSync(join(project, `program.${ending}`), TYPED_PROGRAM);
+    const [, example] = /^```js\n(.*?)^```$/ms.exec(readFileSync(join(ROOT, "README.md"), "utf8"))!;
+    writeFileSync(join(project, "readme.mts"), example!);
     for (const [typescript, settings] of [
       [oldest, "--module node16 --lib es2022,dom"],
       [oldest, "--module commonjs --moduleResolution node10 --lib es2022,dom"],
@@ -108,7 +110,7 @@ describe("the client's package", { timeout: 300_000 }, () => {
         "false",
         "--skipDefaultLibCheck",
       ];
-      const files = settings.includes("commonjs") ? ["program.cts"] : ["program.mts", "program.cts"];
+      const files = settings.includes("commonjs") ? ["program.cts"] : ["program.mts", "program.cts", "readme.mts"];
       run(process.execPath, [compiler, ...strict, "--target", "es2022", ...settings.split(" "), ...files], project);
     }
 

@@ -123,7 +123,7 @@ onBothStores({ size: 1 }, (clusters) => {
     for (const copy of [structuredClone(replica), posted(replica)]) assert.deepEqual(copy, new Map([["a", "1"]]));
     assert.deepEqual(Reflect.construct(replica.constructor, [replica]), new Map([["a", "1"]]));
     assert.deepEqual(parsed(replica), { a: "1" });
-    assert.equal(inspect(replica), inspect(new Map([["a", "1"]])));
+    assert.equal(inspect(replica), inspect({ keys: ["a"], revision: replica.revision }), "values may be secrets");
     assert.throws(() => Reflect.get(replica, "set").call(replica, "c", "3"), TypeError);
   });
 

@@ -2,7 +2,8 @@
  * Executes the documentation: every command, program and file shown in the README and under docs/ is run in page order,
  * and its output is checked. page.ts describes the format. Each part of the manual has a test file, so that the parts run in parallel.
  */
-import { readdirSync, readFileSync } from "node:fs";
+import assert from "node:assert/strict";
+import { globSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, describe, type TestContext, test } from "node:test";
 import { type Step, stepsOf } from "./page.ts";
@@ -21,7 +22,7 @@ const FOR_DEVELOPERS =
 const RUN_EXAMPLE = `
   import * as client from "@quorate/client";
   import * as recipes from "@quorate/client/recipes";
-  const store = client.connect("http://localhost:2379");
+  const store = client.connect("http://localhost:2379", { namespace: process.argv[3] });
   Object.assign(globalThis, client, recipes, { store });
   console.log("running");
   await import(process.argv[2]);
@@ -100,6 +101,16 @@ async function tryPage(steps: readonly Step[], checkout: Checkout): Promise<void
   }
 }
 
+/** Returns the code of each `@example`, which the API reference and editors show. */
+function docstringExamples(): string[] {
+  const sources = globSync(join(ROOT, "packages/client/src/**/*.ts")).sort();
+  const blocks = sources.flatMap((path) => [
+    ...readFileSync(path, "utf8").matchAll(/@example\n +\* ```ts\n(.*?) +\* ```/gs),
+  ]);
+  assert.ok(blocks.length > 0);
+  return blocks.map(([, code]) => code!.replace(/^ +\* ?/gm, ""));
+}
+
 async function tryClientPages(t: TestContext, checkout: Checkout): Promise<void> {
   const terminal = new Terminal(checkout);
   try {
@@ -115,6 +126,12 @@ async function tryClientPages(t: TestContext, checkout: Checkout): Promise<void>
         terminal.assertNoneFailed();
       });
     }
+    await t.test("the docstrings' examples run, each in an empty namespace", async () => {
+      for (const [i, text] of docstringExamples().entries()) {
+        await terminal.save(`docstring${i}.mts`, text);
+        await terminal.run(`node run.mjs ./docstring${i}.mts docstring${i}/`, []);
+      }
+    });
   } finally {
     await terminal.dispose();
     checkout.clean();

@@ -6,11 +6,13 @@ import { NotFoundError, TimeoutError } from "./errors.ts";
 import type { Entry } from "./keys/entry.ts";
 import { shown } from "./keys/key-space.ts";
 import { type CallOptions, Deadline, type ReadOptions } from "./keys/options.ts";
+import { expires, type TtlOptions, withExpiry } from "./lease/key-expiry.ts";
 import { unchangedSince } from "./txn/condition.ts";
 import { get, type PutOptions, put, type TypedKey, type Written } from "./txn/operation.ts";
 import { Txn } from "./txn/txn.ts";
 
-export interface UpdateOptions<Value = string> extends CallOptions, PutOptions {
+/** The options of `key.update`. */
+export interface UpdateOptions<Value = string> extends CallOptions, PutOptions, TtlOptions {
   /** The value passed to `change` if the key does not exist. Default: the call rejects with NotFoundError. */
   readonly initial?: Value | undefined;
 }
@@ -43,12 +45,15 @@ export async function updateKey<Value>(
       throw new NotFoundError(text, { code: "NOT_FOUND" });
     }
     const value = await change(isNew ? (initial as Value) : (current.value as Value));
-    const lease = options.lease ?? (isNew ? undefined : "keep");
-    const result = await begin
-      .if(unchangedSince(key, current.revision))
-      .then(put(key, value, { lease, previous }))
-      .else(get(key))
-      .commit(deadline.limits);
+    const swap = (lease: PutOptions["lease"], limits: CallOptions) =>
+      begin
+        .if(unchangedSince(key, current.revision))
+        .then(put(key, value, { lease, previous }))
+        .else(get(key))
+        .commit(limits);
+    const result = await (expires(options)
+      ? withExpiry(core, { ...deadline.limits, ttl: options.ttl }, swap, ({ succeeded }) => !succeeded)
+      : swap(options.lease ?? (isNew ? 0n : "keep"), deadline.limits));
     if (result.succeeded) return { ...result.results[0], value };
     const [found] = result.results;
     const pauseMs = pauseAfter(losses, core.cluster.platform.random);

@@ -1,11 +1,14 @@
 /** The entry point: `connect` builds a client from its options. */
+
 import { Cluster } from "./cluster/cluster.ts";
 import { readEndpoints } from "./cluster/endpoints.ts";
 import { boundOf, type Duration, durationMs } from "./keys/options.ts";
+import { checkOptions, type OptionNames } from "./keys/unknown-options.ts";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, clientFileIn } from "./machine/client-file.ts";
 import { nodePlatform, type TlsOptions } from "./machine/node-platform.ts";
 import { type Store, storeOn } from "./store.ts";
 
+/** The options of {@link connect}: credentials, a namespace, and the defaults of all calls. */
 export interface ConnectOptions {
   /**
    * A client file (credentials bundle) from `quorate cluster client`, as a path or as its contents. It holds the
@@ -15,21 +18,43 @@ export interface ConnectOptions {
   readonly file?: string | Uint8Array | undefined;
   /** A prefix, such as "app/", that is added to every key and removed from every result. */
   readonly namespace?: string | undefined;
+  /** The user to log in as, if authentication is enabled. */
   readonly user?: string | undefined;
+  /** The password of `user`. */
   readonly password?: string | undefined;
-  /** TLS options for https:// endpoints and for endpoints without a scheme. */
+  /** TLS options for https:// endpoints. With them, an endpoint without a scheme means https://. */
   readonly tls?: TlsOptions | undefined;
   /**
    * The default timeout of a call. Default: "10s"; but calls fail after two to three seconds if no member was ever
-   * reached and every endpoint refuses the connection.
+   * reached and every endpoint refuses the connection. Set it to wait for a server that is still starting, also when a
+   * replica or a watched service opens.
    */
   readonly timeout?: Duration | undefined;
-  /** Discover further endpoints from the cluster's member list. Default: true. */
+  /**
+   * Discover further endpoints from the cluster's member list, which the client refreshes every five seconds. Default:
+   * true.
+   *
+   * Two clusters that were started with the same flags have the same IDs. So the client grants a lease without keys,
+   * and uses a discovered member only if it knows that lease. The lease expires two minutes after its last renewal. It
+   * is replaced every ten minutes, so only a cluster restored from a more recent backup can be mistaken for this one.
+   * There is no lease if there is no other member to discover.
+   *
+   * A client that is partitioned for longer than the lease's TTL, or that cannot get a lease because the database is
+   * full, uses only the configured endpoints. Those are always trusted, even if they lead to another store later. A
+   * loopback address that a remote member advertises is never used.
+   */
   readonly discover?: boolean | undefined;
   /**
-   * If true, the client uses the available member or observer with the lowest latency, and measures again periodically.
-   * Reads then never see a revision older than one this client has read or written. Default: false, which uses any
+   * If true, the client uses the available member or observer with the lowest latency. Default: false, which uses any
    * member until it fails.
+   *
+   * The client switches for a gain of at least 25 % and 2 ms. It measures again at intervals that grow to about a
+   * minute, so it returns to a recovered member. Reads are monotonic: none returns a revision older than one that this
+   * client has read, written or watched, unless a backup was restored.
+   *
+   * Observers are not in the member list, so give their endpoints to `connect`. Without `maxAge`, the client does not
+   * leave an observer that merely lags. A client that was given only an observer discovers the voters and fails over to
+   * one, unless `discover` is false. Without `near`, it then stays there.
    */
   readonly near?: boolean | undefined;
   /**
@@ -46,7 +71,16 @@ export interface ConnectOptions {
   readonly program?: string | undefined;
 }
 
-const OPTIONS: Readonly<Record<keyof ConnectOptions, true>> = {
+const TLS_OPTIONS: OptionNames<TlsOptions> = {
+  ca: true,
+  cert: true,
+  key: true,
+  passphrase: true,
+  serverName: true,
+  insecureSkipVerify: true,
+};
+
+const OPTIONS: OptionNames<ConnectOptions> = {
   file: true,
   namespace: true,
   user: true,
@@ -68,25 +102,31 @@ const TIMEOUT = "10s";
 const REFUSED_MS = 2_000;
 
 /**
- * Creates a client from a client file (a bundle of endpoints and certificates). Uses the option `file`, or else the
- * file named by the environment variable QUORATE_CLIENT_FILE. The first call opens the connection. Throws TypeError if
- * the file is unusable or its certificate has expired.
+ * Creates a client of a Quorate or etcd cluster. The first call opens the connection.
  *
- * @example
- * const store = connect({ file: "app.pem" });
+ * Without endpoints, as in `connect({ file: "app.pem" })`, the client uses a client file (a bundle of endpoints and
+ * certificates): the option `file`, or else the file named by the environment variable QUORATE_CLIENT_FILE. Throws
+ * TypeError if the file is unusable or its certificate has expired.
  */
 export function connect(options?: ConnectOptions): Store;
 /**
  * Creates a client from the endpoints of one or more members: "http://localhost:2379", or "https://a,b,c:2379". The
  * first call opens the connection.
  *
+ * A name may resolve to several members, as a headless Service does. The client tries each of its addresses, resolves
+ * it again whenever it looks for a member, and verifies certificates against the name.
+ *
  * @example
- * const store = connect("http://localhost:2379", { namespace: "app/" });
- * await store.put("greeting", "hello");
+ * ```ts
+ * const app = connect("http://localhost:2379", { namespace: "app/" });
+ * await app.put("greeting", "hello"); // writes the key "app/greeting"
+ * await app.close();
+ * ```
  */
 export function connect(endpoints: string | readonly string[], options?: ConnectOptions): Store;
 export function connect(...given: readonly unknown[]): Store {
   const [first, second = {}] = given;
+  checkOptions("connect()", isRecord(first) ? first : second, OPTIONS);
   // An endpoints argument that is undefined (an unset environment variable) is an error, and must not fall back to
   // QUORATE_CLIENT_FILE.
   if (given.length === 0 || isOptions(first)) {
@@ -112,8 +152,11 @@ export function connect(...given: readonly unknown[]): Store {
  * such an option must not be silently ignored here.
  */
 function isOptions(given: unknown): boolean {
-  const isRecord = Object.prototype.toString.call(given) === "[object Object]";
-  return isRecord && Object.keys(given as object).every((name) => Object.hasOwn(OPTIONS, name));
+  return isRecord(given) && Object.keys(given).every((name) => Object.hasOwn(OPTIONS, name));
+}
+
+function isRecord(given: unknown): given is object {
+  return Object.prototype.toString.call(given) === "[object Object]";
 }
 
 function storeAt(
@@ -122,6 +165,7 @@ function storeAt(
   options: ConnectOptions,
 ): Store {
   const { namespace = "", user, password = "", timeout = TIMEOUT, discover = true } = options;
+  checkOptions("tls of connect()", options.tls, TLS_OPTIONS);
   const tls = source === null ? options.tls : (): TlsOptions => source.tls(options.tls);
   const cluster = new Cluster(nodePlatform(tls, options.program), {
     // As in etcdctl, TLS options imply https.

@@ -37,6 +37,7 @@ export type StatusName =
   | "DATA_LOSS"
   | "UNAUTHENTICATED";
 
+/** The fields from which a {@link StoreError} is constructed. */
 export interface StoreErrorDetails {
   readonly code: StatusName;
   /** The member that responded, such as "https://a:2379"; "" if none did. */
@@ -46,7 +47,13 @@ export interface StoreErrorDetails {
   readonly cause?: unknown;
 }
 
+/**
+ * The base class of all errors of calls to the store. `cause` is the original error, if any.
+ *
+ * `instanceof` and `name` hold after minification and across copies of the package, such as those that Next.js makes.
+ */
 export class StoreError extends Error {
+  /** The gRPC status code. */
   readonly code: StatusName;
   /** The member that responded, such as "https://a:2379"; "" if none did. */
   readonly endpoint: string;

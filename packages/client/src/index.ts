@@ -1,4 +1,9 @@
-/** A client of Quorate and of etcd 3. */
+/**
+ * A client of Quorate and of etcd 3. {@link connect} returns a {@link Store}, which has `put`, `get`, `watch` and the other
+ * calls. The functions `put`, `get` and `remove` below are only the operations of a transaction.
+ *
+ * @module
+ */
 
 export type { UpdateOptions } from "./compare-and-swap.ts";
 export { type ConnectOptions, connect } from "./connect.ts";
@@ -8,6 +13,8 @@ export { bytes, type Codec, json, text } from "./keys/codec.ts";
 export type { Entry } from "./keys/entry.ts";
 export type { KeyName, KeyRange, KeySelection } from "./keys/key-space.ts";
 export type { CallOptions, Duration, ReadOptions } from "./keys/options.ts";
+export type { StandardSchema } from "./keys/standard-schema.ts";
+export type { TtlOptions } from "./lease/key-expiry.ts";
 export type { Lease, LeaseOptions, LeaseState } from "./lease/lease.ts";
 export type { ListOptions, Page, ReadAllOptions } from "./list/list.ts";
 export type { TlsOptions } from "./machine/node-platform.ts";

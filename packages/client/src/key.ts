@@ -1,4 +1,5 @@
 /** A typed handle for one key, created by `store.key`. */
+
 import { deleteRange, put as putMethod, range } from "./cluster/rpc-methods.ts";
 import { type UpdateOptions, updateKey } from "./compare-and-swap.ts";
 import type { ClientCore } from "./core.ts";
@@ -6,10 +7,24 @@ import { ConflictError } from "./errors.ts";
 import { type Codec, encodeValue } from "./keys/codec.ts";
 import type { Entry } from "./keys/entry.ts";
 import { type KeyName, type KeySpace, shown } from "./keys/key-space.ts";
-import { atCaller, type CallOptions, limitsOf, maybeWhole, type ReadOptions, readLimitsOf } from "./keys/options.ts";
+import {
+  atCaller,
+  CALL_OPTIONS,
+  type CallOptions,
+  callOptionsOf,
+  limitsOf,
+  maybeWhole,
+  READ_OPTIONS,
+  type ReadOptions,
+  readLimitsOf,
+} from "./keys/options.ts";
+import type { OptionNames } from "./keys/unknown-options.ts";
+import { checkOptions } from "./keys/unknown-options.ts";
+import { expires, type TtlOptions, withExpiry } from "./lease/key-expiry.ts";
 import { absent, exists, unchangedSince } from "./txn/condition.ts";
 import {
   type Condition,
+  checkLease,
   entryOf,
   type GetOptions,
   get,
@@ -22,9 +37,10 @@ import {
   written,
 } from "./txn/operation.ts";
 import { Txn } from "./txn/txn.ts";
-import { Watch, type WatchOptions } from "./watch/watch.ts";
+import { KEY_WATCH_OPTIONS, Watch, type WatchOptions } from "./watch/watch.ts";
 
-export interface WriteOptions extends CallOptions, PutOptions {
+/** The options of a write to one key: a TTL or a lease, a revision to compare, and the previous entry. */
+export interface WriteOptions extends CallOptions, PutOptions, TtlOptions {
   /**
    * Makes the write conditional: the key's modification revision must equal this number. 0 means that the key must not
    * exist. If the condition fails, the call rejects with ConflictError. Default: write unconditionally.
@@ -32,10 +48,22 @@ export interface WriteOptions extends CallOptions, PutOptions {
   readonly ifRevision?: number | undefined;
 }
 
+/** The options of a deletion of one key. */
 export interface DeleteOptions extends CallOptions {
   /** Delete only if this is the key's modification revision. Otherwise the call rejects with ConflictError. */
   readonly ifRevision?: number | undefined;
 }
+
+export const CREATE_OPTIONS: OptionNames<CallOptions & PutOptions & TtlOptions> = {
+  ...CALL_OPTIONS,
+  lease: true,
+  previous: true,
+  ttl: true,
+};
+const PUT_OPTIONS: OptionNames<WriteOptions, "codec"> = { ...CREATE_OPTIONS, ifRevision: true, codec: true };
+const UPDATE_OPTIONS: OptionNames<UpdateOptions> = { ...CREATE_OPTIONS, initial: true };
+const DELETE_OPTIONS: OptionNames<DeleteOptions> = { ...CALL_OPTIONS, ifRevision: true };
+const GET_OPTIONS: OptionNames<ReadOptions & GetOptions, "codec"> = { ...READ_OPTIONS, revision: true, codec: true };
 
 /** A typed handle for one key. Created by `store.key`. */
 export class Key<Value = string> implements TypedKey<Value> {
@@ -59,6 +87,7 @@ export class Key<Value = string> implements TypedKey<Value> {
 
   /** Reads the key. If it does not exist, `value` is undefined and `revision` is 0. */
   async get(options: ReadOptions & GetOptions = {}): Promise<Entry<Value | undefined>> {
+    checkOptions("get()", options, GET_OPTIONS);
     const { revision } = options;
     const limits = readLimitsOf(options, this.#core.bound);
     const request = {
@@ -76,7 +105,13 @@ export class Key<Value = string> implements TypedKey<Value> {
 
   /** Writes the key, replacing any previous value. */
   async put(value: Value, options: WriteOptions = {}): Promise<Written<Value>> {
-    const { ifRevision } = options;
+    checkOptions("put()", options, PUT_OPTIONS);
+    const { ifRevision, previous } = options;
+    if (expires(options)) {
+      const write = (lease: bigint, limits: CallOptions) => this.put(value, { ...limits, ifRevision, previous, lease });
+      return await withExpiry(this.#core, options, write);
+    }
+    checkLease(options);
     if (ifRevision !== undefined) return await this.#putIf(value, ifRevision, options);
     const request = putRequest(this.stored, encodeValue(this.codec, value, this.name), options);
     try {
@@ -88,27 +123,40 @@ export class Key<Value = string> implements TypedKey<Value> {
   }
 
   /** Writes the key if it does not exist. Otherwise rejects with ConflictError. */
-  async create(value: Value, options: CallOptions & PutOptions = {}): Promise<Written<Value>> {
-    return await this.#putIf(value, 0, options);
+  async create(value: Value, options: CallOptions & PutOptions & TtlOptions = {}): Promise<Written<Value>> {
+    checkOptions("create()", options, CREATE_OPTIONS);
+    const { signal, timeout, lease, previous, ttl } = options;
+    if (expires(options)) return await this.put(value, { signal, timeout, previous, ttl, ifRevision: 0 });
+    checkLease(options);
+    return await this.#putIf(value, 0, { signal, timeout, lease, previous });
   }
 
   /**
    * Replaces the value with the result of `change`, by compare-and-swap. After a concurrent write, `change` is called
    * again with the new value, so it should have no side effects. If it throws, nothing is written and the call rejects
-   * with that error. The key keeps its lease unless another is given.
+   * with that error. The key keeps its lease unless another, or a `ttl`, is given.
+   *
+   * Conflicts are retried until the call's `timeout`. Concurrent updates of one key take turns, but a client with a
+   * slow connection may starve, so update a heavily contended key under a lock.
    *
    * @example
-   * await config.update((c) => ({ ...c, replicas: c.replicas + 1 }));
+   * ```ts
+   * const visits = store.key("visits", json<number>());
+   * const { value } = await visits.update((count) => count + 1, { initial: 0 });
+   * console.log("visits:", value);
+   * ```
    */
   update(
     change: (current: Value) => Value | Promise<Value>,
     options: UpdateOptions<Value> = {},
   ): Promise<Written<Value> & { readonly value: Value }> {
+    checkOptions("update()", options, UPDATE_OPTIONS);
     return updateKey(this.#core, this, change, options);
   }
 
   /** Deletes the key. Resolves with true if it existed. */
   async delete(options: DeleteOptions = {}): Promise<boolean> {
+    checkOptions("delete()", options, DELETE_OPTIONS);
     const { ifRevision } = options;
     if (ifRevision === undefined) {
       try {
@@ -122,13 +170,14 @@ export class Key<Value = string> implements TypedKey<Value> {
       .if(this.unchangedSince(ifRevision))
       .then(remove(this))
       .else(get(this as TypedKey<Value>))
-      .commit(options);
+      .commit(callOptionsOf(options));
     if (!result.succeeded) throw this.#conflict(ifRevision, result.results[0].revision);
     return result.results[0].deleted > 0;
   }
 
   /** Watches the key, from now on or from a past revision. */
   watch(options: WatchOptions = {}): Watch<Value> {
+    checkOptions("watch()", options, KEY_WATCH_OPTIONS);
     return new Watch(this.#core, this.space, { key: this.space.nameBytes(this.stored) }, this.codec, options);
   }
 
@@ -151,11 +200,12 @@ export class Key<Value = string> implements TypedKey<Value> {
   }
 
   async #putIf(value: Value, revision: number, options: CallOptions & PutOptions): Promise<Written<Value>> {
+    const { lease = 0n, previous } = options;
     const result = await new Txn(this.#core.cluster, this.space)
       .if(this.unchangedSince(revision))
-      .then(put(this as TypedKey<Value>, value, options))
+      .then(put(this as TypedKey<Value>, value, { lease, previous }))
       .else(get(this as TypedKey<Value>))
-      .commit(options);
+      .commit(callOptionsOf(options));
     if (!result.succeeded) throw this.#conflict(revision, result.results[0].revision);
     return result.results[0];
   }

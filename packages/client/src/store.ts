@@ -8,7 +8,17 @@ import { type DeleteOptions, Key, type WriteOptions } from "./key.ts";
 import { type Codec, text } from "./keys/codec.ts";
 import type { Entry } from "./keys/entry.ts";
 import { type KeyName, type KeySelection, KeySpace } from "./keys/key-space.ts";
-import { atCaller, type CallOptions, limitsOf, type ReadOptions } from "./keys/options.ts";
+import {
+  atCaller,
+  CALL_OPTIONS,
+  type CallOptions,
+  callOptionsOf,
+  limitsOf,
+  READ_OPTIONS,
+  type ReadOptions,
+} from "./keys/options.ts";
+import type { OptionNames } from "./keys/unknown-options.ts";
+import { checkOptions } from "./keys/unknown-options.ts";
 import { grantLease, type Lease, type LeaseOptions } from "./lease/lease.ts";
 import {
   type ListOptions,
@@ -27,13 +37,50 @@ import {
   type RemoveOptions,
   remove,
   type Selected,
+  TXN_GET_ALL_OPTIONS,
   type Written,
 } from "./txn/operation.ts";
 import { type AllWritten, type NamedValues, type PutAllOptions, putAll } from "./txn/put-all.ts";
 import { Txn } from "./txn/txn.ts";
-import { Watch, type WatchOptions } from "./watch/watch.ts";
+import { KEY_WATCH_OPTIONS, Watch, type WatchOptions } from "./watch/watch.ts";
 
-/** Created by `connect`. Values are strings unless a call is given a codec; {@link key} binds a codec to a key. */
+const COUNT_OPTIONS: OptionNames<ReadOptions & GetOptions> = { ...READ_OPTIONS, revision: true };
+const GET_ALL_OPTIONS: OptionNames<ReadAllOptions, "codec"> = { ...READ_OPTIONS, ...TXN_GET_ALL_OPTIONS };
+const LIST_OPTIONS: OptionNames<ListOptions, "codec"> = {
+  ...COUNT_OPTIONS,
+  pageSize: true,
+  keysOnly: true,
+  codec: true,
+};
+const PUT_ALL_OPTIONS: OptionNames<PutAllOptions, "codec"> = { ...CALL_OPTIONS, lease: true, ttl: true, codec: true };
+const DELETE_ALL_OPTIONS: OptionNames<CallOptions & RemoveOptions, "codec"> = {
+  ...CALL_OPTIONS,
+  previous: true,
+  codec: true,
+};
+const WATCH_OPTIONS: OptionNames<WatchOptions, "codec"> = { ...KEY_WATCH_OPTIONS, codec: true };
+const REPLICA_OPTIONS: OptionNames<ReplicaOptions, "codec"> = {
+  signal: true,
+  checkEvery: true,
+  maxAge: true,
+  minReadRevision: true,
+  codec: true,
+};
+const LEASE_OPTIONS: OptionNames<LeaseOptions> = {
+  ...CALL_OPTIONS,
+  ttl: true,
+  onState: true,
+  onRenewed: false,
+  delayMs: false,
+};
+
+/**
+ * A client of the key-value store, which reads, writes and watches keys. Created by `connect`. Values are strings
+ * unless a call is given a codec; {@link key} binds a codec to a key.
+ *
+ * An open client keeps the process alive until {@link close}. `await using` closes it at the end of the block, as it
+ * does every object of this package that has `close()`.
+ */
 export class Store {
   readonly #core: ClientCore;
   readonly #space: KeySpace;
@@ -60,7 +107,17 @@ export class Store {
   // The single-key methods below report an invalid key by returning a rejected promise, not by throwing. Declaring the
   // methods `async` would have the same effect, but would cost an extra promise per call.
 
-  /** Writes a string, or a value encoded with `codec`. */
+  /**
+   * Writes a key. The value is a string, or is encoded with `codec`.
+   *
+   * @example
+   * ```ts
+   * const { revision } = await store.put("greeting", "hello");
+   * await store.put("greeting", "good morning", { ifRevision: revision }); // or ConflictError
+   * await store.put("session", "ann", { ttl: "30s" }); // deleted after 30 s
+   * await store.put("config", { replicas: 2 }, { codec: json() });
+   * ```
+   */
   put<Value>(
     key: KeyName,
     value: Value,
@@ -79,7 +136,16 @@ export class Store {
     }
   }
 
-  /** Reads a key, as a string or decoded with `codec`. `value` is undefined if the key does not exist. */
+  /**
+   * Reads a key, as a string or decoded with `codec`. `value` is undefined if the key does not exist.
+   *
+   * @example
+   * ```ts
+   * await store.put("greeting", "hello");
+   * const { value, revision } = await store.get("greeting");
+   * console.log(value, "since revision", revision);
+   * ```
+   */
   get<Value>(
     key: KeyName,
     options: ReadOptions & GetOptions & { readonly codec: Codec<Value> },
@@ -93,7 +159,15 @@ export class Store {
     }
   }
 
-  /** Deletes one key. Resolves with true if it existed. */
+  /**
+   * Deletes one key. Resolves with true if it existed.
+   *
+   * @example
+   * ```ts
+   * await store.put("greeting", "hello");
+   * console.log(await store.delete("greeting")); // true
+   * ```
+   */
   delete(key: KeyName, options?: DeleteOptions): Promise<boolean> {
     try {
       return this.key(key).delete(options);
@@ -106,7 +180,11 @@ export class Store {
    * Returns a typed handle for a key. Values are strings unless a codec is given.
    *
    * @example
-   * const config = store.key("config", json<Config>());
+   * ```ts
+   * const config = store.key("config", json<{ replicas: number }>());
+   * await config.put({ replicas: 2 });
+   * console.log((await config.get()).value?.replicas); // 2
+   * ```
    */
   key(name: KeyName): Key<string>;
   key<Value>(name: KeyName, codec: Codec<Value>): Key<Value>;
@@ -119,8 +197,11 @@ export class Store {
    * {@link list}.
    *
    * @example
-   * for (const { key, value } of await store.getAll("services/")) …
-   * const [newest] = await store.getAll("jobs/", { sortBy: "createRevision", descending: true, limit: 1 });
+   * ```ts
+   * await store.putAll({ "services/web": "10.0.0.7:80", "services/mail": "10.0.0.8:25" });
+   * for (const { key, value } of await store.getAll("services/")) console.log(key, value);
+   * const [newest] = await store.getAll("services/", { sortBy: "createRevision", descending: true, limit: 1 });
+   * ```
    */
   getAll(keys: KeySelection, options: ReadAllOptions & { readonly keysOnly: true }): Promise<Selected<undefined>>;
   getAll<Value>(
@@ -132,19 +213,28 @@ export class Store {
     keys: KeySelection,
     options: ReadAllOptions & { readonly codec?: Codec<unknown> } = {},
   ): Promise<Selected<unknown>> {
+    checkOptions("getAll()", options, GET_ALL_OPTIONS);
     return readAll(this.#core, this.#space, keys, listCodec(options), options);
   }
 
   /** Counts the keys with a prefix, or in a range. */
   count(keys: KeySelection, options?: ReadOptions & GetOptions): Promise<number> {
+    checkOptions("count()", options, COUNT_OPTIONS);
     return readCount(this.#core, this.#space, keys, options);
   }
 
   /**
-   * Yields all keys with a prefix, or in a range, page by page at one revision. It reads ahead by a bounded amount.
+   * Yields all keys with a prefix, or in a range, page by page at one revision. It reads ahead by a bounded amount, so
+   * a slow loop applies backpressure to the member. If the revision is compacted meanwhile, the loop throws
+   * CompactedError: list again.
    *
    * @example
-   * for await (const page of store.list("big/")) for (const { key, value } of page) …
+   * ```ts
+   * await store.putAll({ "users/ann": "admin", "users/bob": "guest" });
+   * for await (const page of store.list("users/", { pageSize: 100 })) {
+   *   for (const { key, value } of page) console.log(key, value);
+   * }
+   * ```
    */
   list(
     keys: KeySelection,
@@ -159,6 +249,7 @@ export class Store {
     keys: KeySelection,
     options: ListOptions & { readonly codec?: Codec<unknown> } = {},
   ): AsyncGenerator<Page<unknown>, void, undefined> {
+    checkOptions("list()", options, LIST_OPTIONS);
     return listPages(this.#core, this.#space, keys, listCodec(options), options);
   }
 
@@ -176,6 +267,7 @@ export class Store {
     keys: KeySelection,
     options: ListOptions & { readonly codec?: Codec<unknown> } = {},
   ): AsyncGenerator<Entry<unknown>, void, undefined> {
+    checkOptions("entries()", options, LIST_OPTIONS);
     return listEntries(this.#core, this.#space, keys, listCodec(options), options);
   }
 
@@ -184,7 +276,9 @@ export class Store {
    * written.
    *
    * @example
+   * ```ts
    * await store.putAll({ "limits/users": "100", "limits/jobs": "7" });
+   * ```
    */
   putAll(values: NamedValues<string>, options?: PutAllOptions): Promise<AllWritten>;
   putAll<Value>(
@@ -195,6 +289,7 @@ export class Store {
     values: NamedValues<Value>,
     options: PutAllOptions & { readonly codec?: Codec<Value> } = {},
   ): Promise<AllWritten> {
+    checkOptions("putAll()", options, PUT_ALL_OPTIONS);
     return putAll(this.#core, this.#space, values, options);
   }
 
@@ -208,17 +303,31 @@ export class Store {
     keys: KeySelection,
     options: CallOptions & RemoveOptions & { readonly codec?: Codec<unknown> } = {},
   ): Promise<Deleted<unknown>> {
+    checkOptions("deleteAll()", options, DELETE_ALL_OPTIONS);
     const selection = typeof keys === "string" ? { prefix: keys } : keys;
     const { results } = await this.txn()
-      .then(remove(selection, { codec: text, ...options }))
-      .commit(options);
+      .then(remove(selection, { codec: options.codec ?? text, previous: options.previous }))
+      .commit(callOptionsOf(options));
     return results[0];
   }
 
-  /** Watches all keys with a prefix, or in a range, from now on or from a past revision. */
+  /**
+   * Watches all keys with a prefix, or in a range, from now on or from a past revision.
+   *
+   * @example
+   * ```ts
+   * const { readRevision } = await store.get("services/web");
+   * await store.put("services/web", "10.0.0.7:80");
+   * for await (const event of store.watch("services/", { from: readRevision + 1 })) {
+   *   console.log(event.type, event.key, event.value);
+   *   break; // closes the watch
+   * }
+   * ```
+   */
   watch(keys: KeySelection, options?: WatchOptions): Watch<string>;
   watch<Value>(keys: KeySelection, options: WatchOptions & { readonly codec: Codec<Value> }): Watch<Value>;
   watch(keys: KeySelection, options: WatchOptions & { readonly codec?: Codec<unknown> } = {}): Watch<unknown> {
+    checkOptions("watch()", options, WATCH_OPTIONS);
     return new Watch(this.#core, this.#space, keys, options.codec ?? text, options);
   }
 
@@ -227,8 +336,11 @@ export class Store {
    * its staleness.
    *
    * @example
+   * ```ts
+   * await store.put("flags/dark-mode", "on");
    * await using flags = await store.replica("flags/");
-   * if (flags.get("flags/dark-mode") === "on") { … }
+   * console.log(flags.get("flags/dark-mode"), "at most", flags.staleness, "ms stale");
+   * ```
    */
   replica(keys: KeySelection, options?: ReplicaOptions): Promise<Replica<string>>;
   replica<Value>(
@@ -239,15 +351,35 @@ export class Store {
     keys: KeySelection,
     options: ReplicaOptions & { readonly codec?: Codec<unknown> } = {},
   ): Promise<Replica<unknown>> {
+    checkOptions("replica()", options, REPLICA_OPTIONS);
     return openReplica(this.#core, this.#space, keys, options.codec ?? text, options);
   }
 
-  /** Grants a lease, which is renewed until it is closed. */
+  /**
+   * Grants a lease with a time to live (TTL), and renews it until it is closed.
+   *
+   * @example
+   * ```ts
+   * const lease = await store.lease({ ttl: "10s" });
+   * await store.put("services/web", "10.0.0.7:80", { lease });
+   * await lease.close(); // deletes the key
+   * ```
+   */
   lease(options: LeaseOptions): Promise<Lease> {
+    checkOptions("lease()", options, LEASE_OPTIONS);
     return grantLease(this.#core, options);
   }
 
-  /** Starts building a transaction. Nothing is sent before `commit()`. */
+  /**
+   * Starts building a transaction. Nothing is sent before `commit()`.
+   *
+   * @example
+   * ```ts
+   * const outcome = await store.txn().if(absent("owner")).then(put("owner", "me")).else(get("owner")).commit();
+   * if (outcome.succeeded) console.log("mine since revision", outcome.revision);
+   * else console.log("it belongs to", outcome.results[0].value);
+   * ```
+   */
   txn(): Txn {
     return new Txn(this.#core.cluster, this.#space);
   }
@@ -262,6 +394,7 @@ export class Store {
    * be neither read nor watched. Members compact automatically with --auto-compaction-retention.
    */
   async compact(revision: number, options: CallOptions = {}): Promise<void> {
+    checkOptions("compact()", options, CALL_OPTIONS);
     try {
       await this.#core.cluster.call(compact, { revision }, limitsOf(options));
     } catch (error) {

@@ -6,6 +6,10 @@ import { NOT_ON_WINDOWS } from "@quorate/platform";
 import { type Failure, MemberThread, settingsOfFields, withFieldNames } from "@quorate/server/embedding";
 import type { MemberFlags } from "./member-flags.ts";
 
+/**
+ * The options of {@link startMember}: the flags of `quorate serve` in camelCase, and those of an embedded member.
+ * `ETCD_*` environment variables and configuration files are ignored.
+ */
 export interface MemberOptions extends MemberFlags {
   /**
    * If true, the member stores its data in a temporary directory, without fsync. The directory is removed when the
@@ -25,6 +29,7 @@ export interface MemberOptions extends MemberFlags {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** A log line of an embedded member, as the option `log` receives it. */
 export interface LogEntry {
   readonly level: "debug" | "info" | "warn" | "error";
   /** The time of the log line, in RFC 3339 format and the local time zone. */
@@ -33,7 +38,12 @@ export interface LogEntry {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** A running member. */
+/**
+ * A member that runs in this process. Created by {@link startMember}.
+ *
+ * It runs in a worker thread, and installs no signal or error handlers. A program that exits without {@link close}
+ * loses no acknowledged write. The exit waits for a commit in progress.
+ */
 export interface Member extends AsyncDisposable {
   /**
    * The member's client URLs, such as `["http://127.0.0.1:40123"]`: `advertiseClientUrls`, with port 0 replaced by the

@@ -18,6 +18,7 @@ const MEMBERS_MAX = 7;
 const OBSERVERS_MAX = 16;
 const START_LIMIT_MS = 60_000;
 
+/** The options of {@link TestCluster.start}. */
 export interface TestClusterOptions {
   /** The number of voting members, from 1 to 7. Default: 3. */
   readonly members?: number;
@@ -33,7 +34,7 @@ export interface TestClusterOptions {
 }
 
 /**
- * A running cluster.
+ * A cluster of real members for tests, with fault injection.
  *
  * ```js
  * const cluster = await TestCluster.start({ members: 3 });
@@ -46,6 +47,7 @@ export interface TestClusterOptions {
  * ```
  */
 export class TestCluster implements AsyncDisposable {
+  /** The voting members. */
   readonly members: readonly TestMember[];
   /**
    * The observers, named `"o1"`, `"o2"` and so on. They can be paused, killed and partitioned like members, and are not

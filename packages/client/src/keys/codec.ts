@@ -4,6 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { asBuffer } from "@quorate/platform/bytes";
 import { CodecError } from "../errors.ts";
 import { isBytes } from "../realms.ts";
+import { isSchema, type StandardSchema, validated } from "./standard-schema.ts";
 
 /** Converts values to and from bytes. Programs may implement their own. */
 export interface Codec<Value> {
@@ -15,7 +16,7 @@ export interface Codec<Value> {
   decode(bytes: Uint8Array): Value;
 }
 
-/** Text in UTF-8. */
+/** The default codec, which stores strings as UTF-8. It rejects stored bytes that are not valid UTF-8. */
 export const text: Codec<string> = {
   encode(value) {
     if (typeof value !== "string")
@@ -26,7 +27,7 @@ export const text: Codec<string> = {
   decode: decodeText,
 };
 
-/** Raw bytes. */
+/** The codec that stores a Uint8Array as it is. */
 export const bytes: Codec<Uint8Array> = {
   encode(value) {
     if (!isBytes(value)) throw new TypeError(`expected a Uint8Array, not ${typeOf(value)}`);
@@ -36,21 +37,38 @@ export const bytes: Codec<Uint8Array> = {
 };
 
 /**
+ * Returns a codec that stores values as JSON, optionally checked by a schema of Zod, Valibot, ArkType or another library
+ * that implements Standard Schema.
+ *
+ * The value has the schema's output type. A write is refused with CodecError unless its
+ * JSON passes the schema, so that whatever is written can be read. The schema must not be asynchronous.
+ */
+export function json<Value>(schema: StandardSchema<Value>): Codec<Value>;
+/**
  * Returns a codec that stores values as JSON, using JSON.stringify. A Date is read back as a string, and undefined
- * fields are dropped. The optional `check` validates the parsed value and returns it typed, or throws; a schema's
- * `parse` method works. Without `check`, the type is not verified.
+ * fields are dropped. The values undefined, NaN and Infinity are rejected, and so are bigints. The optional `check`
+ * validates each value that is read and returns it typed, or throws. Without `check`, the type is not verified.
  *
  * @example
- * const config = store.key("config", json<Config>());
- * const port = store.key("port", json(z.number().parse));
+ * ```ts
+ * const port = store.key("port", json((stored) => {
+ *   if (typeof stored !== "number") throw new TypeError("a port is a number");
+ *   return stored;
+ * }));
+ * await port.put(8080);
+ * ```
  */
-export function json<Value>(check?: (stored: unknown) => Value): Codec<Value> {
+export function json<Value>(check?: (stored: unknown) => Value): Codec<Value>;
+export function json<Value>(given?: StandardSchema<Value> | ((stored: unknown) => Value)): Codec<Value> {
+  const schema = isSchema<Value>(given) ? given : null;
+  const check = isSchema<Value>(given) ? (value: unknown): Value => validated(given, value) : given;
   return {
     encode(value) {
       // JSON.stringify would silently write NaN and Infinity as null.
       if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`JSON has no ${value}`);
       const written = JSON.stringify(value);
       if (written === undefined) throw new TypeError(`JSON has no ${typeOf(value)}`);
+      if (schema !== null) validated(schema, JSON.parse(written));
       return Buffer.from(written, "utf8");
     },
     decode(stored) {

@@ -12,11 +12,20 @@ import type { KeySpace } from "./key-space.ts";
 
 // This is a class only for the compiler, which leaves a class's accessors and methods out of the type of `{ ...entry }`.
 
-/** A key-value pair as it was read. Without a codec, the value is a string, or undefined if the key does not exist. */
+/**
+ * A key-value pair as it was read. Without a codec, the value is a string, or undefined if the key does not exist.
+ *
+ * Entries and watch events are plain objects, so spread, structuredClone, postMessage, JSON.stringify and deep equality
+ * work on them, and on the results that contain them. A copy lacks `lease`, and a `value` that cannot be decoded.
+ * JSON.stringify and console.log leave out the raw bytes and `readRevision`, and write `lease` as text.
+ */
 export declare class Entry<Value = string | undefined> {
   /** The key, without the client's namespace. */
   readonly key: string;
-  /** The decoded value; undefined if the key does not exist. Throws CodecError if the codec cannot decode it. */
+  /**
+   * The decoded value; undefined if the key does not exist. If the codec cannot decode it, reading this property throws
+   * CodecError, and the list or watch goes on.
+   */
   readonly value: Value;
   /** The key's modification revision; 0 if the key does not exist. Pass it to `key.unchangedSince(revision)`. */
   readonly revision: number;

@@ -13,15 +13,15 @@ import { isBytes } from "../realms.ts";
 export type KeyName = string | Uint8Array;
 
 /**
- * One key; all keys with a prefix; or the range from `from` (inclusive) to `to` (exclusive; unbounded if omitted).
- * `after` selects only later keys, for pagination.
+ * A range of keys: one key, all keys with a prefix, or those from `from` (inclusive) to `to` (exclusive; unbounded if
+ * omitted). `after` selects only later keys, for pagination.
  */
 export type KeyRange =
   | { readonly key: KeyName }
   | { readonly prefix: KeyName; readonly after?: KeyName | undefined }
   | { readonly from: KeyName; readonly to?: KeyName | undefined };
 
-/** A prefix, such as "services/" ("" for all keys), or a {@link KeyRange}. */
+/** The keys that a call selects: a prefix, such as "services/" ("" for all keys), or a {@link KeyRange}. */
 export type KeySelection = string | KeyRange;
 
 /**

@@ -2,13 +2,16 @@
  * The options that all calls accept, and their validation. The client validates numbers because the store would
  * misinterpret invalid ones: etcd treats a negative revision as the current one.
  */
+
 import type { Bound } from "@quorate/api";
 import { parseDurationMs } from "@quorate/platform";
 import { pause } from "../cluster/abortable-wait.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { CallLimits } from "../cluster/unary-call.ts";
 import { StoreError } from "../errors.ts";
+import type { OptionNames } from "./unknown-options.ts";
 
+/** The options that every call accepts: a signal and a timeout. */
 export interface CallOptions {
   /** Cancels the call, which rejects with the signal's reason. A write that was already sent may still be applied. */
   readonly signal?: AbortSignal | undefined;
@@ -30,6 +33,16 @@ export function boundOf({ maxAge, minReadRevision }: BoundOptions, defaults?: Bo
   };
 }
 
+/**
+ * The options of a read, which choose between linearizable, bounded-stale and serializable results.
+ *
+ * A member that is too stale for `maxAge` or `minReadRevision` catches up. If it cannot within an election timeout, it
+ * rejects the call and the client fails over. When no member is left, the read fails with UnavailableError. Until the
+ * client has found another member, the previous one still serves reads whose bounds it can meet. Other calls wait, as
+ * do all calls of a client that has not been served yet.
+ *
+ * A server that does not track staleness, such as etcd, is read linearizably instead.
+ */
 export interface ReadOptions extends CallOptions {
   /**
    * The maximum staleness of the read: it sees every write that was acknowledged at least this long before the call. If
@@ -44,9 +57,23 @@ export interface ReadOptions extends CallOptions {
   readonly minReadRevision?: number | undefined;
   /**
    * Let the member respond from its local, possibly stale data. This is faster and works without a leader. Default:
-   * true with `maxAge` or `minReadRevision`; otherwise false, and the read is linearizable.
+   * true with `maxAge` or `minReadRevision`; otherwise false, and the read is linearizable. With false, one read is
+   * linearizable although the client has a default bound.
    */
   readonly serializable?: boolean | undefined;
+}
+
+export const CALL_OPTIONS: OptionNames<CallOptions> = { signal: true, timeout: true };
+export const READ_OPTIONS: OptionNames<ReadOptions> = {
+  ...CALL_OPTIONS,
+  maxAge: true,
+  minReadRevision: true,
+  serializable: true,
+};
+
+/** Returns only the options that every call has, for passing on to another call. */
+export function callOptionsOf({ signal, timeout }: CallOptions): CallOptions {
+  return { signal, timeout };
 }
 
 /** Converts call options to limits. Throws RangeError for an invalid timeout, and TypeError for an invalid signal. */
@@ -114,7 +141,7 @@ export class Deadline {
   }
 }
 
-/** Milliseconds, or a string such as "1m30s" or "7d". */
+/** A length of time: milliseconds, or a string such as "500ms", "1m30s" or "7d". */
 export type Duration = number | string;
 
 /** Converts a duration to milliseconds. Throws RangeError, naming the option `what`, if it is invalid. */

@@ -15,15 +15,16 @@ import { leaseGrant, leaseRevoke } from "../cluster/rpc-methods.ts";
 import { repeatable } from "../cluster/unary-call.ts";
 import type { ClientCore } from "../core.ts";
 import { ClosedError, LeaseLostError, NotFoundError, StoreError } from "../errors.ts";
-import { atCaller, type CallOptions, type Duration, durationMs, limitsOf } from "../keys/options.ts";
+import { atCaller, CALL_OPTIONS, type CallOptions, type Duration, durationMs, limitsOf } from "../keys/options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
 import { showGetters } from "../visible-fields.ts";
 import type { RenewableLease } from "./lease-keepalive.ts";
 
 /**
- * The state of a lease:
+ * Whether a lease is safe, in jeopardy or lost.
  *
  * - "safe": the lease is renewed on schedule.
- * - "jeopardy": a renewal is overdue but may still succeed. Start nothing irreversible.
+ * - "jeopardy": half of the TTL has passed without a renewal, which may still succeed. Start nothing irreversible.
  * - "lost": the lease's keys are deleted, or will be. A lease is also "lost" after this program closes the lease or its
  *   store; `signal.reason` is then a ClosedError.
  *
@@ -32,9 +33,11 @@ import type { RenewableLease } from "./lease-keepalive.ts";
  */
 export type LeaseState = "safe" | "jeopardy" | "lost" | "closed";
 
+/** The options of `store.lease`: the TTL, and a callback for changes of state. */
 export interface LeaseOptions extends CallOptions {
   /**
-   * How long the lease lives after its last renewal, in whole seconds, at least 1. A longer TTL survives longer pauses.
+   * How long the lease lives after its last renewal, such as "10s". A number means milliseconds. The TTL must be at
+   * least a second, and is rounded up to whole seconds. A longer TTL survives longer pauses.
    */
   readonly ttl: Duration;
   /** Called with the new state on each change, except when this program closes the lease or its store. */
@@ -51,7 +54,10 @@ export interface LeaseOptions extends CallOptions {
 /** The minimum timeout of a lease renewal, so that the client does not fail over from a member that is merely busy. */
 const RENEWAL_TIMEOUT_MIN_MS = 500;
 
-/** A lease that is renewed until it is closed. Its keys are deleted when it expires. Created by `store.lease`. */
+/**
+ * A lease that is renewed until it is closed. Its keys are deleted when it expires. Created by `store.lease`. A copy,
+ * as from structuredClone, has its `id`, `ttlMs` and `state` at that moment.
+ */
 export class Lease implements RenewableLease {
   readonly id: bigint;
   readonly #waitQueueKeys: Set<string> = new Set();
@@ -131,18 +137,14 @@ export class Lease implements RenewableLease {
 
   /** Revokes the lease, which deletes its keys. If no member is reachable, they are deleted when the lease expires. */
   close(options: CallOptions = {}): Promise<void> {
+    checkOptions("close()", options, CALL_OPTIONS);
     this.#closing ??= this.#close(options);
     return this.#closing;
   }
 
   async #close(options: CallOptions): Promise<void> {
     this.#end(new ClosedError(`the lease ${this.#name} was closed`));
-    try {
-      await this.#core.cluster.call(REPEATABLE_REVOKE, { ID: this.id }, limitsOf(options));
-    } catch (error) {
-      const isHarmless = error instanceof StoreError && (error.retryable || error instanceof ClosedError);
-      if (!isHarmless && !(error instanceof NotFoundError)) throw error;
-    }
+    await revokeId(this.#core, this.id, options);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -247,11 +249,7 @@ const REPEATABLE_GRANT: typeof leaseGrant = repeatable(leaseGrant);
 const REPEATABLE_REVOKE: typeof leaseRevoke = repeatable(leaseRevoke);
 
 export async function grantLease(core: ClientCore, options: LeaseOptions): Promise<Lease> {
-  const ttlMs = durationMs(options?.ttl, "ttl");
-  if (ttlMs < 1000) {
-    const text = `ttl is ${JSON.stringify(options.ttl)}: a lease lives for a second at least (numbers are milliseconds)`;
-    throw new RangeError(text);
-  }
+  const ttlMs = ttlMsOf(options?.ttl);
   const { clock } = core.cluster.platform;
   for (let attempts = 1; ; attempts++) {
     const requestedMs = clock.monotonicMs();
@@ -266,10 +264,26 @@ export async function grantLease(core: ClientCore, options: LeaseOptions): Promi
 const ATTEMPTS = 3;
 
 async function grantOnce(core: ClientCore, requestedMs: number, ttlMs: number, options: LeaseOptions): Promise<Lease> {
+  const { id, granted } = await grantId(core, Math.ceil((ttlMs + (options.delayMs ?? 0)) / 1000), options);
+  return new Lease(core, id, granted, requestedMs, options);
+}
+
+/** Converts the option `ttl` to milliseconds. Throws RangeError if it is under a second, as when seconds were meant. */
+export function ttlMsOf(ttl: Duration): number {
+  const ttlMs = durationMs(ttl, "ttl");
+  if (ttlMs >= 1000) return ttlMs;
+  throw new RangeError(`ttl is ${JSON.stringify(ttl)}: a lease lives for a second at least (numbers are milliseconds)`);
+}
+
+/** Grants a lease that nobody renews. Resolves with its ID, and its TTL in seconds. */
+export async function grantId(
+  core: ClientCore,
+  ttlSeconds: number,
+  options: CallOptions,
+): Promise<{ readonly id: bigint; readonly granted: number }> {
   const { random } = core.cluster.platform;
   // A client-chosen ID makes the grant safe to retry after a lost response. It has 63 bits and is not 0.
   const id = (BigInt(random.below(2 ** 31)) << 32n) | BigInt(1 + random.below(2 ** 32 - 1));
-  const ttlSeconds = Math.ceil((ttlMs + (options.delayMs ?? 0)) / 1000);
   let granted = ttlSeconds;
   try {
     granted = (await core.cluster.call(REPEATABLE_GRANT, { ID: id, TTL: ttlSeconds }, limitsOf(options))).TTL;
@@ -278,7 +292,17 @@ async function grantOnce(core: ClientCore, requestedMs: number, ttlMs: number, o
     // least the requested TTL.
     if (!(error instanceof StoreError && error.code === "FAILED_PRECONDITION")) throw atCaller(error, [options.signal]);
   }
-  return new Lease(core, id, granted, requestedMs, options);
+  return { id, granted };
+}
+
+/** Revokes a lease. Also resolves if it is gone already, or if no member is reachable, since it then expires. */
+export async function revokeId(core: ClientCore, id: bigint, options: CallOptions): Promise<void> {
+  try {
+    await core.cluster.call(REPEATABLE_REVOKE, { ID: id }, limitsOf(options));
+  } catch (error) {
+    const isHarmless = error instanceof StoreError && (error.retryable || error instanceof ClosedError);
+    if (!isHarmless && !(error instanceof NotFoundError)) throw error;
+  }
 }
 
 /**

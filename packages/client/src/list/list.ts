@@ -16,6 +16,7 @@ import {
 } from "../txn/operation.ts";
 import { RangeReader } from "./range-reader.ts";
 
+/** The options of `store.list` and `store.entries`. */
 export interface ListOptions extends ReadOptions {
   /** The maximum number of keys per page. Pages with large values have fewer. Default: 1000. */
   readonly pageSize?: number | undefined;
@@ -25,7 +26,7 @@ export interface ListOptions extends ReadOptions {
   readonly keysOnly?: boolean | undefined;
 }
 
-/** Entries in key order. */
+/** One page of `store.list`: an array of entries in key order. */
 export interface Page<Value = string> extends ReadonlyArray<Entry<Value>> {
   /** The store revision of all pages. To continue with a watch, start at the next revision. */
   readonly readRevision: number;
@@ -82,6 +83,7 @@ export async function* listEntries<Value>(
   for await (const page of listPages(core, space, keys, codec, options)) yield* page;
 }
 
+/** The options of `store.getAll`: filters, order, limit and consistency. */
 export interface ReadAllOptions extends ReadOptions, SelectOptions {}
 
 /** Reads the selected keys into one array, with their total count. */

@@ -12,15 +12,11 @@ import { isBytes } from "../realms.ts";
 import { realWallMs } from "./real-timers.ts";
 
 /**
- * Server verification and the client certificate (mTLS). Certificates are verified by Go's rules, as in etcdctl and
- * members.
+ * The TLS settings of a client: server verification and the client certificate (mTLS). Certificates are verified by
+ * Go's rules, as in etcdctl and members.
  *
- * Certificates and keys are PEM: a string, bytes, or a file path. Files are reread for each connection, so a
- * certificate can be renewed while the program runs.
- *
- * @example
- * connect("https://a,b,c:2379", { tls: { ca: "/etc/etcd/ca.crt", cert: "/etc/etcd/app.crt", key: "/etc/etcd/app.key" }
- * });
+ * Certificates and keys are PEM: a string, bytes, or a file path, as in `{ ca: "ca.crt", cert: "app.crt", key:
+ * "app.key" }`. Files are reread for each connection, so a certificate can be renewed while the program runs.
  */
 export interface TlsOptions {
   /**

@@ -6,9 +6,14 @@
  *     NAME/waiters/<id>     one process inside the double barrier; attached to its lease
  *     NAME/ready            enough processes have entered
  */
+
 import { ConflictError } from "../errors.ts";
+import { CREATE_OPTIONS } from "../key.ts";
 import type { Entry } from "../keys/entry.ts";
-import { type CallOptions, upToDate, wholeNumber } from "../keys/options.ts";
+import { CALL_OPTIONS, type CallOptions, upToDate, wholeNumber } from "../keys/options.ts";
+import type { OptionNames } from "../keys/unknown-options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
+import type { TtlOptions } from "../lease/key-expiry.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { getAll, type Operation, type PutOptions, put, remove, type Selected } from "../txn/operation.ts";
@@ -27,16 +32,19 @@ import {
  * Returns a barrier that one process holds while all others wait for its release.
  *
  * @example
+ * ```ts
  * const migration = barrier(store, "migration");
- * await migration.hold();            // in one process
+ * await migration.hold();
+ * const waiting = migration.wait(); // in any number of processes
  * await migration.release();
- * await migration.wait();            // in all others
+ * await waiting;
+ * ```
  */
 export function barrier(store: Store, name: string): Barrier {
   return new Barrier(store, name);
 }
 
-/** Created by `barrier`. */
+/** A barrier, which blocks waiting processes until it is released. Created by `barrier`. */
 export class Barrier {
   readonly #store: Store;
   readonly #name: string;
@@ -51,17 +59,20 @@ export class Barrier {
    * Takes the barrier, and resolves once it is held. The barrier stays held until any process releases it, or until the
    * lease in `options.lease` expires. Rejects with ConflictError if the barrier is already held.
    */
-  async hold(options: CallOptions & PutOptions = {}): Promise<void> {
+  async hold(options: CallOptions & PutOptions & TtlOptions = {}): Promise<void> {
+    checkOptions("hold()", options, CREATE_OPTIONS);
     await this.#store.key(this.#name).create("", options);
   }
 
   /** Releases the barrier. Resolves with true if it was held. */
   release(options: CallOptions = {}): Promise<boolean> {
+    checkOptions("release()", options, CALL_OPTIONS);
     return this.#store.delete(this.#name, options);
   }
 
   /** Resolves as soon as the barrier is not held. */
   wait(options: WaitOptions = {}): Promise<void> {
+    checkOptions("wait()", options, CALL_OPTIONS);
     let holder: Entry<unknown> | null = null;
     const seen = (entry: Entry<unknown>): void => {
       holder = entry;
@@ -71,22 +82,31 @@ export class Barrier {
   }
 }
 
+/** The options of `doubleBarrier`. */
 export interface DoubleBarrierOptions extends SharedLeaseOptions {
   /** The number of processes that must enter before any of them proceeds. */
   readonly count: number;
 }
+
+const DOUBLE_BARRIER_OPTIONS: OptionNames<DoubleBarrierOptions> = { lease: true, ttl: true, count: true };
 
 /**
  * Returns a barrier for `count` processes that start and finish together: `enter` resolves when all have entered,
  * `leave` when all have left. Use a new name for each round.
  *
  * @example
- * await using round = doubleBarrier(store, "round-7", { count: 3 });
- * await round.enter();
- * await work();
- * await round.leave();
+ * ```ts
+ * async function participant() {
+ *   await using round = doubleBarrier(store, "round-7", { count: 2 });
+ *   await round.enter();
+ *   console.log("both are here");
+ *   await round.leave();
+ * }
+ * await Promise.all([participant(), participant()]);
+ * ```
  */
 export function doubleBarrier(store: Store, name: string, options: DoubleBarrierOptions): DoubleBarrier {
+  checkOptions("doubleBarrier()", options, DOUBLE_BARRIER_OPTIONS);
   wholeNumber(options.count, "count", 1);
   return new DoubleBarrier(store, name, options);
 }
@@ -112,6 +132,7 @@ export class DoubleBarrier {
    * LeaseLostError if this process's lease expires. A process that stops waiting is not counted.
    */
   async enter(options: WaitOptions = {}): Promise<void> {
+    checkOptions("enter()", options, CALL_OPTIONS);
     if (this.#lease !== null)
       throw new ConflictError("this process has entered the barrier", { code: "ALREADY_EXISTS" });
     const lease = await leaseFor(this.#store, this.#options, options);
@@ -153,6 +174,7 @@ export class DoubleBarrier {
 
   /** Resolves when all processes have left. A crashed process leaves when its lease expires. */
   async leave(options: WaitOptions = {}): Promise<void> {
+    checkOptions("leave()", options, CALL_OPTIONS);
     if (this.#lease === null)
       throw new ConflictError("this process is not in the barrier", { code: "FAILED_PRECONDITION" });
     await withWaitLimits(this.#store, options, [], (signal) => this.#leave(signal));

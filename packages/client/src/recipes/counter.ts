@@ -16,19 +16,22 @@ import { AccessError, CompactedError, StoreError, TimeoutError, UnknownOutcomeEr
 import type { Key } from "../key.ts";
 import type { Codec } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
-import { type Duration, durationMs, type ReadOptions, upToDate } from "../keys/options.ts";
+import { CALL_OPTIONS, type Duration, durationMs, READ_OPTIONS, type ReadOptions, upToDate } from "../keys/options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
 import type { Store } from "../store.ts";
 import { compare } from "../txn/condition.ts";
 import { get, put } from "../txn/operation.ts";
 import { pause, uniqueId, type WaitOptions, withinTimeout, withWaitLimits } from "./timeouts-and-retries.ts";
 
 /**
- * Returns a counter in the key `name`, starting at 0. The number is stored as decimal text, such as "42"; the key
- * "__NAME/last" identifies the last write.
+ * Returns an atomic counter in the key `name`, starting at 0. The number is stored as decimal text, such as "42". The
+ * key "__NAME/last" identifies the last write, or "NAME/last" if the user may not write the former.
  *
  * @example
+ * ```ts
  * const tickets = counter(store, "tickets");
- * const mine = await tickets.add();
+ * console.log("my number:", await tickets.add());
+ * ```
  */
 export function counter(store: Store, name: string): Counter {
   return new Counter(store, name);
@@ -69,6 +72,7 @@ export class Counter {
 
   /** Reads the current value. */
   async get(options: ReadOptions = {}): Promise<number> {
+    checkOptions("get()", options, READ_OPTIONS);
     return (await this.#number.get(upToDate(options))).value ?? 0;
   }
 
@@ -78,8 +82,12 @@ export class Counter {
    *
    * A call that fails with UnknownOutcomeError, TimeoutError or an abort may have been counted. Its number is then
    * skipped.
+   *
+   * Concurrent additions from one process are batched, so they do not contend. Sums are issued in commit order, which
+   * may differ from call order. While the cluster elects a leader, additions wait.
    */
   add(amount = 1, options: WaitOptions = {}): Promise<number> {
+    checkOptions("add()", options, CALL_OPTIONS);
     if (!Number.isSafeInteger(amount)) return Promise.reject(new RangeError(`${amount} is not an integer`));
     return withWaitLimits(this.#store, options, [], (signal) => {
       const sum = new Promise<number>((resolve, reject) => {

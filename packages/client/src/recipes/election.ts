@@ -7,11 +7,26 @@ import { listen, stopListening } from "../cluster/abortable-wait.ts";
 import { CompactedError, LeaseLostError } from "../errors.ts";
 import { type Codec, encodeValue, text } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
-import { type CallOptions, type Duration, type ReadOptions, upToDate } from "../keys/options.ts";
+import {
+  CALL_OPTIONS,
+  type CallOptions,
+  type Duration,
+  READ_OPTIONS,
+  type ReadOptions,
+  upToDate,
+} from "../keys/options.ts";
+import type { OptionNames } from "../keys/unknown-options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
 import type { LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
-import { Hold, type HoldOptions, prefixOf, takeTurn } from "./lock-holder.ts";
-import { isTransient, type SharedLeaseOptions, withRetries } from "./timeouts-and-retries.ts";
+import { HOLD_OPTIONS, Hold, type HoldOptions, prefixOf, takeTurn } from "./lock-holder.ts";
+import {
+  isTransient,
+  LEASE_AND_CODEC_OPTIONS,
+  type SharedLeaseOptions,
+  SIGNAL_OPTIONS,
+  withRetries,
+} from "./timeouts-and-retries.ts";
 import type { Ahead, QueuePosition } from "./wait-queue.ts";
 
 /** The options of an election. Its `lease` and `ttl` are the defaults for `campaign`. */
@@ -21,13 +36,14 @@ export interface ElectionOptions<Value> extends SharedLeaseOptions {
 }
 
 /**
- * Returns the election `name`, to campaign in it or observe its leader.
+ * Returns the leader election `name`, to campaign in it or observe its leader.
  *
  * @example
+ * ```ts
  * const primary = election(store, "primary");
  * await using leadership = await primary.campaign("http://10.0.0.7:8080");
- * // Elsewhere:
- * for await (const leader of primary.observe()) connectTo(leader?.value);
+ * console.log((await primary.leader())?.value, "leads with the token", leadership.token);
+ * ```
  */
 export function election(store: Store, name: string, options?: SharedLeaseOptions): Election;
 export function election<Value>(
@@ -36,6 +52,7 @@ export function election<Value>(
   options: ElectionOptions<Value> & { readonly codec: Codec<Value> },
 ): Election<Value>;
 export function election(store: Store, name: string, options: ElectionOptions<unknown> = {}): Election<unknown> {
+  checkOptions("election()", options, LEASE_AND_CODEC_OPTIONS);
   return new Election(store, name, options.codec ?? text, options);
 }
 
@@ -51,7 +68,7 @@ export interface Leader<Value = string> {
   readonly revision: number;
 }
 
-/** Created by `election`. */
+/** A leader election, in which processes campaign and observe the leader. Created by `election`. */
 export class Election<Value = string> {
   readonly name: string;
   readonly #store: Store;
@@ -71,8 +88,16 @@ export class Election<Value = string> {
   /**
    * Campaigns, and resolves when this candidate is the leader. Observers see `value`, such as an address. If the leader
    * becomes unreachable, the next candidate takes over after `ttl`.
+   *
+   * @example
+   * ```ts
+   * const leadership = await election(store, "scheduler").campaign("db-1", { ttl: "5s" });
+   * await store.txn().if(leadership.held).then(put("schedule", "nightly")).commit(); // only while it leads
+   * await leadership.resign();
+   * ```
    */
   async campaign(value: Value, options: HoldOptions = {}): Promise<Leadership<Value>> {
+    checkOptions("campaign()", options, HOLD_OPTIONS);
     const waitQueue = { prefix: this.#prefix, value: encodeValue(this.#codec, value, this.name) };
     const make = (position: QueuePosition, ownsLease: boolean) => new Leadership(position, ownsLease, this.#codec);
     const { lease = this.#options.lease, ttl = this.#options.ttl } = options;
@@ -81,6 +106,7 @@ export class Election<Value = string> {
 
   /** Reads the current leader; undefined if there is none. */
   async leader(options: ReadOptions = {}): Promise<Leader<Value> | undefined> {
+    checkOptions("leader()", options, READ_OPTIONS);
     const { leader } = await this.#look(options);
     return leader && leaderOf(leader);
   }
@@ -88,8 +114,17 @@ export class Election<Value = string> {
   /**
    * Yields the current leader, and again when the leader or its value changes; undefined while there is no leader.
    * Never yields an earlier leader after a later one. Throws the reason of `signal` on abort.
+   *
+   * @example
+   * ```ts
+   * for await (const leader of election(store, "primary").observe()) {
+   *   console.log(leader?.value ?? "nobody", "leads");
+   *   break;
+   * }
+   * ```
    */
   async *observe(options: ObserveOptions = {}): AsyncGenerator<Leader<Value> | undefined, void, undefined> {
+    checkOptions("observe()", options, SIGNAL_OPTIONS);
     for await (const entry of this.observeKeys(options)) yield entry && leaderOf(entry);
   }
 
@@ -128,7 +163,9 @@ export class Election<Value = string> {
   }
 }
 
+/** The options of `election.observe`. */
 export interface ObserveOptions {
+  /** Ends the observation; the loop throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -136,7 +173,7 @@ function leaderOf<Value>({ key, value, createRevision, revision }: Entry<Value>)
   return { key, value, token: createRevision, revision };
 }
 
-/** Held by a candidate while it is the leader. */
+/** The leadership of an election, which a candidate holds until it resigns or loses its lease. */
 export class Leadership<Value = string> extends Hold {
   readonly #codec: Codec<Value>;
 
@@ -148,6 +185,7 @@ export class Leadership<Value = string> extends Hold {
 
   /** Publishes a new value to observers. Rejects with LeaseLostError if leadership was lost. */
   async proclaim(value: Value, options: CallOptions = {}): Promise<void> {
+    checkOptions("proclaim()", options, CALL_OPTIONS);
     await this.write(encodeValue(this.#codec, value, this.key), options);
   }
 
@@ -157,6 +195,7 @@ export class Leadership<Value = string> extends Hold {
   }
 }
 
+/** The options of `whileLeader`. */
 export interface LeaderTaskOptions<Value = string> {
   /** The value that observers see while this program leads, such as its address. Default: "". */
   readonly value?: Value | undefined;
@@ -180,16 +219,28 @@ export interface LeaderTaskOptions<Value = string> {
   readonly signal?: AbortSignal | undefined;
 }
 
+const LEADER_TASK_OPTIONS: OptionNames<LeaderTaskOptions> = {
+  value: true,
+  codec: true,
+  ttl: true,
+  lockDelay: true,
+  onState: true,
+  onWait: true,
+  signal: true,
+};
+
 /**
  * Runs `task` while this program leads the election `name`, and resolves with its result. If leadership is lost or the
  * task resigns, `leadership.signal` aborts, and the task runs again when this program is reelected, never before the
  * previous run has finished. If the task fails while leading, the program resigns and the call rejects with the task's
- * error.
+ * error. A waiting program whose lease expires, during a pause or a partition, rejoins at the end of the queue.
  *
  * @example
+ * ```ts
  * await whileLeader(store, "reports", async (leadership) => {
- *   for await (const order of store.watch("orders/", { signal: leadership.signal })) await report(order, leadership.token);
+ *   await store.txn().if(leadership.held).then(put("last-report", "done")).commit();
  * });
+ * ```
  */
 export async function whileLeader<Result, Value = string>(
   store: Store,
@@ -197,6 +248,7 @@ export async function whileLeader<Result, Value = string>(
   task: (leadership: Leadership<Value>) => Promise<Result> | Result,
   options: LeaderTaskOptions<Value> = {},
 ): Promise<Result> {
+  checkOptions("whileLeader()", options, LEADER_TASK_OPTIONS);
   const { value = "" as Value, codec = text as unknown as Codec<Value>, ...others } = options;
   const { signal = new AbortController().signal } = options;
   for (;;) {

@@ -12,25 +12,31 @@ import { type Abortable, listen, stopListening } from "../cluster/abortable-wait
 import { ClosedError, CompactedError, TimeoutError } from "../errors.ts";
 import { type Codec, json } from "../keys/codec.ts";
 import { type Entry, isReadable } from "../keys/entry.ts";
-import { type CallOptions, upToDate } from "../keys/options.ts";
+import { CALL_OPTIONS, type CallOptions, upToDate } from "../keys/options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
 import { showGetters } from "../visible-fields.ts";
 import { Reader } from "../watch/watch.ts";
-import { lifetimeOf, pause, withinTimeout } from "./timeouts-and-retries.ts";
+import { lifetimeOf, pause, SIGNAL_OPTIONS, withinTimeout } from "./timeouts-and-retries.ts";
 
+/** The options of `featureFlags`. */
 export interface FlagsOptions {
   /** Stops the updates. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Returns typed flags under the prefix `name`. They have their `defaults` until the stored values are loaded, and keep
- * their last values while the store is unavailable.
+ * Returns typed feature flags under the prefix `name`. They have their `defaults` until the stored values are loaded,
+ * and keep their last values while the store is unavailable.
  *
  * @example
- * const flags = featureFlags(store, "flags", { darkMode: false, checkout: "old" });
- * if (flags.get("checkout", user.id) === "new") { … }
+ * ```ts
+ * await using flags = featureFlags(store, "flags", { darkMode: false, checkout: "old" });
+ * await flags.set("checkout", { value: "new", percent: 25 });
+ * await flags.reach(); // waits until this process has the change
+ * console.log(flags.get("checkout", "user-17"));
+ * ```
  */
 export function featureFlags<Defaults extends Readonly<Record<string, FlagValue>>>(
   store: Store,
@@ -38,10 +44,14 @@ export function featureFlags<Defaults extends Readonly<Record<string, FlagValue>
   defaults: Defaults,
   options: FlagsOptions = {},
 ): FeatureFlags<Defaults> {
+  checkOptions("featureFlags()", options, SIGNAL_OPTIONS);
   return new FeatureFlags(store, name, defaults, options);
 }
 
-/** Created by `featureFlags`. */
+/**
+ * A set of feature flags, cached in this process and kept up to date. Created by `featureFlags`. A copy, as from
+ * structuredClone, has the `values` at that moment.
+ */
 export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> {
   readonly #store: Store;
   readonly #flags: Store;
@@ -73,7 +83,8 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
 
   /**
    * Returns the stored value, or the default if there is none or it has the wrong type. A percentage rollout applies by
-   * `user`, a stable ID; without `user`, it applies only at 100 %.
+   * `user`, a stable ID; without `user`, it applies only at 100 %. The assignment depends only on the flag's name and
+   * `user`, so all processes agree, and each flag reaches different users first.
    */
   get<Flag extends keyof Defaults & string>(flag: Flag, user?: string): FlagType<Defaults[Flag]> {
     return valueFor(this.#defaults, flag, this.#replica?.entry(flag), user);
@@ -115,15 +126,20 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   /**
    * Returns the flag values that another process saw. `revisions` is the string from that process's `flags.revisions`.
    * If the flags have changed since, or this process started later, the old values are read from the store. If this
-   * process lags, the call waits. Otherwise no request is needed. If the revisions were compacted, returns the current
-   * flags. Rejects like {@link reach}, and with RangeError for an invalid string.
+   * process lags, the call waits. Otherwise no request is needed. If the revisions were compacted, or replaced by a
+   * restore, returns the current flags. Rejects like {@link reach}, and with RangeError for an invalid string.
    *
    * @example
-   * const { revisions } = flags;                // in one process, at the time of flags.get(…)
-   * const shown = await flags.at(revisions);    // in the other
-   * if (shown.get("checkout", user.id) === "new") { … }
+   * ```ts
+   * await using flags = featureFlags(store, "flags", { checkout: "old" });
+   * await flags.reach();
+   * const { revisions } = flags; // in one process, at the time of flags.get(…)
+   * const shown = await flags.at(revisions); // in the other
+   * console.log(shown.get("checkout", "user-17"));
+   * ```
    */
   async at(revisions: string, options: CallOptions = {}): Promise<FlagsAtRevision<Defaults>> {
+    checkOptions("at()", options, CALL_OPTIONS);
     const [first, last] = readRevisions(revisions);
     if (last === 0) return new FlagsAtRevision(this.#defaults, []);
     await this.reach(first, options);
@@ -151,6 +167,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
    * omitted, resolves when the flags are loaded and up to date.
    */
   async reach(revision?: number, options: CallOptions = {}): Promise<void> {
+    checkOptions("reach()", options, CALL_OPTIONS);
     if (revision !== undefined && this.revision >= revision) return;
     try {
       await withinTimeout(this.#store, options, async (signal) => {
@@ -185,6 +202,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     value: FlagType<Defaults[Flag]> | Rollout<FlagType<Defaults[Flag]>>,
     options: CallOptions = {},
   ): Promise<void> {
+    checkOptions("set()", options, CALL_OPTIONS);
     const { value: given, percent } = typeof value === "object" ? value : { value, percent: 100 };
     if (typeof given !== typeof this.#defaults[flag]) {
       throw new TypeError(
@@ -197,6 +215,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
 
   /** Deletes a flag, so that all programs use their defaults. */
   async reset(flag: keyof Defaults & string, options: CallOptions = {}): Promise<void> {
+    checkOptions("reset()", options, CALL_OPTIONS);
     await this.#flags.delete(flag, options);
   }
 
@@ -267,9 +286,10 @@ function readRevisions(revisions: string): readonly [first: number, last: number
 const JSON_VALUE: Codec<unknown> = json();
 const REOPEN_MS = 1000;
 
+/** The values that a feature flag can have. */
 export type FlagValue = boolean | number | string;
 
-/** A percentage rollout. Users outside it get the default. */
+/** A percentage rollout of a feature flag. Users outside it get the default. */
 export interface Rollout<Value> {
   readonly value: Value;
   /**
@@ -278,7 +298,7 @@ export interface Rollout<Value> {
   readonly percent: number;
 }
 
-/** Widens the literal type of a default to boolean, number or string. */
+/** The type of a flag: its default's literal type, widened to boolean, number or string. */
 export type FlagType<Value> = Value extends boolean ? boolean : Value extends number ? number : string;
 
 /** The value of each flag, by name. */

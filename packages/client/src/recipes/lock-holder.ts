@@ -1,7 +1,8 @@
 /** The common part of locks, semaphores and elections: waiting for, holding, releasing and losing ownership. */
 
 import { LeaseLostError, StoreError } from "../errors.ts";
-import { type CallOptions, type Duration, durationMs } from "../keys/options.ts";
+import { CALL_OPTIONS, type CallOptions, type Duration, durationMs } from "../keys/options.ts";
+import type { OptionNames } from "../keys/unknown-options.ts";
 import type { LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import type { Condition } from "../txn/operation.ts";
@@ -23,7 +24,8 @@ import { type Ahead, BlockerMonitor, joinWaitQueue, type QueuePosition } from ".
 export interface HoldOptions extends WaitOptions, SharedLeaseOptions {
   /**
    * An extra wait after a holder's lease `ttl` runs out, before the next waiter takes over. It lets the old holder's
-   * in-flight requests finish. It does not apply after a normal release. Cannot be combined with `lease`. Default: 0.
+   * in-flight requests finish. Closing the lock, even late, skips the wait. It cannot be combined with the option
+   * `lease`. Default: 0.
    */
   readonly lockDelay?: Duration | undefined;
   /** Called with the new `state` on each change. Not used with `lease`, which has its own callback. */
@@ -31,10 +33,7 @@ export interface HoldOptions extends WaitOptions, SharedLeaseOptions {
   /**
    * Reports who blocks the caller. It is called with the blocking key after a short wait, and again whenever that key
    * changes. If any blocking key has no lease, and so never expires, that key is reported first. `tryLock` calls this
-   * callback when it fails to get the lock.
-   *
-   * @example
-   * await lock(store, "deployment", { onWait: ({ text }) => console.log("waiting:", text) });
+   * callback when it fails to get the lock. Example: `onWait: ({ text }) => console.log("waiting:", text)`.
    */
   readonly onWait?: ((ahead: Ahead) => void) | undefined;
   /**
@@ -44,6 +43,16 @@ export interface HoldOptions extends WaitOptions, SharedLeaseOptions {
   readonly standsAgain?: boolean | undefined;
 }
 
+export const HOLD_OPTIONS: OptionNames<HoldOptions> = {
+  ...CALL_OPTIONS,
+  lease: true,
+  ttl: true,
+  lockDelay: true,
+  onState: true,
+  onWait: true,
+  standsAgain: false,
+};
+
 /** Identifies a wait queue; see `joinWaitQueue`. */
 export interface WaitQueue {
   readonly prefix: string;
@@ -52,7 +61,10 @@ export interface WaitQueue {
   readonly value?: Uint8Array | undefined;
 }
 
-/** A lock, permit or leadership, held until it is closed or lost. */
+/**
+ * A lock, permit or leadership, held until it is closed or lost. A copy, as from structuredClone, has its `key`,
+ * `token` and `state` at that moment.
+ */
 export class Hold {
   readonly #position: QueuePosition;
   readonly #ownsLease: boolean;
@@ -96,7 +108,10 @@ export class Hold {
    * A transaction condition that is true only while the lock, permit or leadership is held.
    *
    * @example
-   * await store.txn().if(lock.held).then(put("release", "42")).commit();
+   * ```ts
+   * await using deployment = await lock(store, "deployment");
+   * const { succeeded } = await store.txn().if(deployment.held).then(put("release", "42")).commit();
+   * ```
    */
   get held(): Condition {
     return this.#position.kept;

@@ -7,13 +7,23 @@
 
 import { type Codec, json } from "../keys/codec.ts";
 import { type Entry, isReadable } from "../keys/entry.ts";
-import { type CallOptions, type Duration, durationMs } from "../keys/options.ts";
+import { CALL_OPTIONS, type CallOptions, type Duration, durationMs } from "../keys/options.ts";
+import type { OptionNames } from "../keys/unknown-options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
 import { showGetters } from "../visible-fields.ts";
 import { Registration } from "./registration.ts";
-import { pause, type SharedLeaseOptions, uniqueId, withWaitLimits } from "./timeouts-and-retries.ts";
+import {
+  LEASE_AND_CODEC_OPTIONS,
+  pause,
+  type SharedLeaseOptions,
+  SIGNAL_OPTIONS,
+  uniqueId,
+  withWaitLimits,
+} from "./timeouts-and-retries.ts";
 
+/** The options of `joinGroup`. */
 export interface JoinOptions<Data> extends SharedLeaseOptions, CallOptions {
   /** The member's ID. A second process with the same ID replaces the first. Default: a random ID. */
   readonly id?: string | undefined;
@@ -25,39 +35,51 @@ export interface JoinOptions<Data> extends SharedLeaseOptions, CallOptions {
 
 /**
  * Adds this process to a group until the registration is closed or the process dies. If the lease expires during a
- * pause or a partition, the process rejoins automatically.
+ * pause or a partition, the process rejoins automatically. It also rejoins if its key is deleted.
  *
  * @example
+ * ```ts
  * await using me = await joinGroup(store, "workers", { data: { capacity: 4 } });
  * await me.update({ capacity: 2 });
+ * ```
  */
 export async function joinGroup<Data = null>(
   store: Store,
   name: string,
   options: JoinOptions<Data> = {},
 ): Promise<Registration<Data>> {
+  checkOptions("joinGroup()", options, JOIN_OPTIONS);
   const { id = uniqueId(store), data = null as Data, codec = json<Data>(), signal, timeout } = options;
   const key = store.key(`${name}/${id}`, codec);
   return new Registration(store, id, key, data, options).begin({ signal, timeout });
 }
 
+/** The options of `watchGroup`. */
 export interface WatchGroupOptions<Data> {
+  /** The codec of the members' data. Default: JSON. */
   readonly codec?: Codec<Data> | undefined;
+  /** Stops the updates. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Returns a live list of a group's members.
+ * Returns a live list of a group's members. The members of a group "workers/eu" are also members of "workers", with IDs
+ * such as "eu/…".
  *
  * @example
+ * ```ts
+ * await using me = await joinGroup(store, "workers", { data: { capacity: 4 } });
  * await using workers = await watchGroup<{ capacity: number }>(store, "workers");
  * for (const [id, { capacity }] of workers.members) console.log(id, capacity);
+ * ```
  */
 export async function watchGroup<Data = unknown>(
   store: Store,
   name: string,
-  { codec = json<Data>(), signal }: WatchGroupOptions<Data> = {},
+  options: WatchGroupOptions<Data> = {},
 ): Promise<Roster<Data>> {
+  checkOptions("watchGroup()", options, WATCH_GROUP_OPTIONS);
+  const { codec = json<Data>(), signal } = options;
   return new Roster(await store.namespace(`${name}/`).replica("", { codec, signal }));
 }
 
@@ -69,6 +91,7 @@ export interface Instance<Metadata = unknown> {
   readonly metadata?: Metadata | undefined;
 }
 
+/** The options of `registerService`: the instance's address and metadata, and its health check. */
 export interface RegisterOptions<Metadata> extends Instance<Metadata>, SharedLeaseOptions, CallOptions {
   /** The instance's ID. Default: the address, so a process that restarts at the same address replaces its old entry. */
   readonly id?: string | undefined;
@@ -81,20 +104,42 @@ export interface RegisterOptions<Metadata> extends Instance<Metadata>, SharedLea
   readonly checkEvery?: Duration | undefined;
 }
 
+const JOIN_OPTIONS: OptionNames<JoinOptions<unknown>> = {
+  ...CALL_OPTIONS,
+  ...LEASE_AND_CODEC_OPTIONS,
+  id: true,
+  data: true,
+};
+const WATCH_GROUP_OPTIONS: OptionNames<WatchGroupOptions<unknown>> = { signal: true, codec: true };
+const REGISTER_OPTIONS: OptionNames<RegisterOptions<unknown>> = {
+  ...CALL_OPTIONS,
+  lease: true,
+  ttl: true,
+  address: true,
+  metadata: true,
+  id: true,
+  check: true,
+  checkEvery: true,
+};
+
 const CHECK_EVERY = "5s";
 
 /**
  * Registers this process as an instance of `service` until the registration is closed or the process dies. If the lease
- * expires during a pause or a partition, the process registers again automatically.
+ * expires during a pause or a partition, the process registers again automatically. It also registers again if its
+ * entry is deleted, so deregister with `list(false)` or `close()`.
  *
  * @example
- * await using me = await registerService(store, "checkout", { address: "10.0.0.7:8080", check: () => queue.length < 100 });
+ * ```ts
+ * await using me = await registerService(store, "checkout", { address: "10.0.0.7:8080", check: () => true });
+ * ```
  */
 export async function registerService<Metadata>(
   store: Store,
   service: string,
   options: RegisterOptions<Metadata>,
 ): Promise<Registration<Instance<Metadata>>> {
+  checkOptions("registerService()", options, REGISTER_OPTIONS);
   const { address, metadata, id = address, check, checkEvery = CHECK_EVERY, signal, timeout } = options;
   const everyMs = durationMs(checkEvery, "checkEvery");
   const key = store.key(`${service}/${id}`, endpoint as Codec<Instance<Metadata>>);
@@ -120,14 +165,18 @@ export async function registerService<Metadata>(
  * Returns a live list of a service's healthy instances.
  *
  * @example
+ * ```ts
  * await using checkout = await watchService(store, "checkout");
- * const addresses = [...checkout.members.values()].map(({ address }) => address);
+ * console.log([...checkout.members.values()].map(({ address }) => address));
+ * ```
  */
 export async function watchService<Metadata = unknown>(
   store: Store,
   service: string,
-  { signal }: { readonly signal?: AbortSignal | undefined } = {},
+  options: { readonly signal?: AbortSignal | undefined } = {},
 ): Promise<Roster<Instance<Metadata>>> {
+  checkOptions("watchService()", options, SIGNAL_OPTIONS);
+  const { signal } = options;
   const codec = endpoint as Codec<Instance<Metadata>>;
   return new Roster(await store.namespace(`${service}/`).replica("", { codec, signal }));
 }
@@ -148,7 +197,7 @@ const endpoint: Codec<Instance> = {
   },
 };
 
-/** The changes since the previous iteration. Each ID is in at most one list. */
+/** The changes to a group or service since the previous iteration of `changes()`. Each ID is in at most one list. */
 export interface RosterChange<Value> {
   readonly revision: number;
   /** All members at this revision. */
@@ -159,7 +208,10 @@ export interface RosterChange<Value> {
   readonly left: readonly string[];
 }
 
-/** A live list of members, always consistent at one revision. Created by `watchGroup` and `watchService`. */
+/**
+ * A live list of members, always consistent at one revision. Created by `watchGroup` and `watchService`. A copy, as
+ * from structuredClone, has its `members` and `revision` at that moment.
+ */
 export class Roster<Value> {
   readonly #replica: Replica<Value>;
   /** The cached list of group members, rebuilt on first access after a change. */
@@ -191,7 +243,13 @@ export class Roster<Value> {
    * two iterations is not reported.
    *
    * @example
-   * for await (const { members, left } of workers.changes()) share(work, [...members.keys()]);
+   * ```ts
+   * await using workers = await watchGroup(store, "workers");
+   * for await (const { members, joined, left } of workers.changes()) {
+   *   console.log(members.size, "workers; new:", joined, "gone:", left);
+   *   break;
+   * }
+   * ```
    */
   async *changes(): AsyncGenerator<RosterChange<Value>, void, undefined> {
     const changes = this.#replica.changes();

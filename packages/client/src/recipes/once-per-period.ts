@@ -18,9 +18,10 @@ import { ClosedError, LeaseLostError, StoreError } from "../errors.ts";
 import type { Key } from "../key.ts";
 import { json } from "../keys/codec.ts";
 import { type CallOptions, type Duration, durationMs, upToDate } from "../keys/options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
 import type { Store } from "../store.ts";
 import { put } from "../txn/operation.ts";
-import { type Lock, type LockOptions, lock } from "./lock.ts";
+import { LOCK_OPTIONS, type Lock, type LockOptions, lock } from "./lock.ts";
 import { withinTimeout, withRetries } from "./timeouts-and-retries.ts";
 
 /** The last completed run of a periodic job. Times are strings such as "2026-12-24T02:00:00.000Z". */
@@ -35,6 +36,7 @@ export interface LastRun {
   readonly key: string;
 }
 
+/** The result of `oncePer`: the job's result if it was due, and otherwise its last run. */
 export type OncePerResult<Result> =
   | { readonly wasDue: true; readonly result: Result }
   /** The job had already run in this period. */
@@ -46,8 +48,15 @@ export type OncePerResult<Result> =
  *
  * The work counts as done if `work` resolves while the lock is still held. If it rejects, so does the call.
  *
+ * If the lock is lost during the work, its `signal` aborts and the call rejects. A waiter whose lease expires rejoins
+ * at the end of the queue. Work that outlasts its period runs once more for all callers that arrived meanwhile. If the
+ * last run is more than a period ahead of this machine's clock, the call rejects, because one of the clocks must be
+ * wrong.
+ *
  * @example
- * await oncePer(store, "nightly", "1d", ({ signal }) => backUp(signal));
+ * ```ts
+ * const { wasDue } = await oncePer(store, "nightly", "1d", () => console.log("backing up"));
+ * ```
  */
 export async function oncePer<Result>(
   store: Store,
@@ -56,6 +65,7 @@ export async function oncePer<Result>(
   work: (lock: Lock) => Promise<Result> | Result,
   options: LockOptions = {},
 ): Promise<OncePerResult<Result>> {
+  checkOptions("oncePer()", options, LOCK_OPTIONS);
   const periodMs = durationMs(period, "period");
   if (periodMs < PERIOD_MIN_MS) throw new RangeError(`period is ${JSON.stringify(period)}: take a second at least`);
   if (typeof period === "string" && MONTHS.test(period)) {

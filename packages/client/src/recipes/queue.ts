@@ -18,6 +18,9 @@ import { bytes, type Codec, encodeValue, text } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
 import { setValue } from "../keys/entry.ts";
 import type { CallOptions } from "../keys/options.ts";
+import { CALL_OPTIONS, callOptionsOf } from "../keys/options.ts";
+import type { OptionNames } from "../keys/unknown-options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { absent, unchangedSince } from "../txn/condition.ts";
@@ -25,6 +28,7 @@ import { get, type Operation, put, remove, type TypedKey } from "../txn/operatio
 import { HELD, QueueHeadCache, type QueueOrder, QueueRequeuer, TAKEN } from "./queue-maintenance.ts";
 import {
   endLease,
+  LEASE_AND_CODEC_OPTIONS,
   leaseFor,
   pause,
   type SharedLeaseOptions,
@@ -36,22 +40,31 @@ import {
 } from "./timeouts-and-retries.ts";
 import { joinWaitQueue, type QueuePosition } from "./wait-queue.ts";
 
+/** The options of `queue.add`. */
 export interface AddOptions extends CallOptions {
   /** For a priority queue: from 0 (first) to 65535. Default: 0. */
   readonly priority?: number | undefined;
 }
 
+const ADD_OPTIONS: OptionNames<AddOptions> = { ...CALL_OPTIONS, priority: true };
+
 /**
  * Returns a FIFO queue for many producers and consumers. An item is delivered to one consumer at a time, and returns to
  * the end of the queue if that consumer dies before it is done.
  *
+ * Waiting consumers are served in turn. Queue names may nest, as "jobs/urgent" under "jobs", unless the nested part
+ * begins with a digit. Values are text, unless `codec` is given.
+ *
  * @example
+ * ```ts
  * await using jobs = queue(store, "jobs");
  * await jobs.add("resize 17.png");
  * for await (const job of jobs.items()) {
- *   await work(job.value);
+ *   console.log("working on", job.value);
  *   await job.done();
+ *   break;
  * }
+ * ```
  */
 export function queue(store: Store, name: string, options?: SharedLeaseOptions): Queue<string>;
 export function queue<Value>(
@@ -64,6 +77,7 @@ export function queue(
   name: string,
   options: SharedLeaseOptions & { readonly codec?: Codec<unknown> } = {},
 ): Queue<unknown> {
+  checkOptions("queue()", options, LEASE_AND_CODEC_OPTIONS);
   return new Queue(store, name, options.codec ?? text, "created", options);
 }
 
@@ -72,8 +86,13 @@ export function queue(
  * position.
  *
  * @example
- * await using jobs = priorityQueue(store, "jobs");
- * await jobs.add("send the invoice", { priority: 1 });
+ * ```ts
+ * await using letters = priorityQueue(store, "letters");
+ * await letters.add("newsletter", { priority: 9 });
+ * await letters.add("new password", { priority: 1 });
+ * const letter = await letters.take(); // "new password"
+ * await letter.done();
+ * ```
  */
 export function priorityQueue(store: Store, name: string, options?: SharedLeaseOptions): Queue<string>;
 export function priorityQueue<Value>(
@@ -86,6 +105,7 @@ export function priorityQueue(
   name: string,
   options: SharedLeaseOptions & { readonly codec?: Codec<unknown> } = {},
 ): Queue<unknown> {
+  checkOptions("priorityQueue()", options, LEASE_AND_CODEC_OPTIONS);
   return new Queue(store, name, options.codec ?? text, "key", options);
 }
 
@@ -95,7 +115,7 @@ const OVERDUE_MS = 1000;
 const SPREAD_MAX = 32;
 const PRIORITY_MAX = 65_535;
 
-/** Created by `queue` and `priorityQueue`. */
+/** A work queue with at-least-once delivery. Created by `queue` and `priorityQueue`. */
 export class Queue<Value> {
   readonly #store: Store;
   readonly #name: string;
@@ -127,6 +147,7 @@ export class Queue<Value> {
 
   /** Adds an item. After an UnknownOutcomeError the item may be in the queue, so adding it again may duplicate it. */
   async add(value: Value, options: AddOptions = {}): Promise<void> {
+    checkOptions("add()", options, ADD_OPTIONS);
     const stored = encodeValue(this.#codec, value, this.#name);
     const level = this.#level(options.priority);
     for (;;) {
@@ -138,7 +159,7 @@ export class Queue<Value> {
         .txn()
         .if(absent(key))
         .then(put(key, stored), ...mark)
-        .commit(options);
+        .commit(callOptionsOf(options));
       if (succeeded) return;
     }
   }
@@ -148,6 +169,7 @@ export class Queue<Value> {
    * `close()`.
    */
   async take(options: WaitOptions = {}): Promise<QueueItem<Value>> {
+    checkOptions("take()", options, CALL_OPTIONS);
     let taking: Promise<QueueItem<Value>> | null = null;
     try {
       return await withWaitLimits(this.#store, options, [this.#closing.signal], (signal) => {
@@ -319,7 +341,10 @@ interface ItemKeys {
   readonly held: TypedKey<string>;
 }
 
-/** An item taken from a queue. The consumer owns it until it is done or closed, or the lease is lost. */
+/**
+ * An item taken from a queue. The consumer owns it until it is done or closed, or the lease is lost. A copy, as from
+ * structuredClone, has its `token` and `value`.
+ */
 export class QueueItem<Value> {
   /**
    * A fencing token that increases each time the item is taken. External systems can reject a lower token than they
@@ -356,6 +381,7 @@ export class QueueItem<Value> {
    * then repeats the work.
    */
   async done(options: CallOptions = {}): Promise<void> {
+    checkOptions("done()", options, CALL_OPTIONS);
     if (this.#isDone) return;
     const isGivenBack = this.#returning !== null;
     const end = (given: AbortSignal): Promise<boolean> => this.#end(given, []);
@@ -373,6 +399,7 @@ export class QueueItem<Value> {
    * responds.
    */
   async close(options: CallOptions = {}): Promise<void> {
+    checkOptions("close()", options, CALL_OPTIONS);
     if (this.#isDone) return;
     this.#returning ??= this.#requeue();
     const returning = this.#returning;

@@ -10,6 +10,8 @@ import { type Abortable, listen, stopListening } from "../cluster/abortable-wait
 import { ClosedError, LeaseLostError, NotFoundError } from "../errors.ts";
 import type { Key } from "../key.ts";
 import type { CallOptions } from "../keys/options.ts";
+import { CALL_OPTIONS } from "../keys/options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
 import type { Lease, LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { get, put, remove, type TypedKey } from "../txn/operation.ts";
@@ -23,7 +25,10 @@ import {
   withRetries,
 } from "./timeouts-and-retries.ts";
 
-/** This process's entry in a group or service. Created by `joinGroup` and `registerService`. */
+/**
+ * This process's entry in a group or service. Created by `joinGroup` and `registerService`. A copy, as from
+ * structuredClone, has its `id`, `state` and `isListed` at that moment.
+ */
 export class Registration<Value> {
   /** The ID under which this process is listed. */
   readonly id: string;
@@ -103,6 +108,7 @@ export class Registration<Value> {
 
   /** Publishes a new value. On timeout the call rejects, and the value is written as soon as the store responds. */
   update(value: Value, options: CallOptions = {}): Promise<void> {
+    checkOptions("update()", options, CALL_OPTIONS);
     this.#value = value;
     return this.#change(options);
   }
@@ -111,6 +117,7 @@ export class Registration<Value> {
    * Adds this process to the list of its group or service, or removes it from the list, for example to drain traffic.
    */
   list(isListed: boolean, options: CallOptions = {}): Promise<void> {
+    checkOptions("list()", options, CALL_OPTIONS);
     this.#isWanted = isListed;
     return this.#change(options);
   }

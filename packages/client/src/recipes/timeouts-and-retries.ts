@@ -1,11 +1,14 @@
 /** Timeouts, cancellation, retries and lease ownership, shared by the recipes (locks, elections, queues and so on). */
+
 import { listen, pause as pauseWith, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, CompactedError, StoreError, TimeoutError, UnknownOutcomeError } from "../errors.ts";
 import type { KeySelection } from "../keys/key-space.ts";
 import { atCaller, type Duration, durationMs } from "../keys/options.ts";
+import type { OptionNames } from "../keys/unknown-options.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 
+/** The limits of a wait, as for a lock, a barrier or a queue item. */
 export interface WaitOptions {
   /** Cancels the wait: the call rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
@@ -151,6 +154,7 @@ export function isTransient(error: unknown): boolean {
   return error instanceof UnknownOutcomeError || (error instanceof StoreError && error.retryable);
 }
 
+/** The lease of a recipe's keys: an existing one, or the TTL of a new one. */
 export interface SharedLeaseOptions {
   /**
    * An existing lease to attach the keys to. Several locks, elections or queues may share one lease. Default: a new
@@ -163,6 +167,13 @@ export interface SharedLeaseOptions {
    */
   readonly ttl?: Duration | undefined;
 }
+
+export const SIGNAL_OPTIONS: OptionNames<Pick<WaitOptions, "signal">> = { signal: true };
+export const LEASE_AND_CODEC_OPTIONS: OptionNames<SharedLeaseOptions, "codec"> = {
+  lease: true,
+  ttl: true,
+  codec: true,
+};
 
 export const TTL = "10s";
 

@@ -21,16 +21,19 @@ import type { ByteRange, KeySelection, KeySpace } from "../keys/key-space.ts";
 import {
   atCaller,
   boundOf,
+  CALL_OPTIONS,
   type CallOptions,
   checkSignal,
   type Duration,
   durationMs,
   limitsOf,
 } from "../keys/options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
 import { INSPECT } from "../visible-fields.ts";
 import { type Changes, Feed, type FeedReceiver } from "../watch/resyncing-feed.ts";
 import { Backlog, type Event, eventOf, type PutEvent, Reader, type WatchEvent } from "../watch/watch.ts";
 
+/** The options of `store.replica`. */
 export interface ReplicaOptions {
   /**
    * A signal that closes the replica when it is aborted. If the replica is still loading then, `store.replica` rejects
@@ -75,9 +78,16 @@ const MapOfValues: new () => object = Map;
  * A read-only Map of keys and values that follows the store. Reads never block. Keys exclude the client's namespace and
  * are unordered. Reading an undecodable value throws CodecError.
  *
+ * A replica resyncs automatically after a compaction. It holds all its keys and values in memory, both raw and decoded,
+ * plus about 850 bytes per key. structuredClone copies its decodable values into a Map, and JSON.stringify writes them
+ * as an object.
+ *
  * @example
+ * ```ts
+ * await store.put("flags/dark-mode", "on");
  * await using flags = await store.replica("flags/");
- * if (flags.get("flags/dark-mode") === "on") { … }
+ * console.log(flags.get("flags/dark-mode"), "at most", flags.staleness, "ms stale");
+ * ```
  */
 export class Replica<Value = string> extends MapOfValues implements ReadonlyMap<string, Value> {
   readonly #core: ClientCore;
@@ -169,7 +179,8 @@ export class Replica<Value = string> extends MapOfValues implements ReadonlyMap<
 
   /**
    * An upper bound on staleness, in milliseconds: the replica contains every write acknowledged longer ago. It grows
-   * while the cluster is unreachable, and after the replica is closed.
+   * while the cluster is unreachable, and after the replica is closed. Behind etcd's gRPC proxy, it also grows while
+   * the replica's keys do not change.
    */
   get staleness(): number {
     return Math.ceil(this.#core.cluster.platform.clock.monotonicMs() - this.#freshMs);
@@ -217,9 +228,15 @@ export class Replica<Value = string> extends MapOfValues implements ReadonlyMap<
    * latest change of each key.
    *
    * @example
-   * for await (const changes of flags.changes()) {
-   *   for (const { key, value } of changes) console.log(key, "is now", value);
+   * ```ts
+   * await using flags = await store.replica("flags/");
+   * const changes = flags.changes();
+   * await store.put("flags/dark-mode", "off");
+   * for await (const events of changes) {
+   *   for (const { key, value } of events) console.log(key, "is now", value); // undefined: the key is gone
+   *   break;
    * }
+   * ```
    */
   changes(): AsyncIterableIterator<readonly WatchEvent<Value>[]> {
     const pending = new PendingChanges<Value>();
@@ -234,6 +251,7 @@ export class Replica<Value = string> extends MapOfValues implements ReadonlyMap<
 
   /** Resolves when the replica contains every write acknowledged before this call, including this client's. */
   async sync(options: CallOptions = {}): Promise<void> {
+    checkOptions("sync()", options, CALL_OPTIONS);
     const { clock, timers } = this.#core.cluster.platform;
     const limits = limitsOf(options);
     const startedMs = clock.monotonicMs();
@@ -397,10 +415,10 @@ Object.defineProperties(Replica.prototype, {
   set: { value: undefined },
   delete: { value: undefined },
   clear: { value: undefined },
-  // console.log would iterate the replica, which throws at a value that cannot be decoded.
+  // Values may be secrets, so console.log shows only the keys. `new Map(replica)` shows both.
   [INSPECT]: {
-    value(this: object): object {
-      return new Map(Map.prototype.entries.call(this));
+    value(this: Map<string, unknown>): object {
+      return { keys: [...this.keys()], revision: (this as Partial<Replica>).revision };
     },
   },
 });

@@ -8,9 +8,10 @@ import { oneOf, wholeNumber } from "../keys/options.ts";
 import { isBytes } from "../realms.ts";
 import { type Condition, codecOf, isTyped, leaseId, rangeIn, type TypedKey } from "./operation.ts";
 
-/** A key name, a key handle, or a range. */
+/** What a condition tests: a key name, a key handle, or a range. */
 export type Compared = KeyName | TypedKey<unknown> | KeyRange;
 
+/** The operator of a comparison in a transaction. */
 export type Relation = "=" | "!=" | "<" | ">";
 
 /**
@@ -21,22 +22,26 @@ export function unchangedSince(key: KeyName | TypedKey<unknown>, revision: numbe
   return compare(key, "revision", "=", revision);
 }
 
-/** Holds if the key exists; for a range, if at least one key does. */
+/** Returns a transaction condition that holds if the key exists; for a range, if at least one key does. */
 export function exists(key: Compared): Condition {
   return compare(key, "createRevision", "!=", 0);
 }
 
-/** Holds if the key does not exist; for a range, if no key does. */
+/** Returns a transaction condition that holds if the key does not exist; for a range, if no key does. */
 export function absent(key: Compared): Condition {
   return compare(key, "createRevision", "=", 0);
 }
 
 /**
- * A general comparison. For a range, it must hold for every key. For a missing key, numeric fields are 0 and value
- * comparisons are false. Values are compared as stored bytes.
+ * Returns a transaction condition that compares a key's value, version, revision, create revision or lease. For a
+ * range, it must hold for every key. For a missing key, numeric fields are 0 and value comparisons are false. Values
+ * are compared as stored bytes.
  *
  * @example
- * store.txn().if(compare("owner", "value", "=", "me"), compare({ prefix: "jobs/" }, "revision", "<", readRevision + 1))
+ * ```ts
+ * await store.put("owner", "me");
+ * await store.txn().if(compare("owner", "value", "=", "me")).then(remove("owner")).commit();
+ * ```
  */
 export function compare(
   key: Compared,

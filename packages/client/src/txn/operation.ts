@@ -9,6 +9,9 @@ import { type Codec, encodeValue, text } from "../keys/codec.ts";
 import { type Entry, toEntry } from "../keys/entry.ts";
 import type { KeyName, KeyRange, KeySelection, KeySpace } from "../keys/key-space.ts";
 import { maybeWhole, oneOf } from "../keys/options.ts";
+import type { OptionNames } from "../keys/unknown-options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
+import { warnOnce } from "../machine/warnings.ts";
 import { isBytes } from "../realms.ts";
 
 /** A key handle that carries the type of its value. */
@@ -21,7 +24,7 @@ export interface TypedKey<Value = string> {
   readonly stored: Uint8Array;
 }
 
-/** A condition on a key, or on all keys of a range. */
+/** A condition of a transaction, on a key or on all keys of a range. */
 export interface Condition {
   /** This field is never set. It exists so that the compiler can distinguish conditions from operations. */
   readonly kind?: "condition";
@@ -43,6 +46,7 @@ export interface Operation<Result> {
   read(response: ResponseOp, space: KeySpace, revision: number): Result;
 }
 
+/** The result of a write. */
 export interface Written<Value = unknown> {
   /** The revision of the write. */
   readonly revision: number;
@@ -50,6 +54,7 @@ export interface Written<Value = unknown> {
   readonly previous?: Entry<Value> | undefined;
 }
 
+/** The result of a deletion. */
 export interface Deleted<Value = string> {
   /** The store revision after the deletion. */
   readonly revision: number;
@@ -59,6 +64,7 @@ export interface Deleted<Value = string> {
   readonly previous: readonly Entry<Value>[];
 }
 
+/** The options of a put: the key's lease, and whether to return the previous entry. */
 export interface PutOptions {
   /**
    * Attach the key to this lease or lease ID. "keep" keeps the current lease, and fails with NotFoundError if the key
@@ -69,12 +75,13 @@ export interface PutOptions {
   readonly previous?: boolean | undefined;
 }
 
+/** The options of `remove` and `store.deleteAll`. */
 export interface RemoveOptions {
   /** Return the deleted entries. Default: false. */
   readonly previous?: boolean | undefined;
 }
 
-/** Filters, order and limit of a range read. */
+/** The filters, order and limit of a range read. */
 export interface SelectOptions {
   /** Read at this store revision. Default: the current revision. */
   readonly revision?: number | undefined;
@@ -88,12 +95,15 @@ export interface SelectOptions {
   readonly keysOnly?: boolean | undefined;
   /** Only keys with at least this modification revision. */
   readonly minRevision?: number | undefined;
+  /** Only keys with at most this modification revision. */
   readonly maxRevision?: number | undefined;
+  /** Only keys with at least this create revision. */
   readonly minCreateRevision?: number | undefined;
+  /** Only keys with at most this create revision. */
   readonly maxCreateRevision?: number | undefined;
 }
 
-/** The result of a range read. */
+/** The result of a range read: an array of entries, with their revision and total count. */
 export interface Selected<Value = string> extends ReadonlyArray<Entry<Value>> {
   /** The store revision of the read. To continue with a watch, start at the next revision. */
   readonly readRevision: number;
@@ -101,7 +111,14 @@ export interface Selected<Value = string> extends ReadonlyArray<Entry<Value>> {
   readonly total: number;
 }
 
-/** Writes a key. */
+/**
+ * Returns a transaction operation that writes a key.
+ *
+ * @example
+ * ```ts
+ * await store.txn().then(put("accounts/ann", "90"), put("accounts/bob", "110")).commit();
+ * ```
+ */
 export function put<Value>(
   key: KeyName,
   value: Value,
@@ -114,21 +131,23 @@ export function put<Value>(
   value: Value,
   options: PutOptions & { readonly codec?: Codec<Value> } = {},
 ): Operation<Written<Value>> {
+  checkOptions("put() in a transaction", options, TXN_PUT_OPTIONS);
+  checkLease(options);
   const codec = codecOf(key, options.codec);
   const encoded = encodeValue(codec, value, nameOf(key));
   return write(key, codec, (stored) => putRequest(stored, encoded, options));
 }
 
 /**
- * Rewrites a key with its current value, to change its lease or notify its watchers. The key keeps its lease unless one
- * is given; 0n detaches it. Fails with NotFoundError if the key does not exist.
+ * Returns a transaction operation that rewrites a key with its current value, to change its lease or notify its
+ * watchers. The key keeps its lease unless one is given; 0n detaches it. Fails with NotFoundError if the key does not
+ * exist.
  */
 export function touch(key: KeyName, options?: PutOptions): Operation<Written<string>>;
 export function touch<Value>(key: TypedKey<Value>, options?: PutOptions): Operation<Written<Value>>;
-export function touch<Value>(
-  key: KeyName | TypedKey<Value>,
-  { lease = "keep", previous }: PutOptions = {},
-): Operation<Written<Value>> {
+export function touch<Value>(key: KeyName | TypedKey<Value>, options: PutOptions = {}): Operation<Written<Value>> {
+  checkOptions("touch()", options, TOUCH_OPTIONS);
+  const { lease = "keep", previous } = options;
   return write(key, codecOf(key), (stored) => ({
     ...putRequest(stored, undefined, { lease, previous }),
     ignoreValue: true,
@@ -144,6 +163,14 @@ function write<Value>(
     request: (space) => ({ requestPut: request(keyIn(space, key)) }),
     read: ({ responsePut }, space, revision) => written(key, responsePut?.prevKv, space, revision, codec),
   };
+}
+
+/** Warns of `{ lease: copy.lease }`, which is undefined for a copy of an entry, and would make the key permanent. */
+export function checkLease(options: Pick<PutOptions, "lease">): void {
+  if (options.lease !== undefined || !("lease" in options)) return;
+  warnOnce(
+    "a key is written with { lease: undefined }, so it never expires. A copy of an entry has no lease: pass BigInt(copy.leaseId). For no lease, omit the option or pass 0n.",
+  );
 }
 
 export function putRequest(
@@ -182,7 +209,10 @@ export function written<Value>(
   };
 }
 
-/** Deletes a key, or all keys of a selection such as `{ prefix: "old/" }` or `{ from: "a", to: "b" }`. */
+/**
+ * Returns a transaction operation that deletes a key or a range, such as `{ prefix: "old/" }` or `{ from: "a", to: "b"
+ * }`.
+ */
 export function remove<Value>(
   key: KeyName | KeyRange,
   options: RemoveOptions & { readonly codec: Codec<Value> },
@@ -191,8 +221,10 @@ export function remove(key: KeyName | KeyRange, options?: RemoveOptions): Operat
 export function remove<Value>(key: TypedKey<Value>, options?: RemoveOptions): Operation<Deleted<Value>>;
 export function remove<Value>(
   key: KeyName | TypedKey<Value> | KeyRange,
-  { previous, codec }: RemoveOptions & { readonly codec?: Codec<Value> } = {},
+  options: RemoveOptions & { readonly codec?: Codec<Value> } = {},
 ): Operation<Deleted<Value>> {
+  checkOptions("remove()", options, TXN_REMOVE_OPTIONS);
+  const { previous, codec } = options;
   const one = isRange(key) ? "" : key;
   return {
     request: (space) => ({ requestDeleteRange: { ...rangeIn(space, key), prevKv: previous } }),
@@ -206,12 +238,38 @@ export function remove<Value>(
   };
 }
 
+/** The option to read at a past revision. */
 export interface GetOptions {
-  /** Read at this store revision. Default: the current revision. */
+  /** Read at this store revision, which must not be compacted yet. Default: the current revision. */
   readonly revision?: number | undefined;
 }
 
-/** Reads a key. */
+const TOUCH_OPTIONS: OptionNames<PutOptions> = { lease: true, previous: true };
+const TXN_PUT_OPTIONS: OptionNames<PutOptions, "codec"> = { ...TOUCH_OPTIONS, codec: true };
+const TXN_REMOVE_OPTIONS: OptionNames<RemoveOptions, "codec"> = { previous: true, codec: true };
+const TXN_COUNT_OPTIONS: OptionNames<GetOptions> = { revision: true };
+const TXN_GET_OPTIONS: OptionNames<GetOptions, "codec"> = { revision: true, codec: true };
+export const TXN_GET_ALL_OPTIONS: OptionNames<SelectOptions, "codec"> = {
+  ...TXN_GET_OPTIONS,
+  limit: true,
+  sortBy: true,
+  descending: true,
+  keysOnly: true,
+  minRevision: true,
+  maxRevision: true,
+  minCreateRevision: true,
+  maxCreateRevision: true,
+};
+
+/**
+ * Returns a transaction operation that reads a key.
+ *
+ * @example
+ * ```ts
+ * const { results } = await store.txn().then(get("accounts/ann"), get("accounts/bob")).commit();
+ * console.log(results[0].value, results[1].value); // both at one revision
+ * ```
+ */
 export function get<Value>(
   key: KeyName,
   options: GetOptions & { readonly codec: Codec<Value> },
@@ -220,15 +278,17 @@ export function get(key: KeyName, options?: GetOptions): Operation<Entry<string 
 export function get<Value>(key: TypedKey<Value>, options?: GetOptions): Operation<Entry<Value | undefined>>;
 export function get<Value>(
   key: KeyName | TypedKey<Value>,
-  { revision: asOf, codec }: GetOptions & { readonly codec?: Codec<Value> } = {},
+  options: GetOptions & { readonly codec?: Codec<Value> } = {},
 ): Operation<Entry<Value | undefined>> {
+  checkOptions("get() in a transaction", options, TXN_GET_OPTIONS);
+  const { revision: asOf, codec } = options;
   return {
     request: (space) => ({ requestRange: { key: keyIn(space, key), revision: maybeWhole(asOf, "revision") } }),
     read: ({ responseRange }, space, revision) => entryOf(key, responseRange?.kvs[0], space, asOf || revision, codec),
   };
 }
 
-/** Reads all keys with a prefix, or in a range, in one response. */
+/** Returns a transaction operation that reads all keys with a prefix, or in a range, in one response. */
 export function getAll(
   keys: KeySelection,
   options: SelectOptions & { readonly keysOnly: true },
@@ -242,6 +302,7 @@ export function getAll(
   keys: KeySelection,
   options: SelectOptions & { readonly codec?: Codec<unknown> } = {},
 ): Operation<Selected<unknown>> {
+  checkOptions("getAll() in a transaction", options, TXN_GET_ALL_OPTIONS);
   return {
     request: (space) => ({ requestRange: selectRequest(space, keys, options) }),
     read: ({ responseRange }, space, revision) => {
@@ -251,8 +312,10 @@ export function getAll(
   };
 }
 
-/** Counts the keys with a prefix, or in a range, without reading them. */
-export function count(keys: KeySelection, { revision }: GetOptions = {}): Operation<number> {
+/** Returns a transaction operation that counts the keys with a prefix, or in a range, without reading them. */
+export function count(keys: KeySelection, options: GetOptions = {}): Operation<number> {
+  checkOptions("count() in a transaction", options, TXN_COUNT_OPTIONS);
+  const { revision } = options;
   return {
     request: (space) => ({ requestRange: countRequest(space, keys, revision) }),
     read: ({ responseRange }) => responseRange?.count ?? 0,

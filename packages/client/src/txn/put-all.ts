@@ -1,16 +1,21 @@
 /** Bulk writes, split into transactions that fit a member's limits. */
+
 import type { ClientCore } from "../core.ts";
 import { Key } from "../key.ts";
 import { bytes, type Codec, encodeValue, text } from "../keys/codec.ts";
 import type { KeyName, KeySpace } from "../keys/key-space.ts";
-import type { CallOptions } from "../keys/options.ts";
-import { type Operation, type PutOptions, put, type Written } from "./operation.ts";
+import { type CallOptions, callOptionsOf } from "../keys/options.ts";
+import { expires, type TtlOptions, withExpiry } from "../lease/key-expiry.ts";
+import { checkLease, type PutOptions, put } from "./operation.ts";
 import { Txn } from "./txn.ts";
 
-export interface PutAllOptions extends CallOptions {
+/** The options of `store.putAll`. */
+export interface PutAllOptions extends CallOptions, TtlOptions {
+  /** Attach all keys to this lease. Default: no lease. */
   readonly lease?: PutOptions["lease"];
 }
 
+/** The result of `store.putAll`. */
 export interface AllWritten {
   /** The store revision after the last write. */
   readonly revision: number;
@@ -25,7 +30,7 @@ export interface AllWritten {
 const OPERATIONS_MAX = 128;
 const BYTES_MAX = 512 * 1024;
 
-/** Values by key: an object, a Map, or any iterable of pairs. */
+/** The input of `store.putAll`: values by key, as an object, a Map, or any iterable of pairs. */
 export type NamedValues<Value = string> =
   | Readonly<Record<string, Value>>
   | Iterable<readonly [KeyName, Value]>
@@ -37,15 +42,23 @@ export async function putAll<Value>(
   values: NamedValues<Value>,
   options: PutAllOptions & { readonly codec?: Codec<Value> | undefined },
 ): Promise<AllWritten> {
-  const { codec = text as Codec<unknown> as Codec<Value>, lease } = options;
+  const { codec = text as Codec<unknown> as Codec<Value> } = options;
+  const isExpiring = expires(options);
+  if (!isExpiring) checkLease(options);
   let revision = 0;
   let count = 0;
   /** The writes of the next transaction, by full key. A transaction may write each key only once. */
-  const operations = new Map<string, Operation<Written>>();
+  const operations = new Map<string, readonly [Key<Uint8Array>, Uint8Array]>();
   let sizeBytes = 0;
+  const commit = (lease: PutOptions["lease"], limits: CallOptions): Promise<{ readonly revision: number }> => {
+    const puts = Array.from(operations.values(), ([key, encoded]) => put(key, encoded, { lease }));
+    return new Txn(core.cluster, space).then(...puts).commit(limits);
+  };
   const write = async (): Promise<void> => {
     if (operations.size === 0) return;
-    ({ revision } = await new Txn(core.cluster, space).then(...operations.values()).commit(options));
+    ({ revision } = await (isExpiring
+      ? withExpiry(core, options, commit)
+      : commit(options.lease ?? 0n, callOptionsOf(options))));
     count += operations.size;
     operations.clear();
     sizeBytes = 0;
@@ -56,7 +69,7 @@ export async function putAll<Value>(
     const encoded = encodeValue(codec, value, key.name);
     const itsBytes = key.stored.length + encoded.length;
     if (operations.size === OPERATIONS_MAX || sizeBytes + itsBytes > BYTES_MAX || operations.has(id)) await write();
-    operations.set(id, put(key, encoded, { lease }));
+    operations.set(id, [key, encoded]);
     sizeBytes += itsBytes;
   }
   await write();

@@ -1,4 +1,5 @@
 /** Transactions: conditions, and a `then` and an `else` branch, applied atomically at one revision. */
+
 import type { Init, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { RpcError } from "@quorate/rpc";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -7,10 +8,12 @@ import { txn } from "../cluster/rpc-methods.ts";
 import { repeatable } from "../cluster/unary-call.ts";
 import { StoreError } from "../errors.ts";
 import { invalid, type KeySpace } from "../keys/key-space.ts";
-import { atCaller, type CallOptions, limitsOf } from "../keys/options.ts";
+import { atCaller, CALL_OPTIONS, type CallOptions, limitsOf } from "../keys/options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
 import type { Condition, Operation } from "./operation.ts";
 
 type Operations = readonly Operation<unknown>[];
+/** The results of a list of transaction operations, as a tuple in the same order. */
 export type ResultsOf<Steps extends Operations> = {
   -readonly [I in keyof Steps]: Steps[I] extends Operation<infer Result> ? Result : never;
 };
@@ -28,11 +31,17 @@ export type TxnResult<Then extends Operations, Else extends Operations> =
       : never);
 
 /**
- * An immutable transaction builder: each method returns a new one. A transaction is also an operation, so it can be
- * nested.
+ * A transaction: conditions, and two branches of operations, applied atomically at one revision. Created by
+ * `store.txn`.
+ *
+ * The builder is immutable: each method returns a new one. A transaction is also an operation, so it can be nested.
+ * Nothing is sent before {@link commit}, and awaiting a transaction without it rejects. By default, a member accepts
+ * 128 conditions and 128 operations (--max-txn-ops), one write per key, and 1.5 MiB per request (--max-request-bytes).
  *
  * @example
+ * ```ts
  * const { succeeded } = await store.txn().if(absent("leader")).then(put("leader", "me")).commit();
+ * ```
  */
 export class Txn<Then extends Operations = [], Else extends Operations = never>
   implements Operation<TxnResult<Then, Else>>
@@ -85,6 +94,7 @@ export class Txn<Then extends Operations = [], Else extends Operations = never>
 
   /** Runs the transaction. `succeeded` is true if the `then` branch ran. */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
+    checkOptions("commit()", options, CALL_OPTIONS);
     const request = this.#request();
     try {
       const response = await this.#cluster.call(isReadOnly(request) ? READING_TXN : txn, request, limitsOf(options));

@@ -12,19 +12,25 @@ import { ClosedError } from "../errors.ts";
 import type { Codec } from "../keys/codec.ts";
 import { type Entry, toEntry } from "../keys/entry.ts";
 import type { KeySelection, KeySpace } from "../keys/key-space.ts";
-import { boundOf, type CallOptions, checkSignal, type Duration, limitsOf } from "../keys/options.ts";
+import { boundOf, CALL_OPTIONS, type CallOptions, checkSignal, type Duration, limitsOf } from "../keys/options.ts";
+import type { OptionNames } from "../keys/unknown-options.ts";
+import { checkOptions } from "../keys/unknown-options.ts";
 import { type Changes, Feed } from "./resyncing-feed.ts";
 
+/** The options of a watch: where it starts, what it delivers, and how it recovers from a compaction. */
 export interface WatchOptions {
   /**
    * The first revision to deliver. To continue after a read, use `readRevision + 1`. Default: the next revision. If the
    * store's revision is below `from - 1`, the store is assumed to have been restored from a backup, and iterating the
-   * watch throws `CompactedError`.
+   * watch throws `CompactedError`. With `resync`, the watch resyncs instead. etcd's own API would wait for that
+   * revision, and skip all changes until then.
    */
   readonly from?: number | undefined;
   /**
    * The maximum staleness of the watch. The watch fails over to another member if its member's data might be older than
-   * this. A value below one second is treated as one second. Default: the client's `maxAge`, if any.
+   * this, and waits if there is none. A value below one second is treated as one second. A server that does not track
+   * staleness, such as etcd, is checked with a linearizable read four times per `maxAge`. Default: the client's
+   * `maxAge`, if any.
    */
   readonly maxAge?: Duration | undefined;
   /**
@@ -41,10 +47,10 @@ export interface WatchOptions {
   readonly only?: "put" | "delete" | undefined;
   /**
    * What to do when the next changes are unavailable, after a compaction or a restore from a backup. With false, the
-   * loop throws `CompactedError`. With true, the watch lists the keys again and delivers the difference: a put with the
-   * latest value of each new or changed key, then a deletion for each missing key. Intermediate changes are skipped. If
-   * `from` itself is compacted, see {@link Batch.isWhole}. The watch lists all key names at its start and keeps them in
-   * memory, at about 100 bytes each. Default: false.
+   * loop throws `CompactedError`. With true, the watch lists the keys again and delivers the difference as one batch: a
+   * put with the latest value of each new or changed key, then a deletion for each missing key. Intermediate changes
+   * are skipped, and these events have no `previous`. If `from` itself is compacted, see {@link Batch.isWhole}. The
+   * watch lists all key names at its start and keeps them in memory, at about 100 bytes each. Default: false.
    */
   readonly resync?: boolean | undefined;
   /**
@@ -53,6 +59,17 @@ export interface WatchOptions {
    */
   readonly bufferBytes?: number | undefined;
 }
+
+export const KEY_WATCH_OPTIONS: OptionNames<WatchOptions> = {
+  from: true,
+  maxAge: true,
+  minReadRevision: true,
+  signal: true,
+  previous: true,
+  only: true,
+  resync: true,
+  bufferBytes: true,
+};
 
 /** All changes to the watched keys at one revision, in transaction order. */
 export interface Batch<Value = string> extends ReadonlyArray<WatchEvent<Value>> {
@@ -76,11 +93,24 @@ const BUFFER_BYTES = 16 * 1024 * 1024;
 /**
  * An async iterator that delivers each change exactly once and in order. Created by `store.watch`.
  *
+ * `break`, {@link close}, the signal and `store.close()` cancel the watch, also on the member. A loop that is running
+ * when the store is closed throws ClosedError. If the auth token expires, the watch logs in again. If the user may not
+ * read the keys, the loop throws AccessError.
+ *
+ * An idle watch does not fall behind compactions, because the client requests a progress notification every 10 seconds.
+ * etcd before 3.4.25 and 3.5.8 responds to that incorrectly, so there an idle watch advances only every 10 minutes.
+ *
  * @example
- * for await (const event of store.watch("services/")) {
+ * ```ts
+ * const watch = store.watch("services/");
+ * await watch.started();
+ * await store.put("services/web", "10.0.0.7:80");
+ * for await (const event of watch) {
  *   if (event.type === "put") console.log(event.key, "is", event.value);
  *   else console.log(event.key, "is gone");
+ *   break;
  * }
+ * ```
  */
 export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<Value>> {
   readonly #space: KeySpace;
@@ -139,10 +169,13 @@ export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<V
    * single events, not both.
    *
    * @example
-   * for await (const batch of store.watch("accounts/").batches()) {
-   *   for (const event of batch) apply(event);
-   *   save(batch.revision + 1);
+   * ```ts
+   * const { revision } = await store.txn().then(put("accounts/ann", "90"), put("accounts/bob", "110")).commit();
+   * for await (const batch of store.watch("accounts/", { from: revision }).batches()) {
+   *   console.log(batch.length, "changes; resume from", batch.revision + 1);
+   *   break;
    * }
+   * ```
    */
   batches(): AsyncIterableIterator<Batch<Value>> {
     if (this.#batches === null) {
@@ -157,6 +190,7 @@ export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<V
    * timeout; after a timeout the watch may still start.
    */
   started(options: CallOptions = {}): Promise<void> {
+    checkOptions("started()", options, CALL_OPTIONS);
     if (this.#hasStarted) return Promise.resolve();
     const { signal, timeoutMs = this.#cluster.timeoutMs } = limitsOf(options);
     const late = (): string => "no member has begun to watch in time";
@@ -247,24 +281,28 @@ function closed(): ClosedError {
   return new ClosedError("the watch was closed");
 }
 
-/** A key was written. `revision` is the revision of the write. */
+/** The watch event for a key that was written. `revision` is the revision of the write. */
 export interface PutEvent<Value = string> extends Entry<Value> {
   readonly type: "put";
   /** The previous entry; undefined if the key did not exist or `previous` was not requested. */
   readonly previous: Entry<Value> | undefined;
 }
 
-/** A key was deleted. `revision` is the revision of the deletion. */
+/** The watch event for a key that was deleted. `revision` is the revision of the deletion. */
 export interface DeleteEvent<Value = string> extends Entry<undefined> {
   readonly type: "delete";
   /** The deleted entry; undefined unless `previous` was requested. */
   readonly previous: Entry<Value> | undefined;
 }
 
-/** A put or a deletion, discriminated by `type`. */
+/** A change that a watch delivers: a put or a deletion, discriminated by `type`. */
 export type WatchEvent<Value = string> = PutEvent<Value> | DeleteEvent<Value>;
 
-/** @deprecated Browsers have a type of this name. Use {@link WatchEvent}. */
+/**
+ * The former name of {@link WatchEvent}.
+ *
+ * @deprecated Browsers have a type of this name. Use {@link WatchEvent}.
+ */
 export type Event<Value = string> = WatchEvent<Value>;
 
 /** Converts an event message to a WatchEvent. */
