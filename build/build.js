@@ -150,10 +150,30 @@ const APART = {
   setup({ onResolve }) {
     const ctl = () => ({ path: join(ROOT, "packages/cli/src/ctl-bundle-loader.ts") });
     const server = () => ({ path: join(ROOT, "packages/cli/src/server-bundle-loader.ts") });
+    onResolve({ filter: /^\.\/member-files\.ts$/ }, () => ({ path: "./member-files.js", external: true }));
     onResolve({ filter: /^\.\/ctl\/ctl\.ts$/ }, ctl);
     onResolve({ filter: /^@quorate\/server$|^\.\/embedded-member\.ts$/ }, server);
   },
 };
+
+/**
+ * Returns the module that replaces server/src/process/member-files.ts. Nothing calls its second function: it makes a file
+ * tracer deploy the dependencies, which the server's bundle imports in a way that no tracer follows.
+ */
+function memberFilesModule(names) {
+  const files = names.map((name) => `  "${name}": new URL("./${name}", import.meta.url),\n`);
+  const imports = Object.keys(dependencies).map((name) => `import("${name}")`);
+  return `export const memberFiles = () => ({\n${files.join("")}});\nexport const dependencies = () => [${imports.join(", ")}];\n`;
+}
+
+/** Returns the names in dist/ of the output files `paths` and of all that they import. */
+function withImports(paths, { outputs }) {
+  const found = new Set(paths.map((path) => basename(path)));
+  const importsOf = new Map(Object.entries(outputs).map(([path, { imports }]) => [basename(path), imports]));
+  for (const name of found)
+    for (const { path, external } of importsOf.get(name) ?? []) if (!external) found.add(basename(path));
+  return [...found];
+}
 
 /**
  * The launcher at the top of the command: shell code that starts Node and passes on state that would otherwise be lost
@@ -178,7 +198,7 @@ async function compiled() {
   const ctl = await buildApart("ctl", "packages/cli/src/ctl/ctl.ts", [s3.plugin, age.plugin], define);
   const server = await buildApart("server", "packages/server/src/index.ts", [s3.plugin, age.plugin], define);
   const nameOf = ({ path }) => JSON.stringify(basename(path));
-  const { outputFiles } = await build({
+  const { outputFiles, metafile } = await build({
     ...USUAL_OPTIONS,
     entryPoints: {
       quorate: join(ROOT, "packages/cli/src/main.ts"),
@@ -215,7 +235,10 @@ async function compiled() {
   const command = compiledFiles.find(([name]) => name === "quorate.js");
   command[1] = Buffer.concat([Buffer.from(HEAD), command[1]]);
   const page = [...(await consoleFiles(build))].map(([name, contents]) => [join("console", name), contents]);
-  return new Map([...compiledFiles, ...page]);
+  const scripts = ["member-worker", "conversion-worker", ...Object.keys(WORKERS)].map((name) => `${name}.js`);
+  const others = [server, s3.file, age.file, archive, ...hashedWorkers(outputFiles, hash)].map(({ path }) => path);
+  const ofMember = [...withImports([...scripts, ...others], metafile), ...page.map(([name]) => name)];
+  return new Map([...compiledFiles, ...page, ["member-files.js", memberFilesModule(ofMember)]]);
 }
 
 async function client() {

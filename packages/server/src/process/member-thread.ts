@@ -4,8 +4,9 @@
  */
 import { rmSync } from "node:fs";
 import { getHeapStatistics } from "node:v8";
-import { Worker } from "node:worker_threads";
+import type { Worker } from "node:worker_threads";
 import type { Settings } from "../config/settings.ts";
+import { memberScript } from "./member-script.ts";
 
 /** The URLs and the data directory of a serving member. */
 interface MemberAddresses {
@@ -35,15 +36,16 @@ export class MemberThread {
     for (const thread of MemberThread.#running) thread.#cleanUpAtExit();
   };
   readonly #options: MemberThreadOptions;
+  readonly #script = memberScript();
   readonly #worker: Worker;
   #isStopRequested = false;
   #failure: Failure | null = null;
 
   constructor(options: MemberThreadOptions, listener: MemberThreadListener) {
     this.#options = options;
-    // The worker script has the same extension as this file: .ts in the sources, .js in the build.
-    const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
-    this.#worker = new Worker(new URL(`./member-worker.${extension}`, import.meta.url), {
+    // A bundler that sees `new Worker` of an import tries to bundle the script, which loads further files by their paths.
+    const Thread = Reflect.get(process.getBuiltinModule("node:worker_threads"), "Worker");
+    this.#worker = new Thread(this.#script.path, {
       name: "quorate-member",
       workerData: options,
       // Do not inherit the host program's Node options, such as module loader hooks.
@@ -64,6 +66,7 @@ export class MemberThread {
     MemberThread.#running.add(this);
     this.#worker.on("exit", (code) => {
       MemberThread.#running.delete(this);
+      if (this.#script.copy !== null) removeQuietly(this.#script.copy);
       if (MemberThread.#running.size === 0) process.off("exit", MemberThread.#onProcessExit);
       if (this.#failure === null && !this.#isStopRequested) {
         const reason = `the member's thread exited with code ${code}`;
@@ -81,12 +84,16 @@ export class MemberThread {
 
   /** Removes temporary data when the host program exits without having stopped the member. */
   #cleanUpAtExit(): void {
-    if (!this.#options.isTemporary) return;
-    try {
-      rmSync(this.#options.settings.get("data-dir")!, { recursive: true, force: true, maxRetries: 2 });
-    } catch {
-      // Ignore a failure to remove the temporary directory: the member may still be writing to it.
-    }
+    if (this.#script.copy !== null) removeQuietly(this.#script.copy);
+    if (this.#options.isTemporary) removeQuietly(this.#options.settings.get("data-dir")!);
+  }
+}
+
+function removeQuietly(directory: string): void {
+  try {
+    rmSync(directory, { recursive: true, force: true, maxRetries: 2 });
+  } catch {
+    // The member may still be writing to it.
   }
 }
 

@@ -8,7 +8,8 @@
  * Nothing is changed in the place of a member whose files are gone (write-fence.ts).
  */
 import fs, { openSync } from "node:fs";
-import { constants } from "node:os";
+// Next.js's file tracing crashes on `fs.constants` in a file that has imported the name `constants`.
+import { constants as osConstants } from "node:os";
 import { type Disk, type DiskFile, NO_BYTES, type VolumeSpace } from "@quorate/platform";
 import { pathOfDescriptor } from "./unlinked-file.ts";
 import { volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
@@ -176,7 +177,7 @@ export class NodeDisk implements Disk {
  * Sets the code and message of an EDQUOT error, which Node reports as an unknown error. Returns other errors unchanged.
  */
 export function withQuotaCode(error: NodeJS.ErrnoException): Error {
-  if (error.errno !== -constants.errno.EDQUOT) return error;
+  if (error.errno !== -osConstants.errno.EDQUOT) return error;
   return Object.assign(error, { code: "EDQUOT", message: `EDQUOT: disk quota exceeded, ${error.syscall}` });
 }
 
