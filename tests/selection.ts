@@ -39,6 +39,7 @@ const CHIEF_LONG_TESTS: Readonly<Record<string, readonly string[]>> = {
   recovery: ["operations/partitioned-rescue", "operations/restore-on-new-machine"],
   Kubernetes: ["kubernetes/failover", "kubernetes/chart"],
   "the manual": ["manual/chief"],
+  "the first minutes": ["on-a-terminal", "client/options"],
 };
 
 /** The slowest unit tests, which .ci/run runs instead of `npm test`. The names are paths from packages/. */

@@ -7,6 +7,7 @@
  * other users could write to a shared directory.
  */
 import { basename, join } from "node:path";
+import type { Terminal } from "@quorate/server";
 import { ignoresHangup, restoreDroppedEnvironment } from "./launcher-environment.ts";
 import { ADMIN_COMMANDS, type AdminCommand, COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "./subcommands.ts";
 
@@ -102,6 +103,18 @@ async function certificatesFor(endpoints: readonly string[]): Promise<string[]> 
   return (await import("./ctl/local-member-certificates.ts")).localMemberCertificateFlags(endpoints);
 }
 
+/**
+ * Returns standard error if a person reads it. The terminal of a container's main process is a log that programs read,
+ * and under the name `etcd` the output is etcd's.
+ */
+async function terminalForServe(): Promise<Terminal | null> {
+  if (IS_ETCD || process.pid === 1 || !process.getBuiltinModule("node:tty").isatty(2)) return null;
+  const { ownCommand } = await import("./cluster/suggested-commands.ts");
+  // A terminal that has been closed must not end the member.
+  const stderr = process.stderr.on("error", () => {});
+  return { program: ownCommand(), columns: stderr.columns, write: (text) => stderr.write(text) };
+}
+
 const [command, ...args] = commandLineArguments();
 if (process.platform === "win32") {
   const reason = (await import("./windows-restrictions.ts")).unsupportedOnWindowsReason(command, args);
@@ -123,7 +136,7 @@ switch (command) {
     const npmFlags = process.env.npm_package_name === undefined ? null : await import("./command-line/flags.ts");
     const errorMessage = npmFlags?.flagConsumedByNpmError(FLAG_BY_NAME.keys()) ?? null;
     if (errorMessage !== null) process.stderr.write(`quorate serve: ${errorMessage}\n`);
-    process.exitCode = errorMessage === null ? await serve(args, IS_ETCD) : 2;
+    process.exitCode = errorMessage === null ? await serve(args, IS_ETCD, await terminalForServe()) : 2;
     break;
   }
   case "cluster": {

@@ -285,7 +285,7 @@ test("a silent machine gets the command for its loss, after the advice to check 
     for (const third of [silent(3), silent(3, { problem })]) {
       const [most] = diagnoseMembers([member(1, { leader: null }), silent(2, { problem }), third]).findings;
       assert.equal(most!.clusterCommand, "rescue");
-      assert.match(most!.advice!, /check the machine and the network\..* If they are permanently lost/);
+      assert.match(most!.advice!, /check the machine and the network\..* if they are permanently lost/);
       const whileLed = diagnoseMembers([member(1), silent(2, { problem }), third]).findings;
       assert.doesNotMatch(JSON.stringify(whileLed), /rescue|restore|replace/);
     }

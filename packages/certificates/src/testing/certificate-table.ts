@@ -279,6 +279,7 @@ export const rows: readonly (readonly [
   ["Ed25519 root", "both", [leaf(edRoot)]],
   ["Ed448", "neither", [leaf(root, { key: generateKeyPairSync("ed448").privateKey })]],
   ["Ed448 root", "neither", [leaf(ed448Root)]],
+  // etcd accepts such a client over TLS 1.2. To do so, OpenSSL would have to offer the curve for key exchange too.
   ["P-224", "neither", [leaf(root, { key: ecKey("P-224") })]],
   ["P-224 root", "both", [leaf(p224Root)]],
   ["P-384", "both", [leaf(root, { key: ecKey("P-384") })]],

@@ -1,8 +1,9 @@
 /** Connects commands to the process's environment variables, stdin, stdout and stderr. */
 import { readSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
+import { printable } from "@quorate/platform/terminal-text";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { escaped, losslessText, quoted } from "../command-line/go-formatting.ts";
+import { escaped, losslessText } from "../command-line/go-formatting.ts";
 import type { CommandIo } from "./session.ts";
 
 interface TerminalOptions {
@@ -142,10 +143,7 @@ export function escapeForTerminal(stored: Uint8Array | string): string {
   return losslessText(bytes).replace(UNSAFE_CHARACTERS, (character) => escaped(character));
 }
 
-/** Escapes a line or a table cell, so that names, keys and errors in it can neither control the terminal nor begin a line. */
-export function printable(line: string): string {
-  return line.replace(/[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu, (character) => quoted(character).slice(1, -1));
-}
+export { printable };
 
 /** One line of output, or several. A newline inside a line is shown as `\n`. */
 export type Lines = string | readonly string[];

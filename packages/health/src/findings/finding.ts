@@ -60,7 +60,7 @@ export function finding<Kind extends FindingKind>(kind: Kind, title: string, det
 
 /** True if this {@link Finding.clusterCommand} finds its cluster by the local data directory, and takes no endpoints. */
 export function isLocalCommand(clusterCommand: string): boolean {
-  return /^(rescue|certificates --(rotate-ca|drop-old-clients))$/.test(clusterCommand);
+  return /^(start|rescue|certificates --(rotate-ca|drop-old-clients))$/.test(clusterCommand);
 }
 
 /** Joins the title and the advice into one text. */

@@ -93,8 +93,7 @@ function hasTimedOut({ kind, problem }: Pick<ReportedMember, "kind" | "problem">
 /** Returns advice on what to check first when members are unreachable but not known to be down. */
 export function inconclusiveAdvice(members: readonly Pick<ReportedMember, "kind" | "problem">[]): string {
   return members.some(hasTimedOut)
-    ? "A timeout does not show whether a machine is down, slow or partitioned from here: check the machine and the network. " +
-        "If its member is starting, this command says there what it waits for."
+    ? "A timeout does not show whether a machine is down, starting or partitioned from here: run this command there, and check the machine and the network."
     : "That error does not show that a member is down: correct its cause first.";
 }
 
@@ -136,9 +135,7 @@ export function quorumFindings(report: ClusterReport, quorum: Quorum): Finding[]
   const missing = needed - reachable;
   const isLost = isQuorumLost(members, true);
   const steps = [...(isQuorumLost(members) ? [] : [inconclusiveAdvice(members)]), ...(isLost ? [RESCUE] : [])];
-  const advice =
-    "Nothing can be written, and only serializable reads are answered, until " +
-    `${missing} more ${missing === 1 ? "is" : "are"} back.${hears ? FOLLOWING : ""} ${steps.join(" ")}`;
+  const advice = `Nothing can be written until ${missing} more ${missing === 1 ? "is" : "are"} back.${hears ? FOLLOWING : ""} ${steps.join(" ")}`;
   return [finding("no-quorum", title, { advice, ...(isLost ? { clusterCommand: "rescue" } : {}) })];
 }
 
@@ -148,8 +145,7 @@ function neededText({ needed, witness }: Quorum): string {
 }
 
 const RESCUE =
-  "Start the others again if you can: nothing is lost then. If they are permanently lost, recover from the quorum loss: rescue the cluster on the machine of a " +
-  "member that is left.";
+  "Start the others again if you can, which loses nothing; if they are permanently lost, rescue the cluster on the machine of a member that is left.";
 const FOLLOWING =
   " Those that answer still follow a leader: either the others have failed just now, or they cannot be reached from here.";
 

@@ -42,6 +42,21 @@ test("a moderately slow disk degrades the cluster if the other members' disks ar
   assert.deepEqual([alike.health, kinds(alike)], ["healthy", ["slow-disk"]]);
 });
 
+test("a member is not singled out beside slower ones, and a note says that the cluster is in no danger", () => {
+  const slower = { lastMs: [4200, 4200, 4200] };
+  assert.deepEqual(
+    kinds(diagnoseMembers([writing(1, {}, each(2700)), writing(2, {}, slower), writing(3, {}, slower)])),
+    [],
+  );
+  const [note] = diagnoseMembers([writing(1, {}, each(2700))]).findings;
+  assert.equal(note!.title, "The database of m1 takes 2.7 s for each write.");
+  assert.match(note!.advice!, /^That is slow, but no danger yet\./);
+  assert.equal(
+    titles(diagnoseMembers([writing(1, each(600)), writing(2, each(900)), writing(3, each(900))]))[0],
+    "The WAL of m1, the leader, takes 600 ms for each write; the other members take 900 ms: their disks are slow too.",
+  );
+});
+
 test("a few slow writes, as at a start on a busy machine, are no finding", () => {
   for (const lastMs of [[], [3000, 3000], [900, 900, 3], [900, 900, 3, 900, 3], [300, 300, 300, 300, 3]]) {
     assert.deepEqual(kinds(diagnoseMembers([writing(1), writing(2), writing(3, { lastMs })])), [], String(lastMs));

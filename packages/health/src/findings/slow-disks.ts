@@ -7,7 +7,7 @@
  * 1. A pending write has reached "hangs": warn that the member is waiting for its disk.
  * 2. The last three writes, or four of the last five, were "slow": warn of a slow disk.
  * 3. The last five writes were all "noticeable": warn of a slow disk. Unless the other members are ten times as fast,
- *    the severity is lowered to "note".
+ *    the severity is lowered to "note". If they are slower, this member is not the one to look at, and gets no note.
  * 4. Several recent WAL writes stalled, but the last writes were faster: report that with the severity "note".
  *
  * One slow write that has completed is never reported. A latency is measured until the member's event loop sees the
@@ -92,9 +92,14 @@ function slowDiskFinding(
       idleMs < IDLE_MS
         ? `takes ${durationText(ownMs)} for each write`
         : `took ${durationText(ownMs)} for each of its last writes, ${durationText(idleMs)} ago`;
+    if (!isSlow && othersMs !== undefined && othersMs > ownMs) return undefined;
     const compared = othersMs === undefined ? "" : `; the other members take ${durationText(othersMs)}`;
-    const title = `${subject} ${takes}${compared}: its disk is slow.`;
-    return finding("slow-disk", title, { ...remedy, severity: isSevere && idleMs < STALE_MS ? "degraded" : "note" });
+    const isDegraded = isSevere && idleMs < STALE_MS;
+    const verdict = othersMs !== undefined && othersMs >= slowMs ? "their disks are slow too" : "its disk is slow";
+    const title = `${subject} ${takes}${compared}${isDegraded ? `: ${verdict}` : ""}.`;
+    const advice =
+      isDegraded || idleMs >= STALE_MS ? remedy.advice! : `That is slow, but no danger yet. ${remedy.advice}`;
+    return finding("slow-disk", title, { ...remedy, advice, severity: isDegraded ? "degraded" : "note" });
   }
   if (part === "database" || stallsMs.length < STALLS_LEAST) return undefined;
   const longest = durationText(Math.max(...stallsMs));

@@ -186,7 +186,7 @@ function callerFinding(other: ForeignCluster, report: ClusterReport): Finding {
  * `clientUrl` are the URLs of a voter of the original cluster.
  *
  * Returns null if the clusters use built-in CAs without --join-secret. The reinstalled machine then has no credential
- * for the original cluster, and needs a join token.
+ * for the original cluster, and needs a join token. A finding never has one, because its reader could become a voter.
  */
 function rejoinCommand({ members }: ClusterReport, peerUrl?: string, clientUrl?: string): string | null {
   if (members.some(({ report }) => report?.hasJoinSecret))

@@ -236,6 +236,8 @@ export class RangeScan extends RangeWalk {
       this.#nodes.push(node);
       this.#slots?.push(slot);
     }
+    // keys_only returns the lease, as in etcd 3.6, because programs such as Vitess' TryLock read it. etcd 3.7 omits it
+    // (https://github.com/etcd-io/etcd/issues/22209).
     if (this.#isKeysOnly && this.index.hasLeaseAt(node)) this.#cacheLease(node);
     this.#passed++;
     this.#count++;

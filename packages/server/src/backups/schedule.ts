@@ -22,8 +22,10 @@ export interface Candidate {
  * whichever is longer.
  */
 const PEER_BACKUP_TIMEOUT_MS = 10 * 60_000;
+/** How long a member that is short of memory waits before it takes over from a silent peer ({@link cautionMs}). */
 const RESTART_MS = 5 * 60_000;
 const LONGEST_PAUSE_MS = 15 * 60_000;
+/** The delays between a member's failed attempts. */
 const BACKOFF = new Backoff({ minMs: 5000, maxMs: LONGEST_PAUSE_MS });
 
 /**

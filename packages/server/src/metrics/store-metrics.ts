@@ -153,6 +153,7 @@ export function diskMetrics(member: MemberView): MetricTable {
         "The latency distributions of write called by WAL.",
         counters.logWriteSeconds,
       ],
+      // A commit has no rebalance, spill and write phases. etcd's series for them are omitted: zeros would mislead.
       etcd_disk_backend_commit_duration_seconds: [
         "The latency distributions of commit called by backend.",
         counters.flushSeconds,

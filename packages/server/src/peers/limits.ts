@@ -138,7 +138,9 @@ export const CHECKPOINT_IDLE_TIMEOUT_MS = 5_000;
  */
 export const REMOTES = 128;
 
+/** etcd sends two probes in this interval. One is enough to measure the round trip and the clock skew. */
 export const PROBE_INTERVAL_MS = 4_000;
+/** One in this many probes, about one a minute, uses a new connection. */
 export const PROBES_PER_HANDSHAKE = 15;
 /** The minimum interval between warnings about an unhealthy peer. */
 export const PROBE_WARN_MS = 5_000;

@@ -1,6 +1,9 @@
 /**
  * The table of all peer port routes. router.ts checks each request against its route before the handler runs, and the
  * clients take their paths from here. docs/reference/access-control.md lists the same routes for users.
+ *
+ * Only clusters with the built-in CA serve /join, /greet, /members/registry, /members/renew, /members/old-clients, and
+ * the routes under /admin/ and /members/authority.
  */
 import { FORMAT } from "@quorate/mvcc";
 

@@ -118,6 +118,10 @@ export class RunningServer {
     return member.upstream === null ? config.advertisePeerUrls : [];
   }
 
+  get isAuthEnabled(): boolean {
+    return this.#opened.member.state.auth.isEnabled;
+  }
+
   /** The other members of the cluster, according to the local member list. */
   get otherMembers(): readonly ClusterMember[] {
     const { id, state } = this.#opened.member;

@@ -10,6 +10,7 @@
 import { returnAdvice } from "@quorate/lifecycle/bootstrap/operator-advice";
 import { BrokenInvariant } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
+import { environmentName } from "../config/flags.ts";
 import { flagList, USAGE, versionText } from "../config/help.ts";
 import { isBesideService, isTyped, serviceAdvice } from "../config/installed-service.ts";
 import { configFrom, findSettings, parseArguments, rootPasswordIn } from "../config/read-config.ts";
@@ -27,22 +28,32 @@ import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { removeUnpackedScripts } from "../system/worker-scripts.ts";
 import type { ServerHooks } from "./server-hooks.ts";
 import type { ServerExit, ServerListener, SupervisedServer } from "./supervised-server.ts";
+import { type Terminal, TerminalOutput } from "./terminal-output.ts";
 import { exitOnUncaught, withAdvice } from "./uncaught-errors.ts";
 
 /** etcd's message for a removed member. */
 const REMOVED = "the member has been permanently removed from the cluster";
 
+/** With any of these flags, a terminal gets the log as it is. */
+const LOG_FLAGS = ["log-level", "log-format", "log-outputs", "logger"] as const;
+
 /**
  * Runs a member until the process should exit. Resolves with the exit code, or never if a signal terminates the
  * process. `isNamedEtcd` is true if the program was invoked as `etcd`, which enables --import-etcd by default.
+ * `terminal` is standard error, if a person reads it.
  */
-export async function serve(args: readonly string[], isNamedEtcd = false): Promise<number> {
+export async function serve(
+  args: readonly string[],
+  isNamedEtcd = false,
+  terminal: Terminal | null = null,
+): Promise<number> {
   const clock = new MachineClock();
   // As in etcd, log to standard error until the configuration is known.
   const earlyLog = (level: "info" | "warn"): ZapLog =>
     new ZapLog({ level, format: "json", clock, write: (line) => process.stderr.write(line) });
   let log = earlyLog("info");
   let config: Config;
+  let output: TerminalOutput | null = null;
   try {
     const settings = parseArguments(args);
     if (isTrue(settings.get("version") ?? "false")) {
@@ -50,7 +61,9 @@ export async function serve(args: readonly string[], isNamedEtcd = false): Promi
       return 0;
     }
     const isPrinting = isTrue(settings.get("print-config") ?? "false");
-    if (isPrinting) log = earlyLog("warn");
+    if (terminal !== null && !LOG_FLAGS.some((name) => settings.has(name) || environmentName(name) in process.env))
+      output = new TerminalOutput(terminal, clock);
+    log = output?.log ?? (isPrinting ? earlyLog("warn") : log);
     const found = await findSettings(settings, log);
     if (found === null) return 1;
     // --import-etcd also applies with a configuration file that does not set it, so that etcd and Quorate can share one
@@ -73,15 +86,21 @@ export async function serve(args: readonly string[], isNamedEtcd = false): Promi
       process.stderr.write(advice);
       return 1;
     }
-    log = await openLog(config.log, clock);
+    if (LOG_FLAGS.some((name) => found.settings.has(name))) output = null;
+    log = output?.log ?? (await openLog(config.log, clock));
     if (isOutside) log.warn("this member runs outside quorate.service, so systemd will not start it after a reboot");
   } catch (error) {
     return rejectedArguments(error, log);
   }
-  return run(config, args, log);
+  return run(config, args, log, output);
 }
 
-async function run(config: Config, args: readonly string[], log: ZapLog): Promise<number> {
+async function run(
+  config: Config,
+  args: readonly string[],
+  log: ZapLog,
+  output: TerminalOutput | null,
+): Promise<number> {
   disableV8HelperThreads();
   await conserveAddressSpace();
   const heap = new V8Heap();
@@ -105,7 +124,7 @@ async function run(config: Config, args: readonly string[], log: ZapLog): Promis
     waiting: (text) => manager.status(text),
   };
   const serverFor = (listener: ServerListener): SupervisedServer => new SupervisedServer(config, log, hooks, listener);
-  return new Promise((exit) => new ProcessLifecycle(serverFor, { config, log, manager, exit }));
+  return new Promise((exit) => new ProcessLifecycle(serverFor, { config, log, output, manager, exit }));
 }
 
 function rejectedArguments(error: unknown, log: ZapLog): number {
@@ -130,6 +149,7 @@ type StopSignal = "SIGINT" | "SIGTERM";
 interface ProcessLifecycleOptions {
   readonly config: Config;
   readonly log: ZapLog;
+  readonly output: TerminalOutput | null;
   readonly manager: ServiceManager;
   /** Receives the exit code. Never called if a signal terminates the process. */
   exit(code: number): void;
@@ -171,6 +191,7 @@ class ProcessLifecycle implements ServerListener {
     if (this.#phase !== "starting") return;
     this.#phase = "serving";
     this.#options.manager.ready();
+    this.#options.output?.greet(this.#server.current);
     flushCompileCache();
   }
 

@@ -208,6 +208,7 @@ export class SupervisedServer implements Host {
   async #open(): Promise<void> {
     const { audit, name } = this.#config;
     if (audit !== null && this.#audit === null) {
+      // Imported lazily, so that a member without --audit-log runs none of its code.
       const { AuditLog } = await import("../audit/audit-log.ts");
       this.#audit = await AuditLog.open(audit, name, { ...this.#platform, log: this.#log.for("audit") });
     }

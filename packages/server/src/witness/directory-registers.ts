@@ -190,6 +190,8 @@ const KEEPS_CHANGING = "the witness's file keeps changing";
 /**
  * Opens a new directory to those who may change its parent, whatever this process's umask, because members may run as
  * different users. In a parent with the sticky bit, such as /tmp, users may not change each other's files, so it adds nothing.
+ * If the parent has an ACL, its mask becomes the permissions of the new directory's group, so the manual tells
+ * operators to create the directory themselves there.
  */
 async function shareLikeParent(path: string): Promise<void> {
   const parent = await stat(dirname(path));

@@ -88,6 +88,8 @@ class Member extends MemberProcess {
   isReady = false;
   /** True if `cluster stop NAME` has stopped the member. */
   isStoppedByUser = false;
+  /** True from `cluster stop NAME` until the member is ready again, or has failed to start. */
+  isAbsenceExpected = false;
   /** True if the member was removed from the cluster. */
   isRemoved = false;
 
@@ -191,6 +193,7 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
         const { name } = member;
         if (!isAll && member.hasExited) return { name, isDone: true, text: "has already exited" };
         member.isStoppedByUser = true;
+        member.isAbsenceExpected = true;
         await (isAll ? member.ended() : member.stop());
         return { name, isDone: true, text: "has stopped" };
       }),
@@ -390,6 +393,7 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
       if (isReady) break;
     }
     member.isReady = true;
+    member.isAbsenceExpected = false;
     member.print(member.readyText);
     await this.#formIfReady();
     return true;
@@ -455,10 +459,18 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
       member.print(line);
       return;
     }
+    if (this.#isAboutPlannedStop(member, line)) return;
     const filtered = member.lines.read(line, performance.now());
     // Hide warnings about unreachable peers while the cluster shuts down, and the warnings of a removed member.
     if (filtered !== null && this.#state !== "stopping" && !member.isRemoved)
       member.print(printable(this.#withNames(filtered)));
+  }
+
+  /** True for a warning by or about a member that `cluster stop NAME` has stopped. Errors are always shown. */
+  #isAboutPlannedStop(source: Member, line: string): boolean {
+    const isMeant = ({ name, lines, isAbsenceExpected }: Member): boolean =>
+      isAbsenceExpected && (name === source.name || line.includes(`${lines.memberId}`) || line.includes(`"${name} `));
+    return line.startsWith('{"level":"warn"') && this.all.some(isMeant);
   }
 
   #exited(member: Member, { code, reason }: MemberExit): void {
@@ -475,7 +487,7 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
           void this.#reconcileInBackground().then(() => {
             if (!member.isRemoved && this.#isRunning() && member.hasExited) this.#exitedWhileRunning(member, reason);
           });
-        } else this.#exitedWhileRunning(member, reason);
+        } else this.#exitedWhileRunning(member, member.isStoppedByUser && isClean ? null : reason);
         break;
       case "stopping":
         member.print(isClean ? "stopped" : `exited: ${reason}`);
@@ -509,10 +521,11 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
     void this.#formIfReady();
   }
 
-  #exitedWhileRunning(member: Member, reason: string): void {
-    member.print(
-      `EXITED: ${reason}. ${this.observers.includes(member) ? "The members keep running" : this.#quorumText()}`,
-    );
+  /** `reason` is null after a planned stop. */
+  #exitedWhileRunning(member: Member, reason: string | null): void {
+    member.isAbsenceExpected = reason === null;
+    const others = this.observers.includes(member) ? "The members keep running" : this.#quorumText();
+    member.print(`${reason === null ? "stopped" : `EXITED: ${reason}`}. ${others}`);
     if (this.#isLost(member)) {
       member.print(this.#lostText(member));
       return;

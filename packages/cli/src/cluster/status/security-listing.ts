@@ -1,11 +1,17 @@
 /** Renders the section that `quorate cluster status --security` adds to the table. */
 import type { SecurityCheck } from "@quorate/health";
+import { wrapped } from "@quorate/platform/terminal-text";
 import { printableLines } from "../../ctl/terminal.ts";
 
-/** Returns the section as complete lines, beginning with an empty one. `checks` is empty if no member responded. */
-export function securityText(checks: readonly SecurityCheck[]): string {
+/**
+ * Returns the section as complete lines, beginning with an empty one. `checks` is empty if no member responded. `width`
+ * is that of a terminal.
+ */
+export function securityText(checks: readonly SecurityCheck[], width?: number): string {
   const lines = checks.length === 0 ? ["Not checked, because no member responded."] : checks.flatMap(linesOf);
-  return `\nInsecure settings:\n${printableLines(lines)}\n`;
+  const fitted = (line: string): string[] =>
+    width === undefined ? [line] : wrapped(line, width, /^ */.exec(line)![0], "    ");
+  return `\nInsecure settings:\n${printableLines(lines.flatMap(fitted))}\n`;
 }
 
 function linesOf(check: SecurityCheck): string[] {

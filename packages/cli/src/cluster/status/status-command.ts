@@ -1,7 +1,6 @@
 /** `quorate cluster status`: parses the flags, collects the members' status, and prints it with a diagnosis. */
 
 import {
-  backupsText,
   type Diagnosis,
   entriesBehind,
   FILES_GONE,
@@ -10,16 +9,15 @@ import {
   type Health,
   leaderOf,
   medianOf,
-  nameOf,
   observersOf,
   securityChecksOf,
   sentencesOf,
   witnessStatusOf,
   zoneOf,
 } from "@quorate/health";
+import { lineWidth } from "@quorate/platform/terminal-text";
 import { divergedDirectory } from "@quorate/server/local-ca";
 import { waitNoticeAt } from "@quorate/server/wait-notice";
-import { printableLines } from "../../ctl/terminal.ts";
 import {
   CONNECTION_OPTIONS,
   givenDirectory,
@@ -32,10 +30,12 @@ import { clusterMismatch, HOST_MEMBER_OPTIONS, NAME_ENDPOINTS } from "../connect
 import { type OptionValues, type Subcommand, textOf, UsageError } from "../option-parser.ts";
 import { type CommandFormatter, commandFormatterFor } from "../suggested-commands.ts";
 import { trustedCaFindings } from "./ca-validity-check.ts";
+import { restartableMembers, withRestarts } from "./local-restart.ts";
 import { securityText } from "./security-listing.ts";
 import { type CollectedStatus, collectStatus, diagnoseStatus } from "./status-collector.ts";
 import type { StatusReport } from "./status-report.ts";
-import { roleOf, tablesOf } from "./status-tables.ts";
+import { roleOf } from "./status-tables.ts";
+import { type Screen, statusScreen, statusText } from "./status-text.ts";
 import { findingsAtPeerPorts } from "./status-via-peer-port.ts";
 import { type RenderedStatus, watchStatus } from "./watch-mode.ts";
 
@@ -44,7 +44,8 @@ export const STATUS_COMMAND: Subcommand = {
     Show every member of a running cluster, Quorate's or etcd's, diagnose problems, and print the commands that fix them:
     members that are down or lagging, slow disks, certificates that expire within 30 days, clock skew, network latency,
     alarms, a full database, memory, file descriptors, heavy-hitter clients, backups, observers, the witness.
-    QUOTA USED is how close a member is to rejecting writes. RECLAIMABLE is the space that a defragmentation would free.`,
+    QUOTA USED is how close a member is to rejecting writes. RECLAIMABLE is the space that a defragmentation would free.
+    A terminal gets the columns that fit, and a pipe gets all: quorate cluster status | cat`,
   options: {
     ...CONNECTION_OPTIONS,
     "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
@@ -108,11 +109,12 @@ async function run(values: OptionValues): Promise<number> {
     const endpoints = others.map((each) => `${each.isTls ? "https" : "http"}://${addressText(each)}`).join();
     const formatter = commandFormatterFor(areDown && endpoints !== "" ? { ...values, endpoints } : values, local);
     const atPeerPorts = report === null ? await findingsAtPeerPorts(values, connection) : [];
-    const diagnosis = diagnoseStatus(seen, Date.now(), [
+    const found = diagnoseStatus(seen, Date.now(), [
       ...(await waitFindings(seen)),
       ...atPeerPorts,
       ...trustedCaFindings(trustedCaOf(values), Date.now()),
     ]);
+    const diagnosis = withRestarts(found, await restartableMembers(report));
     const { health, findings } = diagnosis;
     const observerIds = report && observersOf(report).map(({ id }) => id);
     const security = values.security !== true ? undefined : report === null ? [] : securityChecksOf(report);
@@ -122,16 +124,24 @@ async function run(values: OptionValues): Promise<number> {
       security,
       ...findings.map((each) => [each.kind, each.severity, each.memberId]),
     ];
+    const screen = screenOf(process.stdout);
+    const text =
+      screen === null ? statusText(report, diagnosis, formatter) : statusScreen(report, diagnosis, formatter, screen);
     const shown =
       format === "json"
         ? `${JSON.stringify({ ...jsonOf(report, diagnosis, formatter), security }, null, isWatching ? 0 : 2)}\n`
-        : text(report, diagnosis, formatter) + (security === undefined ? "" : securityText(security));
+        : text + (security === undefined ? "" : securityText(security, screen?.width));
     return { health, text: shown, fingerprint: JSON.stringify(fingerprint) };
   };
   if (isWatching) return EXIT_CODES[(await watchStatus(render, format === "json")).health];
   const shown = await render();
   process.stdout.write(shown.text);
   return EXIT_CODES[shown.health];
+}
+
+function screenOf({ isTTY, columns }: NodeJS.WriteStream): Screen | null {
+  const { NO_COLOR = "", TERM } = process.env;
+  return isTTY ? { width: lineWidth(columns), hasColor: NO_COLOR === "" && TERM !== "dumb" } : null;
 }
 
 /** Asks the members on this machine that did not respond what they are waiting for. */
@@ -161,37 +171,6 @@ function othersOf({ members }: StatusReport, given: readonly Address[]): Address
     return [parseAddress(endpoint, clientUrls.includes(`https://${endpoint}`))];
   });
 }
-
-function text(
-  report: StatusReport | null,
-  { health, findings, leadership }: Diagnosis,
-  formatter: CommandFormatter,
-): string {
-  const lines: string[] = [];
-  for (const [i, finding] of findings.entries()) {
-    const { severity, ownCommands = [], commands = [], clusterCommand } = finding;
-    const next = findings[i + 1];
-    lines.push(`${SEVERITIES[severity]}: ${sentencesOf(finding)}`);
-    // If consecutive health problems have the same suggested commands, print the commands only once, after the last of
-    // those problems.
-    if (String(ownCommands) !== String(next?.ownCommands))
-      lines.push(...ownCommands.map((words) => `  ${formatter.own(words)}`));
-    if (clusterCommand !== undefined) lines.push(`  ${formatter.cluster(clusterCommand)}`);
-    if (String(commands) === String(next?.commands)) continue;
-    if (clusterCommand !== undefined && commands.length > 0) lines.push("Or by hand:");
-    lines.push(...commands.map((command) => `  ${formatter.ctl(command)}`));
-  }
-  const statusOnly = report?.members.filter(({ isStatusOnly: isBrief }) => isBrief).map(nameOf) ?? [];
-  if (statusOnly.length > 0) lines.push(`${STATUS_ONLY_NOTE} ${statusOnly.join(", ")}.`);
-  const backups = backupsText(report?.members ?? []);
-  if (backups !== "") lines.push(backups);
-  if (health === "healthy") lines.push(`Everything is well: ${leadership}`);
-  return `${[...(report === null ? [] : tablesOf(report)), printableLines(lines)].join("\n")}\n`;
-}
-
-const STATUS_ONLY_NOTE = "Members of etcd and of earlier releases do not report on their disks, memory and clients:";
-
-const SEVERITIES = { note: "Note", degraded: "Degraded", unknown: "Unknown", down: "DOWN" } as const;
 
 function jsonOf(
   report: StatusReport | null,

@@ -20,8 +20,9 @@ import {
   zoneOf,
 } from "@quorate/health";
 import { sizeText } from "@quorate/platform/formats";
-import { printable } from "../../ctl/terminal.ts";
+import { printable, wrapped } from "@quorate/platform/terminal-text";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
+import { borderedTable, fittedTable } from "./table-layout.ts";
 
 const COLUMNS = [
   "NAME",
@@ -50,8 +51,8 @@ const OBSERVER_COLUMNS = ["OBSERVER", "ID", "ENDPOINT", "VERSION", "FOLLOWS", "A
  */
 const OBSERVER_ROWS_MAX = 10;
 
-/** Returns the lines of the tables, followed by an empty line. */
-export function tablesOf(report: StatusReport): string[] {
+/** Returns the lines of the tables, followed by an empty line. `width` is that of a terminal, or null for a pipe. */
+export function tablesOf(report: StatusReport, width: number | null = null): string[] {
   const shown = PLACEMENT_COLUMNS.filter(({ of }) =>
     report.members.some((each) => of(each, report.members) !== undefined),
   );
@@ -63,27 +64,35 @@ export function tablesOf(report: StatusReport): string[] {
   const at = COLUMNS.indexOf("ROLE") + 1;
   const members = tableText(
     [...COLUMNS.slice(0, at), ...titles, ...COLUMNS.slice(at)],
-    report.members.map((member) => rowOf(member, report).toSpliced(at, 0, ...cellsOf(member))),
+    report.members.map((member) => rowOf(member, report, width === null).toSpliced(at, 0, ...cellsOf(member))),
+    width,
   );
-  return [members, "", ...witnessLines(report), ...observerLines(report)];
+  return [members, "", ...witnessLines(report, width), ...observerLines(report, width)];
 }
 
-function witnessLines({ members }: StatusReport): string[] {
+function tableText(columns: readonly string[], rows: readonly string[][], width: number | null): string {
+  return width === null ? borderedTable(columns, rows) : fittedTable(columns, rows, width);
+}
+
+function witnessLines({ members }: StatusReport, width: number | null): string[] {
   const witness = witnessStatusOf(members);
   if (witness === undefined) return [];
   const row = [witness.location, witness.id, witness.state, witnessAccessText(witness)];
-  return [tableText(WITNESS_COLUMNS, [row]), ""];
+  return [tableText(WITNESS_COLUMNS, [row], width), ""];
 }
 
-function observerLines(report: StatusReport): string[] {
+function observerLines(report: StatusReport, width: number | null): string[] {
   const all = observersOf(report);
   const isMany = all.length > OBSERVER_ROWS_MAX;
   const shown = isMany ? all.filter(({ condition }) => condition !== "well").slice(0, OBSERVER_ROWS_MAX) : all;
   const unlisted = unlistedCount(report, all);
   const rest = unlisted === 0 ? "-w json lists all." : `${unlisted} more are connected, which a member would list.`;
   const rows = shown.map((each) => observerRowOf(each, report));
-  const lines = rows.length === 0 ? [] : [tableText(OBSERVER_COLUMNS, rows)];
-  if (isMany || unlisted > 0) lines.push(printable(`${observersText(all, report)} ${rest}`));
+  const lines = rows.length === 0 ? [] : [tableText(OBSERVER_COLUMNS, rows, width)];
+  if (isMany || unlisted > 0) {
+    const summary = `${observersText(all, report)} ${rest}`;
+    lines.push(...(width === null ? [printable(summary)] : wrapped(summary, width)));
+  }
   return lines.length === 0 ? [] : [...lines, ""];
 }
 
@@ -95,24 +104,13 @@ function observerRowOf(observer: Observer, { members }: StatusReport): string[] 
   return [name, id, endpoint, version, followed, `${appliedIndex}`, `${lag}`, conditionText(observer)].map(shortened);
 }
 
-/**
- * Renders a plain-text table with a border like that of etcdctl 3.6 and earlier. Each column is as wide as its widest
- * cell.
- */
-function tableText(columns: readonly string[], unescaped: readonly (readonly string[])[]): string {
-  const rows = unescaped.map((row) => row.map(printable));
-  const widths = columns.map((column, i) => Math.max(column.length, ...rows.map((row) => row[i]!.length)));
-  const rule = `+${widths.map((width) => "-".repeat(width + 2)).join("+")}+`;
-  const line = (cells: readonly string[]): string =>
-    `|${cells.map((cell, i) => ` ${cell.padEnd(widths[i]!)} `).join("|")}|`;
-  return [rule, line(columns), rule, ...rows.map(line), rule].join("\n");
-}
-
-function rowOf(member: MemberStatus, cluster: StatusReport): string[] {
+/** Without `hasProblem`, the reason why a member does not answer is left to its finding. */
+function rowOf(member: MemberStatus, cluster: StatusReport, hasProblem: boolean): string[] {
   const { report } = member;
   const start = [member.name || "(not started)", member.id, member.endpoint];
   const release = shortened(member.release);
-  if (report === null) return [...start, release, roleOf(member), "", "", "", "", "", "", "", member.problem ?? ""];
+  const problem = hasProblem ? (member.problem ?? "") : "";
+  if (report === null) return [...start, release, roleOf(member), "", "", "", "", "", "", "", problem];
   const { databaseBytes, databaseBytesInUse } = report;
   return [
     ...start,

@@ -1,0 +1,74 @@
+/**
+ * Renders the report of `quorate cluster status` as text. Scripts read the form for a pipe, which has every column, and
+ * one line for each finding. The form for a terminal fits its width.
+ */
+import { backupsText, type Diagnosis, type Finding, nameOf, sentencesOf } from "@quorate/health";
+import { printable, wrapped } from "@quorate/platform/terminal-text";
+import { printableLines } from "../../ctl/terminal.ts";
+import type { CommandFormatter } from "../suggested-commands.ts";
+import type { StatusReport } from "./status-report.ts";
+import { tablesOf } from "./status-tables.ts";
+
+const SEVERITIES = { note: "Note", degraded: "Degraded", unknown: "Unknown", down: "DOWN" } as const;
+const STATUS_ONLY_NOTE = "Members of etcd and of earlier releases do not report on their disks, memory and clients:";
+/** The terminal's codes for the color of each severity. */
+const COLORS = { note: 36, degraded: 33, unknown: 33, down: 31 } as const;
+
+export interface Screen {
+  readonly width: number;
+  readonly hasColor: boolean;
+}
+
+/** Returns complete lines for a pipe or a file. */
+export function statusText(report: StatusReport | null, diagnosis: Diagnosis, formatter: CommandFormatter): string {
+  const { health, findings, leadership } = diagnosis;
+  const lines = findings.flatMap((finding, i) => [
+    `${SEVERITIES[finding.severity]}: ${sentencesOf(finding)}`,
+    ...commandLines(finding, findings[i + 1], formatter),
+  ]);
+  lines.push(...remarksOn(report));
+  if (health === "healthy") lines.push(`Everything is well: ${leadership}`);
+  return `${[...(report === null ? [] : tablesOf(report)), printableLines(lines)].join("\n")}\n`;
+}
+
+/** Returns complete lines for a terminal. Only a command may be wider than the screen, so that it can be copied. */
+export function statusScreen(
+  report: StatusReport | null,
+  { health, findings, leadership }: Diagnosis,
+  formatter: CommandFormatter,
+  { width, hasColor }: Screen,
+): string {
+  const blocks = findings.map((finding, i) => {
+    const { severity, title, advice = "" } = finding;
+    const headline = wrapped(`${SEVERITIES[severity]}: ${title}`, width, "", "  ");
+    return [
+      ...headline.map((line) => (hasColor ? `\x1b[1;${COLORS[severity]}m${line}\x1b[0m` : line)),
+      ...wrapped(advice, width, "  "),
+      ...commandLines(finding, findings[i + 1], formatter).map((line) => `  ${printable(line)}`),
+    ];
+  });
+  const verdict = findings.length === 0 ? "Everything is well" : "Otherwise the cluster is healthy";
+  const last = [...remarksOn(report), ...(health === "healthy" ? [`${verdict}: ${leadership}`] : [])];
+  if (last.length > 0) blocks.push(last.flatMap((text) => wrapped(text, width)));
+  const tables = report === null ? [] : tablesOf(report, width);
+  return `${[...tables, blocks.map((lines) => lines.join("\n")).join("\n\n")].join("\n")}\n`;
+}
+
+/** If the `next` finding suggests the same commands, they are left to it. */
+function commandLines(finding: Finding, next: Finding | undefined, formatter: CommandFormatter): string[] {
+  const { ownCommands = [], commands = [], clusterCommand } = finding;
+  const lines: string[] = [];
+  if (String(ownCommands) !== String(next?.ownCommands))
+    lines.push(...ownCommands.map((words) => `  ${formatter.own(words)}`));
+  if (clusterCommand !== undefined) lines.push(`  ${formatter.cluster(clusterCommand)}`);
+  if (String(commands) === String(next?.commands)) return lines;
+  if (clusterCommand !== undefined && commands.length > 0) lines.push("Or by hand:");
+  return [...lines, ...commands.map((command) => `  ${formatter.ctl(command)}`)];
+}
+
+function remarksOn(report: StatusReport | null): string[] {
+  const members = report?.members ?? [];
+  const statusOnly = members.filter(({ isStatusOnly }) => isStatusOnly).map(nameOf);
+  const unchecked = statusOnly.length === 0 ? "" : `${STATUS_ONLY_NOTE} ${statusOnly.join(", ")}.`;
+  return [unchecked, backupsText(members)].filter((text) => text !== "");
+}
