@@ -1,7 +1,5 @@
 /**
- * `npm run release [-- PART...]` builds the files of a release into release/, replacing what is there. It publishes nothing.
- * With `--out DIRECTORY` it writes to that directory instead, which must be empty or absent. With `--tag TAG` it first checks
- * that the checkout may be released under that git tag.
+ * `npm run release` builds the files of a release. `USAGE` has its arguments.
  *
  * Guarantees: two builds of one commit with the same tools give the same bytes (tests/platforms/release.test.ts). Every tool
  * gets the commit's time as SOURCE_DATE_EPOCH.
@@ -31,7 +29,7 @@ import { PUBLICATION, VERSION } from "./publication.ts";
 import { checkTag, releaseNotes } from "./release-notes.ts";
 import { type Arch, layOut, pack, standaloneName } from "./standalone.ts";
 import { writeSystemPackages } from "./system-packages.ts";
-import { firstMissing, HOW_TO_INSTALL, usePinnedTools } from "./tools.ts";
+import { firstMissing, usePinnedTools } from "./tools.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 const CHANGELOG = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8");
@@ -67,6 +65,17 @@ const PARTS: Readonly<Record<string, Part>> = {
   "packages-x64": systemPackages("x64"),
   "packages-arm64": systemPackages("arm64"),
 };
+
+const USAGE = `Usage: npm run release -- [PART...] [--out DIRECTORY] [--tag TAG]
+Builds the files of a release, and publishes nothing.
+
+  --out DIRECTORY  an empty or absent directory; default: release/, whose contents are replaced
+  --tag TAG        first check that the checkout may be released under this git tag
+
+The parts, and the programs that they need (default: all parts):
+${Object.entries(PARTS)
+  .map(([name, { tools }]) => `  ${name.padEnd(16)} ${tools.join(", ")}`.trimEnd())
+  .join("\n")}`;
 
 function archive(arch: Arch): Part {
   return {
@@ -147,17 +156,41 @@ function requireReleasable(tag: string): void {
   if (changes !== "") refuse(`the checkout has changes that are not committed:\n${changes}`);
 }
 
-const { values, positionals } = parseArgs({
-  options: { out: { type: "string" }, tag: { type: "string" } },
-  allowPositionals: true,
-});
+function parsedArguments(): { values: { out?: string; tag?: string; help?: boolean }; positionals: string[] } {
+  const options = { out: { type: "string" }, tag: { type: "string" }, help: { type: "boolean", short: "h" } } as const;
+  try {
+    return parseArgs({ options, allowPositionals: true });
+  } catch (error) {
+    return refuse(`${(error as Error).message.split(". ")[0]}\n${USAGE}`);
+  }
+}
+
+/** Refuses once, with everything that is missing and the parts that can be built without it. */
+function requireTools(names: readonly string[]): void {
+  const missingOf = (name: string): string[] =>
+    ["git", ...PARTS[name]!.tools].filter((tool) => firstMissing([tool]) !== undefined);
+  const blocked = names.filter((name) => missingOf(name).length > 0);
+  if (blocked.length === 0) return;
+  const others = names.filter((name) => !blocked.includes(name));
+  refuse(
+    [
+      ...blocked.map((name) => `the part "${name}" needs ${missingOf(name).join(" and ")}, which this machine lacks`),
+      "To install what is missing: npm run programs -- platforms",
+      ...(others.length === 0 ? [] : [`To build the other parts: npm run release -- ${others.join(" ")}`]),
+    ].join("\n"),
+  );
+}
+
+const { values, positionals } = parsedArguments();
+if (values.help === true) {
+  console.log(USAGE);
+  process.exit();
+}
 const names = positionals.length > 0 ? [...new Set(positionals)] : Object.keys(PARTS);
 usePinnedTools();
-for (const name of names) {
+for (const name of names)
   if (!Object.hasOwn(PARTS, name)) refuse(`a release has no part "${name}"; it has ${Object.keys(PARTS).join(", ")}`);
-  const missing = firstMissing(["git", ...PARTS[name]!.tools]);
-  if (missing !== undefined) refuse(`the part "${name}" needs ${missing}, which is not installed; ${HOW_TO_INSTALL}`);
-}
+requireTools(names);
 if (!existsSync(join(ROOT, ".git")))
   refuse("a release is built in a git checkout, because its files get the date of the commit");
 if (values.tag !== undefined) requireReleasable(values.tag);

@@ -57,6 +57,9 @@ describe("the package", { timeout: 300_000 }, () => {
     assert.ok(packed.size < PACKED_BYTES_MOST, `${packed.size} bytes`);
 
     const folder = installed("from-tarball", join(scratch, packed.filename));
+    const { scripts } = JSON.parse(readFileSync(join(folder, "node_modules/quorate/package.json"), "utf8"));
+    assert.ok(!("prepare" in scripts), "npm warns of a tarball with this script");
+    assert.deepEqual(JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")), SETTINGS);
     await tryCommand(folder);
     await t.test(
       "which shares data directories with other versions of Node",
@@ -105,6 +108,19 @@ describe("the package", { timeout: 300_000 }, () => {
     await tryCommand(folder);
     tryModule(folder);
   });
+
+  it("is not installed globally from a git URL, but by the command that npm prints", { skip: without("git") }, () => {
+    const prefix = mkdtempSync(join(scratch, "global-"));
+    const options = { cwd: prefix, encoding: "utf8", env: { ...process.env, npm_config_prefix: prefix } } as const;
+    const url = gitUrlOfCopy(join(scratch, "global-repository"));
+    const { status, stderr } = spawnSync("npm", [...INSTALL, "--global", url], options);
+    assert.notEqual(status, 0);
+    execFileSync("sh", ["-c", /npm install -g .*/.exec(stderr)![0]], { ...options, stdio: "pipe" });
+    assert.match(run(join(prefix, "bin/quorate"), ["version"], prefix), /^quorate /);
+    const uninstall = /`(npm uninstall .*?)`/.exec(readFileSync(join(ROOT, "docs/reference/deployment.md"), "utf8"))!;
+    execFileSync("sh", ["-c", uninstall[1]!], { ...options, stdio: "pipe" });
+    assert.deepEqual(readdirSync(join(prefix, "bin")), []);
+  });
 });
 
 /** The workspace packages whose dependencies are bundled into the package, or used only to build it. */
@@ -125,7 +141,7 @@ it("the package's optional dependencies are the native modules for Linux of the 
 });
 
 it("neither the package nor its dependencies have install scripts, over which pnpm fails and npm warns", () => {
-  for (const name of ["preinstall", "install", "postinstall", "prepare"]) assert.ok(!(name in SETTINGS.scripts), name);
+  for (const name of ["preinstall", "install", "postinstall"]) assert.ok(!(name in SETTINGS.scripts), name);
   for (const name of Object.keys({ ...SETTINGS.dependencies, ...SETTINGS.optionalDependencies })) {
     const { hasInstallScript, dependencies } = LOCKED[`node_modules/${name}`];
     assert.deepEqual([hasInstallScript, dependencies], [undefined, undefined], name);

@@ -1,5 +1,6 @@
 /** The settings, the notes and the checks of `npm run release`. platforms/release.test.ts builds whole releases. */
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -27,6 +28,20 @@ Later.
 
 Earlier.
 `;
+
+test("the command has a help text, and names all missing tools at once", () => {
+  const env = { PATH: "/nonexistent", XDG_CACHE_HOME: "/nonexistent" };
+  const release = (...args: string[]) =>
+    spawnSync(process.execPath, [join(import.meta.dirname, "../packaging/release.ts"), ...args], {
+      encoding: "utf8",
+      env,
+    });
+  const [help, unknown, all] = [release("--help"), release("--output"), release()];
+  assert.deepEqual([help.status, unknown.status, all.status], [0, 2, 2]);
+  assert.match(help.stdout, /^Usage: npm run release .*\n {2}chart +helm\n/s);
+  assert.equal(unknown.stderr, `Unknown option '--output'\n${help.stdout}`);
+  assert.match(all.stderr, /"chart" needs git and helm.*"packages-x64" needs git and tar and nfpm/s);
+});
 
 test("a setting that is misspelled, missing or malformed is refused by its name", () => {
   const parse = (changes: object) => () => parsePublication(JSON.stringify({ ...PUBLICATION, ...changes }));
