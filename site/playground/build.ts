@@ -21,6 +21,9 @@ const REPLACEMENTS: Readonly<Record<string, string>> = {
   "@quorate/client/machine": "./node/client-platform.ts",
 };
 
+/** Matches the static imports that node/absent.ts replaces. So does it every dynamic import of a command. */
+const ABSENT = /^(node:os|@quorate\/server\/(backups|unlinked-file)|\.\.\/backup\/.*)$/;
+
 /** Writes a self-contained page into `outDirectory`. Tests pass `plugins` to inject a bug. */
 export async function buildPlayground(outDirectory: string, plugins: readonly Plugin[] = []): Promise<void> {
   const bundler = new Bundler();
@@ -32,7 +35,7 @@ export async function buildPlayground(outDirectory: string, plugins: readonly Pl
     outfile: resolve(outDirectory, "worker.js"),
     inject: [join(HERE, "node/globals.ts")],
     // Browsers offer shared memory only with headers that a static host may not send. The simulator has one thread.
-    define: { SharedArrayBuffer: "ArrayBuffer" },
+    define: { SharedArrayBuffer: "ArrayBuffer", "Date.now": "simulatedWallMs" },
     plugins: [...plugins, nodeReplacements()],
   });
   const missing = Object.values(metafile.outputs).flatMap(({ imports }) => imports.map(({ path }) => path));
@@ -52,6 +55,11 @@ function nodeReplacements(): Plugin {
   return {
     name: "node-replacements",
     setup(build) {
+      build.onResolve({ filter: /./ }, ({ path, kind, importer }) => {
+        const isOfHistory = /\/cli\/src\/(history\/|cluster\/confirmation-prompt)/.test(importer);
+        const isAbsent = isOfHistory && (kind === "dynamic-import" || ABSENT.test(path));
+        return isAbsent ? { path: join(HERE, "node/absent.ts") } : undefined;
+      });
       build.onResolve({ filter: /^(node:|process\/$|@quorate\/client\/machine$)/ }, ({ path, kind }) => {
         const replacement = REPLACEMENTS[path];
         // A module without a replacement stays in the bundle's imports only if live code uses it.

@@ -67,6 +67,7 @@ describe("the playground's page", { skip: without("chromium") }, () => {
         }
         await page.untilText("3 writes acknowledged 0 lost");
         await page.untilText("get last-write last-write safe");
+        await page.untilText("type npm start in a checkout");
         await page.click("Power off m2");
         await page.untilText("degraded");
         assert.equal(await page.run("document.documentElement.scrollWidth"), 360);
@@ -116,6 +117,34 @@ describe("the playground's page", { skip: without("chromium") }, () => {
       await page.open(served.url);
       assert.equal(await page.run("getComputedStyle(document.body).colorScheme"), "dark");
     }));
+
+  it("fills in the sample transaction line by line, shows 16 lines, and labels the indexes of a killed member's log", () =>
+    withPage(
+      async (page) => {
+        await open(page, served);
+        await page.click("Resume time");
+        await page.click("put", "button");
+        await page.press("Enter");
+        await page.untilText("1 write acknowledged");
+        await page.click("txn", "button");
+        for (const shown of [
+          "compares:",
+          '"green"',
+          "success requests",
+          "color blue",
+          "failure requests",
+          "get color",
+          "SUCCESS",
+        ]) {
+          await page.press("Enter");
+          await page.untilText(shown);
+        }
+        assert.ok(await page.run("output.clientHeight >= 16 * parseFloat(getComputedStyle(output).lineHeight)"));
+        await page.click("Kill m2");
+        await page.untilText(/m2\s+killed\s+term \d+\s+entries 1–\d+ on disk[\s\d]+#\d+\s+#\d+/);
+      },
+      { width: 1280, height: 720 },
+    ));
 
   it("returns the focus to the prompt when the input ends", () =>
     withPage(async (page) => {

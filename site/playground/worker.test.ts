@@ -112,9 +112,33 @@ describe("the playground's worker", { skip: without("chromium") }, () => {
 
   it("suggests only the commands that it has", () =>
     withWorker(url, "members", async (worker) => {
-      for (const line of ["member list", "quorate cluster status", "compact 2"]) {
+      for (const line of ["member list", "quorate top", "compact 2"]) {
         assert.match(await worker.enter(line), /^Error: .*\nThe playground has only these commands: put, get, .*\n$/);
       }
+    }));
+
+  it("shows a key's history, and brings deleted keys back", () =>
+    withWorker(url, "members", async (worker) => {
+      await worker.enter("put /color green");
+      await worker.enter("del /color");
+      assert.match(
+        await worker.enter("history /color", { kind: "advance", byMs: 3000 }),
+        /deleted\n.*created +green\n$/,
+      );
+      assert.match(await worker.enter("undelete /color --since 1h", { kind: "advance", byMs: 3000 }), /--yes/);
+      const undone = await worker.enter("quorate undelete /color --since 1h --yes", { kind: "advance", byMs: 3000 });
+      assert.match(undone, /Put back 1 key\./);
+      assert.equal(await worker.enter("get /color"), "/color\ngreen\n");
+      assert.match(await worker.enter("history /color -w yaml"), /the playground has no files/);
+      assert.deepEqual(verdictOf(await worker.after(0)), [null, 3, 0]);
+    }));
+
+  it("runs the cluster status that its errors advise, and says what replaces the commands that status advises", () =>
+    withWorker(url, "members", async (worker) => {
+      assert.match(await worker.enter("quorate cluster status"), /^NAME .*\nm1 .*Everything is well/s);
+      await worker.after(3000, fault("kill", "m2"));
+      assert.match(await worker.enter("cluster status"), /Degraded: m2 .*quorate cluster replace m2\n$/s);
+      assert.match(await worker.enter("quorate cluster replace m2"), /"Undo faults"/);
     }));
 
   it("diagnoses each fault, ends a long pause, and catches up by a snapshot", () =>

@@ -6,4 +6,21 @@ function missing(path: string): never {
   });
 }
 
-export { missing as readdirSync, missing as readFileSync, missing as readlinkSync, missing as statSync };
+export function existsSync(): boolean {
+  return false;
+}
+
+const CONSTANTS = {};
+
+export {
+  CONSTANTS as constants,
+  missing as accessSync,
+  missing as closeSync,
+  missing as readdirSync,
+  missing as readFileSync,
+  missing as readlinkSync,
+  missing as readSync,
+  missing as realpathSync,
+  missing as statSync,
+  missing as writeSync,
+};

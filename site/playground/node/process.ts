@@ -6,7 +6,9 @@ import * as timers from "./timers.ts";
 const ENV: Record<string, string> = {};
 const PPID = 0;
 
-export { ENV as env, PPID as ppid };
+const ARGV = ["node", "/quorate"];
+
+export { ARGV as argv, ENV as env, on as once, PPID as ppid };
 
 export function cwd(): string {
   return "/";
@@ -19,6 +21,12 @@ export function nextTick(run: (...args: unknown[]) => void, ...args: unknown[]):
 export function on(signal: string, listener: () => void): void {
   if (signal === "SIGINT") currentCommand.get().onInterrupt = listener;
 }
+
+export function off(signal: string): void {
+  if (signal === "SIGINT") currentCommand.get().onInterrupt = null;
+}
+
+export function emitWarning(): void {}
 
 export function getBuiltinModule(name: string): object {
   if (name === "node:timers") return timers;

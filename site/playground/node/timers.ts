@@ -29,3 +29,8 @@ export function setImmediate(run: () => void): void {
 }
 
 export const performance = { now: (): number => currentCommand.get().platform.clock.monotonicMs() };
+
+/** Replaces `Date.now`, so that `--since 1h` means the same clock as the members' revisions. */
+export function simulatedWallMs(): number {
+  return currentCommand.get().platform.clock.wallMs();
+}

@@ -35,6 +35,7 @@ export function guideView(run: (step: number) => void): View<GuideView> {
     const { title, text } = STEPS[step] ?? END;
     for (const [at, tab] of tabs.entries()) tab.ariaCurrent = at === step ? "step" : null;
     setText(byId("guide-text"), text);
+    byId("install").hidden = step !== STEPS.length;
     setText(runButton, `${title} →`);
     runButton.ariaDisabled = String(isRunning);
     runButton.onclick = isRunning ? null : () => (step < STEPS.length ? run(step) : select(0));

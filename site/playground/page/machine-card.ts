@@ -30,6 +30,8 @@ const FAULTS: readonly Fault[] = [
   },
 ];
 const TERM_COLORS = 4;
+/** The log shows only its newest entries, so without indexes a member that lags would seem to have none. */
+const LABEL_EVERY = 4;
 
 export function machineCard(
   name: string,
@@ -39,6 +41,7 @@ export function machineCard(
   const term = element("span");
   const detail = element("span");
   const log = element("div", { class: "log", "aria-hidden": "true" });
+  const indexes = element("div", { class: "indexes", "aria-hidden": "true" });
   const faults = FAULTS.filter(({ action }) => name !== WITNESS || action === "cut power");
   const buttons = faults.map(({ title }) => element("button", { type: "button", title }));
   const card = element(
@@ -46,7 +49,7 @@ export function machineCard(
     { class: "machine", role: "group", "aria-label": name },
     element("h2", {}, name, badge),
     element("p", {}, term, detail),
-    log,
+    element("div", {}, log, indexes),
     element("div", { class: "faults" }, ...buttons),
   );
 
@@ -56,6 +59,8 @@ export function machineCard(
     setText(term, `term ${view.term}`);
     setText(detail, view.detail);
     log.replaceChildren(...view.log.map(entryOf));
+    const labeled = view.log.filter((_entry, at) => at % LABEL_EVERY === 0);
+    indexes.replaceChildren(...labeled.map(({ index }) => element("span", {}, `#${index}`)));
     for (const [at, { action, label, state, undoLabel }] of faults.entries()) {
       const button = buttons[at]!;
       const isUndo = view.state === state;

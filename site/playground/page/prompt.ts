@@ -4,23 +4,40 @@ import type { CommandView, Frame, Output } from "../protocol.ts";
 import type { Send } from "./connection.ts";
 import { button, byId, element, onChange, type View } from "./elements.ts";
 
-const EXAMPLES = [
-  "put color green",
-  'get "" --prefix',
-  "del color",
-  'watch "" --prefix',
-  "txn -i",
-  "lease grant 10",
-  "lock printer",
-  "help",
+/** The lines of each example. Each Enter fills in the next one. */
+const EXAMPLES: readonly (readonly string[])[] = [
+  ["put color green"],
+  ['get "" --prefix'],
+  ["del color"],
+  ["history color"],
+  ["undelete color --since 1h --yes"],
+  ['watch "" --prefix'],
+  ["txn -i", 'value("color") = "green"', "", "put color blue", "", "get color", ""],
+  ["lease grant 10"],
+  ["lock printer"],
+  ["cluster status"],
+  ["help"],
 ];
 const REMEMBERED_LINES = 100;
 
 export function promptView(send: Send): View<Frame> {
   const input = byId<HTMLInputElement>("line");
   let running: readonly CommandView[] = [];
-  bindInput(input, send, () => running);
-  byId("examples").replaceChildren(...EXAMPLES.map((line) => exampleButton(line, input)));
+  /** The chosen example, from the line that the input shows. It ends when the visitor enters another line. */
+  let sample: readonly string[] = [];
+  const nextLine = (entered: string): string => {
+    sample = entered === sample[0] ? sample.slice(1) : [];
+    return sample[0] ?? "";
+  };
+  const choose = (lines: readonly string[]): void => {
+    sample = lines;
+    input.value = lines[0]!;
+    input.focus();
+  };
+  bindInput(input, send, () => running, nextLine);
+  byId("examples").replaceChildren(
+    ...EXAMPLES.map((lines) => button(lines[0]!.split(" ")[0]!, () => choose(lines), { title: lines[0]! })),
+  );
   const drawOutput = outputView();
   const drawCommands = onChange((commands: readonly CommandView[]) => {
     const reader = commands.find(({ isReading }) => isReading);
@@ -40,18 +57,15 @@ export function promptView(send: Send): View<Frame> {
 
 function placeholderFor(reader: CommandView | undefined): string {
   if (reader === undefined) return "Type a command";
-  return /\btxn\b/.test(reader.line) ? "An empty line ends each list" : `Input for ${reader.line}`;
+  return /\btxn\b/.test(reader.line) ? "Enter: an empty line ends each list" : `Input for ${reader.line}`;
 }
 
-function exampleButton(line: string, input: HTMLInputElement): HTMLElement {
-  const fill = (): void => {
-    input.value = line;
-    input.focus();
-  };
-  return button(line.split(" ")[0]!, fill, { title: line });
-}
-
-function bindInput(input: HTMLInputElement, send: Send, running: () => readonly CommandView[]): void {
+function bindInput(
+  input: HTMLInputElement,
+  send: Send,
+  running: () => readonly CommandView[],
+  nextLine: (entered: string) => string,
+): void {
   let history: string[] = [];
   let position = 0;
   // One character more lets the worker refuse a long line. Otherwise a truncated one would run.
@@ -65,7 +79,7 @@ function bindInput(input: HTMLInputElement, send: Send, running: () => readonly 
     send({ kind: "line", text: input.value });
     if (input.value !== "") history = [...history, input.value].slice(-REMEMBERED_LINES);
     position = history.length;
-    input.value = "";
+    input.value = nextLine(input.value);
   };
   input.onkeydown = (event) => {
     const { key, ctrlKey } = event;

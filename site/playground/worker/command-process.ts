@@ -4,7 +4,7 @@ import type { ClientPlatform } from "@quorate/client/cluster";
 import type { Timer } from "@quorate/platform";
 import { EXIT, runCommand } from "../../../packages/cli/src/command-line/command-tree.ts";
 import { flagUsages } from "../../../packages/cli/src/command-line/flags.ts";
-import { type CtlCommand, inSession } from "../../../packages/cli/src/ctl/command.ts";
+import { badArguments, type CtlCommand, inSession } from "../../../packages/cli/src/ctl/command.ts";
 import { del, get, put } from "../../../packages/cli/src/ctl/commands/key-value.ts";
 import { lease } from "../../../packages/cli/src/ctl/commands/lease.ts";
 import { lock } from "../../../packages/cli/src/ctl/commands/lock-and-elect.ts";
@@ -13,6 +13,8 @@ import { watch } from "../../../packages/cli/src/ctl/commands/watch.ts";
 import { SHARED_FLAGS } from "../../../packages/cli/src/ctl/global-flags.ts";
 import { ctlFormatter } from "../../../packages/cli/src/ctl/help-and-errors.ts";
 import { type CommandIo, outputOf } from "../../../packages/cli/src/ctl/session.ts";
+import { history } from "../../../packages/cli/src/history/history-command.ts";
+import { undelete } from "../../../packages/cli/src/history/undelete-command.ts";
 import type { Cluster } from "../../../packages/sim/src/cluster/cluster.ts";
 import { SimProcess } from "../../../packages/sim/src/cluster/process.ts";
 import type { CommandContext } from "../node/current-command.ts";
@@ -29,6 +31,18 @@ const options: CtlCommand = {
   run: async (session) => session.printLine(flagUsages(SHARED_FLAGS)),
 };
 
+function clusterCommand(statusText: () => string): CtlCommand {
+  return {
+    name: "cluster",
+    operands: "status",
+    summary: "Show the members and diagnose problems",
+    async run(session, operands) {
+      if (operands.join(" ") === "status") return session.printLine(statusText().trimEnd());
+      throw badArguments('the playground has only "cluster status". Its button "Undo faults" brings every member back');
+    },
+  };
+}
+
 export type Print = (kind: Output["kind"], text: string) => void;
 
 export class CommandProcess extends SimProcess implements CommandContext {
@@ -40,7 +54,7 @@ export class CommandProcess extends SimProcess implements CommandContext {
   /** Receives the next line of stdin, or null at its end. Null unless the command waits for input. */
   #reader: ((line: string | null) => void) | null = null;
 
-  constructor({ sim, nodes }: Cluster, ports: ClientPorts, line: string, print: Print) {
+  constructor({ sim, nodes }: Cluster, ports: ClientPorts, statusText: () => string, line: string, print: Print) {
     const random = sim.prngs.get("commands");
     const machine = { timing: sim.config.machine, clock: { rate: 1, wallAheadMs: 0 } };
     super(sim.time, random, machine, () => sim.time.wantMicrotasks());
@@ -49,7 +63,7 @@ export class CommandProcess extends SimProcess implements CommandContext {
     this.platform = { clock: this, timers: this, random, dial: (endpoint) => ports.dial(this, endpoint).asDuplex() };
     const io = this.#ioOf(nodes.map(({ name }) => endpointOf(name)));
     this.deliver(() =>
-      runLine(line, io).then(
+      runLine(line, io, clusterCommand(statusText)).then(
         (code) => this.exit(code),
         (error) => this.fail(error),
       ),
@@ -116,8 +130,9 @@ export class CommandProcess extends SimProcess implements CommandContext {
   }
 }
 
-async function runLine(line: string, io: CommandIo): Promise<number> {
-  const commands = [put, get, del, watch, txn, lease, lock, options].map((each) => inSession(each, io));
+async function runLine(line: string, io: CommandIo, cluster: CtlCommand): Promise<number> {
+  const all = [put, get, del, watch, txn, lease, lock, history, undelete, cluster, options];
+  const commands = all.map((each) => inSession(each, io));
   const root = { name: "ctl", summary: "These commands have the syntax of etcdctl.", commands };
   const names = commands.map(({ name }) => name).join(", ");
   const formatter = {

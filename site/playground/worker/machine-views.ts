@@ -26,7 +26,7 @@ export function machineViewsOf(cluster: Cluster, faults: Faults): MachineView[] 
     const detail =
       state === "paused"
         ? `resumes in ${Math.ceil(faults.pauseLeftMs(name) / 1000)} s`
-        : `index ${stored.lastIndex}, commit ${raft.committed}`;
+        : `entries 1–${stored.lastIndex} on disk`;
     const log = indexes.map((index) => ({
       index,
       term: stored.termAt(index) ?? null,

@@ -11,7 +11,7 @@ import { Faults } from "./faults.ts";
 import { Guide, isSettled } from "./guide.ts";
 import { machineViewsOf } from "./machine-views.ts";
 import { Shell } from "./shell.ts";
-import { statusOf } from "./status.ts";
+import { statusOf, statusTextOf } from "./status.ts";
 import { Traffic } from "./traffic.ts";
 import { WriteCounter } from "./write-counter.ts";
 
@@ -37,7 +37,9 @@ export class Playground {
     this.#faults = new Faults(cluster, topology);
     this.#traffic = new Traffic(cluster);
     this.#counter = new WriteCounter(cluster);
-    this.#shell = new Shell(cluster, new ClientPorts(cluster, this.#counter));
+    this.#shell = new Shell(cluster, new ClientPorts(cluster, this.#counter), () =>
+      statusTextOf(cluster, this.#faults),
+    );
     this.#guide = new Guide(cluster, this.#faults, this.#shell);
   }
 

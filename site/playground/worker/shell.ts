@@ -12,13 +12,15 @@ type Command = Output["command"] & { readonly process: CommandProcess };
 export class Shell {
   readonly #cluster: Cluster;
   readonly #ports: ClientPorts;
+  readonly #statusText: () => string;
   readonly #output: Output[] = [];
   #commands: Command[] = [];
   #lastId = 0;
 
-  constructor(cluster: Cluster, ports: ClientPorts) {
+  constructor(cluster: Cluster, ports: ClientPorts, statusText: () => string) {
     this.#cluster = cluster;
     this.#ports = ports;
+    this.#statusText = statusText;
     currentCommand.get = () => {
       const { process } = cluster.sim.time;
       assert(process instanceof CommandProcess, "only commands use Node's globals");
@@ -37,7 +39,7 @@ export class Shell {
   }
 
   run(line: string): CommandProcess {
-    const process = new CommandProcess(this.#cluster, this.#ports, line, this.#echo(line));
+    const process = new CommandProcess(this.#cluster, this.#ports, this.#statusText, line, this.#echo(line));
     this.#commands.push({ id: this.#lastId, line, process });
     return process;
   }

@@ -1,8 +1,10 @@
 /** Gives the members' own reports to the diagnosis of `quorate cluster status`. The faults stand in for its probes. */
 import { type Diagnosis, diagnose, type Link, type ReportedMember } from "@quorate/health";
 import { peerRequestsOf } from "@quorate/member/testing";
-import { idText, type Member } from "@quorate/membership";
+import { idText, type Member, VERSIONS } from "@quorate/membership";
 import { diagnoseStatus } from "../../../packages/cli/src/cluster/status/status-collector.ts";
+import type { StatusReport } from "../../../packages/cli/src/cluster/status/status-report.ts";
+import { statusScreen } from "../../../packages/cli/src/cluster/status/status-text.ts";
 import { reportedMemberOf } from "../../../packages/server/src/diagnosis/cluster-report.ts";
 import type { Cluster } from "../../../packages/sim/src/cluster/cluster.ts";
 import type { SimNode } from "../../../packages/sim/src/cluster/node.ts";
@@ -18,8 +20,12 @@ const PROBLEMS: Readonly<Record<MachineView["state"], string>> = {
   paused: "no answer within the timeout",
 };
 
+const PROMPT_COLUMNS = 56;
+/** What the command would learn from each member's Status call. */
+const NO_STATUS_CALL = { errors: [], apiVersion: null, release: `Quorate ${VERSIONS.own}`, isStatusOnly: false };
+
 export function statusOf(cluster: Cluster, faults: Faults): StatusView {
-  const { health, leadership, findings } = diagnosisOf(cluster, faults);
+  const { health, leadership, findings } = diagnosisOf(cluster, faults).diagnosis;
   return {
     health,
     leadership,
@@ -32,14 +38,25 @@ export function statusOf(cluster: Cluster, faults: Faults): StatusView {
   };
 }
 
-function diagnosisOf(cluster: Cluster, faults: Faults): Diagnosis {
+/** Returns what the command prints on a terminal as narrow as the prompt. */
+export function statusTextOf(cluster: Cluster, faults: Faults): string {
+  const { report, diagnosis } = diagnosisOf(cluster, faults);
+  const commandOf = (words: string): string => `quorate ${words}`;
+  const formatter = { own: commandOf, ctl: commandOf, cluster: (words: string) => commandOf(`cluster ${words}`) };
+  return statusScreen(report, diagnosis, formatter, { width: PROMPT_COLUMNS, hasColor: false });
+}
+
+function diagnosisOf(cluster: Cluster, faults: Faults): { report: StatusReport | null; diagnosis: Diagnosis } {
   const { nodes } = cluster;
   const nowMs = nodes[0]!.process.wallMs();
   const problemOf = ({ name }: SimNode): string => PROBLEMS[faults.stateOf(name)];
   const asked = nodes.find((node) => problemOf(node) === "");
   if (asked === undefined) {
     const unreachable = nodes.map((node) => ({ endpoint: endpointOf(node.name), problem: problemOf(node) }));
-    return diagnoseStatus({ report: null, unreachable, foreign: [], differing: [] }, nowMs);
+    return {
+      report: null,
+      diagnosis: diagnoseStatus({ report: null, unreachable, foreign: [], differing: [] }, nowMs),
+    };
   }
   const ask = (member: Member): ReportedMember => {
     const node = nodes.find(({ id }) => id === member.id)!;
@@ -52,8 +69,10 @@ function diagnosisOf(cluster: Cluster, faults: Faults): Diagnosis {
   const members = membership
     .members()
     .map(ask)
+    .map((member) => ({ ...member, ...NO_STATUS_CALL, endpoint: endpointOf(member.name) }))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
-  return diagnose({ askedId: idText(asked.id), revision: store.revision, members, alarms: [] }, nowMs);
+  const seen = { askedId: idText(asked.id), revision: store.revision, members, alarms: [] };
+  return { report: { ...seen, clusterId: "", later: seen }, diagnosis: diagnose(seen, nowMs) };
 }
 
 function linksOf({ nodes, network }: Cluster, node: SimNode): Link[] {
