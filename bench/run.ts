@@ -28,7 +28,7 @@ import { ROUNDS, scaled } from "./load/settings.ts";
 import { fileOf, runBenchmark } from "./suite/benchmark-process.ts";
 import { ENTRIES, type Entry, sectionNamedBy } from "./suite/benchmarks.ts";
 import { circumstancesOf, identityNow, measureFsyncMicros, ROOT, whyUnpublished } from "./suite/circumstances.ts";
-import { HEADLINES, summaryOf, tableOf, withFigures } from "./suite/pages.ts";
+import { HEADLINES, SUMMARY_PAGES, summaryOf, tableOf, withFigures } from "./suite/pages.ts";
 import { SavedRun } from "./suite/saved-run.ts";
 
 const REPORT = join(import.meta.dirname, "out/report.md");
@@ -146,11 +146,14 @@ function publish(heading: string, sections: ReadonlyMap<string, string>, rows: r
   const absent = HEADLINES.find(([name]) => !rows.some(({ benchmark }) => benchmark.name === name));
   if (isFullRun && absent !== undefined)
     refuse(`RESULTS.md is unchanged, because the README needs the row "${absent[0]}"`);
-  const [results, readme] = [join(import.meta.dirname, "RESULTS.md"), join(ROOT, "README.md")];
+  const results = join(import.meta.dirname, "RESULTS.md");
   let page = readFileSync(results, "utf8");
   if (isFullRun) page = withFigures(page, "Circumstances", heading);
   for (const [section, figures] of sections) page = withFigures(page, section, figures);
-  writeFileSync(readme, withFigures(readFileSync(readme, "utf8"), "Performance", summaryOf(page)));
+  for (const [name, link] of SUMMARY_PAGES) {
+    const path = join(ROOT, name);
+    writeFileSync(path, withFigures(readFileSync(path, "utf8"), "Performance", summaryOf(page, link)));
+  }
   writeFileSync(results, page);
   for (const [name, content] of Object.entries(drawings())) writeFileSync(join(IMAGES, name), content);
   console.log("bench: RESULTS.md, its chart and the README's table are written");

@@ -13,6 +13,7 @@ export const API_SECTION: Section = {
   title: "Client API",
   entries: [
     { title: "@quorate/client", path: "api/client/index.md", below: [] },
+    { title: "Store: put, get, watch", path: "api/client/interfaces/Store.md", below: [] },
     { title: "@quorate/client/recipes", path: "api/recipes/index.md", below: [] },
   ],
 };
@@ -37,6 +38,8 @@ export async function writeApiReference(directory: string): Promise<Pages> {
     disableSources: true,
     sort: ["source-order"],
     hidePageHeader: true,
+    indexFormat: "table",
+    useFirstParagraphOfCommentAsSummary: true,
     useCodeBlocks: true,
     expandParameters: true,
     expandObjects: true,

@@ -22,6 +22,8 @@ import { buildPlayground } from "./playground/build.ts";
 const ROOT = join(import.meta.dirname, "..");
 const STAGED = join(import.meta.dirname, ".staged");
 export const OUTPUT = join(import.meta.dirname, "dist");
+/** Only the front page's settings name it, and no link. */
+const HERO_IMAGE = "docs/images/playground.png";
 const DESCRIPTION = "A strongly consistent, distributed key-value store that implements etcd's API.";
 
 /** `base` starts and ends with a slash. Throws if a link is broken or a page is unreachable. */
@@ -40,6 +42,7 @@ export async function buildSite(repository: Repository, base: string): Promise<v
 
   write(OUTPUT, { pages, files });
   cpSync(join(ROOT, "packages/console/src/icon.svg"), join(OUTPUT, "icon.svg"));
+  cpSync(join(ROOT, HERO_IMAGE), join(OUTPUT, HERO_IMAGE));
   writeFileSync(join(OUTPUT, "llms.txt"), llmsText(sections, pages, DESCRIPTION, base));
   await buildPlayground(join(OUTPUT, "playground"));
   failOn(brokenLinksIn(OUTPUT, base));

@@ -56,6 +56,13 @@ const EMERGENCIES: Readonly<Record<string, RegExp>> = {
   "member has already been bootstrapped": /#member-has-already/,
   "walpb: crc mismatch": /repair-corruption/,
 };
+/** Searches for a task, and the section that must come first. */
+const TASKS: Readonly<Record<string, RegExp>> = {
+  ttl: /ttl/,
+  "leader election": /recipes\/election/,
+  uninstall: /#uninstall/,
+  compose: /docker\.html#.*compose/,
+};
 
 function repositoryWith(sample: string): Repository {
   const repository = Repository.read(join(import.meta.dirname, ".."));
@@ -123,12 +130,14 @@ describe("the site", () => {
     withPage(async (page) => {
       await open(page, "");
       await page.click("Get started", "link");
+      await page.click("The tutorial", "link");
       await page.click("When something goes wrong", "button");
       await page.click("Disaster recovery", "link");
       await until(page, "document.title.startsWith('Disaster recovery')");
       await page.click("Client API", "link");
+      await page.untilText(/connect\s+Creates a client/);
       await page.click("connect", "link");
-      await page.untilText(/connect\(.*\): Store/s);
+      await page.untilText(/connect\(.*\): Store.*Example/s);
     }),
   );
 
@@ -142,20 +151,23 @@ describe("the site", () => {
     }),
   );
 
-  it("finds a guide first for each emergency, and opens it", inBrowser, () =>
+  it("finds the section for each task, and a guide first for each emergency, and opens it", inBrowser, () =>
     withPage(async (page) => {
       const selected = "document.querySelector('.result.selected')";
       await open(page, "");
       // The search stays open, because it parses its whole index each time that it opens.
       await page.click("Search", "button");
       let found = "";
-      for (const [query, guide] of Object.entries(EMERGENCIES)) {
+      for (const [query, guide] of Object.entries({ ...TASKS, ...EMERGENCIES })) {
         await page.type("Search", "");
         await until(page, `!${selected}`);
         await page.type("Search", query);
         await until(page, selected);
         found = await page.run<string>(`${selected}.href`);
-        assert.ok(found.startsWith(`${url}docs/guides/`) && guide.test(found), `"${query}" finds ${found}`);
+        assert.ok(
+          found.startsWith(`${url}docs/${query in TASKS ? "" : "guides/"}`) && guide.test(found),
+          `"${query}" finds ${found}`,
+        );
       }
       await page.press("Enter");
       await until(page, "document.querySelector('.VPDoc')");

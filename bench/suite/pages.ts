@@ -4,24 +4,18 @@ import type { ServerKind } from "../load/servers.ts";
 
 /** The rows of the README's table: the name in RESULTS.md, and the label in the README. */
 export const HEADLINES: readonly (readonly [string, string])[] = [
-  ["one member, steady: CPU", "Kubernetes with 5,000 nodes, one member: CPU"],
-  ["one member, steady: write p99", "The same: p99 of writes"],
-  ["one member, lists in pages of 10,000: CPU", "Three lists of 150,000 pods at once, beside those writes: CPU"],
-  ["one member, lists in pages of 10,000: write p99", "The same: p99 of writes meanwhile"],
-  ["one member: peak RSS", "The same: peak RSS, with etcd's mapped file"],
-  ["put 256 B, 10 connections x 100", "Puts, one member, 1,000 in flight"],
-  ["three members: put 256 B, 10 connections x 100", "Puts, three members, 1,000 in flight"],
-  ["etcd's tool: put 256 B, 10 connections x 100", "Puts from etcd's `benchmark` tool, one member"],
-  ["put 256 B, 1 client", "Puts of one client"],
-  ["range one key, linearizable, 10 connections x 100", "Linearizable reads, 1,000 in flight"],
-  ["pod updates, 12 kB, 10 connections x 10", "Kubernetes pod updates"],
-  ["updates of 1,000,000 node leases, 100 in flight: p99", "p99 of node lease updates"],
-  [
-    "three members: leader killed, until the next write",
-    "Failover when the leader's process dies and its port is closed",
-  ],
-  ["RSS after loading 1M keys", "Memory with a million keys"],
+  ["three members: put 256 B, 10 connections x 100", "Concurrent puts, three members"],
+  ["range one key, linearizable, 10 connections x 100", "Concurrent linearizable reads, one member"],
+  ["three members: leader killed, until the next write", "Failover after the leader's process dies"],
+  ["three members, steady: CPU", "Kubernetes with 5,000 nodes, three members: CPU"],
+  ["three members, lists in pages of 10,000: CPU", "Listing 150,000 pods, three members: CPU"],
   ["RSS idle, empty", "Memory of an empty member"],
+];
+
+/** The pages that show {@link summaryOf}, each with its path to RESULTS.md. */
+export const SUMMARY_PAGES: readonly (readonly [page: string, link: string])[] = [
+  ["README.md", "bench/RESULTS.md"],
+  ["site/front-page.md", "../bench/RESULTS.md"],
 ];
 
 /** Returns the table of `rows`, with a column for each of `kinds`. */
@@ -37,20 +31,35 @@ export function tableOf(rows: readonly Row[], kinds: readonly ServerKind[]): str
 }
 
 /** Returns the README's table and the sentences below it, from the comparisons that the text of RESULTS.md has. */
-export function summaryOf(results: string): string {
+export function summaryOf(results: string, link: string): string {
   const compared = [...results.matchAll(/^\| (.+) \| (.+) \| (.+) \| ((?:\*\*[\d.,]+x\*\*|about equal) .+) \|$/gm)];
   const lines = HEADLINES.flatMap(([name, label]) => {
-    const cells = compared.find((each) => each[1] === name)?.slice(2, 5);
-    return cells === undefined ? [] : [[label, ...cells.map((cell) => cell.split(";")[0]!)]];
+    const [, , etcd, quorate, ratio] = compared.find((each) => each[1] === name) ?? [];
+    return ratio === undefined ? [] : [[label, rounded(etcd!), rounded(quorate!), verdictOf(ratio)]];
   });
   const behind = compared.filter((each) => each[4]!.startsWith("**0."));
   const equal = compared.filter((each) => each[4]!.startsWith("about"));
   const runs = [...results.matchAll(/, (\d+) rounds(?:\n-|;) (\d+) cores/g)];
   const [rounds, cores] = [1, 2].map((i) => [...new Set(runs.map((run) => run[i]))].join(" or "));
-  return `${markdown([["", "etcd", "Quorate", "times better (spread)"], ...lines])}
+  return `${markdown([["", "etcd", "Quorate", "better"], ...lines])}
 
-These are medians of ${rounds} interleaved rounds, on ${cores} cores that the servers share with the load generator.
-[The benchmarks](bench/RESULTS.md) have the method and all ${compared.length} comparisons. etcd is ahead in ${behind.length} of them, and ${equal.length} are about equal.`;
+These are medians of ${rounds} rounds, on ${cores} cores that are shared with the load generator.
+Of [all ${compared.length} comparisons](${link}), etcd wins ${behind.length}, and ${equal.length} are about equal.`;
+}
+
+/** Returns a cell's first figure with two significant digits, and its unit. */
+function rounded(cell: string): string {
+  return cell.split(";")[0]!.replace(/^[\d.,]+/, (digits) => twoDigits(Number(digits.replaceAll(",", ""))));
+}
+
+function verdictOf(ratioCell: string): string {
+  if (ratioCell.startsWith("about")) return "about equal";
+  const ratio = Number.parseFloat(ratioCell.replace(/[*,]/g, ""));
+  return ratio > 1 ? `Quorate, ${twoDigits(ratio)}x` : `etcd, ${twoDigits(1 / ratio)}x`;
+}
+
+function twoDigits(value: number): string {
+  return value.toLocaleString("en-US", { minimumSignificantDigits: 2, maximumSignificantDigits: 2 });
 }
 
 /** Replaces the text between the marks named `name`. Throws if the page lacks them. */

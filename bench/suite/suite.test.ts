@@ -10,7 +10,7 @@ import { type Benchmark, hasAllFigures, isBelow, lossOf, type Row, ratioCellOf, 
 import { KINDS, type ServerKind } from "../load/servers.ts";
 import { fileOf } from "./benchmark-process.ts";
 import { ENTRIES, sectionNamedBy } from "./benchmarks.ts";
-import { HEADLINES, summaryOf, tableOf, withFigures } from "./pages.ts";
+import { HEADLINES, SUMMARY_PAGES, summaryOf, tableOf, withFigures } from "./pages.ts";
 import { SavedRun } from "./saved-run.ts";
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, path), "utf8");
@@ -126,7 +126,7 @@ test("the committed pages have a place for every table, and the chart is drawn f
     page = withFigures(page, section, tableOf(rows, ["etcd", "quorate"]));
   }
   assert.match(throughputChart(page), /7,654 Quorate.*8 shared cores, 5 rounds/s);
-  assert.match(withFigures(read("../../README.md"), "Performance", summaryOf(page)), /7,654\/s \| \*\*7.65x/);
+  assert.match(withFigures(read("../../README.md"), "Performance", summaryOf(page, "")), /7,700\/s \| Quorate, 7.7x/);
 });
 
 test("names select a section only if they cover all of it, and nothing else", () => {
@@ -141,11 +141,11 @@ test("names select a section only if they cover all of it, and nothing else", ()
   }
 });
 
-test("the README's table follows from RESULTS.md, and keeps its other rows when one section changes", () => {
+test("the tables of the README and the front page follow from RESULTS.md, and keep their other rows when one section changes", () => {
   const results = read("../RESULTS.md");
-  assert.ok(read("../../README.md").includes(summaryOf(results)));
-  const table = tableOf([rowOf({ etcd: [100], quorate: [300] }, { name: HEADLINES[0]![0] })], ["etcd", "quorate"]);
-  const summary = summaryOf(withFigures(results, ENTRIES[0]!.section, table));
-  assert.ok(summary.split("\n")[2]!.endsWith("| 100/s | 300/s | **3.00x** (3.00 to 3.00) |"));
-  assert.match(summary, /Puts of one client/);
+  for (const [page, link] of SUMMARY_PAGES) assert.ok(read(`../../${page}`).includes(summaryOf(results, link)), page);
+  const table = tableOf([rowOf({ etcd: [300], quorate: [100] }, { name: HEADLINES[0]![0] })], ["etcd", "quorate"]);
+  const summary = summaryOf(withFigures(results, ENTRIES[0]!.section, table), "");
+  assert.ok(summary.split("\n")[2]!.endsWith("| 300/s | 100/s | etcd, 3.0x |"));
+  assert.match(summary, /Memory of an empty member/);
 });

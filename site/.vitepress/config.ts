@@ -47,19 +47,24 @@ export default defineConfig({
     notFound: { quote: "Search the manual, or start from the front page." },
     search: {
       provider: "local",
-      options: { detailedView: true, miniSearch: { searchOptions: { boostDocument, maxFuzzy: 1 } } },
+      options: { detailedView: true, miniSearch: { searchOptions: { boostDocument, fuzzy, maxFuzzy: 1 } } },
     },
   },
 });
 
 /**
- * Ranks guides first, led by those for emergencies, because someone whose cluster is down needs a procedure. VitePress
+ * Ranks guides and recipes first, led by those for emergencies, because someone whose cluster is down needs a procedure. VitePress
  * sends this function's source to the browser, so it can use nothing outside of itself.
  */
 function boostDocument(url: string): number {
   if (/\/guides\/(disaster-recovery|backup-and-restore|disk-space)\./.test(url)) return 5;
-  if (url.includes("/docs/guides/")) return 3;
+  if (/\/docs\/(guides|reference\/recipes)\//.test(url)) return 3;
   return /\/docs\/(start|concepts|reference)\//.test(url) ? 1 : 0.3;
+}
+
+/** Allows a typo only in a longer word, since "ttl" is one letter from "ctl". The browser gets this function's source too. */
+function fuzzy(word: string): number | false {
+  return word.length > 4 && 0.2;
 }
 
 /** Keeps Vue from evaluating `{{ … }}`, as in a Helm template, which GitHub shows as it is. */

@@ -241,10 +241,12 @@ describe("the image", { skip: withoutRunc(), timeout: 1_200_000 }, () => {
 
   describe("by the Docker guide", () => {
     const blocks = [...GUIDE.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, text]) => text!);
-    const [load, single, first, invite, joining, status, push, ...untested] = blocks;
+    const [load, single, compose, first, invite, joining, status, push, ...untested] = blocks;
     assert.deepEqual(untested, []);
 
-    it("gives one member, and three that survive the loss of one", { skip: withoutTools("podman") }, async () => {
+    it("gives one member, and three that survive the loss of one", {
+      skip: withoutTools("podman", "podman-compose"),
+    }, async () => {
       using network = ownNetwork();
       using stack = new DisposableStack();
       const server = await serveDirectory(dirname(imageArchive()), { host: network.ownAddress });
@@ -265,6 +267,13 @@ describe("the image", { skip: withoutRunc(), timeout: 1_200_000 }, () => {
       await a.type(single!);
       await untilPrints(a, "curl -s -m 5 http://127.0.0.1:2379/health", /"health":"true"/);
       await a.type("docker healthcheck run single; docker rm --force single");
+
+      writeFileSync(join(a.directory, "compose.yaml"), /^```yaml\n(.*?)^```$/ms.exec(GUIDE)![1]!);
+      await a.type(compose!);
+      await untilPrints(a, "curl -s -m 5 -X PUT -d kept http://127.0.0.1:2379/kv/k", /revision/);
+      await a.type(`docker compose down; ${compose}`);
+      await untilPrints(a, "curl -s -m 5 http://127.0.0.1:2379/kv/k", /^kept/);
+      await a.type("docker compose down");
 
       await a.type(first!.replace("10.0.0.1", hosts[0]!.address));
       await untilPrints(a, "docker logs quorate", READY);

@@ -169,6 +169,13 @@ describe("install.sh", { skip }, () => {
     });
   });
 
+  it("is undone by the reference's command", async () => {
+    const user = new User();
+    await user.install("release", "Installed");
+    await user.run(/^rm -r ~.*/m.exec(readFileSync(join(ROOT, "docs/reference/deployment.md"), "utf8"))![0]);
+    assert.deepEqual(user.installed(), []);
+  });
+
   it("installs for root where the systemd unit expects it, with wget, and leaves etcd's commands alone", async () => {
     const root = new User({ id: 0, downloader: "wget" });
     await root.run(

@@ -31,6 +31,7 @@ export class PodmanMachine implements Disposable {
       join(directory, "bin/docker"),
       `#!/bin/sh
       export PATH='${process.env.PATH}' CONTAINERS_CONF=${directory}/containers.conf
+      [ "$1" != compose ] || { shift; exec podman-compose --podman-path ${directory}/bin/docker "$@"; }
       [ "$1" != run ] || { shift; set -- run --pull=never --cgroups=no-conmon --cgroup-parent=${basename(directory)} "$@"; }
       exec podman --root ${directory}/storage --runroot ${directory}/run "$@"\n`,
       { mode: 0o755 },

@@ -33,6 +33,7 @@ const [INSTALL] = blocksOf("systemd.md", "Install the package") as [string];
 const [CLUSTER] = blocksOf("systemd.md", "Start the cluster") as [string];
 const REFERENCE = "../reference/deployment.md";
 const [WITHOUT_PACKAGE, SWITCH] = blocksOf(REFERENCE, "systemd without a package") as [string, string];
+const [, UNINSTALL] = blocksOf(REFERENCE, "Uninstall") as [string, string];
 const [KEEP_UNIT] = blocksOf(REFERENCE, "systemd unit and packages") as [string];
 const [LOGROTATE] = blocksOf("audit-log.md", "Rotate with logrotate");
 /** 1.1.0, the last release whose unit has StateDirectory=. */
@@ -423,6 +424,20 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       install("$RELEASE/1.1.0");
       await restartAs("1.1.0");
       await restartAs("1.1.0", withoutUser);
+    });
+
+    it("keeps its data when the archive is uninstalled, and nothing else", async () => {
+      const machine = await newMachine();
+      const install = `curl -fsSL $RELEASE/install.sh | sudo sh -s -- --from $RELEASE\n${WITHOUT_PACKAGE}`;
+      machine.run(install);
+      startAlone(machine);
+      machine.run(UNINSTALL);
+      assert.equal(
+        machine.run("ls /opt /usr/local/bin /etc/systemd/system | grep quorate || pgrep -x quorate || true"),
+        "",
+      );
+      machine.run(`${install}\nsudo systemctl restart quorate`);
+      await assertKept(machine, VERSION);
     });
 
     it("takes over a later release's data, finds it without the link, and starts empty once it is deleted", async () => {

@@ -123,7 +123,10 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [PLATFORMS, debian("qemu-system-x86 nfs-kernel-server nfs-common rpcbind xz-utils")],
   [PLATFORMS, { kind: "guest-kernel" }],
   // The image, and kubeadm.
-  [PLATFORMS, debian("runc umoci skopeo podman buildah containernetworking-plugins iptables docker-registry")],
+  [
+    PLATFORMS,
+    debian("runc umoci skopeo podman podman-compose buildah containernetworking-plugins iptables docker-registry"),
+  ],
   // Kubernetes 1.37 lists by RangeStream. conda-forge does not have it, but its server of custom resources builds as a Go module.
   [PLATFORMS, go("apiextensions-apiserver", "k8s.io/apiextensions-apiserver@v0.38.0")],
 ];
