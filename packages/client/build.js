@@ -41,8 +41,10 @@ export async function clientFiles(build) {
   for (const { path, text } of outputFiles) {
     // Not minified: Node prints the source line of an uncaught error.
     const { code } = await transform(text, { format: "cjs", platform: "node", target: "node20" });
+    // The type declarations have the docstrings.
+    const bare = code.replace(/^ *\/\*\*.*?\*\/\n/gms, "");
     // A bundler that converts this to an ES module leaves `require` calls in place, where `require` is undefined.
-    files.set(basename(path), code.replace(/\brequire\(("node:\w+")\)/g, "process.getBuiltinModule($1)"));
+    files.set(basename(path), bare.replace(/\brequire\(("node:\w+")\)/g, "process.getBuiltinModule($1)"));
   }
   for (const name of names) {
     const exported = metafile.outputs[`${name}.cjs`].exports.toSorted();

@@ -45,6 +45,8 @@ onBothStores({ size: 1 }, (clusters) => {
     await assert.rejects(store.put("k", "2", { ttl, ifRevision: 1 }), ConflictError);
     await assert.rejects(store.key("k").create("2", { ttl }), ConflictError);
     await assert.rejects(store.put("other", "2", { ttl: 30 }), /numbers are milliseconds/);
+    await assert.rejects(store.put("k", "x".repeat(1_800_000), { ttl }), /large/);
+    await assert.rejects(store.put("k", "2", { ttl, ifRevision: -1 }), RangeError);
     let attempts = 0;
     const change = async (): Promise<string> => {
       if (++attempts === 1) await store.put("k", "concurrent");
@@ -52,6 +54,14 @@ onBothStores({ size: 1 }, (clusters) => {
     };
     await store.key("k").update(change, { ttl });
     assert.deepEqual([attempts, await leaseCount(store), await store.count("")], [2, before + 1, 1]);
+  });
+
+  testStore("a write with a TTL has the value of the moment of its call", async (store) => {
+    const value = { n: 1 };
+    const writing = store.put("k", value, { ttl: "1h", codec: json() });
+    value.n = 2;
+    await writing;
+    assert.equal((await store.get("k")).value, '{"n":1}');
   });
 
   testStore("keys with a TTL expire while their client runs, unless they were written again", async (store) => {
@@ -62,6 +72,7 @@ onBothStores({ size: 1 }, (clusters) => {
     await store.put("renewed", "2", { ttl: "1h" });
     await store.put("put", "1", { ttl });
     await store.put("compared", 1, { ttl, ifRevision: 0, codec: json() });
+    await store.put("had no lease", "1", { ttl, lease: 0n });
     await store.key("created").create("1", { ttl });
     await store.key("updated").update(() => "1", { ttl, initial: "" });
     await store.putAll(
@@ -106,6 +117,14 @@ onBothStores({ size: 1 }, (clusters) => {
       'put() ignores the unknown option "ifRevison". The nearest is "ifRevision"; it also has codec, lease, previous, signal, timeout, ttl.',
     ]);
     assert.equal((await store.get("k")).value, "2");
+  });
+
+  testStore("a misspelled end of a range, and a number in place of the options, cause warnings", async (store) => {
+    const texts = await warningsOf(async () => [
+      await store.count({ from: "a", too: "b" } as never),
+      await store.put("k", "v", 30 as never),
+    ]);
+    assert.match(texts.join("\n"), /"too"\. The nearest is "to".*\nput\(\) ignores a number/);
   });
 
   testStore("every call warns of an unknown option", async (store, endpoints) => {

@@ -3,6 +3,7 @@
 import { Backoff, type Random } from "@quorate/platform";
 import type { ClientCore } from "./core.ts";
 import { NotFoundError, TimeoutError } from "./errors.ts";
+import { encodedNow } from "./keys/codec.ts";
 import type { Entry } from "./keys/entry.ts";
 import { shown } from "./keys/key-space.ts";
 import { type CallOptions, Deadline, type ReadOptions } from "./keys/options.ts";
@@ -45,10 +46,12 @@ export async function updateKey<Value>(
       throw new NotFoundError(text, { code: "NOT_FOUND" });
     }
     const value = await change(isNew ? (initial as Value) : (current.value as Value));
+    const { name, space, stored } = key;
+    const target = { name, space, stored, codec: encodedNow(key.codec, value, name) };
     const swap = (lease: PutOptions["lease"], limits: CallOptions) =>
       begin
         .if(unchangedSince(key, current.revision))
-        .then(put(key, value, { lease, previous }))
+        .then(put(target, value, { lease, previous }))
         .else(get(key))
         .commit(limits);
     const result = await (expires(options)

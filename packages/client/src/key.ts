@@ -4,7 +4,7 @@ import { deleteRange, put as putMethod, range } from "./cluster/rpc-methods.ts";
 import { type UpdateOptions, updateKey } from "./compare-and-swap.ts";
 import type { ClientCore } from "./core.ts";
 import { ConflictError } from "./errors.ts";
-import { type Codec, encodeValue } from "./keys/codec.ts";
+import { type Codec, encodedNow, encodeValue } from "./keys/codec.ts";
 import type { Entry } from "./keys/entry.ts";
 import { type KeyName, type KeySpace, shown } from "./keys/key-space.ts";
 import {
@@ -108,7 +108,13 @@ export class Key<Value = string> implements TypedKey<Value> {
     checkOptions("put()", options, PUT_OPTIONS);
     const { ifRevision, previous } = options;
     if (expires(options)) {
-      const write = (lease: bigint, limits: CallOptions) => this.put(value, { ...limits, ifRevision, previous, lease });
+      const key = new Key(
+        this.#core,
+        this.space,
+        this.space.nameBytes(this.stored),
+        encodedNow(this.codec, value, this.name),
+      );
+      const write = (lease: bigint, limits: CallOptions) => key.put(value, { ...limits, ifRevision, previous, lease });
       return await withExpiry(this.#core, options, write);
     }
     checkLease(options);

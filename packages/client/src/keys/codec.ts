@@ -4,7 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { asBuffer } from "@quorate/platform/bytes";
 import { CodecError } from "../errors.ts";
 import { isBytes } from "../realms.ts";
-import { isSchema, type StandardSchema, validated } from "./standard-schema.ts";
+import { checkWritten, isSchema, type StandardSchema, validated } from "./standard-schema.ts";
 
 /** Converts values to and from bytes. Programs may implement their own. */
 export interface Codec<Value> {
@@ -41,7 +41,8 @@ export const bytes: Codec<Uint8Array> = {
  * that implements Standard Schema.
  *
  * The value has the schema's output type. A write is refused with CodecError unless its
- * JSON passes the schema, so that whatever is written can be read. The schema must not be asynchronous.
+ * JSON passes the schema, so that whatever is written can be read. The schema must not be asynchronous. One that transforms
+ * values, such as text to numbers, is only for reading.
  */
 export function json<Value>(schema: StandardSchema<Value>): Codec<Value>;
 /**
@@ -68,7 +69,7 @@ export function json<Value>(given?: StandardSchema<Value> | ((stored: unknown) =
       if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`JSON has no ${value}`);
       const written = JSON.stringify(value);
       if (written === undefined) throw new TypeError(`JSON has no ${typeOf(value)}`);
-      if (schema !== null) validated(schema, JSON.parse(written));
+      if (schema !== null) checkWritten(schema, written);
       return Buffer.from(written, "utf8");
     },
     decode(stored) {
@@ -111,6 +112,12 @@ export function encodeValue<Value>(codec: Codec<Value>, value: Value, key: strin
   } catch (cause) {
     throw codecError(`the value for ${JSON.stringify(key)} cannot be stored`, cause);
   }
+}
+
+/** Encodes `value` at once, for a write that is sent later. Returns a codec that always writes those bytes. Throws CodecError. */
+export function encodedNow<Value>(codec: Codec<Value>, value: Value, key: string): Codec<Value> {
+  const encoded = Buffer.from(encodeValue(codec, value, key));
+  return { encode: () => encoded, decode: (stored) => codec.decode(stored) };
 }
 
 /** Decodes `stored`. Throws CodecError. */

@@ -8,6 +8,7 @@ import { keyAfter, prefixEnd } from "@quorate/api";
 import { asBuffer } from "@quorate/platform/bytes";
 import { StoreError } from "../errors.ts";
 import { isBytes } from "../realms.ts";
+import { checkOptions } from "./unknown-options.ts";
 
 /** A key as a string (stored as UTF-8) or as bytes. */
 export type KeyName = string | Uint8Array;
@@ -59,10 +60,14 @@ export class KeySpace {
   range(selection: KeySelection): ByteRange {
     if (typeof selection === "string") return this.#withPrefix(selection, undefined);
     if (typeof selection !== "object" || selection === null) throw invalid(NO_SELECTION);
-    if ("prefix" in selection) return this.#withPrefix(selection.prefix, selection.after);
+    if ("prefix" in selection) {
+      checkOptions("a range with a prefix", selection, { prefix: true, after: true });
+      return this.#withPrefix(selection.prefix, selection.after);
+    }
     if ("key" in selection) return { key: this.key(selection.key), rangeEnd: SINGLE };
     const { from, to } = selection;
     if (from === undefined) throw invalid(NO_SELECTION);
+    checkOptions("a range", selection, { from: true, to: true });
     const key = from.length === 0 ? keyAfter(this.#prefix) : this.#join(from);
     if (to === undefined) return { key, rangeEnd: prefixEnd(this.#prefix) };
     const rangeEnd = this.#join(to);

@@ -31,6 +31,13 @@ test("a write is checked as it will be read, so that JSON cannot make it unreada
   assert.deepEqual(coerced.decode(coerced.encode(date)), date);
 });
 
+test("a schema may normalize what is written, but not change it at each read", () => {
+  assert.equal(String(json(z.string().trim()).encode(" a ")), '" a "');
+  assert.equal(String(json(z.object({ n: z.number().default(1) })).encode({} as never)), "{}");
+  const toMs = json(z.number().transform((seconds) => seconds * 1000));
+  assert.throws(() => toMs.encode(toMs.decode(Buffer.from("1"))), /only for reading/);
+});
+
 test("an asynchronous schema is refused, and a function checks only reads", () => {
   assert.throws(() => json(z.number().refine(async () => true)).encode(1), /asynchronous/);
   const codec = json(z.number().min(5).parse);

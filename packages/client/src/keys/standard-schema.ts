@@ -38,6 +38,17 @@ export function validated<Value>(schema: StandardSchema<Value>, value: unknown):
   });
 }
 
+/**
+ * Throws TypeError unless the JSON `written` can be read, and what is read can be written back unchanged. Otherwise each
+ * `update` would apply a schema's transformation once more.
+ */
+export function checkWritten(schema: StandardSchema, written: string): void {
+  const reread = (text: string): string => JSON.stringify(validated(schema, JSON.parse(text))) ?? "null";
+  const once = reread(written);
+  if (once !== written && reread(once) !== once)
+    throw new TypeError("the schema transforms the value again each time that it is read, so it is only for reading");
+}
+
 function issueText({ message, path = [] }: Issue): string {
   const keys = Array.from(path, (part) => String(typeof part === "object" ? part.key : part)).join(".");
   return keys === "" || message.startsWith(`${keys} `) ? message : `${keys}: ${message}`;

@@ -10,7 +10,9 @@ export type OptionNames<Options, More extends string = never> = Readonly<Record<
 
 /** Warns once for each `call` and unknown name. An option whose value is undefined asks for nothing, and is ignored. */
 export function checkOptions(call: string, options: unknown, known: Readonly<Record<string, boolean>>): void {
-  if (typeof options !== "object") return;
+  if (options === undefined) return;
+  if (typeof options !== "object")
+    return warnOnce(`${call} ignores a ${typeof options} in place of an object with options.`);
   for (const name in options) {
     if (Object.hasOwn(known, name) || options[name as keyof object] === undefined) continue;
     const distanceOf = (other: string): number => editDistance(name.slice(0, 64).toLowerCase(), other.toLowerCase());

@@ -1,6 +1,6 @@
 /** Implements the option `ttl` of a write: the key gets a lease of its own, which nobody renews. */
 import type { ClientCore } from "../core.ts";
-import { CodecError, ConflictError } from "../errors.ts";
+import { AccessError, ConflictError, StoreError } from "../errors.ts";
 import { type CallOptions, Deadline, type Duration } from "../keys/options.ts";
 import { warnOnce } from "../machine/warnings.ts";
 import type { PutOptions } from "../txn/operation.ts";
@@ -10,8 +10,11 @@ import { grantId, revokeId, ttlMsOf } from "./lease.ts";
 export interface TtlOptions {
   /**
    * Delete the key after this time to live, such as "30s"; a number is milliseconds. It is rounded up to whole seconds
-   * and to the store's minimum, two seconds by default, and a change of the leader restarts it. Each write takes a
-   * second request, and a lease until the time has passed. Ignored if `lease` is given. Default: the key does not expire.
+   * and to the store's minimum, two seconds by default, and a change of the leader restarts it. It begins just before
+   * the write, which fails with NotFoundError if it takes longer.
+   *
+   * Each write takes a second request, and a lease that lasts for the whole time. For frequent writes, share one from
+   * `store.lease`. Ignored if such a `lease` is given. Default: the key does not expire.
    */
   readonly ttl?: Duration | undefined;
 }
@@ -19,9 +22,9 @@ export interface TtlOptions {
 /** True if the write needs {@link withExpiry}. */
 export function expires({ ttl, lease }: TtlOptions & Pick<PutOptions, "lease">): boolean {
   if (ttl === undefined || ttl === null) return false;
-  if (lease !== undefined)
-    warnOnce('a write ignores the option "ttl" beside "lease", which decides when the key expires.');
-  return lease === undefined;
+  if (lease === undefined || lease === 0n) return true;
+  warnOnce('a write ignores the option "ttl" beside "lease", which decides when the key expires.');
+  return false;
 }
 
 /**
@@ -36,14 +39,22 @@ export async function withExpiry<Result>(
 ): Promise<Result> {
   const deadline = new Deadline(core.cluster, options);
   const { id } = await grantId(core, Math.ceil(ttlMsOf(options.ttl!) / 1000), options);
-  // Only after a certain failure: revoking would delete a key whose write has been applied without a response.
-  const revoke = (): Promise<void> => revokeId(core, id, deadline.limits).catch(() => {});
+  const revoke = (): Promise<void> => revokeId(core, id, { timeout: deadline.limits.timeout }).catch(() => {});
   try {
     const result = await write(id, deadline.limits);
     if (isRefused(result)) await revoke();
     return result;
   } catch (error) {
-    if (error instanceof ConflictError || error instanceof CodecError) await revoke();
+    if (error !== options.signal?.reason && isRefusal(error)) await revoke();
     throw error;
   }
+}
+
+/**
+ * True if the write was certainly not applied. After any other error its lease must stay: revoking it would delete a key
+ * that was written without a response.
+ */
+function isRefusal(error: unknown): boolean {
+  if (error instanceof ConflictError || error instanceof AccessError || error instanceof RangeError) return true;
+  return error instanceof StoreError && error.code === "INVALID_ARGUMENT";
 }

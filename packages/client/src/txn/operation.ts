@@ -167,7 +167,7 @@ function write<Value>(
 
 /** Warns of `{ lease: copy.lease }`, which is undefined for a copy of an entry, and would make the key permanent. */
 export function checkLease(options: Pick<PutOptions, "lease">): void {
-  if (options.lease !== undefined || !("lease" in options)) return;
+  if (options.lease !== undefined || !Object.hasOwn(options, "lease")) return;
   warnOnce(
     "a key is written with { lease: undefined }, so it never expires. A copy of an entry has no lease: pass BigInt(copy.leaseId). For no lease, omit the option or pass 0n.",
   );
