@@ -150,20 +150,20 @@ const APART = {
   setup({ onResolve }) {
     const ctl = () => ({ path: join(ROOT, "packages/cli/src/ctl-bundle-loader.ts") });
     const server = () => ({ path: join(ROOT, "packages/cli/src/server-bundle-loader.ts") });
-    onResolve({ filter: /^\.\/member-files\.ts$/ }, () => ({ path: "./member-files.js", external: true }));
+    onResolve({ filter: /^\.\/package-files\.ts$/ }, () => ({ path: "./package-files.js", external: true }));
     onResolve({ filter: /^\.\/ctl\/ctl\.ts$/ }, ctl);
     onResolve({ filter: /^@quorate\/server$|^\.\/embedded-member\.ts$/ }, server);
   },
 };
 
 /**
- * Returns the module that replaces server/src/process/member-files.ts. Nothing calls its second function: it makes a file
+ * Returns the module that replaces server/src/process/package-files.ts. Nothing calls its second function: it makes a file
  * tracer deploy the dependencies, which the server's bundle imports in a way that no tracer follows.
  */
-function memberFilesModule(names) {
+function packageFilesModule(names) {
   const files = names.map((name) => `  "${name}": new URL("./${name}", import.meta.url),\n`);
   const imports = Object.keys(dependencies).map((name) => `import("${name}")`);
-  return `export const memberFiles = () => ({\n${files.join("")}});\nexport const dependencies = () => [${imports.join(", ")}];\n`;
+  return `export const packageFiles = () => ({\n${files.join("")}});\nexport const dependencies = () => [${imports.join(", ")}];\n`;
 }
 
 /** Returns the names in dist/ of the output files `paths` and of all that they import. */
@@ -238,7 +238,7 @@ async function compiled() {
   const scripts = ["member-worker", "conversion-worker", ...Object.keys(WORKERS)].map((name) => `${name}.js`);
   const others = [server, s3.file, age.file, archive, ...hashedWorkers(outputFiles, hash)].map(({ path }) => path);
   const ofMember = [...withImports([...scripts, ...others], metafile), ...page.map(([name]) => name)];
-  return new Map([...compiledFiles, ...page, ["member-files.js", memberFilesModule(ofMember)]]);
+  return new Map([...compiledFiles, ...page, ["package-files.js", packageFilesModule(ofMember)]]);
 }
 
 async function client() {

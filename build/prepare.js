@@ -4,7 +4,7 @@
  * success with a link to nowhere (checked with npm 11).
  *
  * npm warns of any tarball whose package.json has this script. So `npm pack` renames it, with `--hide` before and `--show`
- * after.
+ * after, and so does the preparation of a clone. If packing fails, `node build/prepare.js --show` restores the name.
  */
 import { readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
 
@@ -27,4 +27,4 @@ else if (gitUrls !== undefined && (isGlobal === "true" || location === "global")
       `  npm install -g "./$(npm pack --silent '${gitUrls.split("\n").at(-1)}')"\n`,
   );
   process.exitCode = 1;
-}
+} else if (gitUrls !== undefined) rename(SHOWN, HIDDEN);

@@ -7,11 +7,11 @@
  *
  * tests/platforms/next.test.ts builds both.
  */
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { memberFiles } from "./member-files.ts";
+import { packageFiles } from "./package-files.ts";
 
 const SCRIPT = import.meta.url.endsWith(".ts") ? "member-worker.ts" : "member-worker.js";
 /** These workers import other packages. Without them, a member unpacks self-contained ones (system/worker-scripts.ts). */
@@ -27,18 +27,26 @@ export interface MemberScript {
 export function memberScript(): MemberScript {
   const own = `${dirname(fileURLToPath(import.meta.url))}/${SCRIPT}`;
   if (existsSync(own)) return { path: own, copy: null };
-  // The tracer evaluates the argument of `readdirSync`, and deploys that directory.
+  const files = Object.entries(packageFiles());
+  const assets = files.filter(([name]) => !HASHED_WORKER.test(name));
+  // The tracer evaluates the argument of `readdirSync`, and deploys that directory. The hashes in the names tell whether
+  // it holds this build.
   const installed = join(process.cwd(), "node_modules/quorate/dist");
-  if (existsSync(installed) && readdirSync(installed).includes(SCRIPT))
+  const names = existsSync(installed) ? readdirSync(installed) : [];
+  if (files.every(([name]) => names.includes(name.split("/")[0]!)))
     return { path: `${installed}/${SCRIPT}`, copy: null };
-  const assets = Object.entries(memberFiles()).filter(([name]) => !HASHED_WORKER.test(name));
   if (!assets.every(([, { href }]) => href.startsWith("file:") && existsSync(fileURLToPath(href))))
     throw new Error(
       'the files of the package "quorate" were not deployed: install it beside the bundle, and mark it as external',
     );
   const copy = mkdtempSync(join(tmpdir(), "quorate-package-"));
-  mkdirSync(join(copy, "dist/console"), { recursive: true });
-  writeFileSync(join(copy, "package.json"), '{"type":"module"}');
-  for (const [name, { href }] of assets) copyFileSync(fileURLToPath(href), join(copy, "dist", name));
+  try {
+    mkdirSync(join(copy, "dist/console"), { recursive: true });
+    writeFileSync(join(copy, "package.json"), '{"type":"module"}');
+    for (const [name, { href }] of assets) copyFileSync(fileURLToPath(href), join(copy, "dist", name));
+  } catch (error) {
+    rmSync(copy, { recursive: true, force: true });
+    throw error;
+  }
   return { path: join(copy, "dist", SCRIPT), copy };
 }
