@@ -139,9 +139,10 @@ test("a cluster is rescued only if most of its data is gone, whether it runs or 
   );
   assert.match(await refuses(2, "stop", "m2"), /no terminal to ask at: --yes/);
   await does("stop", "m2", "--yes");
-  assert.match(await refuses(2, "status"), /rescue the cluster .*\n {2}.* cluster rescue\n/);
+  assert.match(await refuses(2, "status"), /Start those that have exited.*\n {2}.* cluster start\n/);
   assert.match(await refuses(1, "rescue", "--yes"), /the data of m1, m2, m3 is intact, .* cluster start$/m);
   lose("m1", "m2");
+  assert.match(await refuses(2, "status"), /rescue the cluster .*\n {2}.* cluster rescue\n/);
   assert.match(await does("rescue", "--yes"), /Done: 3 of 3 voters answer/);
   assert.equal(await ctl("m1", "get", "k"), "k\nv\n");
   await ctl("m2", "get", "k");

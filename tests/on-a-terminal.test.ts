@@ -58,7 +58,7 @@ describe("on a terminal", { skip: without("python3 3.10") }, () => {
 
   it("a risk is a warning in sentences, and a member that others can reach suggests no write", async (t) => {
     const [, ...flags] = await serveFlags("0.0.0.0");
-    using member = onTerminal(60, workingDirectory(t), ...flags, "--unsafe-no-fsync");
+    using member = onTerminal(60, workingDirectory(t), ...flags, "--unsafe-no-fsync", "--log-level=warn");
     await member.until("it greets", () => member.output.includes("Ctrl-C stops"));
     const [warnings, greeting] = screenOf(member).split("is ready") as [string, string];
     assert.match(warnings.replaceAll("\n  ", " "), /warning: Authentication is off, .* Give each client a user/);
@@ -114,7 +114,7 @@ describe("on a terminal", { skip: without("python3 3.10") }, () => {
     await runQuorate(["cluster", "stop", "m1"], { cwd });
     await up.prints(/^m1 +\| to bring it back/m);
     rmSync(join(cwd, "quorate-cluster.etcd/m1"), { recursive: true });
-    await untilShows(/cluster replace m1$/m);
+    await untilShows(/use\s+"quorate cluster start" with\s+its\s+--data-dir.*cluster replace m1$/ms);
     assert.match(up.output.slice(before), /^m1 +\| stopped\. 2 of 3 run/m);
     assert.doesNotMatch(up.output.slice(before), /EXITED|warning:.*\bm1\b/);
   });

@@ -34,8 +34,11 @@ import { exitOnUncaught, withAdvice } from "./uncaught-errors.ts";
 /** etcd's message for a removed member. */
 const REMOVED = "the member has been permanently removed from the cluster";
 
-/** With any of these flags, a terminal gets the log as it is. */
-const LOG_FLAGS = ["log-level", "log-format", "log-outputs", "logger"] as const;
+/** True if these settings ask for the log as it is, even on a terminal. A level that only hides lines does not. */
+function asksForLog(settingOf: (name: string) => string | undefined): boolean {
+  const isShaped = ["log-format", "log-outputs", "logger"].some((name) => settingOf(name) !== undefined);
+  return isShaped || /^(info|debug)$/i.test(settingOf("log-level") ?? "");
+}
 
 /**
  * Runs a member until the process should exit. Resolves with the exit code, or never if a signal terminates the
@@ -61,9 +64,9 @@ export async function serve(
       return 0;
     }
     const isPrinting = isTrue(settings.get("print-config") ?? "false");
-    if (terminal !== null && !LOG_FLAGS.some((name) => settings.has(name) || environmentName(name) in process.env))
-      output = new TerminalOutput(terminal, clock);
-    log = output?.log ?? (isPrinting ? earlyLog("warn") : log);
+    if (isPrinting) log = earlyLog("warn");
+    if (terminal !== null && !asksForLog((name) => settings.get(name) ?? process.env[environmentName(name)]))
+      log = new TerminalOutput(terminal, clock, "info").log;
     const found = await findSettings(settings, log);
     if (found === null) return 1;
     // --import-etcd also applies with a configuration file that does not set it, so that etcd and Quorate can share one
@@ -86,7 +89,8 @@ export async function serve(
       process.stderr.write(advice);
       return 1;
     }
-    if (LOG_FLAGS.some((name) => found.settings.has(name))) output = null;
+    if (terminal !== null && !asksForLog((name) => found.settings.get(name)))
+      output = new TerminalOutput(terminal, clock, config.log.level);
     log = output?.log ?? (await openLog(config.log, clock));
     if (isOutside) log.warn("this member runs outside quorate.service, so systemd will not start it after a reboot");
   } catch (error) {

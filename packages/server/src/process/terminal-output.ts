@@ -10,7 +10,7 @@ import { lineWidth, printable, wrapped } from "@quorate/platform/terminal-text";
 import type { Config } from "../config/config.ts";
 import { isLoopback, isWildcard } from "../config/listen-urls.ts";
 import { entryText, parseLogLine, ReadableWarnings } from "../log/readable-log.ts";
-import { ZapLog } from "../log/zap-log.ts";
+import { type ZapLevel, ZapLog } from "../log/zap-log.ts";
 
 /** The messages of the level "info" that somebody may be waiting for. */
 const PROGRESS =
@@ -43,10 +43,10 @@ export class TerminalOutput {
   /** The risks of settings that are usual on a developer's machine. The greeting mentions them. */
   readonly #notes = new Set<string>();
 
-  constructor(terminal: Terminal, clock: Clock) {
+  constructor(terminal: Terminal, clock: Clock, level: ZapLevel) {
     this.#terminal = terminal;
     this.#clock = clock;
-    this.log = new ZapLog({ level: "info", format: "json", clock, write: (line) => this.#show(line) });
+    this.log = new ZapLog({ level, format: "json", clock, write: (line) => this.#show(line) });
   }
 
   /** Call when the member serves. The first line has the words for which scripts wait in the log. */
@@ -115,5 +115,6 @@ function commandFor({ config, otherMembers, isAuthEnabled }: GreetedMember, endp
   const flag = DEFAULT_ENDPOINT.test(address) ? "" : ` --endpoints=${shellQuote(address)}`;
   const isAlone = otherMembers.length === 0 && config.builtInCa === null && !config.observes;
   const isOpen = !isAuthEnabled && (endpoint === undefined || (!isTls(endpoint) && isLoopback(endpoint)));
-  return `${isAlone && isOpen ? "put greeting hello" : "cluster status"}${flag}`;
+  const ca = endpoint !== undefined && isTls(endpoint) && config.builtInCa === null ? " --cacert=CA_FILE" : "";
+  return `${isAlone && isOpen ? "put greeting hello" : "cluster status"}${flag}${ca}`;
 }

@@ -459,17 +459,20 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
       member.print(line);
       return;
     }
-    if (this.#isAboutPlannedStop(member, line)) return;
+    if (this.#isAboutAbsence(member, line)) return;
     const filtered = member.lines.read(line, performance.now());
     // Hide warnings about unreachable peers while the cluster shuts down, and the warnings of a removed member.
     if (filtered !== null && this.#state !== "stopping" && !member.isRemoved)
       member.print(printable(this.#withNames(filtered)));
   }
 
-  /** True for a warning by or about a member that `cluster stop NAME` has stopped. Errors are always shown. */
-  #isAboutPlannedStop(source: Member, line: string): boolean {
-    const isMeant = ({ name, lines, isAbsenceExpected }: Member): boolean =>
-      isAbsenceExpected && (name === source.name || line.includes(`${lines.memberId}`) || line.includes(`"${name} `));
+  /** True for a warning about a member whose exit is reported anyway, or by one that is stopped on purpose. */
+  #isAboutAbsence(source: Member, line: string): boolean {
+    const isMeant = ({ name, lines, hasExited, isAbsenceExpected }: Member): boolean =>
+      name === source.name
+        ? isAbsenceExpected
+        : (isAbsenceExpected || (hasExited && this.#isRunning())) &&
+          ((lines.memberId !== null && line.includes(lines.memberId)) || line.includes(`"${name} `));
     return line.startsWith('{"level":"warn"') && this.all.some(isMeant);
   }
 

@@ -30,7 +30,8 @@ import { clusterMismatch, HOST_MEMBER_OPTIONS, NAME_ENDPOINTS } from "../connect
 import { type OptionValues, type Subcommand, textOf, UsageError } from "../option-parser.ts";
 import { type CommandFormatter, commandFormatterFor } from "../suggested-commands.ts";
 import { trustedCaFindings } from "./ca-validity-check.ts";
-import { restartableMembers, withRestarts } from "./local-restart.ts";
+import { restartableMembers } from "./local-restart.ts";
+import { withRestartHints, withRestarts } from "./restart-advice.ts";
 import { securityText } from "./security-listing.ts";
 import { type CollectedStatus, collectStatus, diagnoseStatus } from "./status-collector.ts";
 import type { StatusReport } from "./status-report.ts";
@@ -126,7 +127,9 @@ async function run(values: OptionValues): Promise<number> {
     ];
     const screen = screenOf(process.stdout);
     const text =
-      screen === null ? statusText(report, diagnosis, formatter) : statusScreen(report, diagnosis, formatter, screen);
+      screen === null
+        ? statusText(report, diagnosis, formatter)
+        : statusScreen(report, withRestartHints(diagnosis, report), formatter, screen);
     const shown =
       format === "json"
         ? `${JSON.stringify({ ...jsonOf(report, diagnosis, formatter), security }, null, isWatching ? 0 : 2)}\n`

@@ -104,7 +104,7 @@ function observerRowOf(observer: Observer, { members }: StatusReport): string[] 
   return [name, id, endpoint, version, followed, `${appliedIndex}`, `${lag}`, conditionText(observer)].map(shortened);
 }
 
-/** Without `hasProblem`, the reason why a member does not answer is left to its finding. */
+/** Without `hasProblem`, an alarm and the reason why a member does not answer are left to their findings. */
 function rowOf(member: MemberStatus, cluster: StatusReport, hasProblem: boolean): string[] {
   const { report } = member;
   const start = [member.name || "(not started)", member.id, member.endpoint];
@@ -123,7 +123,7 @@ function rowOf(member: MemberStatus, cluster: StatusReport, hasProblem: boolean)
     sizeText(databaseBytes),
     sizeText(Math.max(0, databaseBytes - databaseBytesInUse)),
     quotaUsedText(report),
-    member.errors.join("; "),
+    member.errors.filter((text) => hasProblem || !text.includes("alarm:")).join("; "),
   ];
 }
 
