@@ -140,6 +140,16 @@ describe("the playground's page", { skip: without("chromium") }, () => {
           await page.untilText(shown);
         }
         assert.ok(await page.run("output.clientHeight >= 16 * parseFloat(getComputedStyle(output).lineHeight)"));
+        for (const [example, shown] of [
+          ["del", "3 writes acknowledged"],
+          ["history", "deleted"],
+          ["undelete", "Put back 1 key"],
+          ["cluster", "ENDPOINT"],
+        ] as const) {
+          await page.click(example, "button");
+          await page.press("Enter");
+          await page.untilText(shown);
+        }
         await page.click("Kill m2");
         await page.untilText(/m2\s+killed\s+term \d+\s+entries 1–\d+ on disk[\s\d]+#\d+\s+#\d+/);
       },

@@ -6,7 +6,7 @@ export type Topology = "members" | "witness";
 export type MachineAction = "kill" | "cut power" | "pause" | "restore";
 
 export type Action =
-  | { readonly kind: "line"; readonly text: string }
+  | { readonly kind: "line"; readonly text: string; readonly columns?: number }
   | { readonly kind: "end input" }
   | { readonly kind: "interrupt"; readonly commandId: number }
   | { readonly kind: "machine"; readonly name: string; readonly action: MachineAction }

@@ -120,7 +120,7 @@ describe("the playground's worker", { skip: without("chromium") }, () => {
   it("shows a key's history, and brings deleted keys back", () =>
     withWorker(url, "members", async (worker) => {
       await worker.enter("put /color green");
-      await worker.enter("del /color");
+      await worker.enter("del /color", { kind: "advance", byMs: 0.35 });
       assert.match(
         await worker.enter("history /color", { kind: "advance", byMs: 3000 }),
         /deleted\n.*created +green\n$/,
@@ -133,11 +133,13 @@ describe("the playground's worker", { skip: without("chromium") }, () => {
       assert.deepEqual(verdictOf(await worker.after(0)), [null, 3, 0]);
     }));
 
-  it("runs the cluster status that its errors advise, and says what replaces the commands that status advises", () =>
+  it("runs the cluster status that its errors advise, and the command that status advises", () =>
     withWorker(url, "members", async (worker) => {
       assert.match(await worker.enter("quorate cluster status"), /^NAME .*\nm1 .*Everything is well/s);
       await worker.after(3000, fault("kill", "m2"));
-      assert.match(await worker.enter("cluster status"), /Degraded: m2 .*quorate cluster replace m2\n$/s);
+      assert.match(await worker.enter("cluster status"), /Degraded: m2 .*quorate cluster start\n$/s);
+      assert.equal(await worker.enter("quorate cluster start"), "starting: m2\n");
+      assert.equal((await worker.after(5000)).status.health, "healthy");
       assert.match(await worker.enter("quorate cluster replace m2"), /"Undo faults"/);
     }));
 

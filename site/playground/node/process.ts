@@ -6,7 +6,7 @@ import * as timers from "./timers.ts";
 const ENV: Record<string, string> = {};
 const PPID = 0;
 
-const ARGV = ["node", "/quorate"];
+const ARGV: readonly string[] = ["node", "/quorate"];
 
 export { ARGV as argv, ENV as env, on as once, PPID as ppid };
 

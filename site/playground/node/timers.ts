@@ -32,5 +32,5 @@ export const performance = { now: (): number => currentCommand.get().platform.cl
 
 /** Replaces `Date.now`, so that `--since 1h` means the same clock as the members' revisions. */
 export function simulatedWallMs(): number {
-  return currentCommand.get().platform.clock.wallMs();
+  return Math.floor(currentCommand.get().platform.clock.wallMs());
 }

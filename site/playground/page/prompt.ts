@@ -76,7 +76,7 @@ function bindInput(
   };
   byId("form").onsubmit = (event) => {
     event.preventDefault();
-    send({ kind: "line", text: input.value });
+    send({ kind: "line", text: input.value, columns: columnsOf(byId("output")) });
     if (input.value !== "") history = [...history, input.value].slice(-REMEMBERED_LINES);
     position = history.length;
     input.value = nextLine(input.value);
@@ -93,6 +93,11 @@ function bindInput(
     else return;
     event.preventDefault();
   };
+}
+
+/** A character of a monospace font is 0.6 times as wide as the font is high. The padding takes three. */
+function columnsOf(log: HTMLElement): number {
+  return Math.floor(log.clientWidth / (0.61 * Number.parseFloat(getComputedStyle(log).fontSize))) - 3;
 }
 
 function outputView(): View<readonly Output[]> {

@@ -31,14 +31,25 @@ const options: CtlCommand = {
   run: async (session) => session.printLine(flagUsages(SHARED_FLAGS)),
 };
 
-function clusterCommand(statusText: () => string): CtlCommand {
+/** What `quorate cluster` does in the playground. */
+export interface ClusterControl {
+  statusText(): string;
+  /** Starts the members that are killed or without power, and returns their names. */
+  start(): readonly string[];
+}
+
+function clusterCommand(control: ClusterControl): CtlCommand {
   return {
     name: "cluster",
-    operands: "status",
-    summary: "Show the members and diagnose problems",
+    operands: "status|start",
+    summary: "Show the members and diagnose problems, or start those that are down",
     async run(session, operands) {
-      if (operands.join(" ") === "status") return session.printLine(statusText().trimEnd());
-      throw badArguments('the playground has only "cluster status". Its button "Undo faults" brings every member back');
+      const words = operands.join(" ");
+      if (words === "status") return session.printLine(control.statusText().trimEnd());
+      if (words === "start") return session.printLine(`starting: ${control.start().join(", ") || "none is down"}`);
+      throw badArguments(
+        'the playground has only "cluster status" and "cluster start". "Undo faults" ends every fault',
+      );
     },
   };
 }
@@ -54,7 +65,7 @@ export class CommandProcess extends SimProcess implements CommandContext {
   /** Receives the next line of stdin, or null at its end. Null unless the command waits for input. */
   #reader: ((line: string | null) => void) | null = null;
 
-  constructor({ sim, nodes }: Cluster, ports: ClientPorts, statusText: () => string, line: string, print: Print) {
+  constructor({ sim, nodes }: Cluster, ports: ClientPorts, control: ClusterControl, line: string, print: Print) {
     const random = sim.prngs.get("commands");
     const machine = { timing: sim.config.machine, clock: { rate: 1, wallAheadMs: 0 } };
     super(sim.time, random, machine, () => sim.time.wantMicrotasks());
@@ -63,7 +74,7 @@ export class CommandProcess extends SimProcess implements CommandContext {
     this.platform = { clock: this, timers: this, random, dial: (endpoint) => ports.dial(this, endpoint).asDuplex() };
     const io = this.#ioOf(nodes.map(({ name }) => endpointOf(name)));
     this.deliver(() =>
-      runLine(line, io, clusterCommand(statusText)).then(
+      runLine(line, io, clusterCommand(control)).then(
         (code) => this.exit(code),
         (error) => this.fail(error),
       ),

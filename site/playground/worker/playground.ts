@@ -11,7 +11,7 @@ import { Faults } from "./faults.ts";
 import { Guide, isSettled } from "./guide.ts";
 import { machineViewsOf } from "./machine-views.ts";
 import { Shell } from "./shell.ts";
-import { statusOf, statusTextOf } from "./status.ts";
+import { exitedNodes, statusOf, statusTextOf } from "./status.ts";
 import { Traffic } from "./traffic.ts";
 import { WriteCounter } from "./write-counter.ts";
 
@@ -29,6 +29,8 @@ export class Playground {
   readonly #guide: Guide;
   #startMs = 0;
   #actionCount = 0;
+  /** The width of the prompt, in characters. */
+  #columns: number | undefined;
   #haltReason: string | null = null;
 
   private constructor(topology: Topology) {
@@ -37,9 +39,10 @@ export class Playground {
     this.#faults = new Faults(cluster, topology);
     this.#traffic = new Traffic(cluster);
     this.#counter = new WriteCounter(cluster);
-    this.#shell = new Shell(cluster, new ClientPorts(cluster, this.#counter), () =>
-      statusTextOf(cluster, this.#faults),
-    );
+    this.#shell = new Shell(cluster, new ClientPorts(cluster, this.#counter), {
+      statusText: () => statusTextOf(cluster, this.#faults, this.#columns),
+      start: () => this.#startMembers(),
+    });
     this.#guide = new Guide(cluster, this.#faults, this.#shell);
   }
 
@@ -107,7 +110,10 @@ export class Playground {
   }
 
   #apply(action: Action): void {
-    if (action.kind === "line") return this.#shell.enter(action.text);
+    if (action.kind === "line") {
+      this.#columns = action.columns;
+      return this.#shell.enter(action.text);
+    }
     if (action.kind === "end input") return this.#shell.endInput();
     if (action.kind === "interrupt") return this.#shell.interrupt(action.commandId);
     if (action.kind === "guide") return this.#guide.begin(action.step);
@@ -116,6 +122,13 @@ export class Playground {
     if (action.kind === "machine") this.#faults.apply(action.name, action.action);
     else if (action.kind === "toggle link") this.#faults.toggleLink(action.ends);
     else this.#faults.restoreAll();
+  }
+
+  #startMembers(): string[] {
+    const names = exitedNodes(this.#cluster, this.#faults).map(({ name }) => name);
+    for (const name of names)
+      this.#cluster.sim.time.after(0, () => this.#apply({ kind: "machine", name, action: "restore" }));
+    return names;
   }
 
   async #run(forMs: number, isDone: () => boolean): Promise<void> {

@@ -5,22 +5,22 @@ import { LINE_LENGTH_MAX, OUTPUT_LENGTH_MAX, OUTPUTS_MAX, RUNNING_COMMANDS_MAX }
 import { currentCommand } from "../node/current-command.ts";
 import type { CommandView, Output } from "../protocol.ts";
 import type { ClientPorts } from "./client-ports.ts";
-import { CommandProcess, type Print } from "./command-process.ts";
+import { type ClusterControl, CommandProcess, type Print } from "./command-process.ts";
 
 type Command = Output["command"] & { readonly process: CommandProcess };
 
 export class Shell {
   readonly #cluster: Cluster;
   readonly #ports: ClientPorts;
-  readonly #statusText: () => string;
+  readonly #control: ClusterControl;
   readonly #output: Output[] = [];
   #commands: Command[] = [];
   #lastId = 0;
 
-  constructor(cluster: Cluster, ports: ClientPorts, statusText: () => string) {
+  constructor(cluster: Cluster, ports: ClientPorts, control: ClusterControl) {
     this.#cluster = cluster;
     this.#ports = ports;
-    this.#statusText = statusText;
+    this.#control = control;
     currentCommand.get = () => {
       const { process } = cluster.sim.time;
       assert(process instanceof CommandProcess, "only commands use Node's globals");
@@ -39,7 +39,7 @@ export class Shell {
   }
 
   run(line: string): CommandProcess {
-    const process = new CommandProcess(this.#cluster, this.#ports, this.#statusText, line, this.#echo(line));
+    const process = new CommandProcess(this.#cluster, this.#ports, this.#control, line, this.#echo(line));
     this.#commands.push({ id: this.#lastId, line, process });
     return process;
   }

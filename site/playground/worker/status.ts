@@ -2,6 +2,8 @@
 import { type Diagnosis, diagnose, type Link, type ReportedMember } from "@quorate/health";
 import { peerRequestsOf } from "@quorate/member/testing";
 import { idText, type Member, VERSIONS } from "@quorate/membership";
+import { lineWidth } from "@quorate/platform/terminal-text";
+import { withRestarts } from "../../../packages/cli/src/cluster/status/restart-advice.ts";
 import { diagnoseStatus } from "../../../packages/cli/src/cluster/status/status-collector.ts";
 import type { StatusReport } from "../../../packages/cli/src/cluster/status/status-report.ts";
 import { statusScreen } from "../../../packages/cli/src/cluster/status/status-text.ts";
@@ -20,7 +22,6 @@ const PROBLEMS: Readonly<Record<MachineView["state"], string>> = {
   paused: "no answer within the timeout",
 };
 
-const PROMPT_COLUMNS = 56;
 /** What the command would learn from each member's Status call. */
 const NO_STATUS_CALL = { errors: [], apiVersion: null, release: `Quorate ${VERSIONS.own}`, isStatusOnly: false };
 
@@ -38,12 +39,16 @@ export function statusOf(cluster: Cluster, faults: Faults): StatusView {
   };
 }
 
-/** Returns what the command prints on a terminal as narrow as the prompt. */
-export function statusTextOf(cluster: Cluster, faults: Faults): string {
+export function exitedNodes({ nodes }: Cluster, faults: Faults): SimNode[] {
+  return nodes.filter(({ name }) => ["killed", "no power"].includes(faults.stateOf(name)));
+}
+
+/** Returns what the command prints on a terminal with this many columns. */
+export function statusTextOf(cluster: Cluster, faults: Faults, columns: number | undefined): string {
   const { report, diagnosis } = diagnosisOf(cluster, faults);
   const commandOf = (words: string): string => `quorate ${words}`;
   const formatter = { own: commandOf, ctl: commandOf, cluster: (words: string) => commandOf(`cluster ${words}`) };
-  return statusScreen(report, diagnosis, formatter, { width: PROMPT_COLUMNS, hasColor: false });
+  return statusScreen(report, diagnosis, formatter, { width: lineWidth(columns), hasColor: false });
 }
 
 function diagnosisOf(cluster: Cluster, faults: Faults): { report: StatusReport | null; diagnosis: Diagnosis } {
@@ -71,8 +76,9 @@ function diagnosisOf(cluster: Cluster, faults: Faults): { report: StatusReport |
     .map(ask)
     .map((member) => ({ ...member, ...NO_STATUS_CALL, endpoint: endpointOf(member.name) }))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
+  const exited = exitedNodes(cluster, faults).map(({ id }) => idText(id));
   const seen = { askedId: idText(asked.id), revision: store.revision, members, alarms: [] };
-  return { report: { ...seen, clusterId: "", later: seen }, diagnosis: diagnose(seen, nowMs) };
+  return { report: { ...seen, clusterId: "", later: seen }, diagnosis: withRestarts(diagnose(seen, nowMs), exited) };
 }
 
 function linksOf({ nodes, network }: Cluster, node: SimNode): Link[] {
