@@ -61,6 +61,8 @@ const TASKS: Readonly<Record<string, RegExp>> = {
   ttl: /ttl/,
   "leader election": /recipes\/election/,
   uninstall: /#uninstall/,
+  firewall: /#ports-and-firewall/,
+  "max value size": /#maximum-value-size/,
   compose: /docker\.html#.*compose/,
 };
 

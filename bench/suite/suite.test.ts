@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { throughputChart } from "../../docs/scripts/throughput-chart.ts";
+import { ROWS, throughputChart } from "../../docs/scripts/throughput-chart.ts";
 import { interleaved, overlapped } from "../load/compare.ts";
 import { type Benchmark, hasAllFigures, isBelow, lossOf, type Row, ratioCellOf, ratioTo } from "../load/rows.ts";
 import { KINDS, type ServerKind } from "../load/servers.ts";
@@ -119,7 +119,8 @@ test("overlapped measurements run one at a time, and wait together", async () =>
 });
 
 test("the committed pages have a place for every table, and the chart is drawn from new figures", () => {
-  const rows = HEADLINES.map(([name]) => rowOf({ etcd: [1000], quorate: [7654] }, { name }));
+  const names = [...HEADLINES.map(([name]) => name), ...ROWS.map(([, name]) => name)];
+  const rows = names.map((name) => rowOf({ etcd: [1000], quorate: [7654] }, { name }));
   let page = withFigures(read("../RESULTS.md"), "Circumstances", "- commit a, 2026-01-01, 5 rounds\n- 8 cores");
   for (const { name, section } of ENTRIES) {
     assert.ok(existsSync(fileOf(name)), name);

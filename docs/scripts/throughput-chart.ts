@@ -2,7 +2,7 @@
 import { COLORS, type Color, rectangle, svg, text, vertical } from "./svg.ts";
 
 /** The charted rows: the section and first cell that identify each in the results, and its label in the chart. */
-const ROWS = [
+export const ROWS: readonly (readonly [section: string, name: string, label: string, detail: string])[] = [
   [
     "One member",
     "range one key, linearizable, 10 connections x 100",
@@ -18,7 +18,7 @@ const ROWS = [
     "one member, 12 kB, 100 in flight",
   ],
   ["One member", "put 256 B, 1 client", "Puts of one client", "one member, 256 B, 1 in flight"],
-] as const;
+];
 
 const AXIS_X = 235;
 const LONGEST_BAR = 485;

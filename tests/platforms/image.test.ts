@@ -270,7 +270,7 @@ describe("the image", { skip: withoutRunc(), timeout: 1_200_000 }, () => {
 
       writeFileSync(join(a.directory, "compose.yaml"), /^```yaml\n(.*?)^```$/ms.exec(GUIDE)![1]!);
       await a.type(compose!);
-      await untilPrints(a, "curl -s -m 5 -X PUT -d kept http://127.0.0.1:2379/kv/k", /revision/);
+      await untilPrints(a, "curl -fs -m 5 -X PUT -d kept http://127.0.0.1:2379/kv/k && echo stored", /^stored/m);
       await a.type(`docker compose down; ${compose}`);
       await untilPrints(a, "curl -s -m 5 http://127.0.0.1:2379/kv/k", /^kept/);
       await a.type("docker compose down");
