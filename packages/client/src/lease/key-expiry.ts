@@ -14,15 +14,15 @@ export interface TtlOptions {
    * the write, which fails with NotFoundError if it takes longer.
    *
    * Each write takes a second request, and a lease that lasts for the whole time. For frequent writes, share one from
-   * `store.lease`. Ignored if such a `lease` is given. Default: the key does not expire.
+   * `store.lease`. Ignored if such a `lease` is given. Default: Infinity, and the key does not expire.
    */
   readonly ttl?: Duration | undefined;
 }
 
 /** True if the write needs {@link withExpiry}. */
 export function expires({ ttl, lease }: TtlOptions & Pick<PutOptions, "lease">): boolean {
-  if (ttl === undefined || ttl === null) return false;
-  if (lease === undefined || lease === 0n) return true;
+  if (ttl === undefined || ttl === null || ttl === Number.POSITIVE_INFINITY) return false;
+  if ((lease ?? 0n) === 0n) return true;
   warnOnce('a write ignores the option "ttl" beside "lease", which decides when the key expires.');
   return false;
 }

@@ -42,7 +42,7 @@ export async function putAll<Value>(
   values: NamedValues<Value>,
   options: PutAllOptions & { readonly codec?: Codec<Value> | undefined },
 ): Promise<AllWritten> {
-  const { codec = text as Codec<unknown> as Codec<Value> } = options;
+  const { codec = text as Codec<unknown> as Codec<Value>, lease: shared = 0n, ttl } = options;
   const isExpiring = expires(options);
   if (!isExpiring) checkLease(options);
   let revision = 0;
@@ -57,8 +57,8 @@ export async function putAll<Value>(
   const write = async (): Promise<void> => {
     if (operations.size === 0) return;
     ({ revision } = await (isExpiring
-      ? withExpiry(core, options, commit)
-      : commit(options.lease ?? 0n, callOptionsOf(options))));
+      ? withExpiry(core, { ...callOptionsOf(options), ttl }, commit)
+      : commit(shared, callOptionsOf(options))));
     count += operations.size;
     operations.clear();
     sizeBytes = 0;
