@@ -1,6 +1,6 @@
 /** What a person sees at a real terminal: the first start, and `cluster status`. */
 import assert from "node:assert/strict";
-import { mkdirSync, rmSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
 import { stripVTControlCharacters } from "node:util";
@@ -78,7 +78,7 @@ describe("on a terminal", { skip: without("python3 3.10") }, () => {
     assert.doesNotMatch(member.output, /Ctrl-C stops/);
   });
 
-  it("cluster status fits, and advises to start local members that have exited, unless their data is gone", async (t) => {
+  it("cluster status fits, and advises to start local members that have exited, unless that cannot work", async (t) => {
     const cwd = workingDirectory(t);
     const up = new ClusterUpProcess(join(cwd, "quorate-cluster.etcd"), ["--base-port=0"]);
     await up.untilReady();
@@ -117,5 +117,12 @@ describe("on a terminal", { skip: without("python3 3.10") }, () => {
     await untilShows(/use\s+"quorate cluster start" with\s+its\s+--data-dir.*cluster replace m1$/ms);
     assert.match(up.output.slice(before), /^m1 +\| stopped\. 2 of 3 run/m);
     assert.doesNotMatch(up.output.slice(before), /EXITED|warning:.*\bm1\b/);
+
+    // A file in place of its directory makes every start fail.
+    mkdirSync(join(cwd, "quorate-cluster.etcd/m1"));
+    writeFileSync(join(cwd, "quorate-cluster.etcd/m1/member"), "");
+    await untilShows(/Its process has exited/);
+    assert.equal((await runQuorate(["cluster", "start"], { cwd })).code, 1);
+    await untilShows(/cluster replace m1$/m);
   });
 });

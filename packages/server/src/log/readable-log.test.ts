@@ -24,3 +24,12 @@ test("two insecure settings, or two findings, are no repeats of each other", () 
     assert.equal(warnings.textOf(found, 0), `warning: Finding ${id}.`);
   }
 });
+
+test("an error is no repeat of a warning, or of another error", () => {
+  const warnings = new ReadableWarnings();
+  const shown = ["warn a", "error a", "error b"].map((each) => {
+    const [level, error] = each.split(" ");
+    return warnings.textOf({ level: level!, msg: "x", error }, 0);
+  });
+  assert.deepEqual(shown, ["warning: x (error: a)", "error: x (error: a)", "error: x (error: b)"]);
+});

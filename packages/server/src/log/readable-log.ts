@@ -62,7 +62,8 @@ export class ReadableWarnings {
   textOf(entry: LogEntry, nowMs: number): string | null {
     const { level, msg, id = "", finding = "" } = entry;
     if (ROUTINE.test(msg)) return null;
-    const count = this.#count(`${msg} ${id} ${finding}`, nowMs);
+    // Only a warning is a repeat with another cause.
+    const count = this.#count(`${level} ${msg} ${id} ${finding} ${level === "warn" ? "" : entry.error}`, nowMs);
     if (count === 0) return null;
     return `${level === "warn" ? "warning" : level}: ${entryText(entry)}${count > 1 ? ` (${count} times)` : ""}`;
   }

@@ -65,7 +65,7 @@ export class TerminalOutput {
     ];
     this.#print([
       "",
-      `Quorate ${VERSIONS.own} is ready to serve client requests.`,
+      ...wrapped(`Quorate ${VERSIONS.own} is ready to serve client requests.`, width),
       "",
       ...facts.map(([name, value]) => `  ${name!.padEnd(9)} ${printable(value!)}`),
       "",

@@ -86,6 +86,8 @@ class Member extends MemberProcess {
   startedMs = 0;
   restartCount = 0;
   isReady = false;
+  /** True if the process has last exited by itself before it was ready, as with corrupt data. */
+  hasFailedStart = false;
   /** True if `cluster stop NAME` has stopped the member. */
   isStoppedByUser = false;
   /** True from `cluster stop NAME` until the member is ready again, or has failed to start. */
@@ -167,6 +169,12 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
 
   async exitedMembers(): Promise<readonly string[]> {
     return this.all.filter((member) => member.hasExited).map((member) => member.name);
+  }
+
+  async restartableMembers(): Promise<readonly string[]> {
+    return this.members
+      .filter((each) => each.hasExited && !each.hasFailedStart && !this.#isLost(each))
+      .map(({ name }) => name);
   }
 
   async restartMembers(names: readonly string[]): Promise<readonly Outcome[]> {
@@ -478,6 +486,7 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
 
   #exited(member: Member, { code, reason }: MemberExit): void {
     const isClean = code === 0 || code === "SIGTERM";
+    member.hasFailedStart = !member.isReady && typeof code === "number";
     member.isReady = false;
     switch (this.#state) {
       case "starting":
