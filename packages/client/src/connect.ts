@@ -1,5 +1,4 @@
 /** The entry point: `connect` builds a client from its options. */
-
 import { Cluster } from "./cluster/cluster.ts";
 import { readEndpoints } from "./cluster/endpoints.ts";
 import { boundOf, type Duration, durationMs } from "./keys/options.ts";

@@ -1,5 +1,4 @@
 /** A typed handle for one key, created by `store.key`. */
-
 import { deleteRange, put as putMethod, range } from "./cluster/rpc-methods.ts";
 import { type UpdateOptions, updateKey } from "./compare-and-swap.ts";
 import type { ClientCore } from "./core.ts";
@@ -18,8 +17,7 @@ import {
   type ReadOptions,
   readLimitsOf,
 } from "./keys/options.ts";
-import type { OptionNames } from "./keys/unknown-options.ts";
-import { checkOptions } from "./keys/unknown-options.ts";
+import { checkOptions, type OptionNames } from "./keys/unknown-options.ts";
 import { expires, type TtlOptions, withExpiry } from "./lease/key-expiry.ts";
 import { absent, exists, unchangedSince } from "./txn/condition.ts";
 import {

@@ -17,8 +17,7 @@ import {
   READ_OPTIONS,
   type ReadOptions,
 } from "./keys/options.ts";
-import type { OptionNames } from "./keys/unknown-options.ts";
-import { checkOptions } from "./keys/unknown-options.ts";
+import { checkOptions, type OptionNames } from "./keys/unknown-options.ts";
 import { grantLease, type Lease, type LeaseOptions } from "./lease/lease.ts";
 import {
   type ListOptions,

@@ -2,7 +2,6 @@
  * The options that all calls accept, and their validation. The client validates numbers because the store would
  * misinterpret invalid ones: etcd treats a negative revision as the current one.
  */
-
 import type { Bound } from "@quorate/api";
 import { parseDurationMs } from "@quorate/platform";
 import { pause } from "../cluster/abortable-wait.ts";

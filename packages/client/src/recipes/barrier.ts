@@ -6,13 +6,11 @@
  *     NAME/waiters/<id>     one process inside the double barrier; attached to its lease
  *     NAME/ready            enough processes have entered
  */
-
 import { ConflictError } from "../errors.ts";
 import { CREATE_OPTIONS } from "../key.ts";
 import type { Entry } from "../keys/entry.ts";
 import { CALL_OPTIONS, type CallOptions, upToDate, wholeNumber } from "../keys/options.ts";
-import type { OptionNames } from "../keys/unknown-options.ts";
-import { checkOptions } from "../keys/unknown-options.ts";
+import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import type { TtlOptions } from "../lease/key-expiry.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";

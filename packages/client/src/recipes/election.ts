@@ -15,8 +15,7 @@ import {
   type ReadOptions,
   upToDate,
 } from "../keys/options.ts";
-import type { OptionNames } from "../keys/unknown-options.ts";
-import { checkOptions } from "../keys/unknown-options.ts";
+import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import type { LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { HOLD_OPTIONS, Hold, type HoldOptions, prefixOf, takeTurn } from "./lock-holder.ts";

@@ -2,10 +2,8 @@
  * Mutexes, read-write locks and semaphores. All are fair (FIFO) wait queues. The keys are those of etcd's Go packages:
  * `concurrency.Mutex`, also used by `etcdctl lock`, and `RWMutex` in `experimental/recipes`.
  */
-
 import { text } from "../keys/codec.ts";
-import type { OptionNames } from "../keys/unknown-options.ts";
-import { checkOptions } from "../keys/unknown-options.ts";
+import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import type { Store } from "../store.ts";
 import { HOLD_OPTIONS, Hold, type HoldOptions, prefixOf, takeTurn, tryTurn, type WaitQueue } from "./lock-holder.ts";
 import type { QueuePosition } from "./wait-queue.ts";

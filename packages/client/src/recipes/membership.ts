@@ -8,8 +8,7 @@
 import { type Codec, json } from "../keys/codec.ts";
 import { type Entry, isReadable } from "../keys/entry.ts";
 import { CALL_OPTIONS, type CallOptions, type Duration, durationMs } from "../keys/options.ts";
-import type { OptionNames } from "../keys/unknown-options.ts";
-import { checkOptions } from "../keys/unknown-options.ts";
+import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
 import { showGetters } from "../visible-fields.ts";

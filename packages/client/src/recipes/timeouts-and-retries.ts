@@ -1,5 +1,4 @@
 /** Timeouts, cancellation, retries and lease ownership, shared by the recipes (locks, elections, queues and so on). */
-
 import { listen, pause as pauseWith, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, CompactedError, StoreError, TimeoutError, UnknownOutcomeError } from "../errors.ts";
 import type { KeySelection } from "../keys/key-space.ts";

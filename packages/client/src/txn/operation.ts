@@ -9,8 +9,7 @@ import { type Codec, encodeValue, text } from "../keys/codec.ts";
 import { type Entry, toEntry } from "../keys/entry.ts";
 import type { KeyName, KeyRange, KeySelection, KeySpace } from "../keys/key-space.ts";
 import { maybeWhole, oneOf } from "../keys/options.ts";
-import type { OptionNames } from "../keys/unknown-options.ts";
-import { checkOptions } from "../keys/unknown-options.ts";
+import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import { warnOnce } from "../machine/warnings.ts";
 import { isBytes } from "../realms.ts";
 

@@ -1,5 +1,4 @@
 /** Bulk writes, split into transactions that fit a member's limits. */
-
 import type { ClientCore } from "../core.ts";
 import { Key } from "../key.ts";
 import { bytes, type Codec, encodeValue, text } from "../keys/codec.ts";

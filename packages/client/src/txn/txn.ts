@@ -1,5 +1,4 @@
 /** Transactions: conditions, and a `then` and an `else` branch, applied atomically at one revision. */
-
 import type { Init, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { RpcError } from "@quorate/rpc";
 import type { Cluster } from "../cluster/cluster.ts";

@@ -13,8 +13,7 @@ import type { Codec } from "../keys/codec.ts";
 import { type Entry, toEntry } from "../keys/entry.ts";
 import type { KeySelection, KeySpace } from "../keys/key-space.ts";
 import { boundOf, CALL_OPTIONS, type CallOptions, checkSignal, type Duration, limitsOf } from "../keys/options.ts";
-import type { OptionNames } from "../keys/unknown-options.ts";
-import { checkOptions } from "../keys/unknown-options.ts";
+import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import { type Changes, Feed } from "./resyncing-feed.ts";
 
 /** The options of a watch: where it starts, what it delivers, and how it recovers from a compaction. */
