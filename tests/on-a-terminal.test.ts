@@ -1,6 +1,8 @@
 /** What a person sees at a real terminal: the first start, and `cluster status`. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
 import { stripVTControlCharacters } from "node:util";
@@ -104,6 +106,15 @@ describe("on a terminal", { skip: without("python3 3.10") }, () => {
     process.kill(up.pids("m2").at(-1)!, "SIGKILL");
     const degraded = await untilShows(/^Degraded: m2 at .*\n {2}Its process has exited/m);
     assert.doesNotMatch(degraded, /replace/);
+
+    // A start that failed on a taken port says nothing about the member's data.
+    const squatter = createServer((socket) => socket.destroy());
+    await once(squatter.listen(Number(up.endpoints.split(",")[1]!.split(":")[1]), "127.0.0.1"), "listening");
+    await runQuorate(["cluster", "start"], { cwd });
+    await squatter[Symbol.asyncDispose]();
+    await up.prints(/^m2 +\| EXITED: exit code 1/m);
+    await untilShows(/Its process has exited/);
+
     process.kill(up.pids("m3").at(-1)!, "SIGKILL");
     const down = await untilShows(/^DOWN: Only 1 of 3 voting members answer.*\n {2}Nothing .* Start those/m);
     assert.doesNotMatch(down, /rescue/);

@@ -86,7 +86,7 @@ class Member extends MemberProcess {
   startedMs = 0;
   restartCount = 0;
   isReady = false;
-  /** True if the process has last exited by itself before it was ready, as with corrupt data. */
+  /** True if the process has last exited by itself before it was ready, as with corrupt data. A taken port does not count. */
   hasFailedStart = false;
   /** True if `cluster stop NAME` has stopped the member. */
   isStoppedByUser = false;
@@ -171,10 +171,8 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
     return this.all.filter((member) => member.hasExited).map((member) => member.name);
   }
 
-  async restartableMembers(): Promise<readonly string[]> {
-    return this.members
-      .filter((each) => each.hasExited && !each.hasFailedStart && !this.#isLost(each))
-      .map(({ name }) => name);
+  async failedMembers(): Promise<readonly string[]> {
+    return this.members.filter((member) => member.hasFailedStart).map((member) => member.name);
   }
 
   async restartMembers(names: readonly string[]): Promise<readonly Outcome[]> {
@@ -486,7 +484,7 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
 
   #exited(member: Member, { code, reason }: MemberExit): void {
     const isClean = code === 0 || code === "SIGTERM";
-    member.hasFailedStart = !member.isReady && typeof code === "number";
+    member.hasFailedStart = !member.isReady && typeof code === "number" && !/ is taken by /.test(member.exitReason);
     member.isReady = false;
     switch (this.#state) {
       case "starting":

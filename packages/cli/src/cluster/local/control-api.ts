@@ -4,7 +4,7 @@
  * the file's owner can read that file.
  *
  *   GET  /ended            returns the names of the members that have exited
- *   GET  /restartable      returns those of them that have their data, and whose last start did not fail
+ *   GET  /failed           returns the names of the members whose last start failed, unless a port was taken
  *   POST /start/m2,m3      restarts m2 and m3; responds when they are ready, or with the reason why they are not
  *   POST /stop/m2,m3       stops m2 and m3, and responds when they have exited; without names it stops the cluster
  *   POST /reserve/m4,1,2   reserves the name m4 and the ports 1 and 2 for a member that is about to be added
@@ -39,7 +39,7 @@ export interface Outcome {
 
 export interface ControlHandler {
   exitedMembers(): Promise<readonly string[]>;
-  restartableMembers(): Promise<readonly string[]>;
+  failedMembers(): Promise<readonly string[]>;
   /** Restarts the named members, and resolves with an outcome for each. Unknown names are ignored. */
   restartMembers(names: readonly string[]): Promise<readonly Outcome[]>;
   /**
@@ -99,7 +99,7 @@ async function handleRequest(
   const wanted = Buffer.from(secret);
   if (given.length !== wanted.length || !timingSafeEqual(given, wanted)) return end(403, null);
   if (method === "GET" && url === "/ended") return end(200, await handler.exitedMembers());
-  if (method === "GET" && url === "/restartable") return end(200, await handler.restartableMembers());
+  if (method === "GET" && url === "/failed") return end(200, await handler.failedMembers());
   const [, action, list] = /^\/(start|stop|reserve|admit|settle)\/([\w,-]*)$/.exec(url) ?? [];
   if (method !== "POST" || list === undefined) return end(404, null);
   try {
@@ -142,7 +142,7 @@ function clientAt(port: number, secret: string): ControlClient {
     );
   return {
     exitedMembers: () => send("/ended", "GET"),
-    restartableMembers: () => send("/restartable", "GET"),
+    failedMembers: () => send("/failed", "GET"),
     async restartMembers(names) {
       const outcomes = await send<(Outcome & { isReady?: boolean })[]>(`/start/${names.join()}`);
       // A `cluster up` of an earlier release may still be running, and sends the field `isDone` under the name `isReady`.

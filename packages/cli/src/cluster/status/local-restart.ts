@@ -1,6 +1,6 @@
 /** Asks the `quorate cluster up` of the working directory which of its members have exited. */
 import { resolve } from "node:path";
-import { clientUrl, readClusterConfig } from "../local/cluster-config.ts";
+import { clientUrl, hasData, readClusterConfig } from "../local/cluster-config.ts";
 import { connectToSupervisor } from "../local/control-api.ts";
 import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
 import type { StatusReport } from "./status-report.ts";
@@ -11,9 +11,11 @@ export async function restartableMembers(report: StatusReport | null): Promise<r
   const directory = resolve(DIRECTORY_DEFAULT);
   const control = silent.length === 0 ? null : await connectToSupervisor(directory);
   if (control === null) return [];
-  const exited = await control.restartableMembers().catch((): readonly string[] => []);
+  const exited = await control.exitedMembers().catch((): readonly string[] => []);
+  // A `cluster up` of an earlier release does not answer this.
+  const failed = await control.failedMembers().catch((): readonly string[] => []);
   const urls = (readClusterConfig(directory)?.members ?? [])
-    .filter((member) => exited.includes(member.name))
+    .filter((member) => exited.includes(member.name) && !failed.includes(member.name) && hasData(directory, member))
     .map(clientUrl);
   return silent.filter(({ clientUrls }) => clientUrls.some((url) => urls.includes(url))).map(({ id }) => id);
 }
