@@ -149,7 +149,7 @@ test("with two gigabytes of address space, a member rejects keys that would not 
     const status = await runQuorate(["cluster", "status", endpoints]);
     assert.match(status.stdout.replaceAll(/\s+/g, " "), /keys, history and leases take 10\d % of their memory/);
     const freed = await runQuorate(["space", "free", "long/", "--yes", endpoints]);
-    assert.match(freed.stdout, /Writes work/, freed.stderr);
+    assert.match(freed.stdout, /Writes work/, `${freed.stderr}\n${second.log}`);
   } finally {
     await second.dispose();
   }
