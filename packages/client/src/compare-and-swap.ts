@@ -47,14 +47,15 @@ export async function updateKey<Value>(
     }
     const value = await change(isNew ? (initial as Value) : (current.value as Value));
     const { name, space, stored } = key;
-    const target = { name, space, stored, codec: encodedNow(key.codec, value, name) };
+    const isExpiring = expires(options);
+    const target = isExpiring ? { name, space, stored, codec: encodedNow(key.codec, value, name) } : key;
     const swap = (lease: PutOptions["lease"], limits: CallOptions) =>
       begin
         .if(unchangedSince(key, current.revision))
         .then(put(target, value, { lease, previous }))
         .else(get(key))
         .commit(limits);
-    const result = await (expires(options)
+    const result = await (isExpiring
       ? withExpiry(core, { ...deadline.limits, ttl: options.ttl }, swap, ({ succeeded }) => !succeeded)
       : swap(options.lease ?? (isNew ? 0n : "keep"), deadline.limits));
     if (result.succeeded) return { ...result.results[0], value };
