@@ -17,8 +17,7 @@ import { ClosedError, LeaseLostError, NotFoundError, UnknownOutcomeError } from 
 import { bytes, type Codec, encodeValue, text } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
 import { setValue } from "../keys/entry.ts";
-import type { CallOptions } from "../keys/options.ts";
-import { CALL_OPTIONS, callOptionsOf } from "../keys/options.ts";
+import { CALL_OPTIONS, type CallOptions, callOptionsOf } from "../keys/options.ts";
 import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";

@@ -9,8 +9,7 @@
 import { type Abortable, listen, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, LeaseLostError, NotFoundError } from "../errors.ts";
 import type { Key } from "../key.ts";
-import type { CallOptions } from "../keys/options.ts";
-import { CALL_OPTIONS } from "../keys/options.ts";
+import { CALL_OPTIONS, type CallOptions } from "../keys/options.ts";
 import { checkOptions } from "../keys/unknown-options.ts";
 import type { Lease, LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
