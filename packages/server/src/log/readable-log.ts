@@ -62,7 +62,7 @@ export class ReadableWarnings {
   textOf(entry: LogEntry, nowMs: number): string | null {
     const { level, msg, id = "", finding = "" } = entry;
     if (ROUTINE.test(msg)) return null;
-    // Only a warning is a repeat with another cause.
+    // Errors with different causes are each shown. Warnings that differ only in their cause count as repeats.
     const count = this.#count(`${level} ${msg} ${id} ${finding} ${level === "warn" ? "" : entry.error}`, nowMs);
     if (count === 0) return null;
     return `${level === "warn" ? "warning" : level}: ${entryText(entry)}${count > 1 ? ` (${count} times)` : ""}`;

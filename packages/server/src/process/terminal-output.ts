@@ -55,11 +55,12 @@ export class TerminalOutput {
     const { program, columns } = this.#terminal;
     const width = lineWidth(columns);
     const endpoint = preferredOf(config.listenClientUrls);
+    const address = endpoint === undefined ? config.listenClientUrls[0]!.text : addressOf(endpoint);
     const web = preferredOf(config.listenClientHttpUrls) ?? endpoint;
     const needsCertificate = web === undefined || (isTls(web) && config.tls.requireClientCertificate);
     const page = needsCertificate ? `${program} console --help` : `${addressOf(web)}/`;
     const facts = [
-      ["Endpoint", endpoint === undefined ? config.listenClientUrls[0]!.text : addressOf(endpoint)],
+      ["Endpoint", address],
       ...(config.servesConsole ? [["Console", page]] : []),
       ["Data", resolve(config.dataDirectory)],
     ];
@@ -70,7 +71,7 @@ export class TerminalOutput {
       ...facts.map(([name, value]) => `  ${name!.padEnd(9)} ${printable(value!)}`),
       "",
       "Try this in another terminal:",
-      `  ${printable(`${program} ${commandFor(member, endpoint)}`)}`,
+      `  ${printable(`${program} ${commandFor(member, endpoint, address)}`)}`,
       "",
       ...[...this.#notes].flatMap((note) => wrapped(`Note: ${note}`, width)),
       ...wrapped("Ctrl-C stops the member. With --log-level=info it prints its whole log.", width),
@@ -110,8 +111,11 @@ function addressOf(url: ServiceUrl): string {
  * Suggests a write only for a sole member that this machine alone uses without credentials. `cluster status` changes
  * nothing, and says which credentials it lacks.
  */
-function commandFor({ config, otherMembers, isAuthEnabled }: GreetedMember, endpoint: ServiceUrl | undefined): string {
-  const address = endpoint === undefined ? config.listenClientUrls[0]!.text : addressOf(endpoint);
+function commandFor(
+  { config, otherMembers, isAuthEnabled }: GreetedMember,
+  endpoint: ServiceUrl | undefined,
+  address: string,
+): string {
   const flag = DEFAULT_ENDPOINT.test(address) ? "" : ` --endpoints=${shellQuote(address)}`;
   const isAlone = otherMembers.length === 0 && config.builtInCa === null && !config.observes;
   const isOpen = !isAuthEnabled && (endpoint === undefined || (!isTls(endpoint) && isLoopback(endpoint)));
