@@ -104,12 +104,12 @@ function observerRowOf(observer: Observer, { members }: StatusReport): string[] 
   return [name, id, endpoint, version, followed, `${appliedIndex}`, `${lag}`, conditionText(observer)].map(shortened);
 }
 
-/** Without `hasProblem`, an alarm and the reason why a member does not answer are left to their findings. */
-function rowOf(member: MemberStatus, cluster: StatusReport, hasProblem: boolean): string[] {
+/** Without `showsProblem`, an alarm and the reason why a member does not answer are left to their findings. */
+function rowOf(member: MemberStatus, cluster: StatusReport, showsProblem: boolean): string[] {
   const { report } = member;
   const start = [member.name || "(not started)", member.id, member.endpoint];
   const release = shortened(member.release);
-  const problem = hasProblem ? (member.problem ?? "") : "";
+  const problem = showsProblem ? (member.problem ?? "") : "";
   if (report === null) return [...start, release, roleOf(member), "", "", "", "", "", "", "", problem];
   const { databaseBytes, databaseBytesInUse } = report;
   return [
@@ -123,7 +123,7 @@ function rowOf(member: MemberStatus, cluster: StatusReport, hasProblem: boolean)
     sizeText(databaseBytes),
     sizeText(Math.max(0, databaseBytes - databaseBytesInUse)),
     quotaUsedText(report),
-    member.errors.filter((text) => hasProblem || !text.includes("alarm:")).join("; "),
+    member.errors.filter((text) => showsProblem || !text.includes("alarm:")).join("; "),
   ];
 }
 
