@@ -148,8 +148,14 @@ test("with two gigabytes of address space, a member rejects keys that would not 
     const endpoints = `--endpoints=${second.endpoint}`;
     const status = await runQuorate(["cluster", "status", endpoints]);
     assert.match(status.stdout.replaceAll(/\s+/g, " "), /keys, history and leases take 10\d % of their memory/);
+    const deleted = await runQuorate(["ctl", "del", "--prefix", "long/", endpoints]);
+    assert.match(deleted.stderr, /too little memory to delete.*quorate space free/, second.log);
     const freed = await runQuorate(["space", "free", "long/", "--yes", endpoints]);
-    assert.match(freed.stdout, /Writes work/, `${freed.stderr}\n${second.log}`);
+    assert.match(
+      freed.stdout,
+      /Deleting in parts.*Deleted 8\d,\d{3} keys.*Writes work/s,
+      `${freed.stderr}\n${second.log}`,
+    );
   } finally {
     await second.dispose();
   }

@@ -59,11 +59,13 @@ export type { CaReport, InsecureSetting, SecurityReport } from "./security-repor
 export { newMemberFlags, unknownSettingsWarnings } from "./shared-settings.ts";
 export { type SharedSettings, shellQuote } from "./shell-quoting.ts";
 export {
+  DELETE_TOO_LARGE,
   DISARM_SHARE,
   type Fullness,
   fullnessOf,
   type HeavyPrefix,
   NEARLY_FULL,
+  SMALL_DELETE_BYTES,
   type SpaceReport,
   type SpaceUsage,
   type VolumeReport,

@@ -95,7 +95,7 @@ export interface MemberView {
   /** Proposes writes to Raft and reports their results. */
   readonly proposals: Pick<Proposals, "count" | "propose" | "proposeChange">;
   /** Checks whether a write fits the storage quota, and reports the usage. */
-  readonly spaceQuota: Pick<SpaceQuota, "admitsWrite" | "hasEnoughSpace" | "usage">;
+  readonly spaceQuota: Pick<SpaceQuota, "admitsWrite" | "hasEnoughSpace" | "memory" | "usage">;
   /**
    * Reports the free disk space, and defragments the database. If space is short, defragmentation frees part of the
    * reserve file, a ballast file kept for emergencies.

@@ -7,9 +7,9 @@
  */
 
 import { AlarmAction, AlarmType, CompareResult, CompareTarget, prefixEnd } from "@quorate/api";
-import { CompactedError, NoSpaceError } from "@quorate/client";
+import { CompactedError, NoSpaceError, StoreError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
-import { blockedCompactionAdvice, corruptionIn } from "@quorate/health";
+import { blockedCompactionAdvice, corruptionIn, DELETE_TOO_LARGE } from "@quorate/health";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
 import { sizeText } from "@quorate/platform/formats";
 import { confirmInSession, sleep, stepLines } from "../cluster/confirmation-prompt.ts";
@@ -18,6 +18,7 @@ import { explained } from "../ctl/command.ts";
 import { withEndpoint } from "../ctl/commands/endpoint.ts";
 import type { Session } from "../ctl/session.ts";
 import { counted } from "../history/output-format.ts";
+import { deleteInParts } from "./delete-in-parts.ts";
 import {
   longCallLimits,
   usageByPrefix,
@@ -59,7 +60,7 @@ export async function free(session: Session, prefix: Uint8Array | null, sinceMs:
   printLine(plan.text);
   if (!(await confirmInSession(session))) return end({ isDone: false, keyCount: plan.keyCount });
 
-  const { keyCount, revision } = await deleteKeys(session, prefix);
+  const { keyCount, revision } = await deleteKeys(session, prefix, printLine);
   if (prefix !== null) printLine(`Deleted ${counted(keyCount)}.`);
   const { voters, writesWork } = await reclaimSpace(session, revision, printLine).catch(
     explained((text) => `${text}. ${RESUME_HINT}`),
@@ -117,18 +118,27 @@ async function planOf(
   return { text: [...table, ...stepLines([deletion, ...steps])].join("\n"), keyCount };
 }
 
-/** Deletes the prefix atomically. The returned `revision` is the store's revision afterwards. */
+/** Deletes the prefix, atomically if the member has the memory. The returned `revision` is the store's afterwards. */
 async function deleteKeys(
   session: Session,
   prefix: Uint8Array | null,
+  printLine: (text: string) => void,
 ): Promise<{ keyCount: number; revision: number }> {
   if (prefix === null) {
     const { header } = await session.call(methods.range, { key: PROBED_KEY, countOnly: true });
     return { keyCount: 0, revision: header!.revision };
   }
   const request = { key: prefix, rangeEnd: prefixEnd(prefix) };
-  const { deleted, header } = await session.call(methods.deleteRange, request, longCallLimits(session));
-  return { keyCount: deleted, revision: header!.revision };
+  try {
+    const { deleted, header } = await session.call(methods.deleteRange, request, longCallLimits(session));
+    return { keyCount: deleted, revision: header!.revision };
+  } catch (error) {
+    if (!(error instanceof StoreError && error.message === DELETE_TOO_LARGE)) throw error;
+  }
+  printLine("Deleting in parts, because the member has too little memory to delete all keys at once.");
+  return deleteInParts(session, request, (revision) => compactVoters(session, revision)).catch(
+    explained((text) => `${text}. Some keys may be deleted; the same command continues`),
+  );
 }
 
 /** Compacts, waits for the voters to reclaim space, disarms the alarm, and tests writes. Rejects with StoreError. */
@@ -138,10 +148,7 @@ async function reclaimSpace(
   printLine: (text: string) => void,
 ): Promise<{ voters: Voter[]; writesWork: boolean }> {
   const cluster = await session.connect();
-  // Do not request a physical compaction if a voter is low on disk space. Such a compaction waits for a database
-  // commit, and a full volume may have no space for that commit. The loop below waits for the voters instead.
-  const isLowOnDisk = (await votersOf(session)).some(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
-  await compact(session, cluster, revision, !isLowOnDisk);
+  await compactVoters(session, revision);
   printLine(`Compacted at revision ${revision}.`);
   const voters: Voter[] = [];
   // One voter at a time, because an etcd member serves no requests while it is being defragmented.
@@ -161,6 +168,13 @@ async function reclaimSpace(
     if (writesWork || performance.now() > untilMs) return { voters, writesWork };
     await sleep(POLL_MS);
   }
+}
+
+/** Compacts at `revision`, and waits for one member to finish, unless a voter is low on disk space. */
+async function compactVoters(session: Session, revision: number): Promise<void> {
+  // A physical compaction waits for a database commit, and a full volume may have no space for that commit.
+  const isLowOnDisk = (await votersOf(session)).some(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
+  await compact(session, await session.connect(), revision, !isLowOnDisk);
 }
 
 /**

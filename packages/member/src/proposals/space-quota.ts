@@ -11,11 +11,11 @@
  * storage reclaims their space automatically. (etcd has one limit for the whole file, which only a defragmentation
  * shrinks.)
  *
- * A delete turns live bytes into history and is never rejected, so the history may exceed its limit. But no other write
- * is admitted that would push the total beyond the sum of both limits.
+ * A delete turns live bytes into history and is not held to either limit, so the history may exceed its own. But no other
+ * write is admitted that would push the total beyond the sum of both limits.
  *
  * A voter whose volume is full (volumes/volume-monitor.ts) raises the same alarm, unless the leader has already raised
- * it on its behalf. So does a voter whose key index and leases fill their share of its memory.
+ * it on its behalf. So does a voter whose key index and leases fill their memory (state-memory.ts).
  *
  * Invariants:
  * - a member automatically clears only its own alarm, and only if a member raised it. An operator's alarm stays until
@@ -38,6 +38,7 @@ import type { StateMachine } from "../state-machine/state-machine.ts";
 import type { VolumeMonitor } from "../volumes/volume-monitor.ts";
 import type { PendingProposal, ProposalHandler } from "./pending-proposals.ts";
 import type { Proposals } from "./proposals.ts";
+import { StateMemory } from "./state-memory.ts";
 
 export interface SpaceQuotaDeps {
   readonly memberId: bigint;
@@ -64,6 +65,7 @@ const REJECTED_BYTES_PER_CHECK = 8 * 1024;
 const KEPT_HISTORY_BYTES = 8 * 1024 * 1024;
 
 export class SpaceQuota {
+  readonly memory: StateMemory;
   readonly #deps: SpaceQuotaDeps;
   readonly #options: SpaceQuotaOptions;
   /**
@@ -99,6 +101,7 @@ export class SpaceQuota {
   constructor(deps: SpaceQuotaDeps, options: SpaceQuotaOptions) {
     this.#deps = deps;
     this.#options = options;
+    this.memory = new StateMemory(deps.state, options.stateLimits);
     this.#quotaBytes = limitOf(options.quotaBytes);
     this.#historyLimitBytes = limitOf(options.historyLimitBytes || options.quotaBytes);
     this.#compactsForSpace = options.autoCompaction?.mode === "recent";
@@ -110,13 +113,13 @@ export class SpaceQuota {
    * if a voter's disk or this member's memory cannot hold that much.
    */
   get historyLimitBytes(): number {
-    const inMemoryBytes = Math.max(KEPT_HISTORY_BYTES, this.#deps.state.store.index.historyBytes) / this.#memoryShare();
+    const inMemoryBytes = Math.max(KEPT_HISTORY_BYTES, this.#deps.state.store.index.historyBytes) / this.memory.share;
     return Math.min(this.#historyLimitBytes, this.#historyOnVolumesBytes, inMemoryBytes);
   }
 
   /** True if this member is a voter whose key index and leases nearly fill their memory. */
   get isShortOfMemory(): boolean {
-    return this.#memoryShare() >= NEARLY_FULL && this.#isVoter();
+    return this.memory.share >= NEARLY_FULL && this.#isVoter();
   }
 
   get usage(): SpaceUsage {
@@ -127,7 +130,7 @@ export class SpaceQuota {
       historyBytes: this.#deps.state.store.index.historyBytes,
       historyLimitBytes: historyLimitBytes || quotaBytes,
       compactsForSpace: this.#compactsForSpace,
-      memoryShare: this.#memoryShare(),
+      memoryShare: this.memory.share,
     };
   }
 
@@ -170,23 +173,12 @@ export class SpaceQuota {
     return this.#deps.state.membership.member(this.#deps.memberId)?.isLearner === false;
   }
 
-  /** The fraction of their memory that the key index and the leases take. */
-  #memoryShare(): number {
-    const limits = this.#options.stateLimits;
-    if (limits === undefined) return 0;
-    const { store, lessor } = this.#deps.state;
-    return Math.max(
-      (store.index.usedBytes + lessor.usedBytes) / limits.totalBytes,
-      lessor.usedBytes / limits.leaseBytes,
-    );
-  }
-
   /**
    * Call after each measurement of free disk space. Raises the NOSPACE alarm if a volume or the memory is full, even if
    * no write is arriving at this member.
    */
   measured(): void {
-    const isFull = this.#isVolumeFull() || (this.#memoryShare() >= 1 && this.#isVoter());
+    const isFull = this.#isVolumeFull() || (this.memory.share >= 1 && this.#isVoter());
     if (isFull && this.#raising === 0 && !this.#isRaised()) this.#raise(null);
     if (!this.#compactsForSpace) return;
     const { store, backend } = this.#deps.state;
@@ -220,7 +212,7 @@ export class SpaceQuota {
     const { log } = this.#options;
     if (this.#isVolumeFull())
       log.warn("the volume is nearly full; raising alarm", { volumes: this.#deps.volumes.reports });
-    else if (this.#memoryShare() >= 1)
+    else if (this.memory.share >= 1)
       log.warn("keys and leases fill their share of memory; raising alarm", this.#options.stateLimits);
     else log.warn("message exceeded backend quota; raising alarm", this.#logFields());
     const bytes = noSpaceRequest(this.#deps.memberId);
@@ -295,7 +287,7 @@ export class SpaceQuota {
   /** True if usage stays within the fraction `share` of the storage limits after a write of this size. */
   #fits(costBytes: number, share = 1): boolean {
     const { state, proposals } = this.#deps;
-    if (this.#memoryShare() >= share) return false;
+    if (this.memory.share >= share) return false;
     const leftBytes = share * this.#quotaBytes - this.#liveBytes() - proposals.pendingBytes - costBytes;
     // With automatic compaction, the revision history may also use the unused part of the live-data quota. A large
     // delete turns live data into history at once, and compacting that history takes time.

@@ -83,6 +83,7 @@ export class Backend {
   #sealedPosition = 0;
   /** The bytes written by mass deletes (very large Raft entries) that are fully applied but not yet being flushed. */
   #sealedLargeBytes = 0;
+  #largestEntryBytes = 0;
 
   #appliedIndex: number;
   #appliedTerm: number;
@@ -186,6 +187,11 @@ export class Backend {
     return this.#sealedLargeBytes + this.#flushingLargeBytes + this.#openLargeBytes;
   }
 
+  /** The most bytes that one Raft entry has added to the record buffer since the backend was created. */
+  get largestEntryBytes(): number {
+    return this.#largestEntryBytes;
+  }
+
   get #openLargeBytes(): number {
     const openRecords = this.#recordCount - this.#sealedRecordCount;
     return openRecords > LARGE_ENTRY_RECORDS ? this.#recordBuffer.endPosition - this.#sealedPosition : 0;
@@ -266,6 +272,7 @@ export class Backend {
     this.#appliedIndex = index;
     this.#appliedTerm = term;
     this.#sealedLargeBytes += this.#openLargeBytes;
+    this.#largestEntryBytes = Math.max(this.#largestEntryBytes, this.#recordBuffer.endPosition - this.#sealedPosition);
     this.#sealedPosition = this.#recordBuffer.endPosition;
     this.#sealedRecordCount = this.#recordCount;
     this.#sealedDrops = this.#drops.length;

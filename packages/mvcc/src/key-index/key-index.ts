@@ -49,6 +49,9 @@ const CURSOR_STRIDE = 8192;
  */
 const WALK_MAX = 64;
 
+/** The memory of a revision node, with its lease. */
+export const NODE_BYTES = 48;
+
 export class KeyIndex {
   readonly #slab: KeySlab;
   readonly #tree: KeyTree;
@@ -117,11 +120,15 @@ export class KeyIndex {
   }
 
   /**
-   * Estimates the part of that memory in use: a tree's entry takes up to 24 bytes, and a node 48 with its lease. The keys
-   * deleted at the compact revision are left out, because no compaction can remove them before the next write.
+   * Estimates the part of that memory in use: a tree's entry takes up to 24 bytes. {@link keptTombstoneBytes} is left out.
    */
   get usedBytes(): number {
-    return this.#slab.usedBytes + 24 * this.#keyCount + 48 * this.#nodes.count - this.#nodes.uncountedBytes;
+    return this.#slab.usedBytes + 24 * this.#keyCount + NODE_BYTES * this.#nodes.count - this.keptTombstoneBytes;
+  }
+
+  /** Estimates the memory of the keys that were deleted at the compact revision, and are only a tombstone. */
+  get keptTombstoneBytes(): number {
+    return this.#nodes.uncountedBytes;
   }
 
   // Writing.

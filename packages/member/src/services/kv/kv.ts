@@ -159,9 +159,13 @@ export class KvWrites {
       return;
     }
     const rejection = checkDeleteRangeView(view);
-    if (rejection !== null) {
-      failWith(call, rejection);
-    } else if (view.isCanonical) {
+    if (rejection !== null) return failWith(call, rejection);
+    if (view.rangeEndEnd > view.rangeEndStart) {
+      const key = buffer.subarray(view.keyStart, view.keyEnd);
+      const rangeEnd = buffer.subarray(view.rangeEndStart, view.rangeEndEnd);
+      if (!this.#member.spaceQuota.memory.admitsDelete(call, [{ key, rangeEnd, prevKv: view.prevKv }])) return;
+    }
+    if (view.isCanonical) {
       this.#member.proposals.propose(RaftOp.DeleteRange, buffer, start, end, this.#deleteHandler, call, null);
     } else {
       const canonical = encodeDeleteRangeRequest(view);
@@ -186,6 +190,7 @@ export class KvWrites {
       const costBytes = txnCost(txn);
       if (costBytes > 0 && !this.#member.spaceQuota.admitsWrite(call, costBytes)) return;
       checkTxn(txn, maxTxnOps);
+      if (!this.#member.spaceQuota.memory.admitsTxn(call, txn)) return;
       if (isReadOnlyTxn(txn)) {
         this.#reads.txn(call, txn, buffer, start, end);
       } else if (isCanonical) {

@@ -1,0 +1,48 @@
+/** Deletes a range that a member has too little memory to delete at once (member/src/proposals/state-memory.ts). */
+
+import { keyAfter } from "@quorate/api";
+import { methods } from "@quorate/client/cluster";
+import { SMALL_DELETE_BYTES } from "@quorate/health";
+import type { Session } from "../ctl/session.ts";
+import { longCallLimits } from "./member-usage.ts";
+
+const PART_KEYS = 1000;
+/** The names of one part, which leaves ample room for what a member adds to each. */
+const PART_NAME_BYTES = SMALL_DELETE_BYTES / 2;
+/**
+ * A tombstone takes memory until it is compacted. The first compaction comes after this many keys, and each later one
+ * when the count has doubled, because the earlier compactions have freed the memory for that many.
+ */
+const FIRST_COMPACTION_KEYS = 50_000;
+
+/** Returns the number of deleted keys, and the store's revision afterwards. Rejects with StoreError. */
+export async function deleteInParts(
+  session: Session,
+  range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
+  compact: (revision: number) => Promise<void>,
+): Promise<{ keyCount: number; revision: number }> {
+  const limits = longCallLimits(session);
+  let { key } = range;
+  let keyCount = 0;
+  let compactAtKeys = FIRST_COMPACTION_KEYS;
+  let limit = 1;
+  for (;;) {
+    const { kvs, more } = await session.call(methods.range, { ...range, key, limit, keysOnly: true }, limits);
+    let nameBytes = 0;
+    const part = kvs.filter((each, at) => {
+      nameBytes += each.key.length;
+      return at === 0 || nameBytes <= PART_NAME_BYTES;
+    });
+    const isLast = !more && part.length === kvs.length;
+    const rangeEnd = isLast ? range.rangeEnd : keyAfter(part.at(-1)!.key);
+    const { deleted, header } = await session.call(methods.deleteRange, { key, rangeEnd }, limits);
+    keyCount += deleted;
+    if (isLast) return { keyCount, revision: header!.revision };
+    if (keyCount >= compactAtKeys) {
+      await compact(header!.revision);
+      compactAtKeys = 2 * keyCount;
+    }
+    key = rangeEnd;
+    limit = Math.min(PART_KEYS, 2 * part.length);
+  }
+}

@@ -1,0 +1,64 @@
+/**
+ * Accounts for the memory of a member's keys, history and leases, which `MemberOptions.stateLimits` bounds.
+ * space-quota.ts rejects puts by it. A range delete is checked here, because it needs memory before it frees any: it
+ * buffers the names of all its keys. Once committed, such a delete would end every member, and again at each restart.
+ */
+
+import { StatusCode } from "@quorate/api";
+import { DELETE_TOO_LARGE, SMALL_DELETE_BYTES } from "@quorate/health";
+import { type DeleteRangeInput, deleteFits, type TxnInput, walkOps } from "@quorate/mvcc";
+import type { ServerCall } from "@quorate/rpc";
+import type { MemberOptions } from "../member-options.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
+
+type State = Pick<StateMachine, "backend" | "lessor" | "store">;
+
+export class StateMemory {
+  readonly #state: State;
+  readonly #limits: MemberOptions["stateLimits"];
+
+  constructor(state: State, limits: MemberOptions["stateLimits"]) {
+    this.#state = state;
+    this.#limits = limits;
+  }
+
+  /** The fraction of the limits that is in use. Hot path: read for every put. */
+  get share(): number {
+    if (this.#limits === undefined) return 0;
+    const { backend, lessor } = this.#state;
+    // The record buffer never shrinks, so a large delete keeps its memory until the member restarts.
+    const retainedBytes = Math.max(0, backend.largestEntryBytes - SMALL_DELETE_BYTES);
+    return Math.max(
+      (this.#usedBytes() + retainedBytes) / this.#limits.totalBytes,
+      lessor.usedBytes / this.#limits.leaseBytes,
+    );
+  }
+
+  /** True if the memory suffices for the deletes of this txn, in both branches. Otherwise fails the call. */
+  admitsTxn(call: ServerCall, txn: TxnInput): boolean {
+    if (this.#roomBytes() === Number.POSITIVE_INFINITY) return true;
+    const ranges: DeleteRangeInput[] = [];
+    walkOps(txn, { deleteRange: (range) => ranges.push(range) > 0 });
+    return this.admitsDelete(call, ranges);
+  }
+
+  /** True if the memory suffices to delete these ranges at once. Otherwise fails the call. */
+  admitsDelete(call: ServerCall, ranges: readonly DeleteRangeInput[]): boolean {
+    if (deleteFits(this.#state.store.index, ranges, this.#roomBytes())) return true;
+    call.fail(StatusCode.FailedPrecondition, DELETE_TOO_LARGE);
+    return false;
+  }
+
+  #roomBytes(): number {
+    if (this.#limits === undefined) return Number.POSITIVE_INFINITY;
+    return Math.max(SMALL_DELETE_BYTES, this.#limits.totalBytes - this.#usedBytes());
+  }
+
+  #usedBytes(): number {
+    const { store, lessor } = this.#state;
+    // No compaction can remove the keys that were deleted at the compact revision until there is a later revision. If
+    // they counted before that, they could block the very write that lets them go.
+    const deletedBytes = store.revision > store.compactRevision ? store.index.keptTombstoneBytes : 0;
+    return store.index.usedBytes + deletedBytes + lessor.usedBytes;
+  }
+}

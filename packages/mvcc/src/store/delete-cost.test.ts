@@ -1,0 +1,30 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { deleteFits } from "./delete-cost.ts";
+import { deleteRange, TestStore } from "./testing/harness.ts";
+
+/** A key of one byte: the frame's header, three bytes with their padding, and a node. */
+const TOMBSTONE_BYTES = 16 + 8 + 48;
+
+test("a delete costs one tombstone for each live key of its ranges, however they overlap", () => {
+  const simulated = new TestStore();
+  for (const key of "abcdefgh") simulated.put(key);
+  simulated.delete("c");
+  const cases = [
+    [["ae"], 3],
+    [["e\0", "ab"], 5],
+    [["af", "bd", "af", "eg"], 5],
+    [["b\0", "dg"], 6],
+    [["ha", "gh"], 1],
+    [["a", "de"], 1],
+  ];
+  for (const [ranges, keyCount] of cases) {
+    const inputs = ranges.map(([key, rangeEnd]) => deleteRange(key, rangeEnd));
+    const fits = (limitBytes) => deleteFits(simulated.store.index, inputs, limitBytes);
+    assert.deepEqual(
+      [fits(keyCount * TOMBSTONE_BYTES), fits(keyCount * TOMBSTONE_BYTES - 1)],
+      [true, false],
+      `${ranges}`,
+    );
+  }
+});
