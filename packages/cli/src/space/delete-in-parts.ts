@@ -6,21 +6,27 @@ import { SMALL_DELETE_BYTES } from "@quorate/health";
 import type { Session } from "../ctl/session.ts";
 import { longCallLimits } from "./member-usage.ts";
 
-const PART_KEYS = 1000;
-/** The names of one part, which leaves ample room for what a member adds to each. */
+/** The limits of one part. A member adds about 75 bytes to each name, so every part is a small delete. */
+const PART_KEYS = 20_000;
 const PART_NAME_BYTES = SMALL_DELETE_BYTES / 2;
 /**
  * A tombstone takes memory until it is compacted. The first compaction comes after this many keys, and each later one
  * when the count has doubled, because the earlier compactions have freed the memory for that many.
  */
-const FIRST_COMPACTION_KEYS = 50_000;
+const FIRST_COMPACTION_KEYS = 200_000;
 
-/** Returns the number of deleted keys, and the store's revision afterwards. Rejects with StoreError. */
+/** The number of deleted keys, and the store's revision afterwards. */
+export interface Deleted {
+  readonly keyCount: number;
+  readonly revision: number;
+}
+
+/** Calls `compact` between parts with what was deleted so far. Rejects with StoreError. */
 export async function deleteInParts(
   session: Session,
   range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
-  compact: (revision: number) => Promise<void>,
-): Promise<{ keyCount: number; revision: number }> {
+  compact: (deleted: Deleted) => Promise<void>,
+): Promise<Deleted> {
   const limits = longCallLimits(session);
   let { key } = range;
   let keyCount = 0;
@@ -39,7 +45,7 @@ export async function deleteInParts(
     keyCount += deleted;
     if (isLast) return { keyCount, revision: header!.revision };
     if (keyCount >= compactAtKeys) {
-      await compact(header!.revision);
+      await compact({ keyCount, revision: header!.revision });
       compactAtKeys = 2 * keyCount;
     }
     key = rangeEnd;

@@ -18,7 +18,7 @@ import { explained } from "../ctl/command.ts";
 import { withEndpoint } from "../ctl/commands/endpoint.ts";
 import type { Session } from "../ctl/session.ts";
 import { counted } from "../history/output-format.ts";
-import { deleteInParts } from "./delete-in-parts.ts";
+import { type Deleted, deleteInParts } from "./delete-in-parts.ts";
 import {
   longCallLimits,
   usageByPrefix,
@@ -118,12 +118,12 @@ async function planOf(
   return { text: [...table, ...stepLines([deletion, ...steps])].join("\n"), keyCount };
 }
 
-/** Deletes the prefix, atomically if the member has the memory. The returned `revision` is the store's afterwards. */
+/** Deletes the prefix, atomically if the member has the memory. */
 async function deleteKeys(
   session: Session,
   prefix: Uint8Array | null,
   printLine: (text: string) => void,
-): Promise<{ keyCount: number; revision: number }> {
+): Promise<Deleted> {
   if (prefix === null) {
     const { header } = await session.call(methods.range, { key: PROBED_KEY, countOnly: true });
     return { keyCount: 0, revision: header!.revision };
@@ -136,7 +136,11 @@ async function deleteKeys(
     if (!(error instanceof StoreError && error.message === DELETE_TOO_LARGE)) throw error;
   }
   printLine("Deleting in parts, because the member has too little memory to delete all keys at once.");
-  return deleteInParts(session, request, (revision) => compactVoters(session, revision)).catch(
+  const compactSoFar = ({ keyCount, revision }: Deleted): Promise<void> => {
+    printLine(`Compacting after ${counted(keyCount)}.`);
+    return compactVoters(session, revision);
+  };
+  return deleteInParts(session, request, compactSoFar).catch(
     explained((text) => `${text}. Some keys may be deleted; the same command continues`),
   );
 }

@@ -1,0 +1,40 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { methods } from "@quorate/client/cluster";
+import { SMALL_DELETE_BYTES } from "@quorate/health";
+import { deleteInParts } from "./delete-in-parts.ts";
+
+/** Deletes `keys`, which ascend, from a stand-in for a member. Returns the counts at which it was compacted. */
+async function compactionsFor(keys: Buffer[]): Promise<number[]> {
+  let first = 0;
+  let revision = 1;
+  const call = async (method, { key, rangeEnd, limit }) => {
+    assert.ok(key.compare(keys[first]) <= 0, "no key is skipped");
+    if (method === methods.range)
+      return { kvs: keys.slice(first, first + limit).map((key) => ({ key })), more: first + limit < keys.length };
+    const from = first;
+    let costBytes = 0;
+    while (first < keys.length && keys[first].compare(rangeEnd) < 0) costBytes += keys[first++].length + 75;
+    assert.ok(costBytes <= SMALL_DELETE_BYTES, `a part of ${costBytes} bytes`);
+    return { deleted: first - from, header: { revision: ++revision } };
+  };
+  const compactions: number[] = [];
+  const range = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
+  const result = await deleteInParts({ call, values: { isSet: () => false } }, range, async (deleted) => {
+    assert.deepEqual(deleted, { keyCount: first, revision });
+    compactions.push(first);
+  });
+  assert.deepEqual(result, { keyCount: keys.length, revision });
+  return compactions;
+}
+
+const keysOf = (count: number, lengthOf: (at: number) => number): Buffer[] =>
+  Array.from({ length: count }, (_, at) => Buffer.from(`k${1e6 + at}`.padEnd(lengthOf(at), ".")));
+
+test("every part is a small delete, also where long names follow short ones", async () => {
+  assert.deepEqual(await compactionsFor(keysOf(45_020, (at) => (at < 45_000 ? 104 : 1_500_000))), []);
+});
+
+test("the tombstones are compacted after 200,000 keys, and then whenever the count has doubled", async () => {
+  assert.deepEqual(await compactionsFor(keysOf(500_000, () => 8)), [212_767, 432_767]);
+});
