@@ -2,25 +2,27 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { methods } from "@quorate/client/cluster";
 import { SMALL_DELETE_BYTES } from "@quorate/health";
+import type { Session } from "../ctl/session.ts";
 import { deleteInParts } from "./delete-in-parts.ts";
 
 /** Deletes `keys`, which ascend, from a stand-in for a member. Returns the counts at which it was compacted. */
 async function compactionsFor(keys: Buffer[]): Promise<number[]> {
   let first = 0;
   let revision = 1;
-  const call = async (method, { key, rangeEnd, limit }) => {
-    assert.ok(key.compare(keys[first]) <= 0, "no key is skipped");
+  const call = async (method: unknown, { key, rangeEnd, limit }: { key: Buffer; rangeEnd: Buffer; limit: number }) => {
+    assert.ok(key.compare(keys[first]!) <= 0, "no key is skipped");
     if (method === methods.range)
       return { kvs: keys.slice(first, first + limit).map((key) => ({ key })), more: first + limit < keys.length };
     const from = first;
     let costBytes = 0;
-    while (first < keys.length && keys[first].compare(rangeEnd) < 0) costBytes += keys[first++].length + 75;
+    while (first < keys.length && keys[first]!.compare(rangeEnd) < 0) costBytes += keys[first++]!.length + 75;
     assert.ok(costBytes <= SMALL_DELETE_BYTES, `a part of ${costBytes} bytes`);
     return { deleted: first - from, header: { revision: ++revision } };
   };
+  const session = { call, values: { isSet: () => false } } as unknown as Session;
   const compactions: number[] = [];
   const range = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
-  const result = await deleteInParts({ call, values: { isSet: () => false } }, range, async (deleted) => {
+  const result = await deleteInParts(session, range, async (deleted) => {
     assert.deepEqual(deleted, { keyCount: first, revision });
     compactions.push(first);
   });

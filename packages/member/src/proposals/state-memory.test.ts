@@ -15,8 +15,8 @@ async function memberWith(keyCount: number) {
   const simulated = new SimulatedMember({ settings: { compactionSleepMs: 1 } });
   await simulated.boot({ stateLimits: { totalBytes: 19.9 * MIB, leaseBytes: 1 } });
   /** Returns "" on success, or the error message. */
-  const send = (method, type, request): string => {
-    const call = simulated.send(`/etcdserverpb.KV/${method}`, type, request);
+  const send = <Request>(method: string, type: { encode(request: Request): Uint8Array }, request: Request): string => {
+    const call = simulated.send(`/etcdserverpb.KV/${method}`, type as never, request as never);
     simulated.advance(1000);
     return call.status!.message;
   };

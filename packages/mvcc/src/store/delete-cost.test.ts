@@ -10,7 +10,7 @@ test("a delete costs one tombstone for each live key of its ranges, however they
   const simulated = new TestStore();
   for (const key of "abcdefgh") simulated.put(key);
   simulated.delete("c");
-  const cases = [
+  const cases: [ranges: string[], keyCount: number][] = [
     [["ae"], 3],
     [["e\0", "ab"], 5],
     [["af", "bd", "af", "eg"], 5],
@@ -19,8 +19,8 @@ test("a delete costs one tombstone for each live key of its ranges, however they
     [["a", "de"], 1],
   ];
   for (const [ranges, keyCount] of cases) {
-    const inputs = ranges.map(([key, rangeEnd]) => deleteRange(key, rangeEnd));
-    const fits = (limitBytes) => deleteFits(simulated.store.index, inputs, limitBytes);
+    const inputs = ranges.map(([key, rangeEnd]) => deleteRange(key!, rangeEnd));
+    const fits = (limitBytes: number) => deleteFits(simulated.store.index, inputs, limitBytes);
     assert.deepEqual(
       [fits(keyCount * TOMBSTONE_BYTES), fits(keyCount * TOMBSTONE_BYTES - 1)],
       [true, false],
