@@ -9,8 +9,9 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { DefragmentRequest, DefragmentResponse, RangeRequest } from "@quorate/api/messages";
-import { CTL_TIMEOUTS, freePorts, runQuorate, ServerProcess, until } from "./harness/processes.ts";
-import { Calls } from "./harness/rpc.ts";
+import { CTL_TIMEOUTS, freePorts, MAIN, runQuorate, ServerProcess, until } from "./harness/processes.ts";
+import { otherNodes } from "./harness/programs.ts";
+import { Calls, enableUsers } from "./harness/rpc.ts";
 
 const hasIpv6 = Object.values(networkInterfaces()).some((each) => each?.some(({ address }) => address === "::1"));
 
@@ -126,21 +127,26 @@ for (const path of ["/kv/?list&values", "/kv/?watch&revision=1", "/etcdserverpb.
   });
 }
 
+async function fillMemoryAndSaveSnapshot(member: ServerProcess): Promise<void> {
+  const calls = new Calls(member.ports.client);
+  await assert
+    .rejects(async () => {
+      for (let i = 0; i < 250_000; i += 500) {
+        await Promise.all(Array.from({ length: 500 }, (_, at) => calls.put(`long/${i + at}`.padEnd(2048, "."))));
+      }
+    }, /database space exceeded/)
+    .finally(() => calls.close());
+  const save = ["snapshot", "save", join(member.directory, "saved.db"), `--endpoints=${member.endpoint}`];
+  const saved = await runQuorate([...save, ...CTL_TIMEOUTS]);
+  assert.equal(saved.code, 0, saved.stderr);
+}
+
 test("with two gigabytes of address space, a member rejects keys that would not fit, saves a snapshot, restarts, and can be emptied", async (context) => {
   if (process.platform !== "linux") return context.skip("other systems do not limit it");
   const options = { addressSpaceKiB: 2_000_000 };
   const first = await ServerProcess.quorate(options);
   context.after(() => first.dispose());
-  const calls = new Calls(first.ports.client);
-  context.after(() => calls.close());
-  await assert.rejects(async () => {
-    for (let i = 0; i < 250_000; i += 500) {
-      await Promise.all(Array.from({ length: 500 }, (_, at) => calls.put(`long/${i + at}`.padEnd(2048, "."))));
-    }
-  }, /database space exceeded/);
-  const save = ["snapshot", "save", join(first.directory, "saved.db"), `--endpoints=${first.endpoint}`];
-  const saved = await runQuorate([...save, ...CTL_TIMEOUTS]);
-  assert.equal(saved.code, 0, saved.stderr);
+  await fillMemoryAndSaveSnapshot(first);
   await first.kill("SIGKILL");
   const second = await ServerProcess.quorate({ ...options, directory: first.directory, waitUntilReady: false });
   try {
@@ -160,6 +166,40 @@ test("with two gigabytes of address space, a member rejects keys that would not 
     await second.dispose();
   }
 });
+
+const node26 = otherNodes().find((path) => path.endsWith("node-26"));
+const onNode26 = {
+  skip:
+    (process.platform !== "linux" || MAIN.endsWith(".ts") || !node26) &&
+    "it needs Linux, the compiled command and node-26",
+};
+
+test(
+  "on Node 26, whose threads take more, a member fills 2.6 GB of address space and saves a snapshot",
+  onNode26,
+  async (context) => {
+    const member = await ServerProcess.quorate({ node: node26!, addressSpaceKiB: 2_600_000 });
+    context.after(() => member.dispose());
+    await fillMemoryAndSaveSnapshot(member);
+  },
+);
+
+test(
+  "a member without address space to hash a password fails that call, and goes on serving",
+  onNode26,
+  async (context) => {
+    const member = await ServerProcess.quorate({ node: node26!, addressSpaceKiB: 2_000_000 });
+    context.after(() => member.dispose());
+    const calls = new Calls(member.ports.client);
+    context.after(() => calls.close());
+    // This starts the storage writer's thread, which takes the space that there is.
+    await calls.put("a", "kept");
+    await calls.unary("etcdserverpb.Maintenance/Defragment", DefragmentRequest, DefragmentResponse, {});
+    await assert.rejects(enableUsers(`http://${member.endpoint}`), /user\/add/);
+    await until("it logs the cause", () => /hashes passwords.*no address space left/.test(member.log));
+    assert.equal(await calls.get("a"), "kept");
+  },
+);
 
 test("on SMB, a member replaces its manifest, and loses nothing if another program has that open", async (context) => {
   if (process.platform !== "linux") return context.skip("the stand-in for SMB needs /proc");

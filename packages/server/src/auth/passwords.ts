@@ -20,6 +20,7 @@
  */
 
 import { createHmac, randomBytes } from "node:crypto";
+import type { Worker } from "node:worker_threads";
 import {
   BCRYPT_INPUT_BYTES,
   FairQueue,
@@ -331,7 +332,13 @@ export type StartPasswordThread = (owner: PasswordThreadListener) => PasswordThr
  * substitute their own implementation.
  */
 const startPasswordThread: StartPasswordThread = (owner) => {
-  const worker = startHelperThread("quorate-passwords", workerScript("password-worker", import.meta.url));
+  let worker: Worker;
+  try {
+    worker = startHelperThread("quorate-passwords", workerScript("password-worker", import.meta.url));
+  } catch (error) {
+    const pending = setImmediate(() => owner.lost(error as Error));
+    return { ask: () => {}, end: () => clearImmediate(pending) };
+  }
   let isOver = false;
   const lost = (error: Error): void => {
     if (isOver) return;

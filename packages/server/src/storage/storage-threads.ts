@@ -15,7 +15,6 @@ import {
   type WriterThread,
 } from "@quorate/mvcc";
 import { type Disk, throwIfBroken } from "@quorate/platform";
-import { checkThreadSpace, freeAddressBytes } from "../system/address-space.ts";
 import { MachineClock } from "../system/clock.ts";
 import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 import { workerScript } from "../system/worker-scripts.ts";
@@ -143,9 +142,7 @@ export function startThread(
 ): Worker | null {
   let thread: Worker;
   try {
-    const freeBytes = freeAddressBytes();
-    checkThreadSpace(freeBytes);
-    thread = startHelperThread(name, workerScript("storage-worker", import.meta.url), workerData, freeBytes);
+    thread = startHelperThread(name, workerScript("storage-worker", import.meta.url), workerData);
   } catch (error) {
     const { message, code = "" } = error as NodeJS.ErrnoException;
     queueMicrotask(() => ended({ detail: message, code }));

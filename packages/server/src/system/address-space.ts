@@ -3,7 +3,7 @@
  * thread's memory. Space is short only under `ulimit -v`, or on small boards with 39-bit addresses.
  */
 import { textOrEmpty } from "./best-effort.ts";
-import { virtualMemoryLimitBytes } from "./process-stats.ts";
+import { THREAD_EXTRA_BYTES, virtualMemoryLimitBytes } from "./process-stats.ts";
 
 /**
  * Below this much free address space, {@link codeRangeLimit} caps a thread's reservation for compiled code at
@@ -11,8 +11,8 @@ import { virtualMemoryLimitBytes } from "./process-stats.ts";
  */
 const SHORT_BYTES = 16 * 1024 ** 3;
 const CODE_RANGE_MB = 32;
-/** The total address space that a thread needs when its reservation for compiled code is capped at CODE_RANGE_MB. */
-export const THREAD_LEAST_BYTES: number = 128 * 1024 ** 2;
+/** The address space that a thread needs with that cap. Measured: 46 MiB once it has started, and 57 in a snapshot. */
+const THREAD_LEAST_BYTES = 96 * 1024 ** 2 + THREAD_EXTRA_BYTES;
 /** Below this `ulimit -v`, {@link conserveAddressSpace} takes effect. */
 const FRUGAL_BYTES = 6 * 1024 ** 3;
 /** Addresses at or above this one belong to the kernel, and are too large to be exact as numbers. */

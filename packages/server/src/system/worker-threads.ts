@@ -4,10 +4,12 @@ import * as nodeModule from "node:module";
 import { dirname } from "node:path";
 import { isMainThread, Worker } from "node:worker_threads";
 import { nullOnError } from "@quorate/platform";
-import { codeRangeLimit } from "./address-space.ts";
+import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "./address-space.ts";
 
-/** `freeBytes` is the free address space; default: it is measured. Throws if Node cannot start the thread. */
-export function startHelperThread(name: string, script: URL, workerData?: unknown, freeBytes?: number): Worker {
+/** Throws if Node cannot start the thread, with the code "ENOMEM" if there is too little address space. */
+export function startHelperThread(name: string, script: URL, workerData?: unknown): Worker {
+  const freeBytes = freeAddressBytes();
+  checkThreadSpace(freeBytes);
   // Node starts no thread in a deleted working directory. In the new one, relative paths go on leading nowhere.
   if (isMainThread && nullOnError(() => realpathSync.native(".")) === null)
     process.chdir(process.platform === "linux" ? "/proc" : "/");
