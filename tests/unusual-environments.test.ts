@@ -167,6 +167,25 @@ test("with two gigabytes of address space, a member rejects keys that would not 
   }
 });
 
+test("space free deletes in parts through a member with plenty of memory, if another voter has little", async (context) => {
+  if (process.platform !== "linux") return context.skip("other systems do not limit it");
+  const cluster = [
+    { name: "roomy", ports: await freePorts() },
+    { name: "small", ports: await freePorts() },
+  ];
+  const [roomy, small] = await Promise.all([
+    ServerProcess.quorate({ ...cluster[0]!, cluster }),
+    ServerProcess.quorate({ ...cluster[1]!, cluster, addressSpaceKiB: 2_000_000 }),
+  ]);
+  context.after(() => Promise.all([roomy.dispose(), small.dispose()]));
+  const calls = new Calls(roomy.ports.client);
+  context.after(() => calls.close());
+  // Two such names do not fit in one request.
+  for (let i = 0; i < 150; i++) await calls.put(`long/${i}`.padEnd(800_000, "."));
+  const freed = await runQuorate(["space", "free", "long/", "--yes", `--endpoints=${roomy.endpoint}`]);
+  assert.match(freed.stdout, /Deleting in parts.*Deleted 150 keys.*Writes work/s, `${freed.stderr}\n${small.log}`);
+});
+
 const node26 = otherNodes().find((path) => path.endsWith("node-26"));
 const onNode26 = {
   skip:
@@ -175,10 +194,10 @@ const onNode26 = {
 };
 
 test(
-  "on Node 26, whose threads take more, a member fills 2.6 GB of address space and saves a snapshot",
+  "on Node 26, whose threads take more, a member fills 2.9 GB of address space and saves a snapshot",
   onNode26,
   async (context) => {
-    const member = await ServerProcess.quorate({ node: node26!, addressSpaceKiB: 2_600_000 });
+    const member = await ServerProcess.quorate({ node: node26!, addressSpaceKiB: 2_900_000 });
     context.after(() => member.dispose());
     await fillMemoryAndSaveSnapshot(member);
   },

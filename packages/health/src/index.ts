@@ -59,7 +59,6 @@ export type { CaReport, InsecureSetting, SecurityReport } from "./security-repor
 export { newMemberFlags, unknownSettingsWarnings } from "./shared-settings.ts";
 export { type SharedSettings, shellQuote } from "./shell-quoting.ts";
 export {
-  DELETE_TOO_LARGE,
   DISARM_SHARE,
   type Fullness,
   fullnessOf,

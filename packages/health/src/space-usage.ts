@@ -10,9 +10,6 @@ export const NEARLY_FULL = 0.8;
 export const DISARM_SHARE = 0.9;
 /** A member admits a delete whose tombstones take at most this much, however full its memory is. */
 export const SMALL_DELETE_BYTES: number = 4 * 1024 * 1024;
-/** The error for a larger delete that does not fit. `space free` recognizes it by this text. */
-export const DELETE_TOO_LARGE =
-  'too little memory to delete so many keys at once: delete smaller ranges and compact, or run "quorate space free PREFIX"';
 
 /** A database's usage and limits, in bytes. A negative limit means no limit. */
 export interface SpaceUsage {

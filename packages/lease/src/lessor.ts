@@ -73,6 +73,8 @@ const RETRY_INTERVAL_MS = 3000;
 /** The address space of a lease on the leader, with its timers and its row, and that of an attached key beyond its length. */
 const LEASE_BYTES = 480;
 const KEY_BYTES = 32;
+/** The memory of a key's tombstone in the store, beyond the key's length. */
+const TOMBSTONE_BYTES = 72;
 
 /**
  * The database table `lease`. A null value deletes the row. The lessor does not modify the bytes after passing them.
@@ -138,6 +140,7 @@ export class Lessor {
   #isPrimary = false;
   #ownCheckpointCount = 0;
   #keyBytes = 0;
+  #largestRevokeBytes = 0;
   /** Non-null while a new leader is still starting the timers of a very large number of leases. */
   #promotion: Promotion | null = null;
 
@@ -160,6 +163,7 @@ export class Lessor {
     this.demote();
     this.#leases.clear();
     this.#keyBytes = 0;
+    this.#largestRevokeBytes = 0;
     scan((key, value) => {
       const record = decodeLeaseRecord(key, value);
       const ttlSeconds = this.effectiveTtlSeconds(record.ttlSeconds);
@@ -233,7 +237,10 @@ export class Lessor {
    * refer to an unknown lease.
    */
   attach(id: bigint, key: Uint8Array): void {
-    if (this.#leases.get(id)?.keys.add(key)) this.#keyBytes += KEY_BYTES + key.length;
+    const keys = this.#leases.get(id)?.keys;
+    if (keys === undefined || !keys.add(key)) return;
+    this.#keyBytes += KEY_BYTES + key.length;
+    this.#largestRevokeBytes = Math.max(this.#largestRevokeBytes, keys.nameBytes + keys.size * TOMBSTONE_BYTES);
   }
 
   /**
@@ -262,6 +269,11 @@ export class Lessor {
   /** Estimates the bytes that the leases and their keys take, with the room that the garbage collector leaves. */
   get usedBytes(): number {
     return this.#leases.size * LEASE_BYTES + this.#keyBytes;
+  }
+
+  /** Estimates the memory that revoking the largest lease since {@link load} takes, or would have taken. */
+  get largestRevokeBytes(): number {
+    return this.#largestRevokeBytes;
   }
 
   /** The number of scheduled expiries and checkpoints; 0 on a follower. */

@@ -36,6 +36,8 @@ export interface SpaceUsageResponse extends WithHeader {
    * the bytes that must be freed for that commit; otherwise 0.
    */
   readonly compactionMissingBytes: number;
+  /** True if this member may have too little memory to delete a large range at once. */
+  readonly limitsDeletes: boolean;
 }
 export const SpaceUsageResponse: MessageType<SpaceUsageResponse> = message("quorate.SpaceUsageResponse", {
   header: embedded(1, () => ResponseHeader),
@@ -49,6 +51,7 @@ export const SpaceUsageResponse: MessageType<SpaceUsageResponse> = message("quor
   hasRoom: bool(9, "has_room"),
   volumeMissingBytes: int64(10, "volume_missing_bytes"),
   compactionMissingBytes: int64(11, "compaction_missing_bytes"),
+  limitsDeletes: bool(12, "limits_deletes"),
 });
 
 export interface SpaceByPrefixRequest {

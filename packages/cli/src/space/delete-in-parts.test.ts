@@ -11,6 +11,7 @@ async function compactionsFor(keys: Buffer[]): Promise<number[]> {
   let revision = 1;
   const call = async (method: unknown, { key, rangeEnd, limit }: { key: Buffer; rangeEnd: Buffer; limit: number }) => {
     assert.ok(key.compare(keys[first]!) <= 0, "no key is skipped");
+    assert.ok(key.length + rangeEnd.length < 1.5 * 1024 ** 2, "the request is not too large");
     if (method === methods.range)
       return { kvs: keys.slice(first, first + limit).map((key) => ({ key })), more: first + limit < keys.length };
     const from = first;

@@ -28,12 +28,11 @@ export async function deleteInParts(
   compact: (deleted: Deleted) => Promise<void>,
 ): Promise<Deleted> {
   const limits = longCallLimits(session);
-  let { key } = range;
   let keyCount = 0;
   let compactAtKeys = FIRST_COMPACTION_KEYS;
   let limit = 1;
   for (;;) {
-    const { kvs, more } = await session.call(methods.range, { ...range, key, limit, keysOnly: true }, limits);
+    const { kvs, more } = await session.call(methods.range, { ...range, limit, keysOnly: true }, limits);
     let nameBytes = 0;
     const part = kvs.filter((each, at) => {
       nameBytes += each.key.length;
@@ -41,14 +40,14 @@ export async function deleteInParts(
     });
     const isLast = !more && part.length === kvs.length;
     const rangeEnd = isLast ? range.rangeEnd : keyAfter(part.at(-1)!.key);
-    const { deleted, header } = await session.call(methods.deleteRange, { key, rangeEnd }, limits);
+    // Each part begins at the start of the range, because a request may be too small for two long keys.
+    const { deleted, header } = await session.call(methods.deleteRange, { ...range, rangeEnd }, limits);
     keyCount += deleted;
     if (isLast) return { keyCount, revision: header!.revision };
     if (keyCount >= compactAtKeys) {
       await compact({ keyCount, revision: header!.revision });
       compactAtKeys = 2 * keyCount;
     }
-    key = rangeEnd;
     limit = Math.min(PART_KEYS, 2 * part.length);
   }
 }

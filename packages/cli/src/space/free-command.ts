@@ -7,9 +7,9 @@
  */
 
 import { AlarmAction, AlarmType, CompareResult, CompareTarget, prefixEnd } from "@quorate/api";
-import { CompactedError, NoSpaceError, StoreError } from "@quorate/client";
+import { CompactedError, NoSpaceError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
-import { blockedCompactionAdvice, corruptionIn, DELETE_TOO_LARGE } from "@quorate/health";
+import { blockedCompactionAdvice, corruptionIn } from "@quorate/health";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
 import { sizeText } from "@quorate/platform/formats";
 import { confirmInSession, sleep, stepLines } from "../cluster/confirmation-prompt.ts";
@@ -118,7 +118,7 @@ async function planOf(
   return { text: [...table, ...stepLines([deletion, ...steps])].join("\n"), keyCount };
 }
 
-/** Deletes the prefix, atomically if the member has the memory. */
+/** Deletes the prefix, atomically if the voters have the memory. */
 async function deleteKeys(
   session: Session,
   prefix: Uint8Array | null,
@@ -129,13 +129,12 @@ async function deleteKeys(
     return { keyCount: 0, revision: header!.revision };
   }
   const request = { key: prefix, rangeEnd: prefixEnd(prefix) };
-  try {
+  // A member checks a delete only against its own memory, and another voter may have less.
+  if (!(await votersOf(session)).some(({ state }) => state?.usage?.limitsDeletes)) {
     const { deleted, header } = await session.call(methods.deleteRange, request, longCallLimits(session));
     return { keyCount: deleted, revision: header!.revision };
-  } catch (error) {
-    if (!(error instanceof StoreError && error.message === DELETE_TOO_LARGE)) throw error;
   }
-  printLine("Deleting in parts, because the member has too little memory to delete all keys at once.");
+  printLine("Deleting in parts, because a member is short of memory. If this is interrupted, run it again.");
   const compactSoFar = ({ keyCount, revision }: Deleted): Promise<void> => {
     printLine(`Compacting after ${counted(keyCount)}.`);
     return compactVoters(session, revision);

@@ -5,11 +5,15 @@
  */
 
 import { StatusCode } from "@quorate/api";
-import { DELETE_TOO_LARGE, SMALL_DELETE_BYTES } from "@quorate/health";
+import { SMALL_DELETE_BYTES } from "@quorate/health";
 import { type DeleteRangeInput, deleteFits, type TxnInput, walkOps } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
 import type { MemberOptions } from "../member-options.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
+
+/** The error for a delete that does not fit. */
+export const DELETE_TOO_LARGE =
+  'too little memory to delete so many keys at once: delete smaller ranges and compact, or run "quorate space free PREFIX"';
 
 type State = Pick<StateMachine, "backend" | "lessor" | "store">;
 
@@ -26,12 +30,19 @@ export class StateMemory {
   get share(): number {
     if (this.#limits === undefined) return 0;
     const { backend, lessor } = this.#state;
-    // The record buffer never shrinks, so a large delete keeps its memory until the member restarts.
-    const retainedBytes = Math.max(0, backend.largestEntryBytes - SMALL_DELETE_BYTES);
+    // The record buffer never shrinks, so a large delete keeps its memory until the member restarts. The expiry of a
+    // lease cannot be refused, so its memory is set aside.
+    const bufferBytes = Math.max(backend.largestEntryBytes, lessor.largestRevokeBytes);
+    const retainedBytes = Math.max(0, bufferBytes - SMALL_DELETE_BYTES);
     return Math.max(
       (this.#usedBytes() + retainedBytes) / this.#limits.totalBytes,
       lessor.usedBytes / this.#limits.leaseBytes,
     );
+  }
+
+  /** True if some delete might not fit. */
+  get limitsDeletes(): boolean {
+    return this.#state.store.index.usedBytes > this.#roomBytes();
   }
 
   /** True if the memory suffices for the deletes of this txn, in both branches. Otherwise fails the call. */

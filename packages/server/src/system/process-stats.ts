@@ -62,10 +62,10 @@ export function memoryLimit(): { readonly limit: number; readonly limitedBy: "ma
 export const THREAD_EXTRA_BYTES: number = Number.parseInt(process.versions.node, 10) >= 26 ? 288 * 1024 ** 2 : 0;
 /**
  * The address space that Node reserves for a member before any request: for compiled code, thread stacks and the C
- * library's arenas. Little of it is ever resident, but all of it counts against `ulimit -v`. There are two threads: the
- * storage writer, and one for a snapshot or passwords.
+ * library's arenas. Little of it is ever resident, but all of it counts against `ulimit -v`. Three threads may run at once:
+ * the storage writer, and those for a snapshot and for passwords.
  */
-const RESERVED_ADDRESS_BYTES = 1.5 * 1024 ** 3 + 2 * THREAD_EXTRA_BYTES;
+const RESERVED_ADDRESS_BYTES = 1.5 * 1024 ** 3 + 3 * THREAD_EXTRA_BYTES;
 const USABLE_BYTES_MIN = 128 * 1024 ** 2;
 
 /** Returns the bytes that `ulimit -v` leaves a member to fill; Infinity without that limit. */

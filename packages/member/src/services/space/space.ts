@@ -35,6 +35,7 @@ function usageOf({ spaceQuota: space, volumes, state }: MemberView): Init<SpaceU
     compactRevision: Math.max(0, store.compactRevision),
     isCompacting: store.pendingCompactions > 0 || (backend.unflushedDrops > 0 && !isStorageFull),
     hasRoom: space.hasEnoughSpace,
+    limitsDeletes: space.memory.limitsDeletes,
     volumeMissingBytes: Math.ceil(Math.max(0, ...volumes.reports.map(({ missingBytes }) => missingBytes))),
     compactionMissingBytes: Math.ceil(
       volumes.reports.find(({ holds }) => holds === "data")?.compactionMissingBytes ?? 0,
