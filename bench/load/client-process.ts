@@ -47,7 +47,7 @@ function quorateClient(port: number): Client {
     put: (value) => key.put(value),
     get: async () => (await key.get()).value,
     async watch(seen) {
-      for await (const _event of store.watch(WATCHED, { from: 1 })) if (!seen()) return;
+      for await (const _event of store.watch(WATCHED, { from: 1, codec: bytes })) if (!seen()) return;
     },
     close: () => store.close(),
   };
