@@ -1,17 +1,21 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { keyAfter } from "@quorate/api";
 import { methods } from "@quorate/client/cluster";
 import { SMALL_DELETE_BYTES } from "@quorate/health";
 import type { Session } from "../ctl/session.ts";
 import { deleteInParts } from "./delete-in-parts.ts";
 
+const LONGEST_NAME = 1_572_842;
+
 /** Deletes `keys`, which ascend, from a stand-in for a member. Returns the counts at which it was compacted. */
 async function compactionsFor(keys: Buffer[]): Promise<number[]> {
   let first = 0;
   let revision = 1;
-  const call = async (method: unknown, { key, rangeEnd, limit }: { key: Buffer; rangeEnd: Buffer; limit: number }) => {
+  const call = async (method: unknown, request: { key: Buffer; rangeEnd?: Buffer; limit: number }) => {
+    const { key, rangeEnd = keyAfter(key), limit } = request;
     assert.ok(key.compare(keys[first]!) <= 0, "no key is skipped");
-    assert.ok(key.length + rangeEnd.length < 1.5 * 1024 ** 2, "the request is not too large");
+    assert.ok(key.length + (request.rangeEnd?.length ?? 0) <= LONGEST_NAME, "the request is not too large");
     if (method === methods.range)
       return { kvs: keys.slice(first, first + limit).map((key) => ({ key })), more: first + limit < keys.length };
     const from = first;
@@ -35,7 +39,7 @@ const keysOf = (count: number, lengthOf: (at: number) => number): Buffer[] =>
   Array.from({ length: count }, (_, at) => Buffer.from(`k${1e6 + at}`.padEnd(lengthOf(at), ".")));
 
 test("every part is a small delete, also where long names follow short ones", async () => {
-  assert.deepEqual(await compactionsFor(keysOf(45_020, (at) => (at < 45_000 ? 104 : 1_500_000))), []);
+  assert.deepEqual(await compactionsFor(keysOf(45_020, (at) => (at < 45_000 ? 104 : LONGEST_NAME))), []);
 });
 
 test("the tombstones are compacted after 200,000 keys, and then whenever the count has doubled", async () => {

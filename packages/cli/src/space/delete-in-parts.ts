@@ -40,8 +40,9 @@ export async function deleteInParts(
     });
     const isLast = !more && part.length === kvs.length;
     const rangeEnd = isLast ? range.rangeEnd : keyAfter(part.at(-1)!.key);
-    // Each part begins at the start of the range, because a request may be too small for two long keys.
-    const { deleted, header } = await session.call(methods.deleteRange, { ...range, rangeEnd }, limits);
+    // A request may be too small for two long keys, or for one and the prefix.
+    const request = part.length === 1 && !isLast ? { key: part[0]!.key } : { ...range, rangeEnd };
+    const { deleted, header } = await session.call(methods.deleteRange, request, limits);
     keyCount += deleted;
     if (isLast) return { keyCount, revision: header!.revision };
     if (keyCount >= compactAtKeys) {
