@@ -61,9 +61,15 @@ export class Peer {
     this.messageWriter.flush();
   }
 
-  heartbeat(): void {
+  /**
+   * Call at the heartbeat interval. A peer that has failed to take a snapshot stays inactive while `isSendingSnapshot`:
+   * it stores no entries, so it must not count toward the quorum that a membership change leaves.
+   */
+  heartbeat(isSendingSnapshot: boolean): void {
     this.appendWriter.heartbeat();
     this.messageWriter.heartbeat();
+    const isWriting = this.appendWriter.checkAttached() && this.messageWriter.checkAttached();
+    this.link.recheck(isWriting && this.#readers.every(({ isOpen }) => isOpen) && !isSendingSnapshot);
   }
 
   closeStalled(): void {

@@ -62,6 +62,11 @@ export class StreamReader {
     this.#retryLater();
   }
 
+  /** True while the stream is being read. An idle stream closes after the read timeout. */
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#retry?.cancel();

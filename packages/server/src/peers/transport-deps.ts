@@ -105,6 +105,8 @@ export class PeerLink {
   /** The fields of a log line about this peer. */
   readonly fields: LogFields;
   #activeSinceMs: number | null = null;
+  /** True if the last {@link recheck} found the connections in order, and nothing has failed since. */
+  #wasInOrder = false;
   #urls: readonly ServiceUrl[];
   #picked = 0;
 
@@ -130,10 +132,21 @@ export class PeerLink {
   }
 
   /**
+   * Call at the heartbeat interval. Activates the link if its connections were in order at this call and the previous
+   * one, with no failure between them. A POST can fail while the streams stay open, and then no new stream or successful
+   * POST would ever activate the link.
+   */
+  recheck(isInOrder: boolean): void {
+    if (isInOrder && this.#wasInOrder) this.activate();
+    this.#wasInOrder = isInOrder;
+  }
+
+  /**
    * Marks the peer as inactive because we are shutting its link down. This is not logged or counted as a disconnection.
    */
   end(): void {
     this.#activeSinceMs = null;
+    this.#wasInOrder = false;
     this.series.active.set(0);
   }
 

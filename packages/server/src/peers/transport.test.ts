@@ -26,6 +26,7 @@ import { encodeFrame, MessageEncoder } from "./message-frames.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
 
 const LOST = "lost TCP streaming connection with remote peer";
+const INACTIVE = "peer became inactive (message send to peer failed)";
 
 const nodes: PeerNode[] = [];
 after(() => {
@@ -101,7 +102,7 @@ test("a restarted member is redialed, and messages flow both ways", async () => 
   await a.connected(first);
   first.dispose();
   await a.until("the loss is noticed", () => a.unreachable.includes(2n) && a.transport.activeSinceMs(2n) === null);
-  assert.equal(a.logged("peer became inactive (message send to peer failed)").length, 1);
+  assert.equal(a.logged(INACTIVE).length, 1);
   await a.until("all four streams are gone", () => a.logged(LOST).length === 4);
   a.lines.length = 0;
   const second = await start({ id: 2n, port });
@@ -523,19 +524,93 @@ async function meetMutePeer(t: TestContext, node: PeerNode): Promise<void> {
 test("an idle stream times out, and a stream with heartbeats stays open", async (t) => {
   const [a, b] = await pair();
   await meetMutePeer(t, a);
-  // The heartbeat of the stream of appends is one byte.
-  const heartbeatBytes = new MessageEncoder().linkHeartbeat.length + 1;
-  const receivedBy = (node: PeerNode, from: bigint): number =>
-    node.metric(`etcd_network_peer_received_bytes_total{From="${from}"}`)!;
-  for (let count = 1; count <= 5; count++) {
-    for (const node of [a, b]) node.time.pass(1667);
-    const bytes = count * heartbeatBytes;
-    await a.until("the heartbeats arrive", () => receivedBy(a, 2n) === bytes && receivedBy(b, 1n) === bytes);
-  }
+  await passHeartbeats(a, b, 5);
   const lost = (): LogLine[] => a.logged(LOST);
   await a.until("both are given up", () => lost().length >= 2);
   for (const { fields } of lost()) assert.deepEqual([fields["remote-peer-id"], fields.error], ["3", "i/o timeout"]);
   assert.deepEqual(b.logged(LOST), []);
+});
+
+/** Advances the clocks of two connected nodes by `count` heartbeat intervals, and waits for each heartbeat. */
+async function passHeartbeats(a: PeerNode, b: PeerNode, count: number): Promise<void> {
+  // The heartbeat of the stream of appends is one byte.
+  const heartbeatBytes = new MessageEncoder().linkHeartbeat.length + 1;
+  const received = (): number[] => [
+    a.metric(`etcd_network_peer_received_bytes_total{From="${b.id}"}`)!,
+    b.metric(`etcd_network_peer_received_bytes_total{From="${a.id}"}`)!,
+  ];
+  for (let i = 0; i < count; i++) {
+    const before = received();
+    for (const node of [a, b]) node.time.pass(1667);
+    await a.until("the heartbeats arrive", () =>
+      received().every((bytes, at) => bytes === before[at]! + heartbeatBytes),
+    );
+  }
+}
+
+test("a peer that has moved is active again after a request to its old address has timed out", async (t) => {
+  const a = await start({ id: 1n });
+  const b = await start({ id: 2n });
+  const oldAddress = createHttpServer().listen(0, "127.0.0.1");
+  t.after(() => oldAddress.close().closeAllConnections());
+  await once(oldAddress, "listening");
+  const posted = new Promise((resolve) => oldAddress.on("request", ({ method }) => method === "POST" && resolve(null)));
+  a.meet({ id: 2n, url: `http://127.0.0.1:${(oldAddress.address() as AddressInfo).port}` });
+  a.send(heartbeat(1n, 2n));
+  await posted;
+  a.meet(b);
+  b.meet(a);
+  a.time.pass(DIAL_INTERVAL_MS);
+  await a.connected(b);
+  await passHeartbeats(a, b, 6);
+  await a.time.passUntil("the request times out", () => a.logged(INACTIVE).length === 1, 1);
+  assert.match(String(a.logged(INACTIVE)[0]!.fields.error), /on pipeline \(no answer in time\)/);
+  await passHeartbeats(a, b, 2);
+  assert.notEqual(a.transport.activeSinceMs(2n), null);
+  assert.equal(a.metric('etcd_network_active_peers{Local="1",Remote="2"}'), 1);
+  assert.deepEqual(a.logged(LOST), []);
+});
+
+test("a peer that fails to take snapshots is inactive for as long as they are retried, and no longer", async () => {
+  const [a, b] = await pair();
+  const path = join(a.directory, "out.db");
+  writeFileSync(path, "s");
+  a.snapshot = () => ({ message: snapMessage(5), path, sizeBytes: 1, release: () => {} });
+  b.snapshotProblem = new Error("no space left on device");
+  for (let count = 1; count <= 3; count++) {
+    a.send(snapMessage(5));
+    await a.until("the failure", () => a.snapshotsEnded.length === count);
+    await passHeartbeats(a, b, 1);
+    assert.equal(a.transport.activeSinceMs(2n), null);
+  }
+  // The next attempt takes several heartbeat intervals.
+  const responded = Promise.withResolvers<void>();
+  b.snapshotInstalled = responded.promise;
+  a.send(snapMessage(5));
+  await b.until("the fourth snapshot", () => b.snapshotsReceived.length === 4);
+  await passHeartbeats(a, b, 2);
+  responded.resolve();
+  await a.until("the failure", () => a.snapshotsEnded.length === 4);
+  await passHeartbeats(a, b, 1);
+  assert.equal(a.logged(INACTIVE).length, 1);
+  assert.equal(a.transport.activeSinceMs(2n), null);
+  // Raft asks for no more snapshots, as when another member has become the leader.
+  await passHeartbeats(a, b, 1);
+  assert.notEqual(a.transport.activeSinceMs(2n), null);
+});
+
+test("a peer that can dial us, but that we cannot dial, stays inactive between our dials", async () => {
+  const [a, b] = await pair();
+  const url = `http://127.0.0.1:${await freePort()}`;
+  a.meet({ id: 2n, url });
+  await a.time.passUntil("a dial fails", () => a.transport.activeSinceMs(2n) === null, DIAL_INTERVAL_MS);
+  // Both heartbeats are due before the outcome of the next dial is known.
+  a.time.pass(2 * 1667);
+  assert.equal(a.transport.activeSinceMs(2n), null);
+  assert.deepEqual(
+    b.logged(LOST).filter(({ fields }) => "stream-reader-type" in fields),
+    [],
+  );
 });
 
 function proposal(from: bigint, to: bigint): Message {

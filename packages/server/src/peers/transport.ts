@@ -112,7 +112,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     });
     this.#intervals = new Intervals(timers);
     this.#intervals.every(linkHeartbeatMs(timeouts), () => {
-      for (const peer of this.#peerList) peer.heartbeat();
+      for (const peer of this.#peerList) peer.heartbeat(this.#snapshots.isSending(peer.link.id));
     });
     this.#intervals.every(timeouts.writeMs / 3, () => {
       for (const peer of this.#peerList) peer.closeStalled();

@@ -67,6 +67,8 @@ export class PeerNode {
   refusal: Error | null = null;
   /** The error with which a received snapshot is rejected, or null to accept it. */
   snapshotProblem: Error | null = null;
+  /** If set, the response to a received snapshot waits for it. */
+  snapshotInstalled: Promise<void> | null = null;
   /** Called when a snapshot has arrived, before the response is sent. */
   onSnapshot: () => void = () => {};
   snapshot: (message: Message, form?: SnapshotForm) => OutgoingSnapshot = () => {
@@ -105,7 +107,8 @@ export class PeerNode {
         receiveSnapshot: (message, path, done) => {
           this.snapshotsReceived.push({ message, path });
           this.onSnapshot();
-          done(this.snapshotProblem);
+          if (this.snapshotInstalled === null) done(this.snapshotProblem);
+          else void this.snapshotInstalled.then(() => done(this.snapshotProblem));
         },
         peerGone: () => {},
         peerConnected: (peer) => void this.greeted.push(peer),
