@@ -27,6 +27,7 @@ import type { RouteHandlers } from "../peers/router.ts";
 import { BoundedCache } from "../system/bounded-cache.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
 import { certificateOperationsOf, certificateRoutes } from "./certificate-operations.ts";
+import { hasOwnKey } from "./own-key-routes.ts";
 import { RegistryGate, WAIT_MS } from "./registry-gate.ts";
 import { fetchRegistry, serveRegistry } from "./registry-route.ts";
 import { heldWhileStarting } from "./starting-peer-port.ts";
@@ -118,7 +119,7 @@ export class RegistryController extends Admission<BuiltInCa> {
 
   /** Wraps the peer port's router; see {@link heldWhileStarting}. */
   guarded(router: RequestListener): RequestListener {
-    return heldWhileStarting(this.service, router);
+    return heldWhileStarting(this.service, (request) => hasOwnKey(this.files, request), router);
   }
 
   /** Returns the registry's part of the health report. A sync that clients can still wait for is no problem. */

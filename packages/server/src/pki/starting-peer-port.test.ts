@@ -7,7 +7,11 @@ test("a starting member serves only its registry and identity, and later only th
   const waiting: (() => void)[] = [];
   const registry = { hasAskedVoters: false, afterAskingVoters: (then: () => void) => void waiting.push(then) };
   const served: string[] = [];
-  const port = heldWhileStarting(registry, ({ url }) => void served.push(url!));
+  const port = heldWhileStarting(
+    registry,
+    () => false,
+    ({ url }) => void served.push(url!),
+  );
   const [member, revoked] = [{ destroyed: false }, { destroyed: false, destroy: () => {} }];
   const call = (url: string, socket: object): void => port({ url, socket } as IncomingMessage, {} as ServerResponse);
   call("/raft", member);
@@ -20,4 +24,22 @@ test("a starting member serves only its registry and identity, and later only th
   for (const then of waiting) then();
   call("/version", member);
   assert.deepEqual(served, ["/members/registry?wait", "/members/identity", "/raft", "/version"]);
+});
+
+test("a starting member serves its health report, and nothing more, to a caller with its own key", () => {
+  const registry = { hasAskedVoters: false, afterAskingVoters: () => {} };
+  const [own, other] = [{}, {}];
+  const served: unknown[] = [];
+  const port = heldWhileStarting(
+    registry,
+    ({ socket }) => socket === own,
+    (request) => void served.push(request),
+  );
+  const requests = [
+    { url: "/members/report", socket: own },
+    { url: "/members/report", socket: other },
+    { url: "/members/database", socket: own },
+  ];
+  for (const request of requests) port(request as IncomingMessage, {} as ServerResponse);
+  assert.deepEqual(served, [requests[0]]);
 });

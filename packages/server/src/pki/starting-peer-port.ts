@@ -5,7 +5,7 @@
  * certificates, and send them its database or take their Raft messages. Merging a voter's registry closes those
  * connections, so their requests never reach a handler.
  */
-import type { RequestListener } from "node:http";
+import type { IncomingMessage, RequestListener } from "node:http";
 import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
 import { ROUTES } from "../peers/routes.ts";
 
@@ -15,13 +15,21 @@ import { ROUTES } from "../peers/routes.ts";
  */
 const NEVER_HELD: readonly string[] = [ROUTES.registry.path, ROUTES.identity.path];
 
-/** Wraps the peer port's router. */
+/**
+ * Wraps the peer port's router. A caller for which `hasOwnKey` is true gets the health report at once. That is
+ * `cluster status` on this machine, which can read the data directory anyway.
+ */
 export function heldWhileStarting(
   registry: Pick<RegistryService, "hasAskedVoters" | "afterAskingVoters">,
+  hasOwnKey: (request: IncomingMessage) => boolean,
   router: RequestListener,
 ): RequestListener {
+  const isExempt = (request: IncomingMessage): boolean => {
+    const path = request.url!.split("?")[0]!;
+    return NEVER_HELD.includes(path) || (path === ROUTES.report.path && hasOwnKey(request));
+  };
   return (request, response) => {
-    if (registry.hasAskedVoters || NEVER_HELD.includes(request.url!.split("?")[0]!)) return router(request, response);
+    if (registry.hasAskedVoters || isExempt(request)) return router(request, response);
     registry.afterAskingVoters(() => {
       if (registry.hasAskedVoters && !request.socket.destroyed) router(request, response);
       else request.socket.destroy();
