@@ -62,14 +62,14 @@ export class Peer {
   }
 
   /**
-   * Call at the heartbeat interval. A peer that has failed to take a snapshot stays inactive while `isSendingSnapshot`:
-   * it stores no entries, so it must not count toward the quorum that a membership change leaves.
+   * Call at the heartbeat interval. An inactive peer stays inactive while `isSendingSnapshot`. It stores no entries until
+   * a transfer succeeds, so it must not count toward the quorum that a membership change leaves.
    */
   heartbeat(isSendingSnapshot: boolean): void {
     this.appendWriter.heartbeat();
     this.messageWriter.heartbeat();
     const isWriting = this.appendWriter.checkAttached() && this.messageWriter.checkAttached();
-    this.link.recheck(isWriting && this.#readers.every(({ isOpen }) => isOpen) && !isSendingSnapshot);
+    this.link.recheck(isWriting && !isSendingSnapshot, Math.min(...this.#readers.map(({ heardMs }) => heardMs)));
   }
 
   closeStalled(): void {

@@ -62,9 +62,9 @@ export class StreamReader {
     this.#retryLater();
   }
 
-  /** True while the stream is being read. An idle stream closes after the read timeout. */
-  get isOpen(): boolean {
-    return this.#isOpen;
+  /** The monotonic time at which bytes last arrived on the open stream; -Infinity while it is not open. */
+  get heardMs(): number {
+    return this.#isOpen ? this.#lastActivityMs : Number.NEGATIVE_INFINITY;
   }
 
   stop(): void {

@@ -96,7 +96,8 @@ type PeerAction = `${"dial" | "read" | "write"} ${StreamKind}` | "write pipeline
 
 /**
  * What all connections to one peer share. The link tracks whether the peer is reachable, based on the last dial, read or
- * write; like etcd, it logs only changes. It sticks with one of the peer's URLs until that proves unreachable.
+ * write, and on {@link PeerLink.recheck}; like etcd, it logs only changes. It sticks with one of the peer's URLs until
+ * that proves unreachable.
  */
 export class PeerLink {
   readonly id: NodeId;
@@ -105,8 +106,8 @@ export class PeerLink {
   /** The fields of a log line about this peer. */
   readonly fields: LogFields;
   #activeSinceMs: number | null = null;
-  /** True if the last {@link recheck} found the connections in order, and nothing has failed since. */
-  #wasInOrder = false;
+  /** Since when nothing has failed and every {@link recheck} has found that messages can be sent, or null. */
+  #canSendSinceMs: number | null = null;
   #urls: readonly ServiceUrl[];
   #picked = 0;
 
@@ -132,13 +133,14 @@ export class PeerLink {
   }
 
   /**
-   * Call at the heartbeat interval. Activates the link if its connections were in order at this call and the previous
-   * one, with no failure between them. A POST can fail while the streams stay open, and then no new stream or successful
-   * POST would ever activate the link.
+   * Call at the heartbeat interval. Activates the link if, since an earlier call, messages could be sent, nothing has
+   * failed, and the peer was heard from. A POST can fail while the streams stay open, and then no new stream or
+   * successful POST would ever activate the link. `heardMs` is a monotonic time.
    */
-  recheck(isInOrder: boolean): void {
-    if (isInOrder && this.#wasInOrder) this.activate();
-    this.#wasInOrder = isInOrder;
+  recheck(canSend: boolean, heardMs: number): void {
+    if (!canSend) this.#canSendSinceMs = null;
+    else if (this.#canSendSinceMs === null) this.#canSendSinceMs = this.deps.clock.monotonicMs();
+    else if (heardMs >= this.#canSendSinceMs) this.activate();
   }
 
   /**
@@ -146,7 +148,7 @@ export class PeerLink {
    */
   end(): void {
     this.#activeSinceMs = null;
-    this.#wasInOrder = false;
+    this.#canSendSinceMs = null;
     this.series.active.set(0);
   }
 

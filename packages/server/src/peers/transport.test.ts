@@ -571,12 +571,16 @@ test("a peer that has moved is active again after a request to its old address h
   assert.deepEqual(a.logged(LOST), []);
 });
 
+function failSnapshots(sender: PeerNode, receiver: PeerNode): void {
+  const path = join(sender.directory, "out.db");
+  writeFileSync(path, "s");
+  sender.snapshot = () => ({ message: snapMessage(5), path, sizeBytes: 1, release: () => {} });
+  receiver.snapshotProblem = new Error("no space left on device");
+}
+
 test("a peer that fails to take snapshots is inactive for as long as they are retried, and no longer", async () => {
   const [a, b] = await pair();
-  const path = join(a.directory, "out.db");
-  writeFileSync(path, "s");
-  a.snapshot = () => ({ message: snapMessage(5), path, sizeBytes: 1, release: () => {} });
-  b.snapshotProblem = new Error("no space left on device");
+  failSnapshots(a, b);
   for (let count = 1; count <= 3; count++) {
     a.send(snapMessage(5));
     await a.until("the failure", () => a.snapshotsEnded.length === count);
@@ -599,18 +603,45 @@ test("a peer that fails to take snapshots is inactive for as long as they are re
   assert.notEqual(a.transport.activeSinceMs(2n), null);
 });
 
-test("a peer that can dial us, but that we cannot dial, stays inactive between our dials", async () => {
+test("a peer that can dial us, but that does not answer our dials, stays inactive", async (t) => {
   const [a, b] = await pair();
-  const url = `http://127.0.0.1:${await freePort()}`;
-  a.meet({ id: 2n, url });
-  await a.time.passUntil("a dial fails", () => a.transport.activeSinceMs(2n) === null, DIAL_INTERVAL_MS);
-  // Both heartbeats are due before the outcome of the next dial is known.
+  let dialCount = 0;
+  const mute = createHttpServer(({ url }) => {
+    if (url!.startsWith("/raft/stream/")) dialCount++;
+  });
+  t.after(() => mute.close().closeAllConnections());
+  await once(mute.listen(0, "127.0.0.1"), "listening");
+  failSnapshots(a, b);
+  a.send(snapMessage(5));
+  await a.until("the failure", () => a.snapshotsEnded.length === 1);
+  a.meet({ id: 2n, url: `http://127.0.0.1:${(mute.address() as AddressInfo).port}` });
+  a.time.pass(1667);
+  await a.until("both streams are dialed", () => dialCount === 2);
+  a.time.pass(1667);
+  assert.equal(a.transport.activeSinceMs(2n), null);
+  assert.deepEqual(a.logged(LOST), []);
+});
+
+test("a peer that we can dial, but that cannot dial us, stays inactive", async () => {
+  const [a, b] = await pair();
+  b.meet({ id: 1n, url: `http://127.0.0.1:${await freePort()}` });
+  await a.until("both writers are lost", () => a.logged(LOST).length === 2);
+  for (let count = 1; count <= 2; count++) {
+    a.time.pass(1667);
+    b.send(heartbeat(2n, 1n), append(2n, 1n, 0, []));
+    await a.until("a message on each stream", () => a.stepped.length === 2 * count);
+  }
+  assert.equal(a.transport.activeSinceMs(2n), null);
+});
+
+test("a peer that is silent after a failed snapshot stays inactive, although its streams are open", async () => {
+  const [a, b] = await pair();
+  failSnapshots(a, b);
+  a.send(snapMessage(5));
+  await a.until("the failure", () => a.snapshotsEnded.length === 1);
   a.time.pass(2 * 1667);
   assert.equal(a.transport.activeSinceMs(2n), null);
-  assert.deepEqual(
-    b.logged(LOST).filter(({ fields }) => "stream-reader-type" in fields),
-    [],
-  );
+  assert.deepEqual(a.logged(LOST), []);
 });
 
 function proposal(from: bigint, to: bigint): Message {
