@@ -231,6 +231,7 @@ export class PeerManager {
         consensus.reportUnreachable(id);
         this.#callbacks.unreachable(id);
       },
+      needsSnapshot: (id) => consensus.needsSnapshot(id),
       reportSnapshot: (id, status) => consensus.reportSnapshot(id, status),
       openSnapshot: (message, done, form) => {
         const opened: typeof done = (error, snapshot) => {

@@ -477,6 +477,11 @@ export class Consensus {
     return this.raftStatus.progress.filter(({ id }) => id !== this.#witness?.id);
   }
 
+  /** See `PeerNetworkCallbacks.needsSnapshot`. */
+  needsSnapshot(id: NodeId): boolean {
+    return this.progress.some((each) => each.id === id && each.match + 1 < this.#storage.firstIndex());
+  }
+
   get raftStatus(): Status {
     return this.#raft.status();
   }

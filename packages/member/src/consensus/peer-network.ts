@@ -72,6 +72,8 @@ export interface PeerNetworkCallbacks {
   peerConnected(id: NodeId): void;
   /** Called when messages recently sent to this peer may have been lost. */
   reportUnreachable(id: NodeId): void;
+  /** True if this member leads, and does not know that the peer has the entries which the Raft log no longer holds. */
+  needsSnapshot(id: NodeId): boolean;
   /** Called when a snapshot transfer to this peer has finished or failed. */
   reportSnapshot(id: NodeId, status: "finished" | "failed"): void;
   /**

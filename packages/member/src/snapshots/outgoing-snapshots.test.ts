@@ -230,3 +230,15 @@ test("a leader with a full disk retries a follower's snapshot with backoff, and 
   const waitsMs = triedMs.slice(1).map((at, i) => Math.floor((at - triedMs[i]!) / 1000));
   assert.deepEqual(waitsMs, [1, 2, 4, 8]);
 });
+
+test("only the leader tells the network that a follower needs a snapshot, and only until it is installed", async () => {
+  const { cluster, follower } = await withLaggingFollower();
+  const { leader } = cluster;
+  const other = cluster.machines.find((each) => each !== leader && each !== follower)!;
+  assert.equal(leader.networkCallbacks!.needsSnapshot(follower.id), true);
+  assert.equal(leader.networkCallbacks!.needsSnapshot(other.id), false);
+  assert.equal(other.networkCallbacks!.needsSnapshot(follower.id), false);
+  install(cluster, follower);
+  cluster.advance(1000);
+  assert.equal(leader.networkCallbacks!.needsSnapshot(follower.id), false);
+});

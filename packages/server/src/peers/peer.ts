@@ -61,15 +61,18 @@ export class Peer {
     this.messageWriter.flush();
   }
 
-  /**
-   * Call at the heartbeat interval. An inactive peer stays inactive while `isSendingSnapshot`. It stores no entries until
-   * a transfer succeeds, so it must not count toward the quorum that a membership change leaves.
-   */
-  heartbeat(isSendingSnapshot: boolean): void {
+  heartbeat(): void {
     this.appendWriter.heartbeat();
     this.messageWriter.heartbeat();
+  }
+
+  /**
+   * Activates the link if all four streams are open, and the peer has written to both of its streams since the last
+   * failure. A POST can fail while the streams stay open, and then nothing else would ever activate the link.
+   */
+  recheck(): void {
     const isWriting = this.appendWriter.checkAttached() && this.messageWriter.checkAttached();
-    this.link.recheck(isWriting && !isSendingSnapshot, Math.min(...this.#readers.map(({ heardMs }) => heardMs)));
+    if (isWriting && this.#readers.every(({ heardMs }) => heardMs > this.link.failedMs)) this.link.activate();
   }
 
   closeStalled(): void {

@@ -35,7 +35,7 @@ export class SnapshotSender {
     const { id: to, deps, series } = link;
     const { events, log } = deps;
     const fields = { "remote-peer-id": idText(to) };
-    if (this.isSending(to)) return log.debug("snapshot is already being sent", fields);
+    if (this.#slots.has(to)) return log.debug("snapshot is already being sent", fields);
     const slot = new AbortController();
     const ended = (isSent: boolean): void => {
       if (this.#slots.get(to) === slot) this.#slots.delete(to);
@@ -55,11 +55,6 @@ export class SnapshotSender {
       ended(false);
     };
     if (!slot.signal.aborted) events.openSnapshot(message, opened, form);
-  }
-
-  /** True from the request for a snapshot file for this peer until its transfer finishes. */
-  isSending(id: NodeId): boolean {
-    return this.#slots.has(id);
   }
 
   /** Cancels the transfer to a removed member, or all transfers if `id` is null. */

@@ -96,8 +96,8 @@ type PeerAction = `${"dial" | "read" | "write"} ${StreamKind}` | "write pipeline
 
 /**
  * What all connections to one peer share. The link tracks whether the peer is reachable, based on the last dial, read or
- * write, and on {@link PeerLink.recheck}; like etcd, it logs only changes. It sticks with one of the peer's URLs until
- * that proves unreachable.
+ * write, and on `Peer.recheck`; like etcd, it logs only changes. It sticks with one of the peer's URLs until that proves
+ * unreachable.
  */
 export class PeerLink {
   readonly id: NodeId;
@@ -106,8 +106,7 @@ export class PeerLink {
   /** The fields of a log line about this peer. */
   readonly fields: LogFields;
   #activeSinceMs: number | null = null;
-  /** Since when nothing has failed and every {@link recheck} has found that messages can be sent, or null. */
-  #canSendSinceMs: number | null = null;
+  #failedMs = Number.NEGATIVE_INFINITY;
   #urls: readonly ServiceUrl[];
   #picked = 0;
 
@@ -125,6 +124,11 @@ export class PeerLink {
     return this.#activeSinceMs;
   }
 
+  /** The monotonic time of the last failed dial, read or write; -Infinity if there was none. */
+  get failedMs(): number {
+    return this.#failedMs;
+  }
+
   activate(): void {
     if (this.#activeSinceMs !== null) return;
     this.#activeSinceMs = this.deps.clock.monotonicMs();
@@ -133,27 +137,16 @@ export class PeerLink {
   }
 
   /**
-   * Call at the heartbeat interval. Activates the link if, since an earlier call, messages could be sent, nothing has
-   * failed, and the peer was heard from. A POST can fail while the streams stay open, and then no new stream or
-   * successful POST would ever activate the link. `heardMs` is a monotonic time.
-   */
-  recheck(canSend: boolean, heardMs: number): void {
-    if (!canSend) this.#canSendSinceMs = null;
-    else if (this.#canSendSinceMs === null) this.#canSendSinceMs = this.deps.clock.monotonicMs();
-    else if (heardMs >= this.#canSendSinceMs) this.activate();
-  }
-
-  /**
    * Marks the peer as inactive because we are shutting its link down. This is not logged or counted as a disconnection.
    */
   end(): void {
     this.#activeSinceMs = null;
-    this.#canSendSinceMs = null;
     this.series.active.set(0);
   }
 
   deactivate(action: PeerAction, reason: string): void {
     const wasActive = this.#activeSinceMs !== null;
+    this.#failedMs = this.deps.clock.monotonicMs();
     this.end();
     if (wasActive) this.series.disconnections.add();
     if (!wasActive && !this.deps.log.isEnabled("debug")) return;

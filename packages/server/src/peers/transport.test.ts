@@ -571,49 +571,37 @@ test("a peer that has moved is active again after a request to its old address h
   assert.deepEqual(a.logged(LOST), []);
 });
 
-function failSnapshots(sender: PeerNode, receiver: PeerNode): void {
-  const path = join(sender.directory, "out.db");
+/** Starts two connected transports, of which the first has failed to send a snapshot to the second. */
+async function pairAfterFailedSnapshot(): Promise<[PeerNode, PeerNode]> {
+  const [a, b] = await pair();
+  const path = join(a.directory, "out.db");
   writeFileSync(path, "s");
-  sender.snapshot = () => ({ message: snapMessage(5), path, sizeBytes: 1, release: () => {} });
-  receiver.snapshotProblem = new Error("no space left on device");
+  a.snapshot = () => ({ message: snapMessage(5), path, sizeBytes: 1, release: () => {} });
+  b.snapshotProblem = new Error("no space left on device");
+  a.send(snapMessage(5));
+  await a.until("the failure", () => a.snapshotsEnded.length === 1);
+  return [a, b];
 }
 
-test("a peer that fails to take snapshots is inactive for as long as they are retried, and no longer", async () => {
-  const [a, b] = await pair();
-  failSnapshots(a, b);
-  for (let count = 1; count <= 3; count++) {
-    a.send(snapMessage(5));
-    await a.until("the failure", () => a.snapshotsEnded.length === count);
-    await passHeartbeats(a, b, 1);
-    assert.equal(a.transport.activeSinceMs(2n), null);
-  }
-  // The next attempt takes several heartbeat intervals.
-  const responded = Promise.withResolvers<void>();
-  b.snapshotInstalled = responded.promise;
-  a.send(snapMessage(5));
-  await b.until("the fourth snapshot", () => b.snapshotsReceived.length === 4);
-  await passHeartbeats(a, b, 2);
-  responded.resolve();
-  await a.until("the failure", () => a.snapshotsEnded.length === 4);
-  await passHeartbeats(a, b, 1);
-  assert.equal(a.logged(INACTIVE).length, 1);
+test("after a failed snapshot, a peer is inactive for as long as it needs one, and no longer", async () => {
+  const [a, b] = await pairAfterFailedSnapshot();
+  a.needingSnapshot.add(2n);
+  await passHeartbeats(a, b, 4);
   assert.equal(a.transport.activeSinceMs(2n), null);
-  // Raft asks for no more snapshots, as when another member has become the leader.
+  // As when another member has become the leader.
+  a.needingSnapshot.clear();
   await passHeartbeats(a, b, 1);
   assert.notEqual(a.transport.activeSinceMs(2n), null);
 });
 
 test("a peer that can dial us, but that does not answer our dials, stays inactive", async (t) => {
-  const [a, b] = await pair();
+  const [a] = await pairAfterFailedSnapshot();
   let dialCount = 0;
   const mute = createHttpServer(({ url }) => {
     if (url!.startsWith("/raft/stream/")) dialCount++;
   });
   t.after(() => mute.close().closeAllConnections());
   await once(mute.listen(0, "127.0.0.1"), "listening");
-  failSnapshots(a, b);
-  a.send(snapMessage(5));
-  await a.until("the failure", () => a.snapshotsEnded.length === 1);
   a.meet({ id: 2n, url: `http://127.0.0.1:${(mute.address() as AddressInfo).port}` });
   a.time.pass(1667);
   await a.until("both streams are dialed", () => dialCount === 2);
@@ -635,10 +623,7 @@ test("a peer that we can dial, but that cannot dial us, stays inactive", async (
 });
 
 test("a peer that is silent after a failed snapshot stays inactive, although its streams are open", async () => {
-  const [a, b] = await pair();
-  failSnapshots(a, b);
-  a.send(snapMessage(5));
-  await a.until("the failure", () => a.snapshotsEnded.length === 1);
+  const [a] = await pairAfterFailedSnapshot();
   a.time.pass(2 * 1667);
   assert.equal(a.transport.activeSinceMs(2n), null);
   assert.deepEqual(a.logged(LOST), []);

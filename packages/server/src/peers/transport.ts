@@ -112,7 +112,12 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     });
     this.#intervals = new Intervals(timers);
     this.#intervals.every(linkHeartbeatMs(timeouts), () => {
-      for (const peer of this.#peerList) peer.heartbeat(this.#snapshots.isSending(peer.link.id));
+      for (const peer of this.#peerList) {
+        peer.heartbeat();
+        // A peer that lacks a snapshot stores no entries. After a failure it stays inactive until a transfer succeeds, so
+        // that it does not count toward the quorum that a membership change leaves.
+        if (peer.link.activeSinceMs === null && !this.#owner.needsSnapshot(peer.link.id)) peer.recheck();
+      }
     });
     this.#intervals.every(timeouts.writeMs / 3, () => {
       for (const peer of this.#peerList) peer.closeStalled();

@@ -62,13 +62,12 @@ export class PeerNode {
   readonly snapshotsReceived: { readonly message: Message; readonly path: string }[] = [];
   readonly lines: LogLine[] = [];
   readonly removed: Set<NodeId> = new Set();
+  readonly needingSnapshot: Set<NodeId> = new Set();
   removals = 0;
   /** The error that `step` throws, or null to accept messages. */
   refusal: Error | null = null;
   /** The error with which a received snapshot is rejected, or null to accept it. */
   snapshotProblem: Error | null = null;
-  /** If set, the response to a received snapshot waits for it. */
-  snapshotInstalled: Promise<void> | null = null;
   /** Called when a snapshot has arrived, before the response is sent. */
   onSnapshot: () => void = () => {};
   snapshot: (message: Message, form?: SnapshotForm) => OutgoingSnapshot = () => {
@@ -107,12 +106,12 @@ export class PeerNode {
         receiveSnapshot: (message, path, done) => {
           this.snapshotsReceived.push({ message, path });
           this.onSnapshot();
-          if (this.snapshotInstalled === null) done(this.snapshotProblem);
-          else void this.snapshotInstalled.then(() => done(this.snapshotProblem));
+          done(this.snapshotProblem);
         },
         peerGone: () => {},
         peerConnected: (peer) => void this.greeted.push(peer),
         reportUnreachable: (peer) => void this.unreachable.push(peer),
+        needsSnapshot: (peer) => this.needingSnapshot.has(peer),
         reportSnapshot: (peer, status) => void this.snapshotsEnded.push({ id: peer, status }),
         openSnapshot: (message, done, form) => done(null, this.snapshot(message, form)),
         isRemoved: (peer) => this.removed.has(peer),
