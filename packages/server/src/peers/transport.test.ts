@@ -622,9 +622,12 @@ test("a peer that we can dial, but that cannot dial us, stays inactive", async (
   assert.equal(a.transport.activeSinceMs(2n), null);
 });
 
-test("a peer that is silent after a failed snapshot stays inactive, although its streams are open", async () => {
-  const [a] = await pairAfterFailedSnapshot();
-  a.time.pass(2 * 1667);
+test("after a failed snapshot, a peer stays inactive while one of its open streams is silent", async () => {
+  const [a, b] = await pairAfterFailedSnapshot();
+  a.time.pass(1667);
+  b.send(heartbeat(2n, 1n));
+  await a.until("a message on the other stream", () => a.stepped.length === 1);
+  a.time.pass(1667);
   assert.equal(a.transport.activeSinceMs(2n), null);
   assert.deepEqual(a.logged(LOST), []);
 });

@@ -114,8 +114,8 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     this.#intervals.every(linkHeartbeatMs(timeouts), () => {
       for (const peer of this.#peerList) {
         peer.heartbeat();
-        // A peer that lacks a snapshot stores no entries. After a failure it stays inactive until a transfer succeeds, so
-        // that it does not count toward the quorum that a membership change leaves.
+        // A peer that needs a snapshot stores no entries, although its streams work. After a failed transfer it must not
+        // count toward the quorum that a membership change leaves.
         if (peer.link.activeSinceMs === null && !this.#owner.needsSnapshot(peer.link.id)) peer.recheck();
       }
     });

@@ -192,3 +192,15 @@ test("every kind of certificate passes OpenSSL's strict checks", { skip: without
   const { cert } = temporaryCertificate();
   assert.equal(verified(cert, cert, "sslserver"), "good");
 });
+
+test("checking a caller for the member's own key fails for a corrupt or deleted key, and generates no key", () => {
+  const ca = begun();
+  const own = ca.ownCertificate!;
+  assert.equal(ca.certifiesOwnKey(own), true);
+  assert.equal(ca.certifiesOwnKey(begun().ownCertificate!), false);
+  writeFileSync(join(ca.directory, "member.key"), "");
+  assert.equal(ca.certifiesOwnKey(own), false);
+  ca.deleteAllKeys();
+  assert.equal(ca.certifiesOwnKey(own), false);
+  assert.ok(!readdirSync(ca.directory).includes("member.key"));
+});

@@ -287,6 +287,11 @@ export class BuiltInCa extends CaFiles {
     );
   }
 
+  /** True if the certificate is for this member's key. False if the key is missing or corrupt; writes nothing. */
+  certifiesOwnKey(certificate: X509Certificate): boolean {
+    return nullOnError(() => certificate.checkPrivateKey(createPrivateKey(this.read("member.key")))) === true;
+  }
+
   /** Returns this member's private key, which is generated on first use and never leaves the machine. */
   memberKey(): KeyObject {
     if (!this.has("member.key")) this.write("member.key", pemOf(newKeys().privateKey));
