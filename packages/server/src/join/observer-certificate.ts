@@ -48,7 +48,7 @@ export class ObserverCertificate {
       // A renewal or a join writes the CA certificate first, and then the observer's own certificate. After a crash in
       // between, the two may not match, so verify the signature.
       const isSigned = this.#files.ownSigner() !== null;
-      return isSigned && own.checkPrivateKey(this.#files.memberKey()) ? "observer" : null;
+      return isSigned && this.#files.certifiesOwnKey(own) ? "observer" : null;
     } catch (error) {
       throwIfBroken(error);
       return null;
