@@ -84,7 +84,7 @@ function weightOf(url: string): number {
   return /\/docs\/(start|concepts|reference)\/|\/(overview|SECURITY|bench\/RESULTS)\./.test(url) ? 1 : 0.5;
 }
 
-/** The stemmer would reduce "limitations", which are the project's, to "limit", which many pages have. */
+/** Keeps "limitations" apart from "limit", so that a search for the project's limitations does not match every size limit. */
 function stemOf(word: string): string {
   return /^limitations?$/i.test(word) ? "limitation" : stemmer(word);
 }

@@ -72,7 +72,10 @@ export interface PeerNetworkCallbacks {
   peerConnected(id: NodeId): void;
   /** Called when messages recently sent to this peer may have been lost. */
   reportUnreachable(id: NodeId): void;
-  /** True if this member leads, and does not know that the peer has the entries which the Raft log no longer holds. */
+  /**
+   * Returns true if this member is the leader, and the peer's match index is too low for the Raft log to continue from it.
+   * A new leader's match index for a peer is 0 until that peer acknowledges an append.
+   */
   needsSnapshot(id: NodeId): boolean;
   /** Called when a snapshot transfer to this peer has finished or failed. */
   reportSnapshot(id: NodeId, status: "finished" | "failed"): void;

@@ -405,7 +405,7 @@ function withAdviceBelowTitle(found: Finding): Finding {
   return { ...found, brief: { title, advice: ownAdvice ?? `${appended}.` } };
 }
 
-/** Returns the finding for a local member's wait notice. A notice of two sentences has a remedy of its own. */
+/** Returns the finding for a local member's wait notice. A notice of several sentences already says what to do. */
 export function waitingFinding(notice: string, severity: "degraded" | "down"): Finding {
   const ifLost = severity === "down" ? '; if most machines are lost for good, run "quorate cluster rescue"' : "";
   const advice = `${notice}.${notice.includes(". ") ? "" : ` It goes on by itself once that is resolved${ifLost}.`}`;
