@@ -221,7 +221,7 @@ test("the guide's tag has the form of the release's", () => {
   assert.equal(QUORATE.imageTag!.replace(/[\d.]+$/, `.${VERSION}`), KUBEADM_TAG);
 });
 
-for (const imageTag of ["1.2.0", "latest"]) {
+for (const imageTag of ["1.3.0", "latest"]) {
   test(`a member starts with the flags that kubeadm passes for the tag ${imageTag}`, {
     skip,
     timeout: TIMEOUT_MS,
