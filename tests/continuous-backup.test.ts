@@ -5,7 +5,7 @@ import { copyFileSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { storeAt } from "@quorate/backups/past-store";
+import { storeAt } from "@quorate/backups/reading/past-store";
 import { DestinationFiles } from "@quorate/server/archive-files";
 import { listArchive, openDestination } from "@quorate/server/backups";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";

@@ -9,8 +9,8 @@
 import type { BboltSource } from "@quorate/bbolt";
 import { BboltStorage, readTrailerSection, storedCompactions } from "@quorate/mvcc";
 import { throwIfBroken } from "@quorate/platform";
-import { type ChangeVisitor, readChanges } from "./increment-body.ts";
-import { type ChainLink, chainPrefix, type Increment, linkOf } from "./increment-names.ts";
+import { type ChangeVisitor, readChanges } from "./format/increment-body.ts";
+import { type ChainLink, chainPrefix, type Increment, linkOf } from "./format/increment-names.ts";
 
 /** A full backup, as its name and its markers describe it. */
 export interface ListedBackup {

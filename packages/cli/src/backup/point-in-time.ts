@@ -1,7 +1,7 @@
 /** Writes a snapshot of the store at the moment of --to, for `quorate cluster restore` and `quorate backup export`. */
 import { basename, dirname } from "node:path";
 import { endOf, type Moment } from "@quorate/backups/archive";
-import { storeAt } from "@quorate/backups/past-store";
+import { storeAt } from "@quorate/backups/reading/past-store";
 import { localTimeText } from "@quorate/platform/formats";
 import { type ArchiveFilesOptions, DestinationFiles } from "@quorate/server/archive-files";
 import { backupOf, listArchive, openDestination } from "@quorate/server/backups";

@@ -12,7 +12,7 @@
 import { accessSync, constants, existsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
-import type { Gap, RevisionsRequest, RevisionVisitor } from "@quorate/backups/past-revisions";
+import type { Gap, RevisionsRequest, RevisionVisitor } from "@quorate/backups/reading/past-revisions";
 import { throwIfBroken } from "@quorate/platform";
 import { localTimeText } from "@quorate/platform/formats";
 import { type Archive, backupOf, isEncryptedName, listArchive, openDestination } from "@quorate/server/backups";
@@ -268,7 +268,7 @@ export async function readBackups(
   const names = new Set(backups.map(({ name }) => name));
   const options = { ...request, directory: tmpdir(), progress: (text: string) => output.progress(() => text) };
   const take: RevisionVisitor = (record, stamp, name) => visit(record, stamp, names.has(name) ? name : INCREMENTS);
-  const { visitRevisions } = await import("@quorate/backups/past-revisions");
+  const { visitRevisions } = await import("@quorate/backups/reading/past-revisions");
   const { DestinationFiles } = await import("@quorate/server/archive-files");
   const archive = archiveOf(backups[0]!);
   const opened = new DestinationFiles(archive.destination, { ...options, keepsAll: false });

@@ -1,6 +1,6 @@
 /** `quorate get --from FILE`: answers a range request from a snapshot or backup file, as a member with that data would. */
 import type { Init, KeyValue, RangeRequest, RangeResponse } from "@quorate/api/messages";
-import { isInRange } from "@quorate/backups/past-revisions";
+import { isInRange } from "@quorate/backups/reading/past-revisions";
 import { NO_BYTES } from "@quorate/platform";
 import { visitSnapshotRecords } from "@quorate/server/offline-tools";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";

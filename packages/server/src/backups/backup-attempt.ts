@@ -11,10 +11,10 @@
  */
 import { mkdir, mkdtemp, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
-import type { ContinuousBackup } from "@quorate/backups/continuous-backup";
+import type { Backup } from "@quorate/backups/format/backup-names";
+import type { ContinuousBackup } from "@quorate/backups/writing/continuous-backup";
 import type { BackupSeries } from "@quorate/health";
 import { type Log, throwIfBroken } from "@quorate/platform";
-import type { Backup } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";
 import type { Review } from "./backup-ownership.ts";

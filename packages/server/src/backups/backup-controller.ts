@@ -22,13 +22,22 @@ import { close } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { AlarmType } from "@quorate/api";
-import { ContinuousBackup } from "@quorate/backups/continuous-backup";
+import { type Backup, isEncryptedName } from "@quorate/backups/format/backup-names";
+import { ContinuousBackup } from "@quorate/backups/writing/continuous-backup";
+import {
+  backoffMsAfter,
+  type Candidate,
+  cautionMs,
+  encrypts,
+  nextBackupMember,
+  plaintextObstacle,
+} from "@quorate/backups/writing/schedule";
 import { type BackupsReport, FAR_BEHIND_ENTRIES, type LastBackup } from "@quorate/health";
 import { type BackupListing, fanOut, type MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert, formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
-import { type Backup, isEncryptedName, parseDestination } from "../config/backup-names.ts";
+import { parseDestination } from "../config/backup-destination.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import { locationOf } from "../data-directory/directory-location.ts";
 import type { PeerClient, ReportOutcome } from "../peers/peer-client.ts";
@@ -50,14 +59,6 @@ import {
   withKillMarker,
 } from "./memory-guard.ts";
 import { type ClusterPosition, latestOf } from "./retention.ts";
-import {
-  backoffMsAfter,
-  type Candidate,
-  cautionMs,
-  encrypts,
-  nextBackupMember,
-  plaintextObstacle,
-} from "./schedule.ts";
 import { saveSettings } from "./settings-file.ts";
 import { capture, isUpToDate, truncate, type UnlinkedTarget } from "./snapshot-capture.ts";
 import { BackupWorkers, type CallWorker } from "./worker-process.ts";

@@ -8,7 +8,7 @@
  * checks that a restore uses.
  */
 import { dirname } from "node:path";
-import type { ChainLink } from "@quorate/backups/increment-names";
+import type { ChainLink } from "@quorate/backups/format/increment-names";
 import { CompactedError, readDatabase, writeTrailerSection } from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
 import { type ExportedCa, encryptCa, encryptFile } from "../offline-tools/encrypted-snapshot.ts";

@@ -16,9 +16,9 @@
  * {@link review} asserts the first and the last, and ledger.ts the second. ledger.test.ts tests them with clones.
  */
 
+import type { Backup } from "@quorate/backups/format/backup-names";
 import type { BackupSeries, KeptBackups } from "@quorate/health";
 import { assert } from "@quorate/platform";
-import type { Backup } from "../config/backup-names.ts";
 import type { RetentionPolicy } from "../config/backups.ts";
 import { type ClusterPosition, expiredOf } from "./retention.ts";
 

@@ -5,7 +5,7 @@
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { parseDestination } from "../config/backup-names.ts";
+import { parseDestination } from "../config/backup-destination.ts";
 import { checkMounted, expectedMounts, isMissing, isWithin, placementOf } from "../system/mount-points.ts";
 import { writePrivateFileInBackground } from "../system/private-file.ts";
 

@@ -4,7 +4,7 @@
  * (backup-worker.ts) access it, and never the member itself.
  */
 import { createHash } from "node:crypto";
-import type { Backup } from "../config/backup-names.ts";
+import type { Backup } from "@quorate/backups/format/backup-names";
 
 /** All methods reject with a user-facing Error that contains no credentials. */
 export interface BackupDestination {

@@ -9,7 +9,7 @@ import { access, link, lstat, mkdir, open, readdir, rename, rm, stat, writeFile 
 import { dirname, join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
-import { type Backup, backupOf, byTime } from "../config/backup-names.ts";
+import { type Backup, backupOf, byTime } from "@quorate/backups/format/backup-names";
 import { freeBytes } from "../storage/storage-disk.ts";
 import { syncDirectory } from "../system/directory-sync.ts";
 import { type BackupDestination, compare, RESERVE_BYTES } from "./destination.ts";

@@ -1,5 +1,5 @@
 /**
- * Wraps the body of an increment (backups/src/increment-body.ts) in a file. With --backup-encrypt-to, the whole file is
+ * Wraps the body of an increment (backups/src/format/increment-body.ts) in a file. With --backup-encrypt-to, the whole file is
  * encrypted with age afterwards.
  *
  *     "quorate increment 1\n" │ the file's name │ "\n" │ the body, compressed with Brotli │ SHA-256 of all that (32)

@@ -1,13 +1,18 @@
 /**
- * Takes the increments of one chain to the destination (backups/src/continuous-backup.ts). An increment waits in an
+ * Takes the increments of one chain to the destination (backups/src/writing/continuous-backup.ts). An increment waits in an
  * unlinked file, from which a worker process compresses, encrypts and stores it. One worker serves
  * the whole chain, and is replaced after a failure.
  */
 import { close, write } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
 import { promisify } from "node:util";
-import { BaseMissingError, type Done, type SpooledIncrement, type Uploader } from "@quorate/backups/continuous-backup";
-import { incrementName } from "@quorate/backups/increment-names";
+import { incrementName } from "@quorate/backups/format/increment-names";
+import {
+  BaseMissingError,
+  type Done,
+  type SpooledIncrement,
+  type Uploader,
+} from "@quorate/backups/writing/continuous-backup";
 import type { BackupConfig } from "../config/backups.ts";
 import { openUnlinked } from "../system/unlinked-file.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";

@@ -1,14 +1,15 @@
 /** The backup API for CLI commands: open a destination, list its backups, and download one. */
 
-import { INCREMENT_PREFIX, type Increment, incrementOf } from "@quorate/backups/increment-names";
-import { type Backup, parseDestination } from "../config/backup-names.ts";
+import type { Backup } from "@quorate/backups/format/backup-names";
+import { INCREMENT_PREFIX, type Increment, incrementOf } from "@quorate/backups/format/increment-names";
+import { parseDestination } from "../config/backup-destination.ts";
 import type { ServerSideEncryption } from "../config/backups.ts";
 import type { BackupDestination } from "./destination.ts";
 import { DirectoryDestination } from "./directory-destination.ts";
 import { listWithSeries } from "./owner-markers.ts";
 
+export { type Backup, backupOf, byTime, isEncryptedName } from "@quorate/backups/format/backup-names";
 export { readDestination, readSource } from "../config/backup-destination.ts";
-export { type Backup, backupOf, byTime, isEncryptedName } from "../config/backup-names.ts";
 export { isRecorded } from "./backup-ownership.ts";
 export { readLedger } from "./ledger.ts";
 export { listWithSeries } from "./owner-markers.ts";

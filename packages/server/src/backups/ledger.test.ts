@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { type Backup, backupOf } from "../config/backup-names.ts";
+import { type Backup, backupOf } from "@quorate/backups/format/backup-names";
 import { parseRetention } from "../config/backups.ts";
 import { type Location, locationOf } from "../data-directory/directory-location.ts";
 import { type Review, review } from "./backup-ownership.ts";

@@ -14,9 +14,9 @@
 
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
+import { type Backup, backupName, backupOf } from "@quorate/backups/format/backup-names";
 import type { BackupSeries } from "@quorate/health";
 import { assert, nullOnError } from "@quorate/platform";
-import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import type { Location } from "../data-directory/directory-location.ts";
 import { textOrEmpty } from "../system/best-effort.ts";

@@ -23,8 +23,9 @@
  * backup-ownership.ts asserts the third. The others concern a destination with concurrent writers, so
  * owner-markers.test.ts checks them.
  */
-import { chainPrefix, incrementOf, linkOf, linkText } from "@quorate/backups/increment-names";
-import { type Backup, backupOf } from "../config/backup-names.ts";
+
+import { type Backup, backupOf } from "@quorate/backups/format/backup-names";
+import { chainPrefix, incrementOf, linkOf, linkText } from "@quorate/backups/format/increment-names";
 import type { BackupDestination } from "./destination.ts";
 
 /** The size of the SHA-256 digest at the end of a snapshot file. */

@@ -5,7 +5,7 @@
 
 import { rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
-import { type ChainLink, linkText } from "@quorate/backups/increment-names";
+import { type ChainLink, linkText } from "@quorate/backups/format/increment-names";
 import { CompactedError, writeTrailerSection } from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
 import { restoreSnapshot } from "../offline-tools/restore-snapshot.ts";

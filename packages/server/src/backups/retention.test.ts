@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
+import { type Backup, backupName, backupOf } from "@quorate/backups/format/backup-names";
 import { parseRetention } from "../config/backups.ts";
 import { type ClusterPosition, expiredOf, latestOf } from "./retention.ts";
 

@@ -7,8 +7,8 @@
  * neither a month without backups nor a clock jump makes all existing backups expire.
  */
 
+import { type Backup, byTime } from "@quorate/backups/format/backup-names";
 import { assert } from "@quorate/platform";
-import { type Backup, byTime } from "../config/backup-names.ts";
 import type { RetentionPolicy } from "../config/backups.ts";
 
 /** The cluster's ID, current revision and wall-clock time, against which backups are evaluated. */

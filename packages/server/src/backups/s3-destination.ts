@@ -20,8 +20,9 @@ import {
   paginateListParts,
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
-import { INCREMENT_PREFIX } from "@quorate/backups/increment-names";
-import { type Backup, backupOf, byTime, type DestinationAddress } from "../config/backup-names.ts";
+import { type Backup, backupOf, byTime } from "@quorate/backups/format/backup-names";
+import { INCREMENT_PREFIX } from "@quorate/backups/format/increment-names";
+import type { DestinationAddress } from "../config/backup-destination.ts";
 import type { ServerSideEncryption } from "../config/backups.ts";
 import { type BackupDestination, digestOf } from "./destination.ts";
 import { type BucketClient, backOff, openClient, RETRIES_MAX, TIMING, type Timing } from "./s3-client.ts";

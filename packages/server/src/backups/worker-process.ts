@@ -1,9 +1,10 @@
 /** Starts the backup worker process (backup-worker.ts) and sends it requests. */
-import type { SpooledIncrement } from "@quorate/backups/continuous-backup";
-import type { ChainLink } from "@quorate/backups/increment-names";
+
+import type { Backup } from "@quorate/backups/format/backup-names";
+import type { ChainLink } from "@quorate/backups/format/increment-names";
+import type { SpooledIncrement } from "@quorate/backups/writing/continuous-backup";
 import type { BackupSeries } from "@quorate/health";
 import { formatDuration, type Timer, type Timers } from "@quorate/platform";
-import type { Backup } from "../config/backup-names.ts";
 import type { ServerSideEncryption } from "../config/backups.ts";
 import type { KeysHash } from "../offline-tools/snapshot-file.ts";
 import { WorkerProcess } from "../system/worker-process.ts";

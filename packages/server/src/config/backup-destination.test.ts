@@ -5,8 +5,7 @@ import { tmpdir, userInfo } from "node:os";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { property } from "@quorate/platform/testing";
-import { readDestination, readSource } from "./backup-destination.ts";
-import { parseDestination } from "./backup-names.ts";
+import { parseDestination, readDestination, readSource } from "./backup-destination.ts";
 
 const ENVIRONMENT = { HOME: "/home/me", POD: "m1", EMPTY: "", REMOTE: "nas:/srv" };
 const read = (typed: string): string => readDestination(typed, ENVIRONMENT);
@@ -83,5 +82,36 @@ property("any text is rejected, or becomes a destination that the worker reads a
     const typed = chance.mutated(Buffer.from(texts[chance.below(texts.length)]!)).toString();
     const destination = round.attempt(() => read(typed), /^Error: /);
     if (destination !== undefined) assert.equal(parseDestination(destination).text, destination);
+  }
+});
+
+test("all spellings of a destination have the same canonical form", () => {
+  assert.deepEqual(parseDestination("backups/"), { kind: "folder", text: resolve("backups") });
+  assert.deepEqual(parseDestination("s3://vault//a/b/"), {
+    kind: "bucket",
+    text: "s3://vault/a/b",
+    bucket: "vault",
+    prefix: "a/b/",
+  });
+  assert.deepEqual(parseDestination("s3://vault"), { kind: "bucket", text: "s3://vault", bucket: "vault", prefix: "" });
+});
+
+test("a mistyped URL is not treated as a directory, and its password is not echoed", () => {
+  const typed = [
+    "",
+    "s3:/vault",
+    "S3://vault",
+    "gs://vault",
+    "https://me:hunter2@host/vault",
+    "s3://me:hunter2@vault",
+    "s3://",
+    "s3://vault/../a",
+  ];
+  for (const text of typed) {
+    assert.throws(
+      () => parseDestination(text),
+      ({ message }: Error) => !message.includes("hunter2"),
+      text,
+    );
   }
 });

@@ -9,7 +9,6 @@ import { existsSync } from "node:fs";
 import { homedir, userInfo } from "node:os";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { parseDestination } from "./backup-names.ts";
 import { unexpandedIn, VARIABLE } from "./unexpanded-paths.ts";
 
 const MOUNT = "mount it and name the mount point, or use s3://BUCKET/PREFIX";
@@ -126,4 +125,35 @@ function homeOf(user: string, environment: NodeJS.ProcessEnv): string | null {
     // The user ID has no entry in /etc/passwd, as in many containers.
     return null;
   }
+}
+
+/** A parsed backup destination. `text` is its canonical form. `prefix` is empty or ends in a slash. */
+export type DestinationAddress =
+  | { readonly kind: "folder"; readonly text: string }
+  | { readonly kind: "bucket"; readonly text: string; readonly bucket: string; readonly prefix: string };
+
+/**
+ * Parses a directory path, which may be relative, or s3://BUCKET/PREFIX.
+ *
+ * @throws Error with a message for the user. The message omits the URL, which may contain a password.
+ */
+export function parseDestination(text: string): DestinationAddress {
+  if (text === "") throw new Error("a backup destination is a directory or s3://BUCKET/PREFIX, and cannot be empty");
+  if (!/^(?:s3:|[a-z][a-z\d+.-]*:\/\/)/i.test(text)) return { kind: "folder", text: resolve(text) };
+  if (!text.startsWith("s3://")) {
+    throw new Error("a backup destination is a directory or s3://BUCKET/PREFIX; the server goes into AWS_ENDPOINT_URL");
+  }
+  const [bucket = "", ...rest] = text.slice("s3://".length).split("/");
+  if (!/^[a-z\d][a-z\d.-]{1,61}[a-z\d]$/.test(bucket)) {
+    throw new Error(
+      "the name of a bucket has 3 to 63 small letters, digits, dots and hyphens; the server goes into AWS_ENDPOINT_URL, and " +
+        "credentials go into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+    );
+  }
+  const segments = rest.filter((each) => each !== "");
+  if (segments.some((each) => !/^[\w.=-]+$/.test(each) || /^\.\.?$/.test(each))) {
+    throw new Error('a prefix in a bucket is made of letters, digits and . _ = - /, without "." and ".." as folders');
+  }
+  const prefix = segments.map((each) => `${each}/`).join("");
+  return { kind: "bucket", text: ["s3:/", bucket, ...segments].join("/"), bucket, prefix };
 }

@@ -9,6 +9,7 @@
 import { cpSync, existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { NoTokens } from "@quorate/auth";
+import { backupOf } from "@quorate/backups/format/backup-names";
 import type { MemberPaths } from "@quorate/lifecycle";
 import { type CachedMemberList, cachedMemberListOf } from "@quorate/lifecycle/directory/member-list-cache";
 import type { Candidate } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
@@ -18,7 +19,6 @@ import { AppliedState, type Platform } from "@quorate/member";
 import { BboltStorage, readTrailerSection } from "@quorate/mvcc";
 import { sleep, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import { backupOf } from "../config/backup-names.ts";
 import { type Config, memberOptionsOf } from "../config/config.ts";
 import { hasDatabase } from "../data-directory/database-directories.ts";
 import { type OpenedMember, openDataDirectory } from "../data-directory/open-data-directory.ts";

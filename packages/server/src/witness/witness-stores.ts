@@ -7,7 +7,7 @@ import { isAbsolute } from "node:path";
 import type { BackupSettings } from "@quorate/health";
 import type { WitnessStoreAt } from "@quorate/lifecycle/witness/store";
 import { formatDuration, type Log, type Timer, type Timers } from "@quorate/platform";
-import { parseDestination } from "../config/backup-names.ts";
+import { parseDestination } from "../config/backup-destination.ts";
 import { serverSideEncryptionAt } from "../config/backups.ts";
 import { WorkerProcess } from "../system/worker-process.ts";
 import { workerScript } from "../system/worker-scripts.ts";

@@ -2,7 +2,7 @@
  * The child process that accesses one witness location (started by witness-stores.ts). It handles requests
  * concurrently, with one response each, and exits when its parent disconnects or dies.
  */
-import { parseDestination } from "../config/backup-names.ts";
+import { parseDestination } from "../config/backup-destination.ts";
 import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { exitWithParent } from "../system/worker-process.ts";
 import { DirectoryRegisters } from "./directory-registers.ts";

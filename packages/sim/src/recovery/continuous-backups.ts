@@ -5,10 +5,10 @@
  */
 import type { Archive, ArchiveFiles, ListedBackup } from "@quorate/backups/archive";
 import { UnreachableError } from "@quorate/backups/backup-choice";
-import { ContinuousBackup, type Uploader } from "@quorate/backups/continuous-backup";
-import { type Increment, incrementName, incrementOf, linkText } from "@quorate/backups/increment-names";
-import { visitRevisions } from "@quorate/backups/past-revisions";
-import { storeAt } from "@quorate/backups/past-store";
+import { type Increment, incrementName, incrementOf, linkText } from "@quorate/backups/format/increment-names";
+import { visitRevisions } from "@quorate/backups/reading/past-revisions";
+import { storeAt } from "@quorate/backups/reading/past-store";
+import { ContinuousBackup, type Uploader } from "@quorate/backups/writing/continuous-backup";
 import {
   encodeMetadataRows,
   type Storage,

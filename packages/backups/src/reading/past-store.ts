@@ -38,9 +38,9 @@ import {
   type Moment,
   openBase,
   type Visitor,
-} from "./archive.ts";
-import { basesFor, lineAt, TIME_SLACK_MS, UnreachableError } from "./backup-choice.ts";
-import type { Increment } from "./increment-names.ts";
+} from "../archive.ts";
+import { basesFor, lineAt, TIME_SLACK_MS, UnreachableError } from "../backup-choice.ts";
+import type { Increment } from "../format/increment-names.ts";
 
 export interface PastStore {
   /** The full backup that it is based on. */

@@ -11,8 +11,8 @@
 import type { BackupsReport, ContinuousReport, LastBackup } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
 import { Backoff, type Log, throwIfBroken } from "@quorate/platform";
+import type { ChainLink, Increment } from "../format/increment-names.ts";
 import { CHAIN_LIMITS, type ChainLimits, ChainWriter } from "./chain-writer.ts";
-import type { ChainLink, Increment } from "./increment-names.ts";
 
 export type Done = (error: Error | null) => void;
 

@@ -6,7 +6,7 @@
 import { KeyValue } from "@quorate/api/messages";
 import { metadataLookup, RecordView, type RevisionMetadata } from "@quorate/mvcc";
 import { latin1Text, NO_BYTES } from "@quorate/platform/bytes";
-import { type Archive, type ArchiveFiles, endOf, follow, type ListedBackup, openBase } from "./archive.ts";
+import { type Archive, type ArchiveFiles, endOf, follow, type ListedBackup, openBase } from "../archive.ts";
 
 export interface RevisionsRequest {
   /** The backups of the wanted cluster, oldest first, where the reading begins. Never empty. Revision 0 means "unknown". */

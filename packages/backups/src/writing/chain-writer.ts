@@ -13,8 +13,8 @@ import type { MemberView } from "@quorate/member";
 import type { RecordVisitor, RevisionMetadata, TableChange } from "@quorate/mvcc";
 import { assert, type Clock } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
-import { STORED_TABLES, writeRecord, writeRequest, writeRevision, writeRow } from "./increment-body.ts";
-import type { ChainLink, Increment } from "./increment-names.ts";
+import { STORED_TABLES, writeRecord, writeRequest, writeRevision, writeRow } from "../format/increment-body.ts";
+import type { ChainLink, Increment } from "../format/increment-names.ts";
 
 export interface ChainLimits {
   /** An increment ends with the revision at which it reaches this size. */

@@ -10,11 +10,11 @@ import {
   writeTrailerSection,
 } from "@quorate/mvcc";
 import { InexactInteger, MalformedMessage, Writer } from "@quorate/protobuf";
-import { Prng } from "../../sim/src/engine/prng.ts";
-import { bytesOf, sourceOf } from "../../sim/src/recovery/continuous-backups.ts";
-import { keysOf, openSnapshot } from "../../sim/src/recovery/snapshot-file.ts";
-import { endOf, type ListedBackup, type Moment } from "./archive.ts";
-import { withoutUndone } from "./backup-choice.ts";
+import { Prng } from "../../../sim/src/engine/prng.ts";
+import { bytesOf, sourceOf } from "../../../sim/src/recovery/continuous-backups.ts";
+import { keysOf, openSnapshot } from "../../../sim/src/recovery/snapshot-file.ts";
+import { endOf, type ListedBackup, type Moment } from "../archive.ts";
+import { withoutUndone } from "../backup-choice.ts";
 import {
   type ChangeVisitor,
   readChanges,
@@ -22,8 +22,8 @@ import {
   writeRequest,
   writeRevision,
   writeRow,
-} from "./increment-body.ts";
-import { type Increment, incrementName, incrementOf, linkOf, linkText } from "./increment-names.ts";
+} from "../format/increment-body.ts";
+import { type Increment, incrementName, incrementOf, linkOf, linkText } from "../format/increment-names.ts";
 import { visitRevisions } from "./past-revisions.ts";
 import { storeAt } from "./past-store.ts";
 

@@ -8,8 +8,7 @@
 
 import type { BackupsReport } from "@quorate/health";
 import { Backoff } from "@quorate/platform";
-import { isEncryptedName } from "../config/backup-names.ts";
-import type { ReportOutcome } from "../peers/peer-client.ts";
+import { isEncryptedName } from "../format/backup-names.ts";
 
 /** A reachable member that has --backup-to. */
 export interface Candidate {
@@ -60,7 +59,7 @@ export function encrypts({ backups }: Candidate): boolean {
  */
 export function plaintextObstacle(
   others: readonly Candidate[],
-  outcomes: readonly (ReportOutcome["kind"] | undefined)[],
+  outcomes: readonly ("reported" | "foreign" | "unreachable" | undefined)[],
   lastName = "",
 ): string | null {
   if (others.some(encrypts)) return "it has no --backup-encrypt-to, and another member encrypts backups";

@@ -1,0 +1,48 @@
+/**
+ * Formats and parses the names of full backups. Earlier releases and users' scripts match backup
+ * names, so the format is fixed:
+ *
+ *   quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db
+ *           time in UTC      revision cluster id
+ *
+ * The name of an encrypted backup ends in `.db.age`. Earlier releases do not recognize such a file, and so never delete
+ * it.
+ */
+// biome-ignore-all lint/style/noRestrictedGlobals: Date only formats and parses the time in a name, and reads no clock.
+import type { ListedBackup } from "../archive.ts";
+
+export interface Backup extends ListedBackup {
+  readonly sizeBytes: number;
+}
+
+const NAME = /^quorate-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-rev(\d{1,16})-([0-9a-f]{1,16})\.db(?:\.age)?$/;
+
+/** True if `name` is that of a file in the age format. */
+export function isEncryptedName(name: string): boolean {
+  return name.endsWith(".age");
+}
+
+export function backupName(
+  { timeMs, revision, clusterId }: Pick<Backup, "timeMs" | "revision" | "clusterId">,
+  isEncrypted = false,
+): string {
+  const time = new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, "");
+  return `quorate-${time}-rev${revision}-${clusterId}.db${isEncrypted ? ".age" : ""}`;
+}
+
+/**
+ * Parses a backup's file name. Returns null unless {@link backupName} could have produced `name`. The result has no
+ * `series` (the random ID of the cluster that wrote the backup), because the name does not include it.
+ */
+export function backupOf(name: string, sizeBytes = 0): Backup | null {
+  const [, year, month, day, hour, minute, second, revision, clusterId] = NAME.exec(name) ?? [];
+  const timeMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
+  if (clusterId === undefined || Number.isNaN(timeMs)) return null;
+  const backup = { name, timeMs, revision: Number(revision), series: "", clusterId, sizeBytes };
+  return backupName(backup, isEncryptedName(name)) === name ? backup : null;
+}
+
+/** Sort comparator that puts the oldest backup first. */
+export function byTime(a: Pick<Backup, "timeMs" | "revision">, b: Pick<Backup, "timeMs" | "revision">): number {
+  return a.timeMs - b.timeMs || a.revision - b.revision;
+}
