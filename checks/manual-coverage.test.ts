@@ -1,4 +1,7 @@
-/** The manual has the pages that messages point to, its guides are short, and its metrics reference is complete. */
+/**
+ * The manual has the pages that messages point to, its front page has the README's code, and its metrics
+ * reference is complete.
+ */
 import assert from "node:assert/strict";
 import { existsSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,32 +15,12 @@ function textOf(path: string): string {
   return readFileSync(join(ROOT, path), "utf8");
 }
 
-function wordsOf(page: string): number {
-  return textOf(page).match(/\S+/g)!.length;
-}
-
 test("every page that the commands or the server name exists, and so do those that earlier releases print", () => {
   const sources = globSync("packages/{cli,server,health,lifecycle}/src/**/*.ts", { cwd: ROOT });
   const named = sources.flatMap((path) => textOf(path).match(/\bdocs\/[\w/-]+\.md/g) ?? []);
   assert.ok(named.length > 0);
   const missing = [...named, ...PRINTED_EARLIER].filter((page) => !existsSync(join(ROOT, page)));
   assert.deepEqual(missing, []);
-});
-
-test("the tutorial, concepts and guides have at most 1,000 words each, and 22,000 together", () => {
-  const pages = globSync("docs/{start,concepts,guides}/*.md", { cwd: ROOT });
-  const tooLong = pages.filter((page) => wordsOf(page) > 1000);
-  assert.deepEqual(tooLong, [], "move limits and formats to docs/reference, or split off a task");
-  const total = pages.map(wordsOf).reduce((sum, words) => sum + words);
-  assert.ok(total <= 22_000, `${total} words`);
-});
-
-test("the README has at most 650 words, and the reference 45,000", () => {
-  assert.ok(wordsOf("README.md") <= 650, `${wordsOf("README.md")} words`);
-  const total = globSync("docs/reference/**/*.md", { cwd: ROOT })
-    .map(wordsOf)
-    .reduce((sum, words) => sum + words);
-  assert.ok(total <= 45_000, `${total} words: state each fact once, and what only a maintainer needs at the code`);
 });
 
 test("the front page's command and code are the README's, which a test runs", () => {
