@@ -5,7 +5,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { featuresOf, hasEffect, parseFeatureGates } from "./feature-gates.ts";
-import { FLAGS, type Flag } from "./flags.ts";
+import { environmentName, FLAGS, type Flag } from "./flags.ts";
 import { flagTopics, helpOf } from "./help.ts";
 import { COMMAND_LINE_ONLY } from "./read-config.ts";
 
@@ -19,7 +19,8 @@ The [flags of etcd 3.4 to 3.6](etcd-migration.md#flags-of-older-versions) are ac
 
 ## Environment variables and configuration files
 
-Every flag except ${listOf([...COMMAND_LINE_ONLY])} has a variable: \`--data-dir\` is \`ETCD_DATA_DIR\`. Setting both to different values is an error.
+A flag is set on the command line (\`--name=m1\`), by its environment variable (\`ETCD_NAME=m1\`) or in a configuration file (\`name: m1\`).
+Setting a flag and its variable to different values is an error.
 In a file of variables, a comment needs a line of its own.
 
 With \`--config-file\`, a member ignores flags and variables, unless they [ask for protection](access-control.md#settings-that-would-protect-nothing).
@@ -28,24 +29,31 @@ With \`--config-file\`, a member ignores flags and variables, unless they [ask f
 
 /** Returns the Markdown of the whole page. */
 export function flagReference(): string {
-  const topics = flagTopics().map(({ heading, flags }) => section(heading, flags.map(flagItem)));
+  const topics = flagTopics().map(({ heading, flags }) =>
+    section(heading, ["Flag", "Default", "Environment variable", "What it does"], flags.map(flagRow)),
+  );
   const gates = featuresOf(parseFeatureGates("")).map(({ name, stage, isOn }) => {
-    return `\`${name}\` (default \`${isOn}\`): ${stage}${hasEffect(name) ? "" : "; no effect here"}`;
+    return [code(name), stage, `${isOn}${hasEffect(name) ? "" : "; no effect here"}`];
   });
-  return [INTRODUCTION, ...topics, section("Feature gates", gates)].join("\n");
+  return [INTRODUCTION, ...topics, section("Feature gates", ["Gate", "Stage", "Default"], gates)].join("\n");
 }
 
 function listOf(flagNames: readonly string[]): string {
   return new Intl.ListFormat("en-GB").format(flagNames.map((name) => `\`--${name}\``));
 }
 
-function flagItem(flag: Flag): string {
-  const byDefault = flag.default === "" ? "" : ` (default \`${flag.default}\`)`;
-  return `\`--${flag.name}\`${byDefault}: ${plain(helpOf(flag))}`;
+function flagRow(flag: Flag): string[] {
+  const variable = COMMAND_LINE_ONLY.has(flag.name) ? "" : code(environmentName(flag.name));
+  return [code(`--${flag.name}`), code(flag.default), variable, plain(helpOf(flag))];
 }
 
-function section(heading: string, items: readonly string[]): string {
-  return `## ${heading}\n\n${items.map((item) => `- ${item}\n`).join("")}`;
+function section(heading: string, columns: readonly string[], rows: readonly (readonly string[])[]): string {
+  const line = (cells: readonly string[]): string => `| ${cells.join(" | ")} |\n`;
+  return `## ${heading}\n\n${line(columns)}${line(columns.map(() => "---"))}${rows.map(line).join("")}`;
+}
+
+function code(text: string): string {
+  return text === "" ? "" : `\`${text.replaceAll("|", "\\|")}\``;
 }
 
 /** Escapes the characters that Markdown would interpret. */
