@@ -1,4 +1,4 @@
-/** Says which test files each command runs. On two cores, `npm test` must take at most 3 minutes, and .ci/run 15. */
+/** Says which test files each command runs. On two cores, `npm test` takes about 4 minutes, and .ci/run 13. */
 import { globSync } from "node:fs";
 import { matchesGlob } from "node:path";
 
