@@ -99,7 +99,7 @@ async function buildLazy(name, ...entries) {
   });
   const [file] = outputFiles;
   const imported = () => ({ path: `./${basename(file.path)}`, external: true });
-  const filter = new RegExp(`^[.]/(${entries.map((entry) => basename(entry, ".ts")).join("|")})[.]ts$`);
+  const filter = new RegExp(`^[.]/(.+/)?(${entries.map((entry) => basename(entry, ".ts")).join("|")})[.]ts$`);
   const plugin = { name, setup: ({ onResolve }) => onResolve({ filter }, imported) };
   return { file, plugin };
 }
@@ -189,7 +189,7 @@ ${readFileSync(join(ROOT, "build/head.sh"), "utf8")}exec node "$0" "$@"
 async function compiled() {
   const s3 = await buildLazy(
     "s3",
-    "packages/server/src/backups/s3-destination.ts",
+    "packages/server/src/backups/destinations/s3/s3-destination.ts",
     "packages/server/src/witness/s3-registers.ts",
   );
   const age = await buildLazy("age", "packages/server/src/offline-tools/age-library.ts");

@@ -50,7 +50,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
     "platform crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates gateway member backups lifecycle bcryptjs jose koffi yaml node:*",
   "server/src/offline-tools/age-library.ts": "age-encryption",
   // The AWS SDK is bundled with these files only.
-  "server/src/backups/s3-":
+  "server/src/backups/destinations/s3/s3-":
     "platform backups @aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
   "server/src/witness/s3-": "@aws-sdk/client-s3",
   console: "platform health kubernetes preact uplot",

@@ -34,7 +34,9 @@ test("the private file that marks an observer does not come back after a promoti
 });
 
 test("a backup is durable before it gets its name, and so are its new directories and its markers", async (t) => {
-  const { DirectoryDestination } = await import("../../packages/server/src/backups/directory-destination.ts");
+  const { DirectoryDestination } = await import(
+    "../../packages/server/src/backups/destinations/directory/directory-destination.ts"
+  );
   const disk = new RecordedDisk(t);
   // The file is longer than the chunk that is synced at once.
   disk.given({ snapshot: Buffer.alloc(4 * 1024 * 1024 + 1, "x") });

@@ -57,7 +57,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   urls: "membership/src/urls.test.ts",
   "urls-of-clients": "client/src/cluster/endpoints.test.ts",
   "client-file": "client/src/machine/client-file.test.ts",
-  "aws-variables": "server/src/backups/s3-settings.test.ts",
+  "aws-variables": "server/src/backups/destinations/s3/s3-settings.test.ts",
   crl: "server/src/tls/revocation-list.property.test.ts",
   // Decisions, which get sequences of events instead of bytes.
   "state-machine": "lifecycle/src/supervisor/state-machine.test.ts",

@@ -15,7 +15,7 @@ import { decryptBytes } from "../offline-tools/encrypted-snapshot.ts";
 import { digestOfFile, SnapshotFile } from "../offline-tools/snapshot-file.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { openUnlinked, pathOfDescriptor } from "../system/unlinked-file.ts";
-import type { BackupDestination } from "./destination.ts";
+import type { BackupDestination } from "./destinations/destination.ts";
 import { decompress, verifiedBody } from "./increment-file.ts";
 
 export interface ArchiveFilesOptions {

@@ -14,7 +14,7 @@ import { silentLog } from "@quorate/platform";
 import { type ExportedCa, encryptCa, encryptFile } from "../offline-tools/encrypted-snapshot.ts";
 import { type KeysHash, keysHashOf } from "../offline-tools/snapshot-file.ts";
 import { NodeDisk } from "../system/disk.ts";
-import { checkFreeSpace } from "./directory-destination.ts";
+import { checkFreeSpace } from "./destinations/directory/directory-destination.ts";
 import { appendDigest, type Verdict, verdictOf } from "./restore-verification.ts";
 
 export interface EncryptionRequest {

@@ -4,8 +4,8 @@ import type { Backup } from "@quorate/backups/format/backup-names";
 import { INCREMENT_PREFIX, type Increment, incrementOf } from "@quorate/backups/format/increment-names";
 import { parseDestination } from "../config/backup-destination.ts";
 import type { ServerSideEncryption } from "../config/backups.ts";
-import type { BackupDestination } from "./destination.ts";
-import { DirectoryDestination } from "./directory-destination.ts";
+import type { BackupDestination } from "./destinations/destination.ts";
+import { DirectoryDestination } from "./destinations/directory/directory-destination.ts";
 import { listWithSeries } from "./owner-markers.ts";
 
 export { type Backup, backupOf, byTime, isEncryptedName } from "@quorate/backups/format/backup-names";
@@ -28,7 +28,7 @@ export async function openDestination(
 ): Promise<BackupDestination> {
   const address = parseDestination(text);
   if (address.kind === "folder") return new DirectoryDestination(address.text);
-  const { openBucket } = await import("./s3-destination.ts");
+  const { openBucket } = await import("./destinations/s3/s3-destination.ts");
   return openBucket({ ...address, serverSideEncryption }, environment);
 }
 

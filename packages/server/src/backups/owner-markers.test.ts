@@ -8,7 +8,7 @@ import { type TestContext, test } from "node:test";
 import { type Backup, backupOf } from "@quorate/backups/format/backup-names";
 import { incrementName } from "@quorate/backups/format/increment-names";
 import { FakeS3 } from "../testing/fake-s3.ts";
-import type { BackupDestination } from "./destination.ts";
+import type { BackupDestination } from "./destinations/destination.ts";
 import { openDestination } from "./index.ts";
 import { claim, expire, listWithSeries, prepareAndList, release } from "./owner-markers.ts";
 

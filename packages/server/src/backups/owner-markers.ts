@@ -26,7 +26,7 @@
 
 import { type Backup, backupOf } from "@quorate/backups/format/backup-names";
 import { chainPrefix, incrementOf, linkOf, linkText } from "@quorate/backups/format/increment-names";
-import type { BackupDestination } from "./destination.ts";
+import type { BackupDestination } from "./destinations/destination.ts";
 
 /** The size of the SHA-256 digest at the end of a snapshot file. */
 export const DIGEST_BYTES = 32;

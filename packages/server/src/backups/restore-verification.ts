@@ -11,7 +11,7 @@ import { silentLog } from "@quorate/platform";
 import { restoreSnapshot } from "../offline-tools/restore-snapshot.ts";
 import { digestOfFile, type KeysHash, keysHashOf } from "../offline-tools/snapshot-file.ts";
 import { NodeDisk } from "../system/disk.ts";
-import { checkFreeSpace } from "./directory-destination.ts";
+import { checkFreeSpace } from "./destinations/directory/directory-destination.ts";
 import { DIGEST_BYTES } from "./owner-markers.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** Injects the faults of S3 servers. tests/witness-stores.test.ts has the claims about every store. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { TIMING } from "../backups/s3-client.ts";
+import { TIMING } from "../backups/destinations/s3/s3-client.ts";
 import type { ServerSideEncryption } from "../config/backups.ts";
 import { FakeS3, type S3Call } from "../testing/fake-s3.ts";
 import { ceph } from "../testing/s3-dialects.ts";

@@ -14,9 +14,9 @@
  *   another server might ignore the malformed condition.
  */
 import { GetObjectCommand, PutObjectCommand } from "@aws-sdk/client-s3";
-import { type BucketClient, openClient, TIMING, type Timing } from "../backups/s3-client.ts";
-import { type BucketAddress, S3Destination } from "../backups/s3-destination.ts";
-import { BucketError, explained, type SdkError } from "../backups/s3-errors.ts";
+import { type BucketClient, openClient, TIMING, type Timing } from "../backups/destinations/s3/s3-client.ts";
+import { type BucketAddress, S3Destination } from "../backups/destinations/s3/s3-destination.ts";
+import { BucketError, explained, type SdkError } from "../backups/destinations/s3/s3-errors.ts";
 import { areRivals, decodeRecord } from "./record-codec.ts";
 import { KEY_PREFIX, OUTCOME_UNKNOWN, RECORD_EXISTS, type Registers } from "./registers.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import "../testing/no-aws.ts";
+import "../../../testing/no-aws.ts";
 import { BucketCredentials } from "./s3-credentials.ts";
 
 test("after many renewals, only the latest secrets are kept for redaction, among them a key that never changes", async () => {

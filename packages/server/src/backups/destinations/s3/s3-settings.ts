@@ -10,7 +10,7 @@ import { homedir } from "node:os";
 import { join } from "node:path";
 import { nullOnError } from "@quorate/platform";
 import { externalDataInterceptor, parseKnownFiles } from "@smithy/core/config";
-import { cleanValue, decodeText } from "../system/text-decoding.ts";
+import { cleanValue, decodeText } from "../../../system/text-decoding.ts";
 
 /** The non-empty AWS_* environment variables, each passed through {@link cleanValue}, and HOME. */
 export type Variables = Readonly<Partial<Record<string, string>>>;

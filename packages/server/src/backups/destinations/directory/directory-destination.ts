@@ -10,9 +10,9 @@ import { dirname, join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { type Backup, backupOf, byTime } from "@quorate/backups/format/backup-names";
-import { freeBytes } from "../storage/storage-disk.ts";
-import { syncDirectory } from "../system/directory-sync.ts";
-import { type BackupDestination, compare, RESERVE_BYTES } from "./destination.ts";
+import { freeBytes } from "../../../storage/storage-disk.ts";
+import { syncDirectory } from "../../../system/directory-sync.ts";
+import { type BackupDestination, compare, RESERVE_BYTES } from "../destination.ts";
 
 const PARTIAL = /^(.+)\.[0-9a-f]{8}\.partial$/;
 /** A partial file is considered abandoned if it has not been modified for this long. */

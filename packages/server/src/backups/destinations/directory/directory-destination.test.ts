@@ -14,7 +14,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { type TestContext, test } from "node:test";
-import { compare } from "./destination.ts";
+import { compare } from "../destination.ts";
 import { checkFreeSpace, DirectoryDestination } from "./directory-destination.ts";
 
 const nameOf = (revision: number, clusterId = "c1"): string =>

@@ -5,9 +5,9 @@
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { parseDestination } from "../config/backup-destination.ts";
-import { checkMounted, expectedMounts, isMissing, isWithin, placementOf } from "../system/mount-points.ts";
-import { writePrivateFileInBackground } from "../system/private-file.ts";
+import { parseDestination } from "../../../config/backup-destination.ts";
+import { checkMounted, expectedMounts, isMissing, isWithin, placementOf } from "../../../system/mount-points.ts";
+import { writePrivateFileInBackground } from "../../../system/private-file.ts";
 
 /**
  * Rejects if the destination's volume is known to be missing. Otherwise resolves with true if the destination is on the

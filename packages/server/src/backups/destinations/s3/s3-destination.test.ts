@@ -11,9 +11,9 @@ import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
 import { alternativeNames, buildCertificate } from "@quorate/certificates/testing";
 import { ManualTime, turns, until } from "@quorate/platform/testing";
-import { etagOf, FakeS3, type S3Call } from "../testing/fake-s3.ts";
-import { EXPRESS_BUCKET, express } from "../testing/s3-dialects.ts";
-import type { BackupDestination } from "./destination.ts";
+import { etagOf, FakeS3, type S3Call } from "../../../testing/fake-s3.ts";
+import { EXPRESS_BUCKET, express } from "../../../testing/s3-dialects.ts";
+import type { BackupDestination } from "../destination.ts";
 import { TIMING, type Timing } from "./s3-client.ts";
 import { openBucket, partsOf } from "./s3-destination.ts";
 

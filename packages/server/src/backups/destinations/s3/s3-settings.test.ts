@@ -9,9 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { property } from "@quorate/platform/testing";
-import { cleanValue } from "../system/text-decoding.ts";
-import { FakeS3 } from "../testing/fake-s3.ts";
-import { openDestination } from "./index.ts";
+import { cleanValue } from "../../../system/text-decoding.ts";
+import { FakeS3 } from "../../../testing/fake-s3.ts";
+import { openDestination } from "../../index.ts";
 import { settingsOf } from "./s3-settings.ts";
 
 const KEYS = { AWS_ACCESS_KEY_ID: "the-id", AWS_SECRET_ACCESS_KEY: "the-secret" };

@@ -22,9 +22,9 @@ import {
 import { Upload } from "@aws-sdk/lib-storage";
 import { type Backup, backupOf, byTime } from "@quorate/backups/format/backup-names";
 import { INCREMENT_PREFIX } from "@quorate/backups/format/increment-names";
-import type { DestinationAddress } from "../config/backup-destination.ts";
-import type { ServerSideEncryption } from "../config/backups.ts";
-import { type BackupDestination, digestOf } from "./destination.ts";
+import type { DestinationAddress } from "../../../config/backup-destination.ts";
+import type { ServerSideEncryption } from "../../../config/backups.ts";
+import { type BackupDestination, digestOf } from "../destination.ts";
 import { type BucketClient, backOff, openClient, RETRIES_MAX, TIMING, type Timing } from "./s3-client.ts";
 import { ArchivedError, BucketError, explained, type SdkError, StalledError } from "./s3-errors.ts";
 
