@@ -11,7 +11,7 @@ import type { Increment } from "@quorate/backups/format/increment-names";
 import type { PastStore } from "@quorate/backups/reading/past-store";
 import { readTrailerSection, writeTrailerSection } from "@quorate/mvcc";
 import { throwIfBroken } from "@quorate/platform";
-import { decryptBytes } from "../offline-tools/encrypted-snapshot.ts";
+import { bytesDecrypterFor } from "../offline-tools/encrypted-snapshot.ts";
 import { digestOfFile, SnapshotFile } from "../offline-tools/snapshot-file.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { openUnlinked, pathOfDescriptor } from "../system/unlinked-file.ts";
@@ -64,7 +64,7 @@ export class DestinationFiles implements ArchiveFiles {
     const stored = await this.#fetched(name, async (path) => readFileSync(path));
     const body = verifiedBody(
       name,
-      isEncryptedName(name) ? await decryptBytes(stored, this.#options.identities) : stored,
+      isEncryptedName(name) ? await (await bytesDecrypterFor(this.#options.identities))(stored) : stored,
     );
     if (!this.#options.keepsAll) {
       // The caller may keep the function, but calls it only once.

@@ -37,8 +37,8 @@ import { type BackupListing, fanOut, type MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert, formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
-import { parseDestination } from "../config/backup-destination.ts";
 import type { BackupConfig } from "../config/backups.ts";
+import { kindOf } from "../config/destination-kinds.ts";
 import { locationOf } from "../data-directory/directory-location.ts";
 import type { PeerClient, ReportOutcome } from "../peers/peer-client.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
@@ -199,7 +199,7 @@ export class BackupController {
     this.#intervals.every(Math.min(POLL_INTERVAL_MS_MAX, config.everyMs / 4), () => void this.#poll());
     if (this.#continuous !== null)
       this.#intervals.every(INCREMENT_TICK_MS, () => this.#continuous!.tick(this.#dataObstacle()));
-    if (parseDestination(config.destination).kind === "folder") {
+    if (kindOf(config.destination).isOnFileSystem) {
       this.#intervals.every(VOLUME_CHECK_INTERVAL_MS, () => this.#recheckVolume());
     }
   }

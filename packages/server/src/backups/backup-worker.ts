@@ -11,9 +11,10 @@ import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { exitWithParent, SHARED_DESCRIPTOR } from "../system/worker-process.ts";
 import { checkWritable, fences, fenceWith } from "../system/write-fence.ts";
 import { isRecorded } from "./backup-ownership.ts";
+import type { BackupDestination } from "./destinations/destination.ts";
 import { checkVolume } from "./destinations/directory/destination-volume.ts";
 import { tailOf } from "./destinations/directory/directory-destination.ts";
-import { type BackupDestination, openDestination } from "./index.ts";
+import { openDestination } from "./destinations/open-destination.ts";
 import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList, release } from "./owner-markers.ts";
 import type { WorkerCommands, WorkerRequest, WorkerResponse } from "./worker-process.ts";
 

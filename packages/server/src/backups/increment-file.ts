@@ -9,6 +9,9 @@
 import { createHash } from "node:crypto";
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
 
+/** The bytes are not those that were written under this name. The message is a clause for the user. */
+export class CorruptIncrementError extends Error {}
+
 const MAGIC = "quorate increment 1\n";
 const DIGEST_BYTES = 32;
 const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 0 }, chunkSize: 1024 * 1024 };
@@ -23,17 +26,19 @@ export function packIncrement(name: string, body: Uint8Array): Buffer {
 export function verifiedBody(name: string, file: Buffer): Buffer {
   const contents = file.subarray(0, Math.max(0, file.length - DIGEST_BYTES));
   if (!createHash("sha256").update(contents).digest().equals(file.subarray(contents.length))) {
-    throw new Error("it is truncated or corrupt");
+    throw new CorruptIncrementError("it is truncated or corrupt");
   }
   if (contents.toString("latin1", 0, MAGIC.length) !== MAGIC) throw new Error("a later release has written it");
   const nameEnd = contents.indexOf("\n", MAGIC.length);
   const written = contents.toString("latin1", MAGIC.length, nameEnd);
   // An increment that was decrypted by hand has lost the end of its name.
   if (written !== name && written !== `${name}.age`)
-    throw new Error(`it is foreign: it was written as ${JSON.stringify(written)}`);
+    throw new CorruptIncrementError(`it is foreign: it was written as ${JSON.stringify(written)}`);
   return contents.subarray(nameEnd + 1);
 }
 
 export function decompress(compressed: Uint8Array): Buffer {
-  return brotliDecompressSync(compressed, { chunkSize: BROTLI.chunkSize });
+  // Each call allocates a whole chunk, which the result keeps alive, and most increments are small.
+  const chunkSize = Math.min(constants.Z_DEFAULT_CHUNK + 4 * compressed.length, BROTLI.chunkSize);
+  return brotliDecompressSync(compressed, { chunkSize });
 }

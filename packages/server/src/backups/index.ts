@@ -2,35 +2,20 @@
 
 import type { Backup } from "@quorate/backups/format/backup-names";
 import { INCREMENT_PREFIX, type Increment, incrementOf } from "@quorate/backups/format/increment-names";
-import { parseDestination } from "../config/backup-destination.ts";
-import type { ServerSideEncryption } from "../config/backups.ts";
 import type { BackupDestination } from "./destinations/destination.ts";
-import { DirectoryDestination } from "./destinations/directory/directory-destination.ts";
 import { listWithSeries } from "./owner-markers.ts";
 
 export { type Backup, backupOf, byTime, isEncryptedName } from "@quorate/backups/format/backup-names";
 export { readDestination, readSource } from "../config/backup-destination.ts";
+export { isSharedByAll } from "../config/destination-kinds.ts";
 export { isRecorded } from "./backup-ownership.ts";
+export { openDestination, openForReading } from "./destinations/open-destination.ts";
 export { readLedger } from "./ledger.ts";
 export { listWithSeries } from "./owner-markers.ts";
 export { savedDestination } from "./settings-file.ts";
+export { listSource, type SourceListing } from "./source-listing.ts";
+export { type ParsedSource, parseSource } from "./source-parser.ts";
 export type { BackupDestination };
-
-/**
- * Opens a directory, or s3://BUCKET/PREFIX with the AWS_* variables in `environment`. Nothing is read yet. `text` is
- * used literally, so user input must go through `readSource` first. Rejects with a user-facing Error if `text` is not a
- * valid destination or a required variable is missing. Uploads to a bucket request `serverSideEncryption`.
- */
-export async function openDestination(
-  text: string,
-  environment: NodeJS.ProcessEnv = process.env,
-  serverSideEncryption: ServerSideEncryption | null = null,
-): Promise<BackupDestination> {
-  const address = parseDestination(text);
-  if (address.kind === "folder") return new DirectoryDestination(address.text);
-  const { openBucket } = await import("./destinations/s3/s3-destination.ts");
-  return openBucket({ ...address, serverSideEncryption }, environment);
-}
 
 /** The full backups, oldest first, and the increments in a destination. */
 export interface Archive {

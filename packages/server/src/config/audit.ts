@@ -1,5 +1,5 @@
 /** Parses the flags of the audit log. */
-import { bare, readDestination } from "./backup-destination.ts";
+import { bare, PathError, readDestination } from "./backup-destination.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
 
 export interface AuditConfig {
@@ -57,8 +57,7 @@ function pathOf(typed: string): string {
     return readDestination(typed, process.env);
   } catch (error) {
     // The other messages about a destination speak of backups and buckets.
-    const { message } = error as Error;
-    const reason = /backups|s3:|destination/.test(message) ? "" : `; ${message}`;
+    const reason = error instanceof PathError ? `; ${error.message}` : "";
     throw new ConfigError(expected + reason, { cause: error });
   }
 }

@@ -9,7 +9,11 @@ import { existsSync } from "node:fs";
 import { homedir, userInfo } from "node:os";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { type DestinationAddress, isAbsolutePlace, kindOf } from "./destination-kinds.ts";
 import { unexpandedIn, VARIABLE } from "./unexpanded-paths.ts";
+
+/** A mistake that any path can have. The message does not speak of backups, so it suits other flags too. */
+export class PathError extends Error {}
 
 const MOUNT = "mount it and name the mount point, or use s3://BUCKET/PREFIX";
 const LITERAL = "; a directory with exactly that name is written as ./NAME or as a file:// URL";
@@ -30,6 +34,10 @@ const NOT_DIRECTORIES: readonly (readonly [RegExp, string])[] = [
     /^(?:none|off|no|false|true|null|undefined|<nil>|<no value>)$/i,
     `this is no path; without backups, leave the setting out${LITERAL}`,
   ],
+];
+
+/** Patterns of mistakes in any path, each with its error message. */
+const NOT_PATHS: readonly (readonly [RegExp, string])[] = [
   [/\s#/, "a comment needs a line of its own"],
   [/^["'\u2018\u201c]|["'\u2019\u201d]$/, "a quote is not closed"],
   [/\p{Cc}/u, "it has a line break or another control character"],
@@ -47,11 +55,17 @@ export function readDestination(typed: string, environment: NodeJS.ProcessEnv): 
   const text = withHome(withVariables(written, environment), environment).replace(/^s3:\/\//i, "s3://");
   const unexpanded = unexpandedIn(text);
   if (unexpanded !== null) {
-    throw new Error(`it has ${unexpanded}; only ~, $NAME and \${NAME} are expanded here, and nothing in a file:// URL`);
+    throw new PathError(
+      `it has ${unexpanded}; only ~, $NAME and \${NAME} are expanded here, and nothing in a file:// URL`,
+    );
   }
-  if (!text.startsWith("s3://")) {
+  if (kindOf(text).isOnFileSystem) {
     const problem = NOT_DIRECTORIES.find(([pattern]) => pattern.test(text))?.[1];
     if (problem !== undefined) throw new Error(problem);
+
+    const mistake = NOT_PATHS.find(([pattern]) => pattern.test(text))?.[1];
+    if (mistake !== undefined) throw new PathError(mistake);
+
     const host = /^\/(\/[^/]+)/.exec(text)?.[1];
     if (host !== undefined && !existsSync(host)) throw new Error(`this names a share of another machine: ${MOUNT}`);
   }
@@ -63,7 +77,7 @@ export function readDestination(typed: string, environment: NodeJS.ProcessEnv): 
  * and wrote backups to the literal path. So the literal path is returned if it exists and the expanded path does not.
  */
 export function readSource(typed: string, environment: NodeJS.ProcessEnv): string {
-  if (/^s3:\/\//.test(typed) || !existsSync(typed)) return readDestination(typed, environment);
+  if (!kindOf(typed).isOnFileSystem || !existsSync(typed)) return readDestination(typed, environment);
   try {
     const expanded = readDestination(typed, environment);
     if (existsSync(expanded)) return expanded;
@@ -89,7 +103,7 @@ function pathOfUrl(text: string): string {
   } catch {
     // The file: URL cannot be converted to a path, because it has a host or an invalid percent escape.
   }
-  throw new Error("a file URL is file:///PATH, with three slashes, and with %25, %23 and %3F for %, # and ?");
+  throw new PathError("a file URL is file:///PATH, with three slashes, and with %25, %23 and %3F for %, # and ?");
 }
 
 function withVariables(text: string, environment: NodeJS.ProcessEnv): string {
@@ -99,7 +113,7 @@ function withVariables(text: string, environment: NodeJS.ProcessEnv): string {
     if (value) return value;
     // In a URL, the text after "$" may be part of a password, so the error must not quote it.
     const variable = text.includes("@") ? "a variable in it" : `the variable ${name}`;
-    throw new Error(`${variable} is empty or not set; nothing is expanded in a file:// URL`);
+    throw new PathError(`${variable} is empty or not set; nothing is expanded in a file:// URL`);
   });
 }
 
@@ -108,7 +122,9 @@ function withHome(text: string, environment: NodeJS.ProcessEnv): string {
   if (tilde === undefined) return text;
   const home = homeOf(user!, environment);
   if (home === null)
-    throw new Error(`"~" stands only for the home directory of this process's user, if it has one: write the path out`);
+    throw new PathError(
+      `"~" stands only for the home directory of this process's user, if it has one: write the path out`,
+    );
   return home + text.slice(tilde.length);
 }
 
@@ -127,11 +143,6 @@ function homeOf(user: string, environment: NodeJS.ProcessEnv): string | null {
   }
 }
 
-/** A parsed backup destination. `text` is its canonical form. `prefix` is empty or ends in a slash. */
-export type DestinationAddress =
-  | { readonly kind: "folder"; readonly text: string }
-  | { readonly kind: "bucket"; readonly text: string; readonly bucket: string; readonly prefix: string };
-
 /**
  * Parses a directory path, which may be relative, or s3://BUCKET/PREFIX.
  *
@@ -139,21 +150,11 @@ export type DestinationAddress =
  */
 export function parseDestination(text: string): DestinationAddress {
   if (text === "") throw new Error("a backup destination is a directory or s3://BUCKET/PREFIX, and cannot be empty");
-  if (!/^(?:s3:|[a-z][a-z\d+.-]*:\/\/)/i.test(text)) return { kind: "folder", text: resolve(text) };
-  if (!text.startsWith("s3://")) {
+
+  const looksLikeUrl = /^(?:s3:|[a-z][a-z\d+.-]*:\/\/)/i.test(text);
+  if (looksLikeUrl && !isAbsolutePlace(text)) {
     throw new Error("a backup destination is a directory or s3://BUCKET/PREFIX; the server goes into AWS_ENDPOINT_URL");
   }
-  const [bucket = "", ...rest] = text.slice("s3://".length).split("/");
-  if (!/^[a-z\d][a-z\d.-]{1,61}[a-z\d]$/.test(bucket)) {
-    throw new Error(
-      "the name of a bucket has 3 to 63 small letters, digits, dots and hyphens; the server goes into AWS_ENDPOINT_URL, and " +
-        "credentials go into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
-    );
-  }
-  const segments = rest.filter((each) => each !== "");
-  if (segments.some((each) => !/^[\w.=-]+$/.test(each) || /^\.\.?$/.test(each))) {
-    throw new Error('a prefix in a bucket is made of letters, digits and . _ = - /, without "." and ".." as folders');
-  }
-  const prefix = segments.map((each) => `${each}/`).join("");
-  return { kind: "bucket", text: ["s3:/", bucket, ...segments].join("/"), bucket, prefix };
+
+  return kindOf(text).parse(text);
 }

@@ -5,6 +5,7 @@ import type { BackupSettings } from "@quorate/health";
 import { parseDurationMs, SPAN_UNIT_MS } from "@quorate/platform";
 import { hasPrivateKey, parseRecipients } from "./age-keys.ts";
 import { readDestination } from "./backup-destination.ts";
+import { kindOf } from "./destination-kinds.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
 
 /**
@@ -76,7 +77,7 @@ export function backupsOf(values: SettingValues): BackupConfig | null {
   const serverSideEncryption = serverSideEncryptionOf(values);
   if (to === null) return null;
   const destination = destinationOf(to);
-  if (serverSideEncryption !== null && !destination.startsWith("s3://")) {
+  if (serverSideEncryption !== null && !kindOf(destination).usesS3Settings) {
     throw new ConfigError(
       "--backup-s3-sse needs an s3:// destination; --backup-encrypt-to encrypts backups in a directory",
     );

@@ -10,6 +10,7 @@ import { resolve } from "node:path";
 import { type InsecureSetting, shellQuote } from "@quorate/health";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import type { Config } from "../config/config.ts";
+import { kindOf } from "../config/destination-kinds.ts";
 import { environmentName } from "../config/flags.ts";
 import { isLoopback } from "../config/listen-urls.ts";
 import type { TlsConfig } from "../config/tls.ts";
@@ -214,7 +215,7 @@ function discovery({ discovery }: Config): Checks {
 function backups({ backups }: Config, { environment, isObserver }: SecurityState): Checks {
   // An observer takes no backups.
   if (backups === null || isObserver) return {};
-  const isBucket = backups.destination.startsWith("s3://");
+  const { usesS3Settings } = kindOf(backups.destination);
   const variable = environment.AWS_ENDPOINT_URL_S3?.trim() ? "AWS_ENDPOINT_URL_S3" : "AWS_ENDPOINT_URL";
   return {
     "backups-unencrypted": {
@@ -223,12 +224,12 @@ function backups({ backups }: Config, { environment, isObserver }: SecurityState
       remedy: "Set --backup-encrypt-to to an age public key, and keep its private key away from the members.",
     },
     "backups-plaintext": {
-      applies: isBucket && isRemotePlaintext(environment[variable]?.replace(/["']/g, "").trim() ?? ""),
+      applies: usesS3Settings && isRemotePlaintext(environment[variable]?.replace(/["']/g, "").trim() ?? ""),
       risk: "Backups travel to S3 without TLS, so anyone on the network path can copy or withhold them.",
       remedy: `Use https:// in ${variable}.`,
     },
     "backups-skip-verification": {
-      applies: isBucket && environment.NODE_TLS_REJECT_UNAUTHORIZED === "0",
+      applies: usesS3Settings && environment.NODE_TLS_REJECT_UNAUTHORIZED === "0",
       risk: "The S3 server's certificate is not verified, so anyone on the network path can copy or withhold the backups.",
       remedy: "Remove NODE_TLS_REJECT_UNAUTHORIZED, and name the server's CA in AWS_CA_BUNDLE.",
     },

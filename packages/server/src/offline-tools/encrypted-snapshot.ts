@@ -11,7 +11,7 @@ import { type FileHandle, open } from "node:fs/promises";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { openUnlinked } from "../system/unlinked-file.ts";
 import type { Decrypter, Encrypter } from "./age-library.ts";
-import { withFile, withSystemErrors } from "./errors.ts";
+import { CorruptFileError, withFile, withSystemErrors } from "./errors.ts";
 import { headOf } from "./file-type-detection.ts";
 import { availableBytesIn } from "./gzipped-snapshot.ts";
 
@@ -73,7 +73,7 @@ export async function decryptToUnlinked(
   } catch (error) {
     closeSync(descriptor);
     if (error instanceof RefusedError) throw error;
-    if (!isForOthers(error as Error)) throw damaged(path, error as Error);
+    if (!(error instanceof NoIdentityError)) throw damaged(path, error as Error);
     throw new RefusedError(`${path} is not encrypted to any key in --identity`, { cause: error });
   }
 }
@@ -83,12 +83,21 @@ export async function encryptBytes(plaintext: Uint8Array | string, recipients: r
 }
 
 /** Decrypts a small file's contents. Rejects with RefusedError, whose message calls the file "it". */
-export async function decryptBytes(encrypted: Uint8Array, identities: readonly string[]): Promise<Buffer> {
-  const decrypted = await (await decrypterFor(identities)).decrypt(encrypted).catch((cause: Error) => {
-    const reason = isForOthers(cause) ? "not encrypted to any key in --identity" : "truncated or corrupt";
-    throw new RefusedError(`it is ${reason}`, { cause });
-  });
-  return Buffer.from(decrypted.buffer, decrypted.byteOffset, decrypted.length);
+export type BytesDecrypter = (encrypted: Uint8Array) => Promise<Buffer>;
+
+/** Prepares the keys once for any number of files, because that costs about as much as decrypting a small one. */
+export async function bytesDecrypterFor(identities: readonly string[]): Promise<BytesDecrypter> {
+  const decrypter = await decrypterFor(identities);
+  return async (encrypted) => {
+    try {
+      const decrypted = await decrypter.decrypt(encrypted);
+      return Buffer.from(decrypted.buffer, decrypted.byteOffset, decrypted.length);
+    } catch (cause) {
+      if (cause instanceof NoIdentityError)
+        throw new RefusedError("it is not encrypted to any key in --identity", { cause });
+      throw new CorruptFileError("it is truncated or corrupt", { cause });
+    }
+  };
 }
 
 /** Returns the payload of the trailer section "ca". */
@@ -103,7 +112,7 @@ export async function decryptCa(path: string, payload: Uint8Array, identities: r
     const state: ExportedCa = JSON.parse(await decrypter.decrypt(payload, "text"));
     if (Object.values(state).every((text) => typeof text === "string")) return state;
   } catch (cause) {
-    if (isForOthers(cause as Error)) {
+    if (cause instanceof NoIdentityError) {
       throw new RefusedError(
         `the CA in ${path} is encrypted to the backup's original recipients, for which --identity has no key: ${WITHOUT_CA_ADVICE}`,
         { cause },
@@ -113,14 +122,12 @@ export async function decryptCa(path: string, payload: Uint8Array, identities: r
   throw new RefusedError(`the CA in ${path} is corrupt: ${WITHOUT_CA_ADVICE}`);
 }
 
-/** True if no identity fits. The library's errors differ only in their messages. */
-function isForOthers({ message }: Error): boolean {
-  return message.startsWith("no identity matched");
-}
+/** No identity fits any recipient of the file. */
+class NoIdentityError extends Error {}
 
 /** Authenticated encryption cannot tell a truncated file from a modified one. */
-function damaged(subject: string, cause?: Error): RefusedError {
-  return new RefusedError(`${subject} is truncated or corrupt: copy it again, or use another backup`, { cause });
+function damaged(subject: string, cause?: Error): CorruptFileError {
+  return new CorruptFileError(`${subject} is truncated or corrupt: copy it again, or use another backup`, { cause });
 }
 
 async function encrypterFor(recipients: readonly string[]): Promise<Encrypter> {
@@ -132,6 +139,9 @@ async function encrypterFor(recipients: readonly string[]): Promise<Encrypter> {
 async function decrypterFor(identities: readonly string[]): Promise<Decrypter> {
   const decrypter = new (await import("./age-library.ts")).Decrypter();
   for (const identity of identities) decrypter.addIdentity(identity);
+
+  // The library's own errors differ only in their messages. It asks this last identity only if no other one fits.
+  decrypter.addIdentity({ unwrapFileKey: () => Promise.reject(new NoIdentityError("no identity fits")) });
   return decrypter;
 }
 

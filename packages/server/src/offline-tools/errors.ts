@@ -13,6 +13,9 @@ import { MachineClock } from "../system/clock.ts";
 /** An etcd is running on the directory. */
 export class EtcdRunningError extends RefusedError {}
 
+/** A file was read, and its bytes are wrong: it is truncated or modified. */
+export class CorruptFileError extends RefusedError {}
+
 /** The snapshot's digest is missing or wrong. The message is etcd's. */
 export class DigestError extends Error {
   readonly kind = "Digest";

@@ -6,7 +6,7 @@ import { createGunzip } from "node:zlib";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { freeBytes } from "../storage/storage-disk.ts";
 import { openUnlinked } from "../system/unlinked-file.ts";
-import { withFile, withSystemErrors } from "./errors.ts";
+import { CorruptFileError, withFile, withSystemErrors } from "./errors.ts";
 import { foreignFormatOf, HEAD_BYTES } from "./file-type-detection.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
@@ -32,7 +32,8 @@ export async function gunzipToUnlinked(path: string, directory: string): Promise
   const availableBytes = availableBytesIn(directory);
   // The empty callback is safe: the pipeline propagates errors to its last stream, and the loop below receives them.
   const chunks: AsyncIterable<Buffer> = pipeline(
-    createReadStream(path),
+    // The path of an unlinked file may share its offset with the writer.
+    createReadStream(path, { start: 0 }),
     createGunzip({ chunkSize: CHUNK_BYTES }),
     () => {},
   );
@@ -56,7 +57,7 @@ export async function gunzipToUnlinked(path: string, directory: string): Promise
     closeSync(descriptor);
     if (error.code?.startsWith("Z_") !== true) throw error;
     const fault = error.code === "Z_BUF_ERROR" ? "truncated" : "corrupt";
-    throw new RefusedError(`${path} is a ${fault} gzip file (${error.message}): copy it again`, { cause: error });
+    throw new CorruptFileError(`${path} is a ${fault} gzip file (${error.message}): copy it again`, { cause: error });
   });
   return descriptor;
 }

@@ -12,6 +12,7 @@ import type { WitnessStore } from "@quorate/lifecycle/witness/store";
 import type { Platform } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import { savedSettings } from "../backups/settings-file.ts";
+import { kindOf } from "../config/destination-kinds.ts";
 import { fingerprintOf } from "../data-directory/directory-location.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { leadsToThisMachine } from "../system/wait-notice.ts";
@@ -35,7 +36,7 @@ export class OldWitnessAccess {
   /** The record's s3:// URL, or the pattern of its file, whose name changes with each write. */
   get recordPath(): string {
     const { location } = this.witness;
-    return `${location.replace(/\/+$/, "")}/${encodeKey(this.witness)}${location.startsWith("s3://") ? "" : ".*"}`;
+    return `${location.replace(/\/+$/, "")}/${encodeKey(this.witness)}${kindOf(location).isOnFileSystem ? ".*" : ""}`;
   }
 
   read(): Promise<WitnessReading> {

@@ -72,7 +72,7 @@ export async function openS3Registers(
 class S3Registers implements Registers {
   readonly #address: BucketAddress;
   readonly #client: BucketClient;
-  readonly #bucket: Pick<S3Destination, "checkEncryption" | "newObjectOf" | "objects" | "remove">;
+  readonly #bucket: Pick<S3Destination, "checkEncryption" | "newObjectOf" | "files" | "remove">;
   /** The version that was last read or written, by key. It saves a swap the request for the ETag. */
   readonly #versions = new Map<string, Version>();
   #readsUntilWriteCheck = 0;
@@ -138,7 +138,7 @@ class S3Registers implements Registers {
   }
 
   async #keys(prefix: string): Promise<string[]> {
-    return (await this.#bucket.objects(prefix)).filter(({ sizeBytes }) => sizeBytes > 0).map(({ name }) => name);
+    return (await this.#bucket.files(prefix)).filter(({ sizeBytes }) => sizeBytes > 0).map(({ name }) => name);
   }
 
   /** A missing or corrupt record stops a leader, so this does not conclude either from one response. */

@@ -3,12 +3,12 @@
  * location that hangs does not block another. A worker starts at the first operation and stays while it is in use,
  * because a failover cannot wait for a process to start. If it dies or hangs, the next operation starts another.
  */
-import { isAbsolute } from "node:path";
 import type { BackupSettings } from "@quorate/health";
 import type { WitnessStoreAt } from "@quorate/lifecycle/witness/store";
 import { formatDuration, type Log, type Timer, type Timers } from "@quorate/platform";
 import { parseDestination } from "../config/backup-destination.ts";
 import { serverSideEncryptionAt } from "../config/backups.ts";
+import { isAbsolutePlace } from "../config/destination-kinds.ts";
 import { WorkerProcess } from "../system/worker-process.ts";
 import { workerScript } from "../system/worker-scripts.ts";
 import { decodeKey, decodeRecord, encodeKey, encodeRecord } from "./record-codec.ts";
@@ -70,7 +70,7 @@ export class WitnessStores {
 
   #workerAt(text: string): LocationWorker {
     if (this.#isClosed) throw new Error(CLOSED);
-    if (!isAbsolute(text) && !text.startsWith("s3://")) {
+    if (!isAbsolutePlace(text)) {
       throw new Error("a witness's location is the absolute path of a directory, or s3://BUCKET/PREFIX");
     }
     const location = parseDestination(text).text;

@@ -1,10 +1,30 @@
 /**
- * The interface of a backup destination: a directory (directory-destination.ts) or a prefix in an S3 bucket
- * (s3-destination.ts). A destination may block indefinitely, so only CLI commands and the worker process
+ * The interface of a backup destination: a directory (directory/) or a prefix in an S3 bucket
+ * (s3/). A destination may block indefinitely, so only CLI commands and the worker process
  * (backup-worker.ts) access it, and never the member itself.
  */
 import { createHash } from "node:crypto";
 import type { Backup } from "@quorate/backups/format/backup-names";
+
+export interface ListedFile {
+  readonly name: string;
+  readonly sizeBytes: number;
+}
+
+/** Makes a destination wait for an overloaded server. A command needs that, because it has no next attempt. */
+export interface WaitOptions {
+  /** Called at most once, with a sentence that says what the command waits for. */
+  readonly onWait?: ((text: string) => void) | undefined;
+  /** Aborts all requests to the server, and the waits between them. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** True if `read` has failed because the destination has no such file. */
+export function isMissingFile(error: unknown): boolean {
+  // The S3 code is a separate bundle with its own copy of each class, so `instanceof` would not work.
+  const { code, kind } = error as { code?: unknown; kind?: unknown };
+  return code === "ENOENT" || kind === "MissingObject";
+}
 
 /** All methods reject with a user-facing Error that contains no credentials. */
 export interface BackupDestination {
@@ -17,6 +37,12 @@ export interface BackupDestination {
   list(): Promise<Backup[]>;
   /** The names of all files that begin with `prefix`, in any order. */
   names(prefix: string): Promise<string[]>;
+  /** Like {@link names}, with sizes. A symbolic link counts as the file that it leads to. */
+  files(prefix: string): Promise<ListedFile[]>;
+  /** Returns the path at which a file can be read in place if it exists, or null if it has to be fetched. */
+  localPath(name: string): string | null;
+  /** Yields the bytes of a file, until `signal` aborts. See {@link isMissingFile}. */
+  read(name: string, signal?: AbortSignal): AsyncIterable<Buffer>;
   /**
    * Reads the last `lengthBytes` of a listed backup, or all of a shorter one. Resolves with null if the backup is in
    * archive storage and not immediately readable.

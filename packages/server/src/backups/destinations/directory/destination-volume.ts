@@ -5,7 +5,7 @@
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { parseDestination } from "../../../config/backup-destination.ts";
+import { kindOf } from "../../../config/destination-kinds.ts";
 import { checkMounted, expectedMounts, isMissing, isWithin, placementOf } from "../../../system/mount-points.ts";
 import { writePrivateFileInBackground } from "../../../system/private-file.ts";
 
@@ -14,7 +14,7 @@ import { writePrivateFileInBackground } from "../../../system/private-file.ts";
  * root file system or that of the data directory, where an unknown volume may be missing. `dataDirectory` is absolute.
  */
 export async function checkVolume(destination: string, dataDirectory: string): Promise<boolean> {
-  if (parseDestination(destination).kind === "bucket") return false;
+  if (!kindOf(destination).isOnFileSystem) return false;
   const [place, data] = await Promise.all([placementOf(destination), placementOf(dataDirectory)]);
   const file = join(dataDirectory, "backup-volume");
   const remembered = await readFile(file, "utf8").then(

@@ -12,7 +12,7 @@ import { pipeline } from "node:stream/promises";
 import { type Backup, backupOf, byTime } from "@quorate/backups/format/backup-names";
 import { freeBytes } from "../../../storage/storage-disk.ts";
 import { syncDirectory } from "../../../system/directory-sync.ts";
-import { type BackupDestination, compare, RESERVE_BYTES } from "../destination.ts";
+import { type BackupDestination, compare, type ListedFile, RESERVE_BYTES } from "../destination.ts";
 
 const PARTIAL = /^(.+)\.[0-9a-f]{8}\.partial$/;
 /** A partial file is considered abandoned if it has not been modified for this long. */
@@ -22,12 +22,17 @@ const ABANDONED_MS = 60_000;
  * dirty pages.
  */
 const SYNC_CHUNK_BYTES = 4 * 1024 * 1024;
+/** The number of files whose sizes are requested at once. Each costs a round trip on a network file system. */
+const STAT_BATCH_COUNT = 64;
 
 export class DirectoryDestination implements BackupDestination {
   readonly text: string;
+  readonly #signal: AbortSignal | undefined;
 
-  constructor(path: string) {
+  /** `signal` aborts {@link files}, which may take long. */
+  constructor(path: string, signal?: AbortSignal) {
     this.text = path;
+    this.#signal = signal;
   }
 
   async list(): Promise<Backup[]> {
@@ -42,6 +47,31 @@ export class DirectoryDestination implements BackupDestination {
 
   async names(prefix: string): Promise<string[]> {
     return (await readdir(this.text)).filter((name) => name.startsWith(prefix));
+  }
+
+  async files(prefix: string): Promise<ListedFile[]> {
+    const names = await this.names(prefix);
+    const files: ListedFile[] = [];
+    for (let start = 0; start < names.length; start += STAT_BATCH_COUNT) {
+      this.#signal?.throwIfAborted();
+      const batch = names.slice(start, start + STAT_BATCH_COUNT);
+      const statuses = await Promise.all(batch.map((name) => stat(this.localPath(name)).catch(nullIfGone)));
+      for (const [index, status] of statuses.entries()) {
+        if (status?.isFile()) files.push({ name: batch[index]!, sizeBytes: status.size });
+      }
+    }
+    return files;
+  }
+
+  localPath(name: string): string {
+    return join(this.text, name);
+  }
+
+  async *read(name: string, signal?: AbortSignal): AsyncGenerator<Buffer> {
+    for await (const chunk of createReadStream(this.localPath(name))) {
+      signal?.throwIfAborted();
+      yield chunk;
+    }
   }
 
   tail({ name }: Backup, lengthBytes: number): Promise<Buffer> {

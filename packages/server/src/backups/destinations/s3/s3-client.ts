@@ -1,22 +1,15 @@
 /** Configures the AWS SDK's S3 client so that both AWS and S3-compatible servers accept its requests. */
 
 import { createHash, getFips } from "node:crypto";
-import { setTimeout as sleep } from "node:timers/promises";
-import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
-import { Backoff } from "@quorate/platform";
+import { S3Client } from "@aws-sdk/client-s3";
 import { MachineTimers } from "../../../system/clock.ts";
 import { cleanValue } from "../../../system/text-decoding.ts";
 import { BucketCredentials } from "./s3-credentials.ts";
-import { StalledError } from "./s3-errors.ts";
 import { BucketRequests, type Timeouts } from "./s3-request-handler.ts";
+import { type RetryOptions, RetryStrategy } from "./s3-retries.ts";
 import { settingsOf, variablesOf } from "./s3-settings.ts";
 
-export interface Timing extends Timeouts {
-  /** The maximum delay before the first retry. It doubles with each further retry. */
-  readonly backoffMs: number;
-  /** Replaces {@link RETRIES_MAX} while the server responds that requests are too frequent. */
-  readonly throttledRetriesMax?: number;
-}
+export type Timing = Timeouts & RetryOptions;
 
 /**
  * The timeouts of S3 requests. They are chosen so that listing the backups finishes within its one-minute limit. That
@@ -29,8 +22,6 @@ export const TIMING: Timing = {
   backoffMs: 250,
   timers: new MachineTimers(),
 };
-
-export const RETRIES_MAX = 4;
 
 export interface BucketClient {
   readonly s3: S3Client;
@@ -62,7 +53,7 @@ export async function openClient(
     forcePathStyle: isPathStyle,
     credentials: credentials.provider(),
     requestHandler: requests,
-    retryStrategy: retryStrategyOf(timing),
+    retryStrategy: new RetryStrategy(timing),
     // The mode "auto" would query the instance metadata service.
     defaultsMode: "standard",
     // Many servers reject the SDK's default checksums, and some proxies reject Expect: 100-continue.
@@ -74,15 +65,6 @@ export async function openClient(
   if (region.includes("_")) signFor(s3, region);
   await s3.config.credentials();
   return { s3, requests, secrets: credentials.secrets };
-}
-
-/**
- * Waits before a retry, with jitter so that members that failed together do not retry together. `count` is the number
- * of retries so far.
- */
-export function backOff({ backoffMs }: Timing, count: number): Promise<void> {
-  const backoff = new Backoff({ minMs: backoffMs, maxMs: backoffMs * 2 ** RETRIES_MAX });
-  return sleep(backoff.delayMs(count + 1) * (0.5 + Math.random() / 2));
 }
 
 /**
@@ -124,28 +106,5 @@ function signFor(s3: S3Client, signingRegion: string): void {
     const endpoint = endpointProvider(parameters, context);
     const authSchemes = (endpoint.properties?.authSchemes ?? []).map((scheme) => ({ ...scheme, signingRegion }));
     return { ...endpoint, properties: { ...endpoint.properties, authSchemes } } as typeof endpoint;
-  };
-}
-
-type RetryStrategy = Extract<S3ClientConfig["retryStrategy"], { recordSuccess: unknown }>;
-
-/**
- * Returns a retry strategy for the errors that the SDK classifies as transient. The SDK's own strategy gives up within
- * 200 ms, and shares one retry budget among all requests, which the parts of a large upload would exhaust.
- */
-function retryStrategyOf(timing: Timing): RetryStrategy {
-  const tokenOf = (count: number) => ({ getRetryCount: () => count, getRetryDelay: () => 0 });
-  return {
-    acquireInitialRetryToken: async () => tokenOf(0),
-    async refreshRetryTokenForRetry(token, { error, errorType }) {
-      const count = token.getRetryCount();
-      const isTransient = errorType === "TRANSIENT" || errorType === "THROTTLING";
-      const retriesMax = errorType === "THROTTLING" ? (timing.throttledRetriesMax ?? RETRIES_MAX) : RETRIES_MAX;
-      const mayRetry = error instanceof StalledError ? count === 0 : isTransient && count < retriesMax;
-      if (!mayRetry) throw error;
-      await backOff(timing, count);
-      return tokenOf(count + 1);
-    },
-    recordSuccess: () => {},
   };
 }

@@ -22,17 +22,25 @@ import {
 import { Upload } from "@aws-sdk/lib-storage";
 import { type Backup, backupOf, byTime } from "@quorate/backups/format/backup-names";
 import { INCREMENT_PREFIX } from "@quorate/backups/format/increment-names";
-import type { DestinationAddress } from "../../../config/backup-destination.ts";
 import type { ServerSideEncryption } from "../../../config/backups.ts";
-import { type BackupDestination, digestOf } from "../destination.ts";
-import { type BucketClient, backOff, openClient, RETRIES_MAX, TIMING, type Timing } from "./s3-client.ts";
+import type { DestinationAddress } from "../../../config/destination-kinds.ts";
+import { type BackupDestination, digestOf, type ListedFile, type WaitOptions } from "../destination.ts";
+import { type BucketClient, openClient, TIMING, type Timing } from "./s3-client.ts";
 import { ArchivedError, BucketError, explained, type SdkError, StalledError } from "./s3-errors.ts";
+import { backOff, RETRIES_MAX } from "./s3-retries.ts";
 
 export type BucketAddress = Extract<DestinationAddress, { kind: "bucket" }> & {
   /** The encryption that every upload requests. Default: none, so the bucket's default applies. */
   readonly serverSideEncryption?: ServerSideEncryption | null;
 };
 type Limit = { readonly abortSignal: AbortSignal };
+
+interface ReadOptions {
+  /** True if the object has just been uploaded. */
+  readonly isNew?: boolean;
+  readonly start?: number;
+  readonly signal?: AbortSignal | undefined;
+}
 
 /** The maximum number of listed objects. One backup per minute takes more than two months to reach it. */
 const LISTED_MAX = 100_000;
@@ -56,6 +64,18 @@ export async function openBucket(
   timing: Timing = TIMING,
 ): Promise<BackupDestination> {
   return new S3Destination(address, await openClient(address.bucket, environment, timing), timing);
+}
+
+/** Like {@link openBucket}, for a command, which waits for an overloaded server. */
+export function openBucketForReading(
+  address: BucketAddress,
+  environment: NodeJS.ProcessEnv,
+  { onWait, signal }: WaitOptions,
+  timing: Timing = TIMING,
+): Promise<BackupDestination> {
+  const onOutage = (symptom: string): void =>
+    onWait?.(`Waiting for ${address.text}: ${symptom}. Retrying for a few minutes.`);
+  return openBucket(address, environment, { ...timing, signal, onOutage });
 }
 
 /** Returns the part size and the number of concurrent parts for uploading a file of this size. */
@@ -87,12 +107,20 @@ export class S3Destination implements BackupDestination {
   }
 
   async list(): Promise<Backup[]> {
-    const objects = await this.objects("quorate-");
+    const objects = await this.files("quorate-");
     return objects.flatMap(({ name, sizeBytes }) => backupOf(name, sizeBytes) ?? []).sort(byTime);
   }
 
   async names(prefix: string): Promise<string[]> {
-    return (await this.objects(prefix)).map(({ name }) => name);
+    return (await this.files(prefix)).map(({ name }) => name);
+  }
+
+  localPath(): null {
+    return null;
+  }
+
+  read(name: string, signal?: AbortSignal): AsyncIterable<Buffer> {
+    return this.#read(name, { signal });
   }
 
   async tail({ name, sizeBytes }: Backup, lengthBytes: number): Promise<Buffer | null> {
@@ -161,9 +189,8 @@ export class S3Destination implements BackupDestination {
     }
   }
 
-  /** Lists the objects whose names begin with `prefix`. */
-  async objects(prefix: string): Promise<{ name: string; sizeBytes: number }[]> {
-    const objects: { name: string; sizeBytes: number }[] = [];
+  async files(prefix: string): Promise<ListedFile[]> {
+    const objects: ListedFile[] = [];
     const wanted = { Bucket: this.#bucket, Delimiter: "/" };
     const countMax = prefix.startsWith(INCREMENT_PREFIX) ? 10 * LISTED_MAX : LISTED_MAX;
     let ContinuationToken: string | undefined;
@@ -252,13 +279,14 @@ export class S3Destination implements BackupDestination {
   /**
    * Yields the object's bytes from offset `start`. A broken download is resumed, as long as the retries make progress.
    */
-  async *#read(name: string, { isNew = false, start = 0 } = {}): AsyncGenerator<Buffer> {
+  async *#read(name: string, { isNew = false, start = 0, signal }: ReadOptions = {}): AsyncGenerator<Buffer> {
+    const limit = signal === undefined ? {} : { abortSignal: signal };
     let offset = start;
     let version: string | undefined;
     for (let failures = 0; ; failures++) {
       const rest = offset === 0 ? {} : { Range: `bytes=${offset}-` };
       const object = await this.#client.s3
-        .send(new GetObjectCommand({ ...this.#objectOf(name), ...rest }))
+        .send(new GetObjectCommand({ ...this.#objectOf(name), ...rest }), limit)
         .catch((error: SdkError) => {
           // On eventually consistent servers, a new object becomes visible only after a delay.
           if (isNew && error.Code === "NoSuchKey" && failures < RETRIES_MAX) return null;
@@ -282,6 +310,7 @@ export class S3Destination implements BackupDestination {
           }
           return;
         } catch (error) {
+          signal?.throwIfAborted();
           if (failures >= (error instanceof StalledError ? 1 : RETRIES_MAX)) throw error;
         } finally {
           body.destroy();

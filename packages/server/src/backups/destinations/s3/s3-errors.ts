@@ -15,6 +15,11 @@ export class StalledError extends BucketError {}
 /** The object is in a storage class such as Glacier, and has to be restored before it can be read. */
 export class ArchivedError extends BucketError {}
 
+/** The bucket exists, and has no such object. */
+class MissingObjectError extends BucketError {
+  readonly kind = "MissingObject";
+}
+
 /** The fields that the SDK adds to an error for an HTTP response. */
 export interface SdkError extends NodeJS.ErrnoException {
   readonly Code?: string;
@@ -67,6 +72,7 @@ export function explained(error: SdkError, permission: string, secrets: Readonly
   const answer = `the server answers ${shownStatus}${code === null || secrets.has(code) ? "" : ` ${code}`}`;
   if (code === "InvalidObjectState")
     return new ArchivedError(`${answer}: the object is archived; restore it in S3 first`);
+  if (code === "NoSuchKey") return new MissingObjectError(`${answer}: ${cause}`);
   return new BucketError(cause === null ? answer : `${answer}: ${cause}`);
 }
 

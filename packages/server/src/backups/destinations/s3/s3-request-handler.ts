@@ -29,6 +29,8 @@ export interface Timeouts {
    */
   readonly completionMs: number;
   readonly timers: Timers;
+  /** Aborts every request of the client. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 const SLICE_BYTES = 64 * 1024;
@@ -57,7 +59,7 @@ export class BucketRequests extends NodeHttpHandler {
    * Error names the server.
    */
   override async handle(request: Request, options: Options = {}): Promise<Handled> {
-    const abortSignal = options.abortSignal as AbortSignal | undefined;
+    const signals = [options.abortSignal as AbortSignal | undefined, this.#timeouts.signal];
     const { stallMs, completionMs } = this.#timeouts;
     const isCompletion = request.method === "POST" && request.query.uploadId !== undefined;
     const watch = new StallWatch(`${request.protocol}//${request.headers.host}`, this.#timeouts.timers);
@@ -65,9 +67,8 @@ export class BucketRequests extends NodeHttpHandler {
     const sent =
       request.body instanceof Uint8Array ? Readable.from(this.#slices(request.body, watch, idleTimeoutMs)) : null;
     watch.allow(idleTimeoutMs);
-    abortSignal?.addEventListener("abort", () => watch.end(), { signal: watch.signal });
     try {
-      abortSignal?.throwIfAborted();
+      for (const signal of signals) watch.follow(signal);
       const outgoing = { ...request, body: sent ?? request.body } as Request;
       const { response } = await super.handle(outgoing, { abortSignal: watch.signal });
       sent?.destroy();
@@ -154,6 +155,16 @@ class StallWatch {
       this.#stall = new StalledError(`${this.#origin}: no answer for ${Math.round(ms / 1000)} s`);
       this.#abort.abort();
     });
+  }
+
+  /** Ends the request when `signal` aborts. Throws if it already has. */
+  follow(signal: AbortSignal | undefined): void {
+    if (signal === undefined) return;
+    signal.throwIfAborted();
+
+    const end = (): void => this.end();
+    signal.addEventListener("abort", end);
+    this.signal.addEventListener("abort", () => signal.removeEventListener("abort", end));
   }
 
   pause(): void {
