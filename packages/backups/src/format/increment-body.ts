@@ -11,7 +11,13 @@
 import { REVISION_REQUEST_KINDS, type RevisionMetadata, type TableChange } from "@quorate/mvcc";
 import { MalformedMessage, Reader, type Writer } from "@quorate/protobuf";
 
-const [REVISION, REQUEST, PUT, DELETION, ROW, DELETED_ROW] = [1, 2, 3, 4, 5, 6] as const;
+// The first byte of each item in a body.
+const REVISION = 1;
+const REQUEST = 2;
+const PUT = 3;
+const DELETION = 4;
+const ROW = 5;
+const DELETED_ROW = 6;
 
 /** The tables whose changes are stored, each as its position in this list. A restore replaces the members anyway. */
 export const STORED_TABLES: readonly TableChange["table"][] = ["lease", "auth", "authUsers", "authRoles"];
@@ -63,30 +69,53 @@ export function readChanges(body: Buffer, visitor: ChangeVisitor): void {
   const reader = new Reader();
   reader.reset(body, 0, body.length);
   const cutMs = reader.uint64();
-  const field = (): Buffer => {
-    reader.uint64();
-    return reader.bytes() as Buffer;
-  };
+
   let revision = 0;
   let verdict: Verdict = "skip";
   while (reader.position < reader.end && verdict !== "stop") {
-    const [kind, number] = [reader.uint64(), reader.uint64()];
+    const kind = reader.uint64();
+    // Every kind continues with a number: a revision, a Raft index, a sub revision or a table.
+    const number = reader.uint64();
+    const isRecord = kind === PUT || kind === DELETION;
+    const isRow = kind === ROW || kind === DELETED_ROW;
+
     if (kind === REVISION) {
       revision = number;
-      const [timeMs, user, address] = [reader.uint64(), field().toString(), field().toString()];
-      const request = REVISION_REQUEST_KINDS[reader.uint64()] ?? "put";
-      verdict = visitor.revision({ revision, timeMs, user, address, request }, Math.min(timeMs || cutMs, cutMs));
+      const stamp = readStamp(reader, revision);
+      verdict = visitor.revision(stamp, changeTimeMs(stamp, cutMs));
     } else if (kind === REQUEST) {
-      verdict = visitor.request(number, Math.min(reader.uint64(), cutMs));
-    } else if (kind === PUT || kind === DELETION) {
+      const timeMs = reader.uint64();
+      verdict = visitor.request(number, Math.min(timeMs, cutMs));
+    } else if (isRecord) {
       const { length } = reader.bytes();
       const end = reader.position;
       if (verdict === "visit") visitor.record(revision, number, kind === DELETION, body, end - length, end);
-    } else if ((kind === ROW || kind === DELETED_ROW) && number < STORED_TABLES.length) {
-      const change = { table: STORED_TABLES[number]!, key: reader.bytes(), value: kind === ROW ? field() : null };
-      if (verdict === "visit") visitor.row(change);
+    } else if (isRow && number < STORED_TABLES.length) {
+      const key = reader.bytes();
+      const value = kind === ROW ? readField(reader) : null;
+      if (verdict === "visit") visitor.row({ table: STORED_TABLES[number]!, key, value });
     } else {
       throw new MalformedMessage("an unknown kind of change", reader.position);
     }
   }
+}
+
+/** Returns the time of a revision in an increment that was begun at `cutMs`. See {@link ChangeVisitor}. */
+export function changeTimeMs(stamp: RevisionMetadata | undefined, cutMs: number): number {
+  const isKnown = stamp !== undefined && stamp.timeMs !== 0;
+  return isKnown ? Math.min(stamp.timeMs, cutMs) : cutMs;
+}
+
+function readStamp(reader: Reader, revision: number): RevisionMetadata {
+  const timeMs = reader.uint64();
+  const user = readField(reader).toString();
+  const address = readField(reader).toString();
+  const request = REVISION_REQUEST_KINDS[reader.uint64()] ?? "put";
+  return { revision, timeMs, user, address, request };
+}
+
+/** Skips a 0, and returns the bytes that follow it. */
+function readField(reader: Reader): Buffer {
+  reader.uint64();
+  return reader.bytes() as Buffer;
 }

@@ -1,6 +1,6 @@
 /**
  * Formats and parses the names of increments. An increment holds what has changed since the previous one. A *chain* is
- * the unbroken run of increments that one process writes, numbered from 0. The full backups that this process makes
+ * the increments that one process writes, numbered from 0 without a gap. The full backups that this process makes
  * meanwhile are the chain's *bases*.
  *
  *   increment-cdf818194e3a8c32-5be1c0de-00000042-20261224T180010Z-rev4711-4790.inc
@@ -30,14 +30,14 @@ export interface ChainLink {
 export const INCREMENT_PREFIX = "increment-";
 
 const NAME =
-  /^increment-([0-9a-f]{1,16})-([0-9a-f]{8})-(\d{8,10})-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\dZ)-rev(\d{1,16})-(\d{1,16})\.inc/;
+  /^increment-(?<clusterId>[0-9a-f]{1,16})-(?<chain>[0-9a-f]{8})-(?<sequence>\d{8,10})-(?<time>\d{8}T\d{6}Z)-rev(?<afterRevision>\d{1,16})-(?<revision>\d{1,16})\.inc/;
 
 export function incrementName(increment: Omit<Increment, "name">, isEncrypted: boolean): string {
-  const { clusterId, chain, sequence, timeMs, afterRevision, revision } = increment;
-  // biome-ignore lint/style/noRestrictedGlobals: Date only formats the given time, and reads no clock.
-  const time = new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, "");
-  const rest = `${String(sequence).padStart(8, "0")}-${time}-rev${afterRevision}-${revision}`;
-  return `${chainPrefix(clusterId, chain)}${rest}.inc${isEncrypted ? ".age" : ""}`;
+  const prefix = chainPrefix(increment.clusterId, increment.chain);
+  const sequence = String(increment.sequence).padStart(8, "0");
+  const time = formatTime(increment.timeMs);
+  const extension = isEncrypted ? "inc.age" : "inc";
+  return `${prefix}${sequence}-${time}-rev${increment.afterRevision}-${increment.revision}.${extension}`;
 }
 
 /** Returns the text with which the names of a chain's files begin. */
@@ -47,13 +47,24 @@ export function chainPrefix(clusterId: string, chain: string): string {
 
 /** Parses a file name. Returns null unless {@link incrementName} could have produced it. */
 export function incrementOf(name: string): Increment | null {
-  const [, clusterId, chain = "", sequence, year, month, hour, minute, second, after, last] = NAME.exec(name) ?? [];
-  // biome-ignore lint/style/noRestrictedGlobals: Date only parses the text, and reads no clock.
-  const timeMs = Date.parse(`${year}-${month}-${hour}:${minute}:${second}`);
-  if (clusterId === undefined || Number.isNaN(timeMs)) return null;
-  const numbers = { sequence: Number(sequence), timeMs, afterRevision: Number(after), revision: Number(last) };
-  const increment = { name, clusterId, chain, ...numbers };
-  return incrementName(increment, name.endsWith(".age")) === name ? increment : null;
+  const parts = NAME.exec(name)?.groups;
+  if (parts === undefined) return null;
+
+  const timeMs = parseTime(parts.time!);
+  if (Number.isNaN(timeMs)) return null;
+
+  const increment = {
+    name,
+    clusterId: parts.clusterId!,
+    chain: parts.chain!,
+    sequence: Number(parts.sequence),
+    timeMs,
+    afterRevision: Number(parts.afterRevision),
+    revision: Number(parts.revision),
+  };
+  // The pattern also matches extra leading zeros, February 30, and any text after the extension.
+  const isCanonical = incrementName(increment, name.endsWith(".age")) === name;
+  return isCanonical ? increment : null;
 }
 
 /** Encodes a link as 16 hexadecimal digits, for a backup's trailer and for its hold marker. */
@@ -65,4 +76,17 @@ export function linkText({ chain, sequence }: ChainLink): string {
 export function linkOf(text: string): ChainLink | undefined {
   if (!/^[0-9a-f]{16}$/.test(text)) return undefined;
   return { chain: text.slice(0, 8), sequence: Number.parseInt(text.slice(8), 16) };
+}
+
+/** Formats a Unix time as 20261224T180010Z. */
+function formatTime(timeMs: number): string {
+  // biome-ignore lint/style/noRestrictedGlobals: Date only formats the given time, and reads no clock.
+  return new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, "");
+}
+
+/** Parses the result of {@link formatTime}. Returns NaN for an invalid time. */
+function parseTime(text: string): number {
+  const withSeparators = text.replace(/(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)/, "$1-$2-$3T$4:$5:");
+  // biome-ignore lint/style/noRestrictedGlobals: Date only parses the text, and reads no clock.
+  return Date.parse(withSeparators);
 }
