@@ -26,6 +26,8 @@ const RESTART_MS = 5 * 60_000;
 const LONGEST_PAUSE_MS = 15 * 60_000;
 /** The delays between a member's failed attempts. */
 const BACKOFF = new Backoff({ minMs: 5000, maxMs: LONGEST_PAUSE_MS });
+/** See {@link rankOf}. */
+const RANK = { mayHaveRecovered: 0, healthy: 1, impaired: 2 } as const;
 
 /**
  * Returns the ID of the member that should start a backup. Returns null if none is due, one is in progress, or no
@@ -33,17 +35,25 @@ const BACKOFF = new Backoff({ minMs: 5000, maxMs: LONGEST_PAUSE_MS });
  */
 export function nextBackupMember(candidates: readonly Candidate[], needsChain = false): string | null {
   const reports = candidates.map(({ backups }) => backups);
-  if (
-    reports.some(
-      ({ workingMs, everyMs }) => workingMs !== undefined && workingMs < Math.max(everyMs, PEER_BACKUP_TIMEOUT_MS),
-    )
-  )
-    return null;
-  const ageMs = Math.min(...reports.map(({ last }) => last?.ageMs ?? Number.POSITIVE_INFINITY));
-  const [first] = candidates
-    .filter(({ backups }) => backups.isReady && (needsChain || ageMs >= backups.everyMs))
-    .sort((a, b) => rankOf(a.backups, ageMs) - rankOf(b.backups, ageMs) || (a.id < b.id ? -1 : 1));
-  return first?.id ?? null;
+  if (reports.some(isMakingBackup)) return null;
+
+  const agesMs = reports.map(({ last }) => last?.ageMs ?? Number.POSITIVE_INFINITY);
+  const lastAgeMs = Math.min(...agesMs);
+  const ready = candidates.filter(({ backups }) => backups.isReady);
+  const due = ready.filter(({ backups }) => needsChain || lastAgeMs >= backups.everyMs);
+
+  due.sort((a, b) => {
+    const byRank = rankOf(a.backups, lastAgeMs) - rankOf(b.backups, lastAgeMs);
+    const byId = a.id < b.id ? -1 : 1;
+    return byRank || byId;
+  });
+  return due[0]?.id ?? null;
+}
+
+/** True if the member is making a backup, and the others still wait for it. */
+function isMakingBackup({ workingMs, everyMs }: BackupsReport): boolean {
+  const timeoutMs = Math.max(everyMs, PEER_BACKUP_TIMEOUT_MS);
+  return workingMs !== undefined && workingMs < timeoutMs;
 }
 
 /** True if the member runs with --backup-encrypt-to. */
@@ -63,7 +73,9 @@ export function plaintextObstacle(
   lastName = "",
 ): string | null {
   if (others.some(encrypts)) return "it has no --backup-encrypt-to, and another member encrypts backups";
-  if (outcomes.every((kind) => kind === "reported" || kind === "foreign") || !isEncryptedName(lastName)) return null;
+
+  const haveAllResponded = outcomes.every((kind) => kind === "reported" || kind === "foreign");
+  if (haveAllResponded || !isEncryptedName(lastName)) return null;
   return "it has no --backup-encrypt-to, the last backup is encrypted, and a member that might encrypt does not respond (backups resume when that member responds or is removed)";
 }
 
@@ -73,8 +85,13 @@ export function plaintextObstacle(
  * last, with the most recent failure at the very end. A member whose latest backup lacked the CA goes just before them.
  */
 function rankOf({ failure, withoutCa }: BackupsReport, lastAgeMs: number): number {
-  if (failure === undefined) return withoutCa === undefined ? 1 : 2;
-  return failure.ageMs > lastAgeMs ? 0 : 2 + 1 / (1 + failure.ageMs);
+  if (failure === undefined) return withoutCa === undefined ? RANK.healthy : RANK.impaired;
+
+  const hasFailedBeforeLastBackup = failure.ageMs > lastAgeMs;
+  if (hasFailedBeforeLastBackup) return RANK.mayHaveRecovered;
+
+  const recency = 1 / (1 + failure.ageMs);
+  return RANK.impaired + recency;
 }
 
 /**
@@ -87,8 +104,9 @@ function rankOf({ failure, withoutCa }: BackupsReport, lastAgeMs: number): numbe
  */
 export function cautionMs(earlierIds: readonly string[], others: readonly Candidate[], everyMs: number): number {
   const hasVanished = earlierIds.some((earlierId) => others.every(({ id }) => id !== earlierId));
+  const restartMs = hasVanished ? Math.min(everyMs, RESTART_MS) : 0;
   const pausesMs = others.map(({ backups }) => Math.min(Number(backups.killPauseMs) || 0, LONGEST_PAUSE_MS));
-  return Math.max(hasVanished ? Math.min(everyMs, RESTART_MS) : 0, ...pausesMs);
+  return Math.max(restartMs, ...pausesMs);
 }
 
 /** Returns a member's backoff after `failureCount` consecutive failures. Each attempt may cost a full snapshot. */
