@@ -10,17 +10,14 @@
  * - a backup whose snapshot begins after a call of {@link ChainWriter.link} is continued by the increments of that link.
  */
 import type { MemberView } from "@quorate/member";
-import type { RecordVisitor, RevisionMetadata, TableChange } from "@quorate/mvcc";
+import type { TableChange } from "@quorate/mvcc";
 import { assert, type Clock } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
-import { STORED_TABLES, writeRecord, writeRequest, writeRevision, writeRow } from "../format/increment-body.ts";
+import { STORED_TABLES, writeRequest, writeRow } from "../format/increment-body.ts";
 import type { ChainLink, Increment } from "../format/increment-names.ts";
+import { BodyEncoder, type BodyLimits, type JournalEntry } from "./body-encoder.ts";
 
-export interface ChainLimits {
-  /** An increment ends with the revision at which it reaches this size. */
-  readonly incrementBytes: number;
-  /** About this many bytes are read in one event-loop turn. */
-  readonly sliceBytes: number;
+export interface ChainLimits extends BodyLimits {
   /** The chain breaks if its journal would need more memory. */
   readonly journalBytes: number;
   /** After an upload of this duration, another member may take over. Also the longest delay of a compaction. */
@@ -34,17 +31,10 @@ export const CHAIN_LIMITS: ChainLimits = {
   journalBytes: 64 * MIB,
   stalledMs: 60_000,
 };
-/** The memory of a journal entry besides its bytes, and the cost of a record in a slice besides its bytes. */
+/** The memory of a journal entry besides its bytes. */
 const OVERHEAD_BYTES = 200;
 
 type State = MemberView["state"]["state"];
-
-/** The encoded rows of one request, and the store's revision after it. */
-interface JournalEntry {
-  readonly revision: number;
-  readonly timeMs: number;
-  readonly bytes: Uint8Array;
-}
 
 export class ChainWriter {
   readonly #chain: string;
@@ -56,7 +46,7 @@ export class ChainWriter {
   readonly #rows = new Writer();
   #journalBytes = 0;
   #sequence = 0;
-  /** It is pinned until the chain breaks. */
+  /** The last revision that is cut. It is pinned until the chain breaks. */
   #revision: number;
   #breakReason: string | null = null;
 
@@ -68,14 +58,18 @@ export class ChainWriter {
     this.#clock = clock;
     this.#limits = limits;
     this.#revision = machine.store.revision;
+
     machine.store.pin(this.#revision);
     assert(this.#state.rowListener === null, "a member writes one chain at a time");
     this.#state.rowListener = (index, timeMs, hasRevision, rows) => this.#note(index, timeMs, hasRevision, rows);
   }
 
-  /** Why no further increment can be cut, as a clause; null while the chain is intact. */
-  get breakReason(): string | null {
-    if (this.#machine.state !== this.#state) this.close("the member has replaced its database");
+  /**
+   * Breaks the chain if the member has replaced its database. Returns why no further increment can be cut, as a clause,
+   * or null while the chain is intact.
+   */
+  detectBreak(): string | null {
+    if (this.#isDatabaseReplaced) this.close("the member has replaced its database");
     return this.#breakReason;
   }
 
@@ -100,10 +94,11 @@ export class ChainWriter {
   /** Breaks the chain, and releases its pin and its journal. Only the first call counts. */
   close(reason: string): void {
     if (this.#breakReason !== null) return;
+
     this.#breakReason = reason;
     this.#state.rowListener = null;
     this.#journal.length = 0;
-    if (this.#machine.state === this.#state) this.#machine.unpin(this.#revision);
+    if (!this.#isDatabaseReplaced) this.#machine.unpin(this.#revision);
   }
 
   /**
@@ -111,24 +106,48 @@ export class ChainWriter {
    * the chain breaks or the database is corrupt. If it is not run to its end, a later call begins the same increment.
    */
   *cut(): Generator<Uint8Array, Omit<Increment, "name">> {
-    const { store, membership } = this.#state;
     const afterRevision = this.#revision;
     const body = new BodyEncoder(this.#state, afterRevision, [...this.#journal], this.#limits, this.#clock.wallMs());
-    while (this.breakReason === null && !body.isComplete) yield body.nextSlice();
-    if (this.breakReason !== null) throw new Error(this.breakReason);
-    const { revision, timeMs } = body;
-    for (const { bytes } of this.#journal.splice(0, body.takenCount))
-      this.#journalBytes -= bytes.length + OVERHEAD_BYTES;
-    store.pin(revision);
-    this.#machine.unpin(afterRevision);
-    this.#revision = revision;
-    const clusterId = membership.clusterId.toString(16);
-    return { clusterId, chain: this.#chain, sequence: this.#sequence++, timeMs, afterRevision, revision };
+
+    this.#throwAfterBreak();
+    while (!body.isComplete) {
+      yield body.nextSlice();
+      this.#throwAfterBreak();
+    }
+
+    const increment = {
+      clusterId: this.#state.membership.clusterId.toString(16),
+      chain: this.#chain,
+      sequence: this.#sequence,
+      timeMs: body.timeMs,
+      afterRevision,
+      revision: body.revision,
+    };
+    this.#release(body);
+    this.#sequence++;
+    return increment;
   }
 
+  #throwAfterBreak(): void {
+    const reason = this.detectBreak();
+    if (reason !== null) throw new Error(reason);
+  }
+
+  /** Drops the journal entries that `body` holds, and lets compactions remove its revisions. */
+  #release(body: BodyEncoder): void {
+    const taken = this.#journal.splice(0, body.takenCount);
+    for (const { bytes } of taken) this.#journalBytes -= bytes.length + OVERHEAD_BYTES;
+
+    this.#state.store.pin(body.revision);
+    this.#machine.unpin(this.#revision);
+    this.#revision = body.revision;
+  }
+
+  /** Adds the rows that one request has changed to the journal. */
   #note(index: number, requestMs: number, hasRevision: boolean, changes: readonly TableChange[]): void {
     const rows = changes.filter(({ table }) => STORED_TABLES.includes(table));
     if (rows.length === 0) return;
+
     // Only a request that may create a revision carries its time.
     const timeMs = requestMs || Math.floor(this.#clock.wallMs());
     const out = this.#rows;
@@ -136,91 +155,13 @@ export class ChainWriter {
     // The rows of a request that created a revision follow its records, and are restored with them or not at all.
     if (!hasRevision) writeRequest(out, index, timeMs);
     for (const row of rows) writeRow(out, row);
+
     this.#journal.push({ revision: this.#state.store.revision, timeMs, bytes: out.copy() });
     this.#journalBytes += out.position + OVERHEAD_BYTES;
     if (this.#journalBytes > this.#limits.journalBytes) this.close("too many changes of leases and users were waiting");
   }
-}
 
-/** Merges the store's records and the journal into the body of one increment, a slice at a time. */
-class BodyEncoder implements RecordVisitor {
-  isComplete = false;
-  /** The revision and the time of the last encoded change, and the number of encoded journal entries. */
-  revision: number;
-  timeMs = 0;
-  takenCount = 0;
-  readonly #state: State;
-  readonly #journal: readonly JournalEntry[];
-  readonly #limits: ChainLimits;
-  readonly #cutMs: number;
-  readonly #out = new Writer();
-  #lastRevision: number;
-  /** Where the next slice continues. One revision may have deleted millions of keys, so that may be inside one. */
-  #next: { readonly main: number; readonly sub: number };
-  #stamps = new Map<number, RevisionMetadata>();
-  #sliceRecords = 0;
-  #writtenBytes = 0;
-
-  constructor(state: State, afterRevision: number, journal: JournalEntry[], limits: ChainLimits, nowMs: number) {
-    this.#state = state;
-    this.revision = afterRevision;
-    this.#journal = journal;
-    this.#limits = limits;
-    this.#cutMs = Math.floor(nowMs);
-    this.#lastRevision = state.store.revision;
-    this.#next = { main: afterRevision + 1, sub: 0 };
-  }
-
-  /** Returns the next bytes, which are valid until the next call. Throws StorageCorruptError. */
-  nextSlice(): Uint8Array {
-    const { store, backend } = this.#state;
-    const out = this.#out;
-    out.reset();
-    if (this.#writtenBytes === 0) out.varint(this.#cutMs);
-    const count = Math.min(this.#lastRevision - this.revision, Math.ceil(this.#limits.sliceBytes / OVERHEAD_BYTES));
-    if (count > 0 && !this.#stamps.has(this.revision + count)) {
-      const length = Math.min(this.#lastRevision - this.revision, 2 * count);
-      const stamps = backend.revisionMetadata.of(Array.from({ length }, (_, i) => this.revision + 1 + i));
-      this.#stamps = new Map(stamps.map((stamp) => [stamp.revision, stamp]));
-    }
-    this.#sliceRecords = 0;
-    this.isComplete = true;
-    store.changesFrom(this.#next.main, this, this.#next.sub);
-    if (this.isComplete) {
-      assert(this.revision === this.#lastRevision, "an increment ends with its last revision");
-      this.#takeJournal();
-    }
-    this.#writtenBytes += out.position;
-    return out.bytes();
-  }
-
-  visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
-    const out = this.#out;
-    const { incrementBytes, sliceBytes } = this.#limits;
-    if (main > this.revision && this.#writtenBytes >= incrementBytes) this.#lastRevision = this.revision;
-    if (main > this.#lastRevision) return false;
-    if (this.#sliceRecords > 0 && out.position + this.#sliceRecords * OVERHEAD_BYTES >= sliceBytes) {
-      this.#next = { main, sub };
-      this.isComplete = false;
-      return false;
-    }
-    if (main > this.revision) {
-      assert(main === this.revision + 1, "a pinned history has every revision");
-      this.#takeJournal();
-      this.revision = main;
-      writeRevision(out, main, this.#stamps.get(main));
-      this.timeMs = Math.min(this.#stamps.get(main)?.timeMs || this.#cutMs, this.#cutMs);
-    }
-    writeRecord(out, sub, isTombstone, bytes.subarray(start, end));
-    this.#sliceRecords++;
-    return true;
-  }
-
-  #takeJournal(): void {
-    for (; (this.#journal[this.takenCount]?.revision ?? Number.POSITIVE_INFINITY) <= this.revision; this.takenCount++) {
-      const { bytes, timeMs } = this.#journal[this.takenCount]!;
-      this.#out.raw(bytes, 0, bytes.length);
-      this.timeMs = Math.min(timeMs, this.#cutMs);
-    }
+  get #isDatabaseReplaced(): boolean {
+    return this.#machine.state !== this.#state;
   }
 }

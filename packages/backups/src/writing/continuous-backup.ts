@@ -1,90 +1,36 @@
 /**
  * A member's part in --backup-continuous. The member that makes a full backup then stores what changes, as a chain of
- * increments (chain-writer.ts), until another member has made a newer backup.
+ * increments (chain.ts), until another member has made a newer backup.
  *
  *   no chain ─▶ a snapshot begins ─▶ its name is claimed: increments are stored ─▶ the backup is stored: writing
  *       ▲──────────── the first backup fails, the destination stays away, or another member has taken over
  *
  * A chain is never resumed, by another member or after a restart. If nobody writes one, a full backup is due at once.
- * So no member has to prove that its history is that of a chain in the destination.
+ * So no member has to prove that its data continues a chain in the destination.
  */
 import type { BackupsReport, ContinuousReport, LastBackup } from "@quorate/health";
-import type { MemberView } from "@quorate/member";
-import { Backoff, type Log, throwIfBroken } from "@quorate/platform";
-import type { ChainLink, Increment } from "../format/increment-names.ts";
-import { CHAIN_LIMITS, type ChainLimits, ChainWriter } from "./chain-writer.ts";
+import { Backoff } from "@quorate/platform";
+import type { ChainLink } from "../format/increment-names.ts";
+import { Chain, type ChainDeps, type StoredWrite } from "./chain.ts";
+import { CHAIN_LIMITS, type ChainLimits } from "./chain-writer.ts";
 
-export type Done = (error: Error | null) => void;
+export { BaseMissingError, type Done, type SpooledIncrement, type Uploader } from "./uploader.ts";
 
-/** An increment whose body is complete in the spool. `isRetry` is true if an earlier attempt may have stored it. */
-export interface SpooledIncrement {
-  readonly increment: Omit<Increment, "name">;
-  readonly sizeBytes: number;
-  readonly isRetry: boolean;
-}
-
-/** The backup that a chain continues has been deleted, so further increments would be useless. */
-export class BaseMissingError extends Error {
-  readonly kind = "BaseMissing";
-}
-
-/** Takes one chain's increments to the destination. Calls do not overlap, and `done` is never called synchronously. */
-export interface Uploader {
-  /** Writes a part of a body into the spool, which holds one increment. `slice` is borrowed until `done`. */
-  spool(slice: Uint8Array, position: number, done: Done): void;
-  /**
-   * Stores the spooled increment durably. After a failure the spool still has it. Now and then it checks that the full
-   * backup `baseName` still exists, and fails with {@link BaseMissingError} if not.
-   */
-  store(spooled: SpooledIncrement, baseName: string | null, done: Done): void;
-  /** May be called at any time. */
-  close(): void;
-}
-
-export interface ContinuousDeps {
-  /** The time between two increments, and that between two scheduled full backups. */
-  readonly everyMs: number;
+export interface ContinuousDeps extends ChainDeps {
+  /** The time between two scheduled full backups. */
   readonly backupEveryMs: number;
-  readonly member: Pick<MemberView, "options" | "state">;
-  readonly log: Log;
   /** Default: {@link CHAIN_LIMITS}. */
   readonly limits?: ChainLimits;
   /** Returns 8 random hexadecimal digits. */
   newChainId(): string;
-  openUploader(): Uploader;
 }
 
-/** A chain is given up after this many times `stalledMs`, even if the store still has its changes. */
-const ABANDONED_FACTOR = 10;
 /** The other members are asked this often whether one of them writes a chain, unless increments are more frequent. */
 const WATCH_MS = 10_000;
-const PROBLEM_LENGTH_MAX = 400;
-const RETRY_BACKOFF = new Backoff({ minMs: 1000, maxMs: 10_000 });
+/** The time that a poll of the other members may take, unless increments are very frequent. */
+const POLL_MS = 2000;
 
-type Stored = Omit<NonNullable<ContinuousReport["stored"]>, "ageMs">;
-
-/** One chain. Its times are monotonic. */
-interface Run {
-  readonly writer: ChainWriter;
-  /** Its latest full backup; null until the first is stored. */
-  baseName: string | null;
-  /** Null until a backup of the chain has its markers. */
-  uploader: Uploader | null;
-  isWorking: boolean;
-  /** The newest stored increment. */
-  stored: Stored | null;
-  pending: SpooledIncrement | null;
-  /** When the next increment is due. */
-  dueMs: number;
-  /** Since when the next increment is being cut and uploaded; null while none is. */
-  busySinceMs: number | null;
-  failureCount: number;
-  /** Since when a change waits to be stored, at the latest, and when the increment in the spool was cut. */
-  unstoredSinceMs: number | null;
-  cutMs: number;
-  /** The oldest compaction that waits for the chain. */
-  waiting: { readonly revision: number; readonly sinceMs: number } | null;
-}
+type FullBackup = Omit<LastBackup, "ageMs">;
 
 export class ContinuousBackup {
   readonly #deps: ContinuousDeps;
@@ -92,11 +38,13 @@ export class ContinuousBackup {
   readonly #startedMs: number;
   /** How long this member leaves it to others to begin a chain, if its own chains end without a stored increment. */
   readonly #restartBackoff: Backoff;
-  #run: Run | null = null;
+
+  #chain: Chain | null = null;
   /** The newest write that any member is known to have stored. */
-  #stored: Stored | null = null;
+  #stored: StoredWrite | null = null;
   #problem: string | null = null;
-  #stalledCount = 0;
+  /** The number of chains that have failed since this member last stored an increment. */
+  #failedChainCount = 0;
   #pausedUntilMs = 0;
   /** When the other members were last asked, and when one of them last said that it writes a chain. */
   #askedMs = Number.NEGATIVE_INFINITY;
@@ -120,9 +68,10 @@ export class ContinuousBackup {
 
   /** True if nobody writes a chain. One unanswered poll is not enough, because a new chain costs a full backup. */
   get needsChain(): boolean {
-    return (
-      this.#run === null && this.#nowMs - this.#coveredMs > 1.5 * this.#watchMs + Math.min(2000, 2 * this.#deps.everyMs)
-    );
+    if (this.#chain !== null) return false;
+
+    const silenceMsMax = 1.5 * this.#watchMs + Math.min(POLL_MS, 2 * this.#deps.everyMs);
+    return this.#nowMs - this.#coveredMs > silenceMsMax;
   }
 
   /** False while another member should make the next full backup. */
@@ -132,184 +81,170 @@ export class ContinuousBackup {
 
   /** `hasObstacle` is true if this member may lag behind its cluster. */
   report(hasObstacle: boolean): ContinuousReport {
-    const { everyMs, member } = this.#deps;
-    const [run, stored, problem] = [this.#run, this.#stored, this.#problem];
-    const wallMs = member.options.clock.wallMs();
-    let lagMs = this.#nowMs - this.#startedMs;
-    if (stored !== null && stored.revision >= member.state.store.revision) lagMs = 0;
-    else if (stored !== null) lagMs = wallMs - (this.#timeOf(stored.revision + 1) ?? stored.timeMs);
-    // The writer also knows of changes that create no revision, and needs no other member's clock.
-    if (run !== null && run.baseName !== null && (run.busySinceMs !== null || run.writer.hasChanges))
-      lagMs = Math.max(1, this.#nowMs - (run.unstoredSinceMs ?? this.#nowMs));
-    return {
-      everyMs,
-      isWriting: run !== null && run.baseName !== null && !hasObstacle && !this.#isStalled,
-      lagMs: Math.round(Math.max(0, lagMs)),
-      ...(stored === null ? {} : { stored: { ...stored, ageMs: Math.round(Math.max(0, wallMs - stored.timeMs)) } }),
-      ...(problem === null ? {} : { problem }),
+    const hasBase = this.#chain?.hasBase ?? false;
+    let report: ContinuousReport = {
+      everyMs: this.#deps.everyMs,
+      isWriting: hasBase && !hasObstacle && !this.#isStalled,
+      lagMs: Math.round(Math.max(0, this.#lagMs)),
     };
+
+    if (this.#stored !== null) {
+      const ageMs = Math.round(Math.max(0, this.#wallMs - this.#stored.timeMs));
+      report = { ...report, stored: { ...this.#stored, ageMs } };
+    }
+    if (this.#problem !== null) report = { ...report, problem: this.#problem };
+    return report;
   }
 
   /** Takes the reports of the other members with the flag. `last` is the cluster's latest full backup. */
-  observe(others: readonly Pick<BackupsReport, "continuous">[], last: Omit<LastBackup, "ageMs"> | undefined): void {
+  observe(others: readonly Pick<BackupsReport, "continuous">[], last: FullBackup | undefined): void {
     this.#askedMs = this.#nowMs;
     const reports = others.map(({ continuous }) => continuous!);
     for (const { stored } of reports) this.#learn(stored ?? null);
     if (last !== undefined) this.#learnBackup(last);
-    if (!reports.some(({ isWriting }) => isWriting === true)) return;
+
+    const isAnotherWriting = reports.some(({ isWriting }) => isWriting === true);
+    if (!isAnotherWriting) return;
+
     this.#coveredMs = this.#nowMs;
-    const run = this.#run;
-    if (run === null) this.#problem = null;
-    if (run === null || last === undefined || last.name === run.baseName) return;
-    // The chain goes on until it has reached the other member's backup, so that no moment is left out.
-    const hasHandedOver =
-      run.busySinceMs === null && (!run.writer.hasChanges || (run.stored?.revision ?? 0) >= last.revision);
-    if (hasHandedOver || this.#isStalled) this.#end(run, "another member has taken over", this.#isStalled);
+    if (this.#chain === null) this.#problem = null;
+    else if (last !== undefined) this.#handOver(this.#chain, last);
   }
 
   /** Call just before a backup's snapshot begins. Begins a chain if there is none. */
   link(): ChainLink {
-    const { state, options } = this.#deps.member;
     this.tick();
-    this.#run ??= {
-      writer: new ChainWriter(this.#deps.newChainId(), state, options.clock, this.#limits),
-      ...{ baseName: null, uploader: null, isWorking: false, stored: null, pending: null },
-      ...{ dueMs: 0, busySinceMs: null, failureCount: 0, unstoredSinceMs: null, cutMs: 0, waiting: null },
-    };
-    return this.#run.writer.link();
+    this.#chain ??= this.#begin();
+    return this.#chain.writer.link();
   }
 
   /** Call when the backup of `link` has its markers, which lead retention to the increments. */
-  claimed({ chain }: ChainLink): void {
-    const run = this.#run;
-    if (run?.writer.link().chain === chain) run.uploader ??= this.#deps.openUploader();
+  claimed(link: ChainLink): void {
+    if (this.#chain?.id === link.chain) this.#chain.allowUploads();
   }
 
   /** Call after each attempt at a full backup, with the backup if it was stored. */
-  attempted(backup: (Omit<LastBackup, "ageMs"> & { readonly link?: ChainLink | undefined }) | null): void {
-    const run = this.#run;
+  attempted(backup: (FullBackup & { readonly link?: ChainLink | undefined }) | null): void {
     if (backup !== null) this.#learnBackup(backup);
-    if (backup !== null && run?.failureCount === 0) this.#problem = null;
-    if (run === null) return;
-    if (run.baseName === null) run.waiting = null;
-    if (backup?.link?.chain === run.writer.link().chain) run.baseName = backup.name;
-    if (run.baseName === null) this.#end(run, "its first full backup has failed", false);
-    else this.#learn(run.stored);
+
+    const chain = this.#chain;
+    if (chain === null) return;
+
+    if (backup !== null && !chain.isFailing) this.#problem = null;
+    if (backup?.link?.chain === chain.id) chain.baseStored(backup.name);
+
+    if (chain.hasBase) this.#learn(chain.stored);
+    else this.#end(chain, "its first full backup has failed");
   }
 
   /** Call at least every second. `obstacle` says why this member's data must not be stored, if that is so. */
   tick(obstacle: string | null = null): void {
-    const run = this.#run;
-    if (run === null) return;
-    const { writer } = run;
-    const { stalledMs } = this.#limits;
-    if (writer.hasChanges) run.unstoredSinceMs ??= this.#nowMs;
-    if (run.waiting !== null && writer.revision >= run.waiting.revision) run.waiting = null;
-    if (writer.isDelayingCompaction)
-      run.waiting ??= { revision: this.#deps.member.state.store.compactRevision, sinceMs: this.#nowMs };
-    // Nothing can be stored while the first backup is verified, which takes minutes for a large database.
-    const waitMsMax = stalledMs * (run.baseName === null ? ABANDONED_FACTOR : 1);
-    const reason = writer.breakReason ?? obstacle;
-    if (reason !== null) this.#end(run, reason, true);
-    else if (run.waiting !== null && this.#nowMs - run.waiting.sinceMs >= waitMsMax)
-      this.#end(run, "the increments have not kept up with the compactions", true);
-    else if (this.#busyMs(run) >= stalledMs * ABANDONED_FACTOR) this.#end(run, "no increment could be stored", true);
-    else this.#storeIfDue(run);
+    const chain = this.#chain;
+    if (chain === null) return;
+
+    chain.noteWaits();
+    const breakReason = chain.writer.detectBreak();
+    const reason = breakReason ?? obstacle ?? chain.timeoutReason;
+    if (reason === null) chain.storeIfDue();
+    else this.#abandon(chain, reason);
   }
 
   /** Does not wait for the destination. The next full backup has the changes that are left. */
   stop(): void {
-    const run = this.#run;
-    if (run === null) return;
-    const isComplete = run.busySinceMs === null && !run.writer.hasChanges;
-    this.#end(run, `the member is stopping${isComplete ? "" : ", and its last changes are not stored"}`, false);
+    const chain = this.#chain;
+    if (chain === null) return;
+
+    const loss = chain.hasUnstoredChanges ? ", and its last changes are not stored" : "";
+    this.#end(chain, `the member is stopping${loss}`);
   }
 
-  #end(run: Run, reason: string, isFailure: boolean): void {
-    run.writer.close(reason);
-    run.uploader?.close();
-    this.#run = null;
+  #begin(): Chain {
+    const chain: Chain = new Chain(this.#deps.newChainId(), this.#deps, this.#limits, {
+      stored: (isBehind) => {
+        this.#problem = null;
+        this.#failedChainCount = 0;
+        if (chain.hasBase) this.#learn(chain.stored);
+        if (isBehind) this.tick();
+      },
+      failed: (problem, isPermanent) => {
+        this.#problem = problem;
+        if (isPermanent) this.#abandon(chain, problem);
+      },
+    });
+    return chain;
+  }
+
+  /** Another member writes a chain too. The one that has made the cluster's `last` backup continues. */
+  #handOver(chain: Chain, last: FullBackup): void {
+    if (last.name === chain.baseName) return;
+
+    const reason = "another member has taken over";
+    if (chain.isStalled) return this.#abandon(chain, reason);
+    if (chain.isBusy) return;
+
+    // The chain goes on until it has reached the other member's backup, so that no moment is left out.
+    const hasReachedBackup = (chain.stored?.revision ?? 0) >= last.revision;
+    if (hasReachedBackup || !chain.hasUnstoredChanges) this.#end(chain, reason);
+  }
+
+  /** Ends a chain that has failed. */
+  #abandon(chain: Chain, reason: string): void {
+    this.#end(chain, reason, "warn");
+
     // A destination that takes backups but no increments must not get one full backup after another.
-    if (isFailure) this.#pausedUntilMs = this.#nowMs + this.#restartBackoff.delayMs(++this.#stalledCount);
-    this.#deps.log[isFailure ? "warn" : "info"]("ended a chain of increments", { reason });
+    this.#failedChainCount++;
+    this.#pausedUntilMs = this.#nowMs + this.#restartBackoff.delayMs(this.#failedChainCount);
   }
 
-  #storeIfDue(run: Run): void {
-    const { writer, uploader } = run;
-    const isUrgent = writer.isDelayingCompaction && run.failureCount === 0;
-    if (uploader === null || run.isWorking || (run.pending === null && !writer.hasChanges)) return;
-    if (!isUrgent && this.#nowMs < run.dueMs) return;
-    run.isWorking = true;
-    run.busySinceMs ??= this.#nowMs;
-    run.dueMs = this.#nowMs + this.#deps.everyMs;
-    if (run.pending === null) run.cutMs = this.#nowMs;
-    const cutting = writer.cut();
-    let sizeBytes = 0;
-    const step: Done = (error) => {
-      if (this.#run !== run) return;
-      if (error !== null) return this.#finished(run, error);
-      try {
-        const next = run.pending === null ? cutting.next() : null;
-        if (next !== null && next.done !== true) {
-          uploader.spool(next.value, sizeBytes, step);
-          sizeBytes += next.value.length;
-          return;
-        }
-        run.pending =
-          next === null ? { ...run.pending!, isRetry: true } : { increment: next.value, sizeBytes, isRetry: false };
-      } catch (failure) {
-        throwIfBroken(failure);
-        return this.#finished(run, failure as Error);
-      }
-      uploader.store(run.pending, run.baseName, (failure) => this.#run === run && this.#finished(run, failure));
-    };
-    step(null);
+  #end(chain: Chain, reason: string, level: "info" | "warn" = "info"): void {
+    chain.close(reason);
+    this.#chain = null;
+    this.#deps.log[level]("ended a chain of increments", { reason });
   }
 
-  #finished(run: Run, error: Error | null): void {
-    const { log } = this.#deps;
-    run.isWorking = false;
-    this.#problem = error?.message.slice(0, PROBLEM_LENGTH_MAX) ?? null;
-    if (error instanceof BaseMissingError) return this.#end(run, error.message, true);
-    if (error !== null) {
-      if (run.failureCount++ === 0) log.warn("failed to store an increment", { error: this.#problem });
-      run.dueMs = this.#nowMs + Math.min(this.#deps.everyMs, RETRY_BACKOFF.delayMs(run.failureCount));
-      return;
-    }
-    if (run.failureCount > 0) log.info("increments are stored again");
-    const { increment, sizeBytes, isRetry } = run.pending!;
-    run.stored = { revision: increment.revision, timeMs: increment.timeMs };
-    [run.pending, run.busySinceMs, run.failureCount, this.#stalledCount] = [null, null, 0, 0];
-    if (run.baseName !== null) this.#learn(run.stored);
-    const isFull = sizeBytes >= this.#limits.incrementBytes;
-    if (!isFull) run.unstoredSinceMs = run.writer.hasChanges ? run.cutMs : null;
-    if (!isRetry && !isFull) return;
-    run.dueMs = 0;
-    this.tick();
+  #learnBackup({ revision, timeMs }: FullBackup): void {
+    const isNewer = revision > (this.#stored?.revision ?? 0);
+    if (isNewer) this.#learn({ revision, timeMs: this.#timeOf(revision) ?? timeMs });
   }
 
-  #learnBackup({ revision, timeMs }: Omit<LastBackup, "ageMs">): void {
-    if (revision > (this.#stored?.revision ?? 0)) this.#learn({ revision, timeMs: this.#timeOf(revision) ?? timeMs });
+  #learn(stored: StoredWrite | null): void {
+    if (stored === null) return;
+
+    // A report may come from another release, so its values are checked.
+    const { revision, timeMs } = stored;
+    const isValid = Number.isSafeInteger(revision) && Number.isFinite(timeMs);
+    if (!isValid) return;
+
+    const known = this.#stored ?? { revision: 0, timeMs: 0 };
+    const isNewer = revision === known.revision ? timeMs > known.timeMs : revision > known.revision;
+    if (isNewer) this.#stored = { revision, timeMs };
   }
 
-  /** A report may come from another release, so its values are checked. */
-  #learn(stored: Stored | null): void {
-    if (stored === null || !Number.isSafeInteger(stored.revision) || !Number.isFinite(stored.timeMs)) return;
-    const { revision, timeMs } = this.#stored ?? { revision: 0, timeMs: 0 };
-    if ((stored.revision - revision || stored.timeMs - timeMs) > 0)
-      this.#stored = { revision: stored.revision, timeMs: stored.timeMs };
-  }
-
+  /** Returns the Unix time of a revision, or null if the store does not know it. */
   #timeOf(revision: number): number | null {
     return this.#deps.member.state.backend.revisionMetadata.of([revision])[0]?.timeMs || null;
   }
 
-  #busyMs({ busySinceMs }: Run): number {
-    return busySinceMs === null ? 0 : this.#nowMs - busySinceMs;
+  /** The age of the oldest change that is not known to be stored. Negative if clocks disagree. */
+  get #lagMs(): number {
+    // The writer also knows of changes that create no revision, and needs no other member's clock.
+    const chain = this.#chain;
+    if (chain?.hasBase && chain.hasUnstoredChanges) return Math.max(1, chain.lagMs);
+
+    const stored = this.#stored;
+    if (stored === null) return this.#nowMs - this.#startedMs;
+    if (stored.revision >= this.#deps.member.state.store.revision) return 0;
+
+    const oldestUnstoredMs = this.#timeOf(stored.revision + 1) ?? stored.timeMs;
+    return this.#wallMs - oldestUnstoredMs;
   }
 
   get #isStalled(): boolean {
-    return this.#run !== null && this.#busyMs(this.#run) >= this.#limits.stalledMs;
+    return this.#chain?.isStalled ?? false;
+  }
+
+  get #wallMs(): number {
+    return this.#deps.member.options.clock.wallMs();
   }
 
   get #watchMs(): number {
