@@ -56,6 +56,7 @@ export interface Disk {
   makeDirectory(path: string): void;
   /** Returns the names in the directory, sorted. */
   readDirectory(path: string): string[];
+  /** Throws the system's error if it cannot tell, as on a failing disk or without permission. */
   exists(path: string): boolean;
   rename(from: string, to: string): void;
   /** Like `rename`, but asynchronous. */

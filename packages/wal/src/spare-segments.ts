@@ -23,7 +23,7 @@
  * of spares ({@link SpareSegments.keep}). If the disk is full, filling is retried after the WAL has grown a little
  * more. Any other error makes the WAL unusable.
  */
-import { assert, type Disk, type DiskFile, isNoSpace, type Log } from "@quorate/platform";
+import { assert, type Disk, type DiskFile, isNoSpace, type Log, nullOnError } from "@quorate/platform";
 import { diskError, WalIoError, WalNoSpaceError } from "./errors.ts";
 import { PAGE_BYTES, segmentName } from "./format.ts";
 
@@ -191,7 +191,7 @@ export class SpareSegments {
     }
     // An operator who needs space may have deleted the spare segment. Writes to its open file would succeed, and would
     // be lost at the next start.
-    if (!this.#disk.exists(spare.file.path)) {
+    if (nullOnError(() => this.#disk.exists(spare.file.path)) !== true) {
       this.#failure = new WalIoError("continue in", spare.file.path, new Error("the file is deleted or inaccessible"));
       throw this.#failure;
     }

@@ -79,7 +79,7 @@ export function statusOfMember(
 ): ClusterStatus {
   const voters = host.members().filter(({ id, isLearner }) => !isLearner && host.isConnected(id));
   const urls = voters.flatMap(({ peerUrls }) => peerUrls);
-  const canAdmit = isServing?.() !== false && authority.hasKey && host.leader() !== 0n && urls.length > 0;
+  const canAdmit = isServing?.() !== false && host.leader() !== 0n && urls.length > 0;
   const hasRemoved = host.isRemoved(requesterId);
   const cas = hasRemoved ? (authority.allFingerprints ?? []) : [];
   return {
@@ -90,7 +90,7 @@ export function statusOfMember(
   };
 }
 
-/** Returns null if the CA key is unreadable, like a member that lacks the key. The member's health report logs the cause. */
+/** Returns null if the CA key is missing or unreadable. The member's health report logs the cause. */
 function joinTokenOf(authority: AnsweringMember["authority"], urls: readonly string[], untilMs: number): string | null {
-  return nullOnError(() => authority.invite(urls, untilMs));
+  return nullOnError(() => (authority.hasKey ? authority.invite(urls, untilMs) : null));
 }

@@ -54,7 +54,8 @@ export class RegistryFile implements RegistryStorage {
   load(): StoredRegistry {
     // The member stores a spool file's contents before it deletes the file, so reading in this order misses nothing.
     const spooled = mergeAll([...this.#spooled().values()]);
-    const isExpected = this.#io.disk.exists(this.#marker);
+    // Only a marker that is known to be absent shows that nothing was ever revoked.
+    const isExpected = nullOnError(() => this.#io.disk.exists(this.#marker)) ?? true;
     try {
       return { registry: this.#decode(this.path), spooled, loss: null };
     } catch (error) {

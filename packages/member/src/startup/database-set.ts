@@ -19,7 +19,7 @@ import {
   type Storage,
   StorageCorruptError,
 } from "@quorate/mvcc";
-import { assert, type Disk, type Log } from "@quorate/platform";
+import { assert, type Disk, type Log, nullOnError } from "@quorate/platform";
 import type { Databases } from "../state-machine/databases.ts";
 
 export interface DatabaseSetOptions extends Omit<RevisionStorageOptions, "onCorruption"> {
@@ -143,7 +143,8 @@ export class DatabaseSet
   }
 
   removeFile(path: string): void {
-    if (this.#disk.exists(path)) this.#disk.remove(path);
+    // This also cleans up after a snapshot that failed on an unusable directory, which must not end the member.
+    if (nullOnError(() => this.#disk.exists(path))) this.#disk.remove(path);
   }
 
   #open(directory: string): Storage {

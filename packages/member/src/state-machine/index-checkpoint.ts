@@ -6,7 +6,7 @@
  *   index.tmp ── written in slices ──▶ complete ── database flushed past it ──▶ index
  */
 import type { CheckpointReader, CheckpointTask, Store } from "@quorate/mvcc";
-import { type Disk, type Log, NO_BYTES, type Timers, throwIfBroken, withFile } from "@quorate/platform";
+import { type Disk, type Log, NO_BYTES, nullOnError, type Timers, throwIfBroken, withFile } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
 import { IndexCheckpointFile } from "./index-checkpoint-file.ts";
 
@@ -72,9 +72,8 @@ export class IndexCheckpoint {
   /** Returns a reader of the checkpoint file, or undefined if the file does not exist. */
   reader(): CheckpointReader | undefined {
     const { disk, path, log } = this.#options;
-    if (!disk.exists(path)) return undefined;
     try {
-      return readerOf(disk, path, log);
+      return disk.exists(path) ? readerOf(disk, path, log) : undefined;
     } catch (error) {
       throwIfBroken(error);
       log.warn("cannot read the checkpoint of the key index", { path, error });
@@ -123,7 +122,8 @@ export class IndexCheckpointWriter {
     this.#file = file;
     this.#store = store;
     this.#callbacks = callbacks;
-    this.#savedRevision = options.disk.exists(options.path) ? store.revision : 0;
+    // The checkpoint is only a cache, so one that cannot be seen is written again.
+    this.#savedRevision = nullOnError(() => options.disk.exists(options.path)) ? store.revision : 0;
     this.#savedChanges = this.#changes;
     this.#checkedChanges = this.#changes;
   }

@@ -51,9 +51,9 @@ export class ReserveFile {
   refresh(): void {
     if (this.#growing !== null) return;
     this.#sizeBytes = 0;
-    if (!this.#disk.exists(this.#path)) return;
-    this.#withFile((file) => {
-      this.#sizeBytes = file.sizeBytes();
+    this.#attempt(() => {
+      if (!this.#disk.exists(this.#path)) return;
+      this.#sizeBytes = withFile(this.#disk.open(this.#path, "write"), (file) => file.sizeBytes());
     });
   }
 

@@ -8,7 +8,7 @@
  *     manifest.new   a manifest being written. If `manifest` is absent, the database is being built or removed, or a
  *                    failed rename has deleted its target, as on SMB if another program has that open
  */
-import { type Disk, readSmallFile, withFile, writeFileDurably } from "@quorate/platform";
+import { type Disk, isLostBytesError, readSmallFile, withFile, writeFileDurably } from "@quorate/platform";
 import { StorageCorruptError, StorageVersionError } from "../backend/storage.ts";
 import { Catalog } from "./file-catalog.ts";
 import {
@@ -176,7 +176,13 @@ export function parentOf(path: string): string {
 
 function checkLength(disk: Disk, directory: string, file: RevisionFile): void {
   const path = `${directory}/${file.name}`;
-  if (!disk.exists(path)) throw file.corruptionError(directory, "the file is missing");
+  try {
+    if (!disk.exists(path)) throw file.corruptionError(directory, "the file is missing");
+  } catch (error) {
+    // A corrupt inode is repaired like a corrupt block.
+    throw isLostBytesError(error) ? file.corruptionError(directory, (error as Error).message) : error;
+  }
+
   const sizeBytes = withFile(disk.open(path, "read"), (open) => open.sizeBytes());
   if (sizeBytes < file.endOffset)
     throw file.corruptionError(directory, `the file has ${sizeBytes} of ${file.endOffset} bytes`);

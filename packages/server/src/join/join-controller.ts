@@ -31,7 +31,7 @@ import { peerRoleOf } from "@quorate/lifecycle/pki/peer-role";
 import type { ScaleDown } from "@quorate/lifecycle/stateful-set/scale-down";
 import { type Bootstrap, BootstrapError, type Member, type WalIdentity } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { type Disk, type Intervals, sleep, throwIfBroken, warningOnce } from "@quorate/platform";
+import { type Disk, type Intervals, nullOnError, sleep, throwIfBroken, warningOnce } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import type { Handshakes } from "../bootstrap/discovery-handshake.ts";
 import { callerAt } from "../bootstrap/lost-disk-detection.ts";
@@ -272,7 +272,7 @@ export class JoinController {
     this.#isServing = true;
     intervals.every(RENEW_EVERY_MS, () => {
       this.#renew();
-      if (!this.#ca.hasKey) void this.#fetchKey(member, client, knowsRevocations);
+      if (!this.hasCaKey) void this.#fetchKey(member, client, knowsRevocations);
     });
     if (this.#ca.hasKey && this.#ca.invitation === null) return;
     // The fetch does not wait for the response to the request for promotion, which can be lost.
@@ -280,9 +280,9 @@ export class JoinController {
     void this.#fetchKey(member, client, knowsRevocations);
   }
 
-  /** True if the data directory holds the CA key. */
+  /** True if the data directory holds the CA key, or cannot be read and so may hold it. The renewal logs that error. */
   get hasCaKey(): boolean {
-    return this.#ca.hasKey;
+    return nullOnError(() => this.#ca.hasKey) ?? true;
   }
 
   /** Call when the member was removed and a remaining voter holds the CA key. Deletes the CA key and its own key. */

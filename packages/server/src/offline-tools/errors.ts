@@ -9,6 +9,7 @@ import type { Log } from "@quorate/platform";
 import { formatAdvice, salvageAdvice } from "../data-directory/salvage-advice.ts";
 import { ZapLog } from "../log/zap-log.ts";
 import { MachineClock } from "../system/clock.ts";
+import { isSystemError } from "../system/file-lookup.ts";
 
 /** An etcd is running on the directory. */
 export class EtcdRunningError extends RefusedError {}
@@ -47,7 +48,7 @@ export function withFile<Result>(operation: string, path: string, action: () => 
   try {
     return action();
   } catch (error) {
-    if (!isOfSystem(error)) throw error;
+    if (!isSystemError(error)) throw error;
     throw new FileError(operation, path, error);
   }
 }
@@ -55,7 +56,7 @@ export function withFile<Result>(operation: string, path: string, action: () => 
 /** Runs `action`, and converts a system error into a {@link RefusedError} with Node's message. */
 export function withSystemErrors<Result>(action: () => Promise<Result>): Promise<Result> {
   return action().catch((error: Error) => {
-    throw isOfSystem(error) ? new RefusedError(error.message, { cause: error }) : error;
+    throw isSystemError(error) ? new RefusedError(error.message, { cause: error }) : error;
   });
 }
 
@@ -68,10 +69,6 @@ export function withSalvageAdvice<Result>(paths: MemberPaths, action: () => Prom
     const advice = isCorruption(error) || isCorruption(error.cause) ? salvageAdvice(paths) : formatAdvice(error, paths);
     throw advice === null ? error : new RefusedError(`${error.message}; ${advice}`, { cause: error });
   });
-}
-
-function isOfSystem(error: unknown): boolean {
-  return typeof (error as { syscall?: unknown } | null)?.syscall === "string";
 }
 
 /** Creates the logger of `quorate utl`, in the console format that etcdutl writes to standard error. */

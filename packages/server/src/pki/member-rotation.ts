@@ -14,7 +14,7 @@ import { type OldClient, oldClientsOf } from "@quorate/lifecycle/pki/old-clients
 import type { Pins } from "@quorate/lifecycle/pki/rotation-admin";
 import { presentedOf } from "@quorate/lifecycle/pki/verdict";
 import type { Member } from "@quorate/member";
-import { type Clock, type Log, throwIfBroken } from "@quorate/platform";
+import { type Clock, type Log, nullOnError, throwIfBroken } from "@quorate/platform";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import { json, text } from "../http/responses.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
@@ -73,9 +73,10 @@ export class MemberRotation extends MemberCa {
     // This is set before the others are asked, so that two removed voters cannot each rely on the other's key.
     this.#isLeaving = true;
     const own = this.caReport();
+    // A key that cannot be seen may be the only copy.
+    const mayHaveKey = nullOnError(() => this.#deps.registry.files.hasKey) ?? true;
     // During a rotation, a new voter may hold only the next CA's key.
-    if (!this.#deps.registry.files.hasKey && !Object.values(own.heldKeys ?? {}).includes(true))
-      return hasAppliedRemoval;
+    if (!mayHaveKey && !Object.values(own.heldKeys ?? {}).includes(true)) return hasAppliedRemoval;
     const [isRemovalCertain, remaining] = await Promise.all([
       hasAppliedRemoval || this.#askVoters("GET"),
       this.#reportsOfVoters(),

@@ -5,12 +5,12 @@
  * - if the database is corrupt, it asks the peers whether one can supply an intact database (database-repair.ts).
  */
 
-import { type Interruption, markerPath, RepairMonitor, stagedIn, withdraw } from "@quorate/lifecycle";
+import { type Interruption, markerPath, RepairMonitor, type StagedKind, stagedIn, withdraw } from "@quorate/lifecycle";
 import { cachedMemberListOf, encodeCachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import type { Member } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
-import { type Intervals, type Log, throwIfBroken } from "@quorate/platform";
+import { type Disk, type Intervals, type Log, throwIfBroken, type Warning, warningOnce } from "@quorate/platform";
 import { fingerprintOf } from "../data-directory/directory-location.ts";
 import { writeCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { filesOf } from "../data-directory/staging-and-quarantine.ts";
@@ -31,10 +31,15 @@ interface RecoveryMonitorOptions {
 export class RecoveryMonitor {
   readonly repairs: RepairMonitor;
   readonly #options: RecoveryMonitorOptions;
+  readonly #warnOfLookup: Warning;
   #writtenMemberList = "";
 
   constructor(options: RecoveryMonitorOptions) {
     this.#options = options;
+    this.#warnOfLookup = warningOnce(
+      options.log,
+      "cannot look for a rescue, a restore or a request to rejoin; retrying",
+    );
     const { member, client, replaced } = options;
     const versions = { serverVersion: VERSIONS.etcd, minClusterVersion: VERSIONS.minCluster };
     const local = { memberId: member.id, clusterId: member.state.membership.clusterId, ...versions, peerUrls: [] };
@@ -75,13 +80,26 @@ export class RecoveryMonitor {
   checkForStagedDirectory(): void {
     const { member, dataDirectory, log, replaced } = this.#options;
     const disk = new NodeDisk();
-    if (disk.exists(markerPath(dataDirectory, "switchRequested"))) return replaced({ kind: "staged" });
-    const kind = stagedIn(dataDirectory, disk);
+    const kind = this.#pendingRequest(disk);
     if (kind === null) return;
     if (kind !== "rescued" || !hasLiveLeader(member)) return replaced({ kind: "staged" });
     // `cluster rescue` prepared its data while the cluster had no quorum, but the cluster has a leader again. It may
     // since have acknowledged writes that the prepared data lacks, so cancel the rescue.
     if (withdraw(dataDirectory, kind, filesOf({ clock: member.options.clock, disk, log })))
       log.warn("the rescue is called off, because the cluster has a leader again");
+  }
+
+  /** Returns null also if the directory cannot be read: a request stays there until a later poll finds it. */
+  #pendingRequest(disk: Disk): StagedKind | "switchRequested" | null {
+    const { dataDirectory } = this.#options;
+    try {
+      const isSwitchRequested = disk.exists(markerPath(dataDirectory, "switchRequested"));
+      const request = isSwitchRequested ? "switchRequested" : stagedIn(dataDirectory, disk);
+      this.#warnOfLookup(null);
+      return request;
+    } catch (error) {
+      this.#warnOfLookup(error);
+      return null;
+    }
   }
 }
