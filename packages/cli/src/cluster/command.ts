@@ -2,6 +2,8 @@
  * Dispatches `quorate cluster` to its subcommands, which are loaded lazily. `quorate serve` starts without loading this
  * file.
  */
+
+import { isSystemError } from "@quorate/server/file-lookup";
 import { printable } from "../ctl/terminal.ts";
 import { COMPLETION_REQUEST } from "../subcommands.ts";
 import { CommandFailure, outliveOutput } from "./confirmation-prompt.ts";
@@ -151,7 +153,8 @@ async function run([command, ...rest]: readonly string[]): Promise<number> {
       default:
         throw new UsageError(`unknown command ${JSON.stringify(command)}`);
     }
-  } catch (error) {
+  } catch (cause) {
+    const error = isSystemError(cause) ? new CommandFailure(cause.message, { cause }) : cause;
     if (!(error instanceof UsageError || error instanceof CommandFailure)) throw error;
     const message = error instanceof UsageError ? printable(error.message) : error.message;
     process.stderr.write(`quorate cluster${isKnown ? ` ${command}` : ""}: ${message}\n`);

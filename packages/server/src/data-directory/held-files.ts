@@ -8,12 +8,13 @@
  * decides, on the event loop, where those reports cannot be out of date. Recurring checks look in the thread pool, and
  * give it only the files that seem lost, so that a disk that hangs does not stop the event loop.
  */
-import fs, { closeSync, constants, existsSync, readdirSync } from "node:fs";
+import fs, { closeSync, constants, readdirSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { promisify } from "node:util";
 import type { MemberPaths } from "@quorate/lifecycle";
 import type { DatabaseHolder } from "../storage/storage-threads.ts";
 import { type OpenFile, reopen } from "../system/disk.ts";
+import { exists } from "../system/file-lookup.ts";
 import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 import { type Fence, fences, firstLostOf, type Holdings } from "../system/write-fence.ts";
 
@@ -53,7 +54,7 @@ export class HeldFiles implements Fence, DatabaseHolder {
     this.#hold(`${dataDirectory}/member/.`);
     // With the built-in CA, the member cannot start without these small files, and cannot recreate them.
     for (const path of ["authority.pem", "member.key"].map((name) => `${dataDirectory}/authority/${name}`))
-      if (usesBuiltInCa && existsSync(path)) this.files.set(path, null);
+      if (usesBuiltInCa && exists(path)) this.files.set(path, null);
   }
 
   opened(path: string, descriptor: number): void {

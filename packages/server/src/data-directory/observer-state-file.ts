@@ -3,8 +3,9 @@
  * --observer is omitted or the WAL is unreadable. It also caches the members' last known URLs. The file is outside of
  * `member/`, so it survives when that directory is moved into quarantine.
  */
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { observerFilePath } from "@quorate/lifecycle";
+import { exists } from "../system/file-lookup.ts";
 import { removeFileDurably, writePrivateFile } from "../system/private-file.ts";
 
 export interface ObserverState {
@@ -14,7 +15,7 @@ export interface ObserverState {
 }
 
 export function hasObserverState(dataDirectory: string): boolean {
-  return existsSync(observerFilePath(dataDirectory));
+  return exists(observerFilePath(dataDirectory));
 }
 
 /** Reads the state file. Returns empty values if it is missing or unreadable. */

@@ -29,7 +29,7 @@
  * A directory that holds etcd's data or another version's data, is in use, or is not writable is rejected without being
  * modified.
  */
-import { existsSync, mkdirSync, realpathSync, statSync } from "node:fs";
+import { mkdirSync, realpathSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
 import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "@quorate/lifecycle";
@@ -52,6 +52,7 @@ import { Wal } from "@quorate/wal";
 import type { Config } from "../config/config.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
+import { exists, existsForThisUser } from "../system/file-lookup.ts";
 import { isMissing, listedMounts, placementOf } from "../system/mount-points.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { checkWritable } from "../system/write-fence.ts";
@@ -137,7 +138,8 @@ export async function openDataDirectory(
  */
 function ownerOf(walDirectory: string): string | null {
   const above = dirname(realpathSync(walDirectory));
-  return existsSync(`${above}/db/version`) ? above : null;
+  // Beside a --wal-dir, db/ may belong to another program.
+  return existsForThisUser(`${above}/db/version`) ? above : null;
 }
 
 /**
@@ -152,9 +154,9 @@ export function rejectLostFiles(config: Config, observes: boolean, { disk, log }
   if (hasDatabase(member)) throw lostWalError(config);
   const gone = `a member has run in ${dataDirectory}, but its WAL and database are gone: they were deleted or moved, or their volume is not mounted`;
   // The built-in CA's own marker keeps such a machine from bootstrapping (lifecycle/src/join/start-plan.ts).
-  if (existsSync(`${dataDirectory}/authority/has-run`)) {
-    if (!existsSync(`${dataDirectory}/authority/invitation`)) log.warn(gone);
-  } else if (existsSync(`${member}/owner`) && config.initialClusterState !== "existing") {
+  if (exists(`${dataDirectory}/authority/has-run`)) {
+    if (!exists(`${dataDirectory}/authority/invitation`)) log.warn(gone);
+  } else if (exists(`${member}/owner`) && config.initialClusterState !== "existing") {
     throw new DataDirectoryError(
       `${gone}. Put them back. If they are lost for good, delete ${member}/owner, and replace this member ("quorate cluster replace"), restore a backup ("quorate cluster restore"), or start it as a new, empty one`,
     );
@@ -210,9 +212,9 @@ export function makePrivate(directory: string, { disk, log }: { disk: Disk; log:
 export function makeDurably(directory: string, { disk, log }: { disk: Disk; log: Log }): void {
   checkWritable(directory);
   const parent = dirname(directory);
-  if (!existsSync(parent)) makeDurably(parent, { disk, log });
+  if (!exists(parent)) makeDurably(parent, { disk, log });
   // Do not use mkdir's `recursive` option, which never returns on a file system that does not support mkdir (/proc).
-  if (!existsSync(directory)) mkdirSync(directory, { mode: 0o700 });
+  if (!exists(directory)) mkdirSync(directory, { mode: 0o700 });
   else if (!statSync(directory).isDirectory()) throw new DataDirectoryError(`${directory} is not a directory`);
   try {
     disk.syncDirectory(parent);
@@ -247,7 +249,7 @@ const APPLIED_INDEX = Buffer.from("consistent_index");
  */
 export function etcdLeftover({ memberDirectory, disk }: MemberLocation): string | null {
   const path = `${memberDirectory}/snap/db`;
-  return existsSync(path) && contentsOf(path, disk) === "nothing" ? path : null;
+  return exists(path) && contentsOf(path, disk) === "nothing" ? path : null;
 }
 
 /**
@@ -259,7 +261,7 @@ export function etcdObstacle(paths: MemberLocation): string | null {
   const snapDirectory = `${memberDirectory}/snap`;
   const path = `${snapDirectory}/db`;
   const hasSnapshot = hasEtcdSnapshot(disk, memberDirectory);
-  const wasHere = hasSnapshot || existsSync(path);
+  const wasHere = hasSnapshot || exists(path);
   const isOurs =
     hasDatabase(memberDirectory) || (walDirectory !== null && Wal.exists({ disk, directory: walDirectory }));
   if (isConversionUnfinished(disk, dirname(memberDirectory))) {

@@ -4,13 +4,14 @@
  * - quarantining: moving the current member's files aside.
  */
 
-import { copyFileSync, existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { copyFileSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { MemberPaths } from "@quorate/lifecycle";
 import * as lifecycle from "@quorate/lifecycle";
 import type { Platform, WalIdentity } from "@quorate/member";
 import { withFile } from "@quorate/platform";
 import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
+import { exists } from "../system/file-lookup.ts";
 import { mountKindOf } from "../system/mounts.ts";
 import { volumeSpace } from "../system/volume-space.ts";
 import { makeDurably } from "./open-data-directory.ts";
@@ -49,7 +50,7 @@ export function requireSpaceToAdopt(paths: MemberPaths, directory: string): void
   const copiedBytes =
     (lifecycle.isMemberApart(paths.dataDirectory, { mountKindOf }) ? bytesOf(filesBelow(directory)) : 0) +
     (lifecycle.isWalApart(paths, { mountKindOf }) ? bytesOf(filesBelow(paths.walDirectory, /\.wal$/)) : 0);
-  if (copiedBytes === 0 || !existsSync(member)) return;
+  if (copiedBytes === 0 || !exists(member)) return;
   const neededBytes = copiedBytes + SPARE_BYTES;
   const { freeBytes } = volumeSpace(member);
   if (freeBytes >= neededBytes) return;
@@ -103,7 +104,7 @@ async function whileLocked(paths: MemberPaths, platform: FileDeps, work: () => v
   const member = `${paths.dataDirectory}/member`;
   makeDurably(member, platform);
   // A member with another data directory may be running on this --wal-dir.
-  const isShared = lifecycle.hasWalElsewhere(paths) && existsSync(paths.walDirectory);
+  const isShared = lifecycle.hasWalElsewhere(paths) && exists(paths.walDirectory);
   await withLocks(isShared ? [member, paths.walDirectory] : [member], work);
 }
 

@@ -6,12 +6,12 @@
  * They take the directory for a database of a later format, and exit before they open the WAL. They would take any
  * other text for corruption and start a repair, so the file is renamed into place.
  */
-import { existsSync } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { WITNESS_MARKER_DIRECTORY, type WitnessMarker } from "@quorate/member";
 import type { Log } from "@quorate/platform";
 import { syncDirectory } from "../system/directory-sync.ts";
+import { exists } from "../system/file-lookup.ts";
 import { writePrivateFileInBackground } from "../system/private-file.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";
 
@@ -28,7 +28,7 @@ export class WitnessMarkerFile implements WitnessMarker {
   constructor(memberDirectory: string, log: Log) {
     this.#directory = `${memberDirectory}/${WITNESS_MARKER_DIRECTORY}`;
     this.#log = log;
-    this.wasPresent = existsSync(this.#directory);
+    this.wasPresent = exists(this.#directory);
   }
 
   write(done: () => void): void {

@@ -3,10 +3,11 @@
  * The pod's service account needs `get` on `statefulsets/scale`, on the StatefulSet and on its own namespace.
  */
 
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import type { StatefulSetView } from "@quorate/lifecycle/stateful-set/pod";
 import type { Log, Timers } from "@quorate/platform";
 import { readSmallBody } from "../peers/dialer.ts";
+import { existsForThisUser } from "../system/file-lookup.ts";
 
 const ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount";
 const RESPONSE_TIMEOUT_MS = 3000;
@@ -86,7 +87,9 @@ export class StatefulSet implements StatefulSetView {
   }
 
   #scale(): Promise<string> {
-    this.#isDenied = !process.env.KUBERNETES_SERVICE_HOST || !existsSync(`${ACCOUNT}/token`);
+    // A denial lets the member stop without regard for the quorum, so a look-up that throws must not count as one.
+    this.#isDenied = false;
+    this.#isDenied = !process.env.KUBERNETES_SERVICE_HOST || !existsForThisUser(`${ACCOUNT}/token`);
     return this.#get(
       (namespace) => `/apis/apps/v1/namespaces/${namespace}/statefulsets/${this.name}/scale`,
       (status) => {

@@ -6,7 +6,6 @@
 import {
   closeSync,
   createReadStream,
-  existsSync,
   fchownSync,
   fstatSync,
   mkdirSync,
@@ -21,6 +20,7 @@ import { pipeline } from "node:stream/promises";
 import type { Clock, Log } from "@quorate/platform";
 import type { LogRotation } from "../config/logging.ts";
 import { syncDirectory } from "../system/directory-sync.ts";
+import { exists } from "../system/file-lookup.ts";
 import { checkWritable, checkWritableInBackground } from "../system/write-fence.ts";
 
 /** The permissions of a new log file with and without rotation, before the umask. They are etcd's. */
@@ -113,7 +113,7 @@ export class RotatingFile {
       checkWritable(this.#path);
       const old = fstatSync(this.#descriptor);
       // Another program may have moved the file since the last check.
-      if (existsSync(this.#path)) renameSync(this.#path, this.#freePath(rotation));
+      if (exists(this.#path)) renameSync(this.#path, this.#freePath(rotation));
       this.#reopen();
       this.#keepOwner(this.#descriptor, old, this.#path);
     } catch (error) {
@@ -140,7 +140,7 @@ export class RotatingFile {
   #freePath({ isLocalTime }: LogRotation): string {
     for (let wallMs = this.#clock.wallMs(); ; wallMs++) {
       const path = oldLogPath(this.#path, wallMs, isLocalTime);
-      if (!existsSync(path) && !existsSync(`${path}.gz`)) return path;
+      if (!exists(path) && !exists(`${path}.gz`)) return path;
     }
   }
 

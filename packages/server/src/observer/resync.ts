@@ -3,7 +3,7 @@
  * scratch. lifecycle/src/observer/resync.ts decides which older quarantined files are deleted.
  */
 
-import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { readdirSync, rmSync, statSync } from "node:fs";
 import type { Resync } from "@quorate/lifecycle";
 import { hasWalElsewhere, type MemberPaths } from "@quorate/lifecycle";
 import { displacedBy, resyncPauseMs } from "@quorate/lifecycle/observer/resync";
@@ -12,6 +12,7 @@ import { sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import { hasDatabase } from "../data-directory/database-directories.ts";
 import { bytesOf, filesBelow, quarantine, quarantineDirectoryOf } from "../data-directory/staging-and-quarantine.ts";
+import { exists } from "../system/file-lookup.ts";
 
 /** Matches the directories that may be deleted. Those from before a recovery may hold writes that are still to be merged. */
 const SUFFIX = /-observer-(?!superseded)[a-z]+$/;
@@ -29,7 +30,7 @@ export async function quarantineForResync(
   rejectUnknownWal(paths, platform);
   log.warn("this observer resyncs, and fetches its data from the members", { why });
   const quarantineDirectory = quarantineDirectoryOf(paths.dataDirectory);
-  const names = (existsSync(quarantineDirectory) ? readdirSync(quarantineDirectory) : []).filter((name) =>
+  const names = (exists(quarantineDirectory) ? readdirSync(quarantineDirectory) : []).filter((name) =>
     SUFFIX.test(name),
   );
   const earlier = names.sort().map((name) => `${quarantineDirectory}/${name}`);

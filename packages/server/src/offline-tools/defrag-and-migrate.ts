@@ -3,7 +3,6 @@
  * running member holds.
  */
 
-import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import type { MemberPaths } from "@quorate/lifecycle";
 import { closeDatabase, commitRows } from "@quorate/lifecycle/disaster-recovery/database-steps";
@@ -18,6 +17,7 @@ import { etcdObstacle } from "../data-directory/open-data-directory.ts";
 import { salvageAdvice } from "../data-directory/salvage-advice.ts";
 import { DirectoryLock, DirectoryLockError, lockPathsIn } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
+import { exists } from "../system/file-lookup.ts";
 import { EtcdRunningError, withSalvageAdvice } from "./errors.ts";
 
 export interface StoppedMemberOptions {
@@ -49,7 +49,7 @@ async function withDatabase<Result>(options: StoppedMemberOptions, work: Work<Re
   const memberDirectory = resolve(directory, "member");
   const obstacle = etcdObstacle({ memberDirectory, walDirectory: null, disk: new NodeDisk() });
   if (obstacle !== null) throw new RefusedError(obstacle);
-  if (!existsSync(memberDirectory) || !hasDatabase(memberDirectory))
+  if (!exists(memberDirectory) || !hasDatabase(memberDirectory))
     throw new RefusedError(`stat ${directory}/member/db: no such file or directory`);
   const databases = new DatabaseDirectories(memberDirectory, `${memberDirectory}/snap`, log);
   const lock = isPrivate ? null : await retryWhileBusy(timeoutMs, () => DirectoryLock.acquire(memberDirectory));
@@ -95,7 +95,7 @@ export async function retryWhileBusy<Result>(
 
 /** Resolves with true if a process holds the data directory's lock. Rejects with file system errors. */
 export async function isRunningIn(dataDirectory: string): Promise<boolean> {
-  if (!lockPathsIn(`${dataDirectory}/member`).some(existsSync)) return false;
+  if (!lockPathsIn(`${dataDirectory}/member`).some(exists)) return false;
   try {
     (await DirectoryLock.acquire(`${dataDirectory}/member`)).release();
     return false;

@@ -18,7 +18,7 @@
  *   (import-etcd-membership.ts).
  */
 
-import { existsSync, readdirSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
 import { type EtcdLog, EtcdLogDamagedError, readEtcdLog, readSnapFile, snapFileName } from "@quorate/etcd-wal";
 import { FENCE_NAME } from "@quorate/lifecycle";
@@ -38,6 +38,7 @@ import { assert, type Disk, type Log, silentLog } from "@quorate/platform";
 import { EMPTY_CONF_STATE, index, type Snapshot, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { storageMachine } from "../storage/storage-threads.ts";
+import { exists } from "../system/file-lookup.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { retryWhileBusy } from "./defrag-and-migrate.ts";
 import { EtcdRunningError, withSystemErrors } from "./errors.ts";
@@ -135,7 +136,7 @@ export function readSource(
   maxLearners: number = Number.POSITIVE_INFINITY,
 ): Source {
   const fence = `${etcd.walDirectory}/${FENCE_NAME}`;
-  if (existsSync(fence)) {
+  if (exists(fence)) {
     throw new RefusedError(
       `${etcd.dataDirectory} has the files that a conversion has moved aside, which lack all later writes; only if no newer data is left, remove ${fence} to use them`,
     );
@@ -207,7 +208,7 @@ function termAt({ start, entries }: EtcdLog, at: number): Term {
 /** Reads and validates the .snap file at the start of etcd's Raft log. Returns null if there is none. */
 function snapFileOf({ snapDirectory }: EtcdDirectory, { start }: EtcdLog, disk: Disk): Snapshot | null {
   const path = `${snapDirectory}/${snapFileName(start)}`;
-  if (start.index === 0 || !existsSync(path)) return null;
+  if (start.index === 0 || !exists(path)) return null;
   const snapshot = readSnapFile(disk, path);
   const { metadata } = snapshot;
   if (metadata.index === start.index && metadata.term === start.term) return snapshot;
@@ -228,7 +229,7 @@ interface EtcdDatabase extends Pick<EtcdRecords, "appliedIndex" | "stored" | "ta
 function chooseDatabase(etcd: EtcdDirectory, startIndex: number, disk: Disk): EtcdDatabase {
   const received = `${etcd.snapDirectory}/${startIndex.toString(16).padStart(16, "0")}.snap.db`;
   for (const path of [etcd.databasePath, received]) {
-    if (!existsSync(path)) continue;
+    if (!exists(path)) continue;
     const database = readDatabase(path, disk);
     if (database.appliedIndex >= startIndex) return database;
   }
@@ -317,7 +318,7 @@ function requireEtcdDirectory(directory: EtcdDirectory, disk: Disk): void {
     );
   }
   for (const needed of [snapDirectory, walDirectory]) {
-    if (existsSync(needed)) continue;
+    if (exists(needed)) continue;
     throw new RefusedError(`${dataDirectory} is not the data directory of an etcd member: there is no ${needed}`);
   }
 }
@@ -327,7 +328,7 @@ function requireEtcdDirectory(directory: EtcdDirectory, disk: Disk): void {
  * @throws EtcdRunningError
  */
 export function requireNotInUse({ databasePath, walDirectory }: EtcdDirectory, log: Log): void {
-  const segments = (existsSync(walDirectory) ? readdirSync(walDirectory) : []).map((name) => `${walDirectory}/${name}`);
+  const segments = (exists(walDirectory) ? readdirSync(walDirectory) : []).map((name) => `${walDirectory}/${name}`);
   const locked = lockedFiles([databasePath, ...segments]);
   if (locked === null) {
     log.warn("cannot tell whether an etcd is running on the directory: make sure that none is", { path: databasePath });

@@ -6,7 +6,7 @@
  * A rejected conversion leaves the directory unchanged.
  */
 
-import { existsSync, lchownSync, readdirSync, rmSync, statSync } from "node:fs";
+import { lchownSync, readdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import {
   beginConversion,
@@ -29,6 +29,7 @@ import type { Config } from "../config/config.ts";
 import { etcdLeftover } from "../data-directory/open-data-directory.ts";
 import { bytesOf, type FileStatus, filesBelow, filesOf } from "../data-directory/staging-and-quarantine.ts";
 import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
+import { exists } from "../system/file-lookup.ts";
 import { convertInThread, type ImportSettings } from "./conversion-thread.ts";
 import { retryWhileBusy } from "./defrag-and-migrate.ts";
 import { EtcdRunningError, withSalvageAdvice, withSystemErrors } from "./errors.ts";
@@ -139,7 +140,7 @@ function stopwatch({ clock }: Platform): () => string {
  */
 function hasEtcdMemberBegun({ dataDirectory, walDirectory }: MemberPaths, { disk }: Platform): boolean {
   const memberDirectory = `${dataDirectory}/member`;
-  if (!existsSync(`${memberDirectory}/snap`)) {
+  if (!exists(`${memberDirectory}/snap`)) {
     throw new RefusedError(
       `${walDirectory} has the WAL of an etcd member, but ${dataDirectory} lacks its database: nothing was touched; check --data-dir`,
     );
@@ -247,7 +248,7 @@ async function convert(
  */
 function checkSpaceToFinish({ dataDirectory, walDirectory }: MemberPaths, built: string, { disk }: Files): void {
   const [data, member] = [disk.spaceOf(dataDirectory), disk.spaceOf(built)];
-  const wal = existsSync(walDirectory) ? disk.spaceOf(walDirectory) : member;
+  const wal = exists(walDirectory) ? disk.spaceOf(walDirectory) : member;
   const oldWalBytes = wal.device === data.device ? 0 : bytesOf(segmentsIn(walDirectory));
   const isOldDatabase = ({ path }: FileStatus): boolean => !path.startsWith(join(built)) && !path.endsWith(".wal");
   const oldDatabaseBytes =
@@ -265,7 +266,7 @@ function checkSpaceToFinish({ dataDirectory, walDirectory }: MemberPaths, built:
  * cause, the message would get the advice for a running member's full volume, which does not apply here.
  */
 function noSpaceError({ dataDirectory, walDirectory }: MemberPaths, { disk }: Files, error: unknown): RefusedError {
-  const directories = [dataDirectory, `${dataDirectory}/member`, walDirectory].filter((each) => existsSync(each));
+  const directories = [dataDirectory, `${dataDirectory}/member`, walDirectory].filter((each) => exists(each));
   const volumes = new Map(directories.reverse().map((each) => [disk.spaceOf(each).device, each]));
   const free = [...volumes.values()].map((each) => `${megabytes(disk.spaceOf(each).writableBytes)} in ${each}`);
   const database = filesBelow(`${dataDirectory}/member`).filter(({ path }) => !WAL_NAME.test(path));
@@ -304,8 +305,8 @@ function release(locks: readonly DirectoryLock[], paths: MemberPaths, { disk }: 
 /** Wraps `files` so that `created` is called for each directory and file copy that it creates. */
 function ownedFiles(files: Files, created: (path: string) => void): Files {
   const makeDurably = (directory: string): void => {
-    if (!existsSync(dirname(directory))) makeDurably(dirname(directory));
-    const isNew = !existsSync(directory);
+    if (!exists(dirname(directory))) makeDurably(dirname(directory));
+    const isNew = !exists(directory);
     files.makeDurably(directory);
     if (isNew) created(directory);
   };

@@ -2,7 +2,7 @@
  * `quorate utl verify` and `dump`: read the files of a stopped member, even if they are corrupt. They write nothing to
  * the data directory, not even a lock file, so they work on a read-only volume.
  */
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { RaftOp } from "@quorate/api";
 import type { MemberPaths } from "@quorate/lifecycle";
@@ -16,6 +16,7 @@ import { EntryType } from "@quorate/raft";
 import { salvageAdvice } from "../data-directory/salvage-advice.ts";
 import { DirectoryLock, DirectoryLockError } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
+import { exists } from "../system/file-lookup.ts";
 import { retryWhileBusy } from "./defrag-and-migrate.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import { readFiles, type SalvagedCopy, salvageCopy } from "./salvage-directory.ts";
@@ -42,7 +43,7 @@ export class InspectedDirectory {
       if (databasesIn(new NodeDisk(), memberDirectory).length === 0) {
         throw new RefusedError(`${dataDirectory} is no data directory of Quorate: there is no member/db in it`);
       }
-      if (!existsSync(walDirectory)) {
+      if (!exists(walDirectory)) {
         throw new RefusedError(
           `there is no ${walDirectory}: give the member's --wal-dir, or create that directory if the WAL is lost`,
         );

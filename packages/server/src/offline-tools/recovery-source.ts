@@ -6,7 +6,7 @@
  *   directory ─▶ copied to a scratch directory ─▶ all WAL entries are applied (wal-replay.ts) ─▶ snapshot file
  */
 
-import { cpSync, existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { cpSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { NoTokens } from "@quorate/auth";
 import { backupOf } from "@quorate/backups/format/backup-names";
@@ -24,6 +24,7 @@ import { hasDatabase } from "../data-directory/database-directories.ts";
 import { type OpenedMember, openDataDirectory } from "../data-directory/open-data-directory.ts";
 import { formatAdvice } from "../data-directory/salvage-advice.ts";
 import { isLockName } from "../system/directory-lock.ts";
+import { exists } from "../system/file-lookup.ts";
 import { decryptCa, type ExportedCa } from "./encrypted-snapshot.ts";
 import { importEtcd } from "./import-etcd.ts";
 import type { SnapshotFile } from "./snapshot-file.ts";
@@ -51,8 +52,8 @@ const PAUSE_MS = 500;
  */
 export async function readDirectory(paths: MemberPaths, scratch: string, platform: Platform): Promise<Copy> {
   const { dataDirectory: path, walDirectory } = paths;
-  if (!existsSync(walDirectory)) {
-    const isMembers = existsSync(`${path}/member`);
+  if (!exists(walDirectory)) {
+    const isMembers = exists(`${path}/member`);
     throw new RefusedError(
       isMembers ? "it has no WAL in member/wal" : "it is no data directory: there is no member/ in it",
     );

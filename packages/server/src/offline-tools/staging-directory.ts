@@ -14,7 +14,7 @@
  * - the WAL is renamed first. A WAL without its member is harmless, but a member without its WAL would refuse to start.
  */
 
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { rm, rmdir } from "node:fs/promises";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
@@ -26,6 +26,7 @@ import { makeDurably } from "../data-directory/open-data-directory.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
+import { exists } from "../system/file-lookup.ts";
 import { MachineRandom } from "../system/random.ts";
 
 const NAME = ".unfinished";
@@ -59,7 +60,7 @@ export async function createDataDirectory<Result>(
   if (problem !== null) throw new RefusedError(problem);
   const target = resolve(dataDirectory);
   const wal = resolve(walDirectory ?? join(target, "member/wal"));
-  const isThere = existsSync(target);
+  const isThere = exists(target);
   const temporary = isThere ? join(target, NAME) : target + NAME;
   const built = join(temporary, "data");
   const [from, to] = isThere ? [join(built, "member"), join(target, "member")] : [built, target];
@@ -71,14 +72,12 @@ export async function createDataDirectory<Result>(
   const markerTextOf = (directory: string): string => `${statSync(directory).ino} ${wal}\n`;
   /** Returns the WAL directory, if a killed process has renamed it but not the data directory. */
   const leftoverWals = (): string[] =>
-    isWalApart && existsSync(marker) && existsSync(wal) && readFileSync(marker, "utf8") === markerTextOf(wal)
-      ? [wal]
-      : [];
+    isWalApart && exists(marker) && exists(wal) && readFileSync(marker, "utf8") === markerTextOf(wal) ? [wal] : [];
   const rejectOccupied = (): void => {
     const ours = [...temporaries, ...leftoverWals()];
     if (wal !== target && !isFree(target, ours))
       throw new RefusedError(`data-dir ${JSON.stringify(needsNewWal ? dataDirectory : target)} ${OCCUPIED}`);
-    const isWalFree = !isWalApart || ours.includes(wal) || (needsNewWal ? !existsSync(wal) : isFree(wal, ours));
+    const isWalFree = !isWalApart || ours.includes(wal) || (needsNewWal ? !exists(wal) : isFree(wal, ours));
     if (isWalFree && wal !== target) return;
     const [path, why] = needsNewWal ? [walDirectory, "exists"] : [wal, OCCUPIED];
     throw new RefusedError(`wal-dir ${JSON.stringify(path)} ${why}`);
@@ -133,8 +132,8 @@ function isInside(path: string, directory: string): boolean {
 
 /** True if the directory is missing, or has only entries that are or contain one of `ours`. */
 function isFree(directory: string, ours: readonly string[]): boolean {
-  if (!existsSync(directory)) return true;
   try {
+    if (!exists(directory)) return true;
     return readdirSync(directory).every((name) => ours.some((each) => isInside(each, join(directory, name))));
   } catch {
     // The path is not a directory, or is not readable.

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { createPublicKey, generateKeyPairSync, X509Certificate } from "node:crypto";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -203,4 +203,11 @@ test("checking a caller for the member's own key fails for a corrupt or deleted 
   ca.deleteAllKeys();
   assert.equal(ca.certifiesOwnKey(own), false);
   assert.ok(!readdirSync(ca.directory).includes("member.key"));
+});
+
+test("a member key that cannot be seen is not replaced", () => {
+  const ca = begun();
+  rmSync(join(ca.directory, "member.key"));
+  symlinkSync("member.key", join(ca.directory, "member.key"));
+  assert.throws(() => ca.memberKey(), { code: "ELOOP" });
 });

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { directoryWithCa, unreadableDirectory } from "./local-ca.ts";
+import { directoryWithCa, directoryWithData, unreadableDirectory } from "./local-ca.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "this-machine-"));
 after(() => rmSync(directory, { recursive: true }));
@@ -37,4 +37,15 @@ test("a working directory that the user may not list counts as an empty one", { 
   } finally {
     process.seteuid!(0);
   }
+});
+
+test("no data directory is chosen while another one cannot be examined, but unrelated entries do not matter", () => {
+  const here = join(directory, "several");
+  mkdirSync(join(here, "a.etcd/member"), { recursive: true });
+  symlinkSync("unrelated", join(here, "unrelated"));
+  assert.doesNotThrow(() => directoryWithData(here));
+
+  symlinkSync("b.etcd", join(here, "b.etcd"));
+  assert.throws(() => directoryWithData(here), /ELOOP.*b\.etcd/);
+  assert.doesNotThrow(() => directoryWithCa(undefined, here));
 });

@@ -4,7 +4,7 @@
  */
 
 import { X509Certificate } from "node:crypto";
-import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, readdirSync, readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { markerPath } from "@quorate/lifecycle/directory/markers";
@@ -15,6 +15,7 @@ import { INSTALLED } from "../config/installed-service.ts";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { MachineClock } from "../system/clock.ts";
 import { lockPathsIn } from "../system/directory-lock.ts";
+import { exists, existsForThisUser, isDenial } from "../system/file-lookup.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { BuiltInCa, isBuiltInCa, isIssuedByBuiltInCa } from "./built-in-ca.ts";
 import { spoolIssued } from "./certificate-facts.ts";
@@ -44,27 +45,29 @@ export function directoryWithCa(given: string | undefined, workingDirectory: str
     found.length > 0 ? [] : here.filter((directory) => lockedFiles(lockPathsIn(`${directory}/member`))?.length);
   if (running.length === 1) return running[0]!;
   // Prefer a member's directory to that of an observer, because only a member can sign certificates.
-  return found.find((directory) => !hasObserverState(directory)) ?? found[0] ?? null;
+  const isKnownMember = (directory: string): boolean => nullOnError(() => hasObserverState(directory)) === false;
+  return found.find(isKnownMember) ?? found[0] ?? null;
 }
 
 /**
  * Finds the data directory of the local member, with or without the built-in CA, or returns undefined. Throws a
- * user-facing Error if there are several candidates.
+ * user-facing Error if there are several candidates, or one cannot be examined.
  */
 export function directoryWithData(workingDirectory: string, allowsObserver = false): string | undefined {
+  // This comes first, because it throws if a failing disk hides a candidate.
+  const closed = unreadableDirectory(undefined, workingDirectory);
   const own = directoryWithCa(undefined, workingDirectory);
   if (own !== null) return own;
   const all = namesIn(workingDirectory)
     .filter((name) => name.endsWith(".etcd"))
     .map((name) => join(workingDirectory, name))
-    .filter((directory) => existsSync(`${directory}/member`));
+    .filter((directory) => existsForThisUser(`${directory}/member`));
   const here = allowsObserver && all.length === 1 ? all : all.filter((directory) => !hasObserverState(directory));
   if (here.length > 1)
     throw new Error(`there are several data directories, of which --data-dir has to name one: ${here.join(", ")}`);
-  const closed = here.length === 0 ? unreadableDirectory(undefined, workingDirectory) : null;
-  if (closed !== null)
+  if (here.length === 0 && closed !== null)
     throw new Error(`only the member's own user can do that, and you have no permission to read its data: ${closed}`);
-  return here[0] ?? (existsSync(`${INSTALLED}/member`) ? INSTALLED : undefined);
+  return here[0] ?? (exists(`${INSTALLED}/member`) ? INSTALLED : undefined);
 }
 
 /**
@@ -73,6 +76,7 @@ export function directoryWithData(workingDirectory: string, allowsObserver = fal
  */
 export function divergedDirectory(given: string | undefined, workingDirectory: string): string | null {
   const directory = given ?? nullOnError(() => directoryWithData(workingDirectory)) ?? null;
+  // A marker that cannot be seen releases no member, and the command asks the default endpoint.
   return directory !== null && existsSync(markerPath(directory, "diverged")) ? directory : null;
 }
 
@@ -87,16 +91,17 @@ export function isBuiltInCaFile(caFile: string): boolean {
 
 /**
  * Returns a data directory that {@link directoryWithCa} may have missed because the current user cannot read it, or
- * null.
+ * null. Throws the system's error if one cannot be read for another reason.
  */
 export function unreadableDirectory(given: string | undefined, workingDirectory: string): string | null {
   const here = namesIn(workingDirectory).filter((name) => name.endsWith(".etcd"));
   const isUnreadable = (directory: string): boolean => {
     try {
-      statSync(`${directory}/authority`);
+      exists(`${directory}/authority/authority.pem`);
       return false;
     } catch (error) {
-      return (error as NodeJS.ErrnoException).code === "EACCES";
+      if (isDenial(error)) return true;
+      throw error;
     }
   };
   const possible = given === undefined ? [...here.map((name) => join(workingDirectory, name)), INSTALLED] : [given];
@@ -128,7 +133,7 @@ function isOfThisMachine(directory: string): boolean {
 
 /** True if a member or observer has run on this directory. */
 export function hasMember(directory: string): boolean {
-  return existsSync(`${directory}/member`);
+  return exists(`${directory}/member`);
 }
 
 /** True if the member in this directory has deleted its keys on its removal. False if the files cannot be read. */
@@ -140,8 +145,12 @@ function caIn(dataDirectory: string): BuiltInCa {
   return new BuiltInCa(`${dataDirectory}/authority`);
 }
 
+/**
+ * False also if the directory cannot be read. Every entry of the working directory is tried, and commands must reach a
+ * cluster from a machine whose disk has failed. Ask {@link unreadableDirectory} before saying that there is no member.
+ */
 function hasCa(directory: string): boolean {
-  return caIn(directory).exists;
+  return nullOnError(() => caIn(directory).exists) ?? false;
 }
 
 /**

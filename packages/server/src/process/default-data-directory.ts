@@ -2,10 +2,10 @@
  * Chooses the data directory when --data-dir is not set. This file inspects the working directory and formats the
  * messages; `chooseDirectory` makes the decision.
  */
-import { existsSync, readdirSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { networkInterfaces } from "node:os";
-import { chooseDirectory, type Sibling } from "@quorate/lifecycle";
+import { chooseDirectory, observerFilePath, type Sibling } from "@quorate/lifecycle";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { idText, parseUrl } from "@quorate/membership";
 import { nullOnError } from "@quorate/platform";
@@ -14,24 +14,32 @@ import { isLoopback } from "../config/listen-urls.ts";
 import { configFrom, type FoundSettings } from "../config/read-config.ts";
 import { ConfigError } from "../config/settings.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
-import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
+import { couldNotLook, existsForThisUser, isAbsence, isDenial } from "../system/file-lookup.ts";
 
 /**
  * Returns `config` with the data directory to use, plus a warning if the working directory contains other members.
- * Modifies no file. Rejects with {@link ConfigError} if the choice is ambiguous.
+ * Modifies no file. Rejects with {@link ConfigError} if the choice is ambiguous, or the disk fails.
  */
 export async function withChosenDirectory(config: Config, found: FoundSettings): Promise<Config> {
+  try {
+    return await choose(config, found);
+  } catch (error) {
+    if (!couldNotLook(error)) throw error;
+    throw new ConfigError(
+      `cannot tell which directory has this member's data: ${error.message}; repair that, or name one with --data-dir`,
+    );
+  }
+}
+
+async function choose(config: Config, found: FoundSettings): Promise<Config> {
   const { builtInCa, dataDirectory } = config;
-  if (builtInCa === null || config.observes || hasObserverState(dataDirectory) || holdsMember(dataDirectory))
-    return config;
+  if (builtInCa === null || config.observes || isObservers(dataDirectory) || holdsMember(dataDirectory)) return config;
   const { joinToken, autoBootstrap, host } = builtInCa;
   const siblings = await Promise.all(
     (namesIn(".") ?? [])
-      .filter(
-        (path) => path.endsWith(".etcd") && path !== dataDirectory && holdsMember(path) && !hasObserverState(path),
-      )
+      .filter((path) => path.endsWith(".etcd") && path !== dataDirectory && holdsMember(path) && !isObservers(path))
       .sort()
       .map((path) => siblingAt(path, host, joinToken)),
   );
@@ -66,6 +74,11 @@ export async function withChosenDirectory(config: Config, found: FoundSettings):
   }
 }
 
+/** Another user's directory counts as a member's. */
+function isObservers(path: string): boolean {
+  return existsForThisUser(observerFilePath(path));
+}
+
 function withNotice(config: Config, notice: string): Config {
   return { ...config, notices: [...config.notices, notice] };
 }
@@ -79,17 +92,19 @@ function pathsOf(siblings: readonly Sibling[]): string {
  * do not count. An unreadable directory does count.
  */
 function holdsMember(path: string): boolean {
-  if (existsSync(`${path}/authority/has-run`)) return true;
+  if (existsForThisUser(`${path}/authority/has-run`)) return true;
   const names = namesIn(`${path}/member/wal`);
   return names === null || names.some((name) => !isLockName(name));
 }
 
-/** Lists a directory. Returns null if permission is denied. */
+/** Lists a directory. Returns null if permission is denied, and throws other system errors. */
 function namesIn(directory: string): string[] | null {
   try {
     return readdirSync(directory);
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code === "EACCES" ? null : [];
+    if (isAbsence(error)) return [];
+    if (isDenial(error)) return null;
+    throw error;
   }
 }
 
@@ -100,13 +115,22 @@ async function siblingAt(path: string, ownHost: string, joinToken: string | null
   const isRunning = await DirectoryLock.isHeld(`${path}/member`);
   // A malformed token is rejected later.
   const id = joinToken === null ? null : nullOnError(() => decodeJoinToken(joinToken).memberId);
-  const usedIds = nullOnError(() => new BuiltInCa(`${path}/authority`).usedIds) ?? [];
-  const hasUsedToken = id !== null && (id === memberList?.memberId || usedIds.includes(idText(id)));
+  const hasUsedToken = id !== null && (id === memberList?.memberId || usedIdsIn(path).includes(idText(id)));
   const known = { path, hasUsedToken, isRunning };
-  if (!existsSync(`${path}/authority`)) return { ...known, address: "none" };
+  if (!existsForThisUser(`${path}/authority`)) return { ...known, address: "none" };
   if (url === undefined) return { ...known, address: "other" };
   const { host } = parseUrl(url);
   return { ...known, address: host === ownHost ? "same" : isGone(host) ? "gone" : "other" };
+}
+
+/** Returns none for another user's member, which this process could not start. */
+function usedIdsIn(path: string): string[] {
+  try {
+    return new BuiltInCa(`${path}/authority`).usedIds;
+  } catch (error) {
+    if (isDenial(error)) return [];
+    throw error;
+  }
 }
 
 function isGone(host: string): boolean {

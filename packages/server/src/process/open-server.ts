@@ -8,7 +8,6 @@
  *                       └─▶ PeerTransport ◀── entries, votes, snapshots ──▶ Member
  */
 
-import { existsSync } from "node:fs";
 import type { RequestListener } from "node:http";
 import { DivergedPeers, type Interruption, removeMarker } from "@quorate/lifecycle";
 import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
@@ -73,6 +72,7 @@ import { UnmergedWritesFile } from "../recovery/unmerged-writes-file.ts";
 import { memoryLimitsFor } from "../system/cache-sizes.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
+import { exists } from "../system/file-lookup.ts";
 import { addressableBytes } from "../system/process-stats.ts";
 import { fences } from "../system/write-fence.ts";
 import { logTls, type PortCredentials } from "../tls/credentials.ts";
@@ -202,7 +202,7 @@ async function openHost(wanted: Config, log: ZapLog, hooks: ServerHooks, audit: 
   logTls(observes ? { ...wanted, listenPeerUrls: [] } : wanted, log);
   rejectEtcdData(wanted, platform.disk);
   rejectLostFiles(wanted, observes, platform);
-  if (!existsSync(`${wanted.dataDirectory}/member`)) await rejectMissingVolume(wanted.dataDirectory);
+  if (!exists(`${wanted.dataDirectory}/member`)) await rejectMissingVolume(wanted.dataDirectory);
 
   const observerController = observes ? await observerControllerOf(wanted, platform, log, hooks) : null;
   const joinController = observes ? null : await joinControllerOf(wanted, platform, log, hooks);

@@ -11,7 +11,7 @@
  * in between, the next start finds a former member without data, and asks for a join token.
  */
 
-import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { shellQuote } from "@quorate/health";
 import { copyTree, layoutProblem, markerPath } from "@quorate/lifecycle";
@@ -43,6 +43,7 @@ import { JoiningMember } from "../join/joining-member.ts";
 import { isRunningIn } from "../offline-tools/defrag-and-migrate.ts";
 import { type Copy, readDirectory } from "../offline-tools/recovery-source.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
+import { exists } from "../system/file-lookup.ts";
 import { removeFileDurably, writePrivateFile } from "../system/private-file.ts";
 import { isRoot, ownerFor } from "./file-ownership.ts";
 import { clientOf } from "./member-rejoin.ts";
@@ -80,7 +81,7 @@ export function withdrawSwitch(dataDirectory: string): boolean {
 /** Returns the outcome of the last request to switch clusters, or null if there is no outcome yet. */
 export function switchOutcomeIn(dataDirectory: string): SwitchOutcome | null {
   const path = outcomePath(dataDirectory);
-  return existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as SwitchOutcome) : null;
+  return exists(path) ? (JSON.parse(readFileSync(path, "utf8")) as SwitchOutcome) : null;
 }
 
 /**
@@ -228,7 +229,7 @@ async function leaveCluster(
   const record = unmergedOfLeft(copy, cached, config.advertisePeerUrls[0]!, platform.clock.wallMs());
   const unmerged = new UnmergedWritesFile(config.dataDirectory, platform.log);
   const quarantineDirectory = resolve(quarantineDirectoryOf(config.dataDirectory));
-  const names = (): string[] => (existsSync(quarantineDirectory) ? readdirSync(quarantineDirectory) : []);
+  const names = (): string[] => (exists(quarantineDirectory) ? readdirSync(quarantineDirectory) : []);
   const before = names();
   // This member may hold writes that the other cluster lacks. Record that before moving its files into quarantine.
   // Otherwise a crash could leave such writes in quarantine without `cluster status` reporting them.

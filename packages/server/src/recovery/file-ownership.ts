@@ -1,6 +1,7 @@
 /** Ensures that files which root creates for a member, as under sudo, belong to the member's service user. */
-import { existsSync, lchownSync, readdirSync, rmdirSync, statSync } from "node:fs";
+import { lchownSync, readdirSync, rmdirSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { exists } from "../system/file-lookup.ts";
 
 export interface Owner {
   readonly uid: number;
@@ -21,8 +22,8 @@ export function ownerFor(dataDirectory: string): Owner {
   let directory = resolve(dataDirectory);
   const member = statSync(`${directory}/member`, { throwIfNoEntry: false });
   if (member !== undefined && member.uid !== 0) return { uid: member.uid, gid: member.gid, directory };
-  while (!existsSync(dirname(directory))) directory = dirname(directory);
-  const { uid, gid } = statSync(existsSync(directory) ? directory : dirname(directory));
+  while (!exists(dirname(directory))) directory = dirname(directory);
+  const { uid, gid } = statSync(exists(directory) ? directory : dirname(directory));
   return { uid, gid, directory };
 }
 
@@ -53,7 +54,7 @@ export function chownedTo({ uid, gid }: Owner, directory: string): string {
 /** Removes `dataDirectory`, and its parents that were created after the call of {@link ownerFor}, if they are empty. */
 export function removeEmptyDirectories({ directory: highest }: Owner, dataDirectory: string): void {
   for (let each = resolve(dataDirectory); each !== dirname(highest); each = dirname(each))
-    if (existsSync(each) && readdirSync(each).length === 0) rmdirSync(each);
+    if (exists(each) && readdirSync(each).length === 0) rmdirSync(each);
 }
 
 export function isRoot(): boolean {

@@ -16,7 +16,7 @@
  */
 
 import { randomUUID } from "node:crypto";
-import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { readdirSync, rmSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { BackupSettings } from "@quorate/health";
 import {
@@ -69,6 +69,7 @@ import { storageMachine } from "../storage/storage-threads.ts";
 import { removeAtExit } from "../system/cleanup-process.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
+import { exists } from "../system/file-lookup.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { type CaRecovery, planCaRecovery } from "./ca-recovery.ts";
 import { type Callers, callersAt } from "./calling-observers.ts";
@@ -163,7 +164,7 @@ export class RecoveryTarget {
     makeDurably(target.#scratch, target.#platform);
     // Give the newly created directories to the member's user right away. If this command is killed, the next recovery
     // command determines that user from the owner of these directories.
-    if (target.#isNew && existsSync(target.#owner.directory)) chownedTo(target.#owner, target.#owner.directory);
+    if (target.#isNew && exists(target.#owner.directory)) chownedTo(target.#owner, target.#owner.directory);
     target.#lock = await DirectoryLock.acquire(target.#scratch);
     rmSync(`${target.#scratch}/work`, { recursive: true, force: true });
     // A database under construction needs named files, so it would survive a kill of this command in plaintext.
@@ -177,11 +178,11 @@ export class RecoveryTarget {
     const directory = resolve(this.config.dataDirectory);
     // The scratch directory is on the data's own volume, which has enough space and allows an atomic rename into place.
     // Decrypted data never leaves the data directory, even if that has to be created first.
-    const isInside = existsSync(directory) || this.#identities.length > 0;
+    const isInside = exists(directory) || this.#identities.length > 0;
     this.#scratch = isInside ? `${directory}/recovering` : `${directory}.recovering`;
     this.#work = `${this.#scratch}/work/${randomUUID()}`;
     this.#owner = ownerFor(directory);
-    this.#isNew = !existsSync(directory);
+    this.#isNew = !exists(directory);
     this.#tls = tls ?? ownCertificates(directory);
     this.#client = commandClientOf(this.#tls, this.#platform);
   }
@@ -198,7 +199,7 @@ export class RecoveryTarget {
   /** The directories in aside/, the newest first. */
   get quarantines(): string[] {
     const aside = quarantineDirectoryOf(this.config.dataDirectory);
-    return (existsSync(aside) ? readdirSync(aside).sort().reverse() : []).map((name) => `${aside}/${name}`);
+    return (exists(aside) ? readdirSync(aside).sort().reverse() : []).map((name) => `${aside}/${name}`);
   }
 
   /**
@@ -231,7 +232,7 @@ export class RecoveryTarget {
    */
   async read(path?: string, walOfPath?: string): Promise<Copy> {
     const paths = this.#pathsOf(path, walOfPath);
-    if (!existsSync(paths.dataDirectory)) throw new RefusedError("there is no such file or directory");
+    if (!exists(paths.dataDirectory)) throw new RefusedError("there is no such file or directory");
     if (statSync(paths.dataDirectory).isDirectory()) return readDirectory(paths, this.freePath(), this.#platform);
     const source = await SnapshotFile.open(paths.dataDirectory, this.#identities, this.#scratch);
     this.#snapshots.push(source);
@@ -267,7 +268,7 @@ export class RecoveryTarget {
    */
   async findCorruption(path?: string): Promise<CorruptDirectory | null> {
     const paths = this.#pathsOf(path);
-    if (!existsSync(paths.walDirectory) || !hasMemberData(paths)) return null;
+    if (!exists(paths.walDirectory) || !hasMemberData(paths)) return null;
     const { readFiles, salvageCopy } = await import("../offline-tools/salvage-directory.ts");
     const files = readFiles(paths);
     if (files.corruptions.every(({ severity }) => severity === "harmless")) return null;
@@ -282,8 +283,7 @@ export class RecoveryTarget {
    * directory. Resolves with null if `path` is anything else. Throws like `readFiles`.
    */
   async filesWithoutWal(path: string): Promise<MemberFiles | null> {
-    if (!statSync(path).isDirectory() || existsSync(`${path}/member/wal`) || !hasDatabase(`${path}/member`))
-      return null;
+    if (!statSync(path).isDirectory() || exists(`${path}/member/wal`) || !hasDatabase(`${path}/member`)) return null;
     const { readFiles } = await import("../offline-tools/salvage-directory.ts");
     const walDirectory = this.freePath();
     makeDurably(walDirectory, this.#platform);
@@ -355,7 +355,7 @@ export class RecoveryTarget {
 
   /** True if the local member has written this marker (lifecycle/src/directory/markers.ts). */
   hasMarker(marker: Marker): boolean {
-    return existsSync(markerPath(this.config.dataDirectory, marker));
+    return exists(markerPath(this.config.dataDirectory, marker));
   }
 
   /** Listens on `peerUrl`, the URL of the stopped local member, for the members and observers that still dial it. */
@@ -474,7 +474,7 @@ export class RecoveryTarget {
  */
 function hasMemberData({ dataDirectory, walDirectory }: MemberPaths): boolean {
   if (hasDatabase(`${dataDirectory}/member`)) return true;
-  return existsSync(`${dataDirectory}/member/owner`) && Wal.exists({ disk: new NodeDisk(), directory: walDirectory });
+  return exists(`${dataDirectory}/member/owner`) && Wal.exists({ disk: new NodeDisk(), directory: walDirectory });
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Runs the storage engine's writer and background tasks in worker threads (storage-worker.ts). */
 
-import { existsSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import type { Worker } from "node:worker_threads";
 import {
   removeDirectory,
@@ -14,8 +14,9 @@ import {
   type WriterSetup,
   type WriterThread,
 } from "@quorate/mvcc";
-import { type Disk, throwIfBroken } from "@quorate/platform";
+import { type Disk, nullOnError, throwIfBroken } from "@quorate/platform";
 import { MachineClock } from "../system/clock.ts";
+import { exists } from "../system/file-lookup.ts";
 import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 import { workerScript } from "../system/worker-scripts.ts";
 import { startHelperThread } from "../system/worker-threads.ts";
@@ -105,7 +106,8 @@ function startTask(
   done: (outcome: TaskOutcome) => void,
 ): SnapshotTask {
   const cancelled = new Int32Array(new SharedArrayBuffer(4));
-  const wasThere = existsSync(task.kind === "write" ? task.path : task.directory);
+  // What may have been there before is never removed. The task itself reports an unusable path.
+  const wasThere = nullOnError(() => exists(task.kind === "write" ? task.path : task.directory)) ?? true;
   let outcome: TaskOutcome | null = null;
   const thread = startThread(
     "quorate-snapshot",

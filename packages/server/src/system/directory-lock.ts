@@ -18,6 +18,7 @@ import { hostname } from "node:os";
 import { dirname } from "node:path";
 import { textOrEmpty } from "./best-effort.ts";
 import { FileLock } from "./file-lock.ts";
+import { exists } from "./file-lookup.ts";
 import { holderOfDeleted, lockedFiles, writerOf } from "./proc-locks.ts";
 
 const FILE = "lock";
@@ -62,7 +63,7 @@ export class DirectoryLock {
   static async acquire(directory: string): Promise<DirectoryLock> {
     const lock = new DirectoryLock(directory);
     try {
-      if (!fs.existsSync(`${directory}/${FILE}`)) {
+      if (!exists(`${directory}/${FILE}`)) {
         const holder = holderOfDeleted(`${directory}/${FILE}`, Number(holderInPidFile(directory)));
         if (holder !== null)
           throw new DirectoryLockError(directory, `it is in use by process ${holder}, whose lock file was deleted`);
@@ -86,7 +87,7 @@ export class DirectoryLock {
 
   /**
    * True if any process holds the directory's lock, even a process in another container. False if no process holds the
-   * lock, or if the check fails. Modifies no file.
+   * lock, or if the check fails, as on a read-only copy. So a caller that will write must acquire the lock. Modifies no file.
    */
   static async isHeld(directory: string): Promise<boolean> {
     const paths = lockPathsIn(directory).filter((path) => fs.existsSync(path));

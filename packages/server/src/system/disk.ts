@@ -11,6 +11,7 @@ import fs, { openSync } from "node:fs";
 // Next.js's file tracing crashes on `fs.constants` in a file that has imported the name `constants`.
 import { constants as osConstants } from "node:os";
 import { type Disk, type DiskFile, NO_BYTES, type VolumeSpace } from "@quorate/platform";
+import { exists } from "./file-lookup.ts";
 import { pathOfDescriptor } from "./unlinked-file.ts";
 import { volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
 import { checkWritable, checkWritableInBackground, fenceAround } from "./write-fence.ts";
@@ -59,7 +60,7 @@ export class NodeDisk implements Disk {
   }
 
   exists(path: string): boolean {
-    return fs.existsSync(path);
+    return exists(path);
   }
 
   /** Replaces `to` if it exists. */

@@ -6,11 +6,12 @@
  * that certificate.
  */
 
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import { type Clock, type Log, nullOnError } from "@quorate/platform";
 import type { TlsConfig } from "../config/tls.ts";
+import { exists } from "../system/file-lookup.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { issue, KeyUsage, type Name, Purpose } from "./certificate-issuer.ts";
 
@@ -33,7 +34,7 @@ export function ensureSelfSigned({ keyPair, selfSigned }: TlsConfig, { makePriva
   if (selfSigned === null || keyPair === null) return;
   const { certFile, keyFile } = keyPair;
   const nowMs = clock.wallMs();
-  if (existsSync(certFile) && existsSync(keyFile)) {
+  if (exists(certFile) && exists(keyFile)) {
     const { X509Certificate } = process.getBuiltinModule("node:crypto");
     const certificate = nullOnError(() => new X509Certificate(readFileSync(certFile)));
     // A file that is not a certificate is reported later, when it is loaded.

@@ -3,10 +3,11 @@
  * kubeconfig) for the cluster of the member on this machine.
  */
 
-import { existsSync, fchmodSync, fstatSync, openSync, readFileSync } from "node:fs";
+import { fchmodSync, fstatSync, openSync, readFileSync } from "node:fs";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, pemsOf } from "@quorate/client/client-file";
 import { nullOnError } from "@quorate/platform";
 import { utcTimeText } from "@quorate/platform/formats";
+import { exists } from "@quorate/server/file-lookup";
 import { signingCertificate } from "@quorate/server/local-ca";
 import { printLine, throwAsFailure } from "../confirmation-prompt.ts";
 import { HOST_MEMBER_OPTIONS, signingDirectory, voterEndpoints } from "../connection/member-on-this-host.ts";
@@ -132,7 +133,7 @@ async function split(path: string): Promise<void> {
   if (source.path === null) throw new UsageError("--split takes the path of a client file");
   const { ca } = pemsOf(source.file);
   const caPath = `${path.replace(/\.pem$/, "")}-ca.pem`;
-  const before = existsSync(caPath) ? readFileSync(caPath, "latin1") : null;
+  const before = exists(caPath) ? readFileSync(caPath, "latin1") : null;
   if (before === null) await fillNewFile(openSync(caPath, "wx"), caPath, () => ca);
   else if (before !== ca) {
     if (!isSameCa(before, ca)) throw new Error(`${caPath} already exists, with other contents: remove it first`);

@@ -17,7 +17,7 @@
  *   acknowledged, so it could help to elect a second leader or undo acknowledged writes.
  */
 import { randomBytes } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { hasMajority, PRESUMED_WITNESS, quorumText } from "@quorate/health";
 import { isSwapUnfinished } from "@quorate/lifecycle/directory/swap";
@@ -25,6 +25,7 @@ import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-fla
 import type { ListedMember } from "@quorate/local-cluster/member-probes";
 import { type Disk, writeFileDurably } from "@quorate/platform";
 import { NodeDisk } from "@quorate/server/disk";
+import { exists } from "@quorate/server/file-lookup";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
 
@@ -87,11 +88,11 @@ export function newClusterConfigOnPorts(ports: readonly number[]): ClusterConfig
  */
 export function readClusterConfig(directory: string): ClusterConfig | null {
   const file = configFile(directory);
-  if (!existsSync(file)) {
-    if (existsSync(directory) && !statSync(directory).isDirectory()) {
+  if (!exists(file)) {
+    if (exists(directory) && !statSync(directory).isDirectory()) {
       throw new CommandFailure(`${directory} is no directory; choose another --data-dir`);
     }
-    if (existsSync(directory) && readdirSync(directory).length > 0) {
+    if (exists(directory) && readdirSync(directory).length > 0) {
       throw new CommandFailure(
         `${directory} is not empty and has no cluster.json, so it is no cluster of this command; choose another --data-dir`,
       );
@@ -123,7 +124,7 @@ export function writeClusterConfig(directory: string, config: ClusterConfig): vo
  * new directories (/proc).
  */
 function makeDirectory(disk: Disk, directory: string): void {
-  if (existsSync(directory)) return;
+  if (exists(directory)) return;
   makeDirectory(disk, dirname(directory));
   disk.makeDirectory(directory);
   try {

@@ -9,10 +9,11 @@
  * A vacancy is a slot without a member. It lets a rerun of an interrupted command find the same name and ports. It also
  * lets a replacement member reuse the name and ports of the old member.
  */
-import { existsSync, mkdirSync, readdirSync, renameSync } from "node:fs";
+import { mkdirSync, readdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { freePort, portProblem } from "@quorate/local-cluster/free-ports";
 import type { ListedMember } from "@quorate/local-cluster/member-probes";
+import { exists } from "@quorate/server/file-lookup";
 import { type ClusterConfig, DEFAULT_CLIENT_PORTS, type MemberConfig, peerUrl } from "./cluster-config.ts";
 
 /** The directory, next to the members' data directories, that holds the data of removed members. */
@@ -112,7 +113,7 @@ async function firstFree(
  * directory. Throws file system errors.
  */
 export function quarantine(directory: string, name: string): string | null {
-  if (!existsSync(join(directory, name))) return null;
+  if (!exists(join(directory, name))) return null;
   mkdirSync(join(directory, QUARANTINE_DIRECTORY), { recursive: true, mode: 0o700 });
   const path = join(directory, QUARANTINE_DIRECTORY, `${new Date().toISOString().replaceAll(/[:-]/g, "")}-${name}`);
   renameSync(join(directory, name), path);
@@ -124,6 +125,6 @@ export function quarantine(directory: string, name: string): string | null {
  */
 export function quarantinedPaths(directory: string, name: string): string[] {
   const aside = join(directory, QUARANTINE_DIRECTORY);
-  const entries = existsSync(aside) ? readdirSync(aside).sort() : [];
+  const entries = exists(aside) ? readdirSync(aside).sort() : [];
   return entries.filter((entry) => entry.replace(/^[^-]*-/, "") === name).map((entry) => join(aside, entry));
 }

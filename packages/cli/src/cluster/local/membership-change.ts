@@ -3,9 +3,9 @@
  * change-executor.ts runs the steps. The running `cluster up` starts and stops the processes, and is the only writer of
  * `cluster.json` (member-slots.ts).
  */
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type Change, type MemberState, planOf } from "@quorate/health";
+import { existsForThisUser } from "@quorate/server/file-lookup";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { resolveConnection } from "../connection/connection-options.ts";
 import { ChangeExecutor, corruptIdsIn, type JoinStrategy, memberStatesIn } from "../membership/change-executor.ts";
@@ -84,7 +84,7 @@ export function notRunning(directory: string): CommandFailure {
  */
 export function localDirectoryOf(values: OptionValues): string | null {
   const directory = directoryOf(values);
-  if (!existsSync(join(directory, "cluster.json")) || textOf(values, "client-file") !== undefined) return null;
+  if (!existsForThisUser(join(directory, "cluster.json")) || textOf(values, "client-file") !== undefined) return null;
   const given = textOf(values, "endpoints") ?? (process.env.ETCDCTL_ENDPOINTS || undefined);
   if (given === undefined) return directory;
   const ports = given
@@ -109,7 +109,7 @@ export function localDirectoryOf(values: OptionValues): string | null {
 export async function isLocalRemoval(values: OptionValues, word: string): Promise<boolean> {
   if (textOf(values, "data-dir") !== undefined) return isLocalClusterNamed(values);
   const directory = directoryOf(values);
-  if (hasEndpointFlags(values) || !existsSync(join(directory, "cluster.json"))) return false;
+  if (hasEndpointFlags(values) || !existsForThisUser(join(directory, "cluster.json"))) return false;
   if ((await connectToSupervisor(directory)) !== null) return true;
   return slotsOf(requireClusterConfig(directory)).some(({ name }) => name === word);
 }
@@ -121,8 +121,8 @@ export async function isLocalRemoval(values: OptionValues, word: string): Promis
 export function isLocalClusterNamed(values: OptionValues): boolean {
   if (textOf(values, "data-dir") === undefined || hasEndpointFlags(values)) return false;
   const directory = directoryOf(values);
-  if (existsSync(join(directory, "cluster.json"))) return true;
-  if (existsSync(join(directory, "member"))) return false;
+  if (existsForThisUser(join(directory, "cluster.json"))) return true;
+  if (existsForThisUser(join(directory, "member"))) return false;
   throw new CommandFailure(`there is no cluster in ${directory}, and no member's data that this user can read`);
 }
 

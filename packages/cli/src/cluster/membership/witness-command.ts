@@ -1,8 +1,8 @@
 /** `quorate cluster witness`: asks the leader to add, move or remove the witness (lifecycle/src/witness/witness-admin.ts). */
-import { existsSync } from "node:fs";
 import { WitnessRemoveRequest, WitnessResponse, WitnessSetRequest } from "@quorate/api/messages";
 import { diagnose, leaderOf } from "@quorate/health";
 import { readDestination } from "@quorate/server/backups";
+import { exists } from "@quorate/server/file-lookup";
 import { ownMethod } from "../../own-methods.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS, resolveConnection } from "../connection/connection-options.ts";
@@ -72,7 +72,7 @@ async function run(values: OptionValues, names: readonly string[]): Promise<numb
 }
 
 function locationOf(typed: string): string {
-  if (/^\w+$/.test(typed) && !existsSync(typed)) {
+  if (/^\w+$/.test(typed) && !exists(typed)) {
     throw new UsageError(`there is no directory ${typed}: give an absolute path, s3://BUCKET/PREFIX or --remove`);
   }
   try {

@@ -6,7 +6,7 @@
  * status`. merge-lost-writes.ts compares the data and applies the writes.
  */
 
-import { existsSync, realpathSync } from "node:fs";
+import { realpathSync } from "node:fs";
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
 import { compareLogEnds, divergedIn, nameOf, type RescuePoint, type UnmergedWrites } from "@quorate/health";
 import {
@@ -16,6 +16,7 @@ import {
   recordsOfCopy,
 } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
+import { exists } from "@quorate/server/file-lookup";
 import { divergedDirectory } from "@quorate/server/local-ca";
 import type { Copy } from "@quorate/server/recovery";
 import { counted } from "../../history/output-format.ts";
@@ -159,7 +160,7 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
   try {
     const { recoveryTarget, cachedMembers, isRunning } = context;
     const source = path ?? recoveryTarget.config.dataDirectory;
-    if (!existsSync(source) && (path ?? givenDirectory(values)) !== undefined)
+    if (!exists(source) && (path ?? givenDirectory(values)) !== undefined)
       throw new CommandFailure(`${source} does not exist`);
     if (path === undefined) {
       const isOwn = cachedMembers !== null && idText(cachedMembers.clusterId) === target.report.clusterId;
@@ -176,7 +177,7 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
         if (own.some((record) => coverageOf(copy.lastEntry, record) !== "none"))
           return await mergeFrom(copy, context, target, values);
       }
-      if (!existsSync(`${source}/member`)) return finishWithoutWork(target, "no member's data directory is here");
+      if (!exists(`${source}/member`)) return finishWithoutWork(target, "no member's data directory is here");
       if (takesPart) return finishWithoutWork(target, `the member in ${source} takes part in the cluster`);
     }
     const copy = await recoveryTarget.read(path, textOf(values, "wal-dir")).catch((error: Error) => {

@@ -2,9 +2,9 @@
  * Locates the member on this machine and reads its files, for the disaster recovery commands `quorate cluster rescue`
  * and `restore`. They work in that member's data directory.
  */
-import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
+import { exists, existsForThisUser } from "@quorate/server/file-lookup";
 import { directoryWithData } from "@quorate/server/local-ca";
 import type { CachedMemberList, RecoveryTarget } from "@quorate/server/recovery";
 import { waitNoticeAt } from "@quorate/server/wait-notice";
@@ -79,7 +79,7 @@ export async function openRecoveryContext(values: OptionValues, allowsObserver =
     // Prefer a running member, then a member that has data.
     const members = [...local.members];
     const runs = await Promise.all(members.map(([, member]) => isRunningIn(member.dataDirectory)));
-    const withData = members.find(([, member]) => existsSync(join(member.dataDirectory, "member")));
+    const withData = members.find(([, member]) => exists(join(member.dataDirectory, "member")));
     [peerUrl, { dataDirectory }] = members[runs.indexOf(true)] ?? withData ?? members[0]!;
   }
   const walDirectory = textOf(values, "wal-dir") ?? (process.env.ETCD_WAL_DIR || undefined);
@@ -120,7 +120,7 @@ function clientAddressOf(list: CachedMemberList | null): { host: string; port: n
 
 /** Returns the local cluster in the directory `given`, or null if there is none. Throws CommandFailure. */
 async function localCluster(given: string | undefined): Promise<RecoveryContext["local"]> {
-  if (given === undefined || !existsSync(join(given, "cluster.json"))) return null;
+  if (given === undefined || !existsForThisUser(join(given, "cluster.json"))) return null;
   const directory = resolve(given);
   const members = readClusterConfig(directory)!.members.map(
     (each) => [peerUrlOf(each), { name: each.name, dataDirectory: join(directory, each.name) }] as const,
