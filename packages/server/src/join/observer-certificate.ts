@@ -9,6 +9,7 @@ import { codeIn, decodeJoinToken, fingerprintOf, peerOf } from "@quorate/lifecyc
 import { Backoff, throwIfBroken, type Warning, warningOnce } from "@quorate/platform";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import { BuiltInCa, isObserverCertificate } from "../pki/built-in-ca.ts";
+import { couldNotLook } from "../system/file-lookup.ts";
 import { joinClientOf } from "./join-http-client.ts";
 import { signatureOf } from "./observer-certificate-request.ts";
 
@@ -36,8 +37,8 @@ export class ObserverCertificate {
   }
 
   /**
-   * Whether the stored certificate was issued to a member or to an observer. Null if it is missing, unreadable, or not
-   * signed by a stored CA.
+   * Whether the stored certificate was issued to a member or to an observer. Null if it is missing, corrupt, or not
+   * signed by a stored CA. Throws if a file cannot be read, because null can make an observer give up its data.
    */
   get holder(): "observer" | "member" | null {
     if (this.#files.hasKey) return "member";
@@ -51,6 +52,7 @@ export class ObserverCertificate {
       return isSigned && this.#files.certifiesOwnKey(own) ? "observer" : null;
     } catch (error) {
       throwIfBroken(error);
+      if (couldNotLook(error)) throw error;
       return null;
     }
   }

@@ -74,6 +74,15 @@ test("the administration routes accept only the member's own key, not even a vot
   for (const [name, route] of rows) assert.deepEqual([await stranger(route), await owner(route)], [403, name]);
 });
 
+test("a member that cannot read its key neither admits the caller nor calls it a stranger", async (t) => {
+  const rows = ROWS.filter(([, { credential }]) => credential === "own key");
+  const hasOwnKey = (): never => {
+    throw Object.assign(new Error("EACCES"), { code: "EACCES", syscall: "open" });
+  };
+  const call = await callerOf(t, memberPort({ handlers: handlersFor(rows), hasOwnKey }));
+  for (const [, route] of rows) assert.equal(await call(route), 503);
+});
+
 test("a caller without a certificate reaches the join service and the summary, and with the join secret also the discovery handshake", async (t) => {
   for (const knowsSecret of [false, true]) {
     const handlers = handlersFor(ROWS);

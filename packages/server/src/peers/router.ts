@@ -12,6 +12,7 @@ import type { AuditFields, Outcome } from "@quorate/member/audit";
 import { idText } from "@quorate/membership";
 import { assert, type Log, type Timers } from "@quorate/platform";
 import { type HttpResponse, json, text } from "../http/responses.ts";
+import { couldNotLook } from "../system/file-lookup.ts";
 import { readSmallBody } from "./dialer.ts";
 import { allows, type Credential, type Match, ROUTES, type RouteName, routeNameOf } from "./routes.ts";
 import type { WitnessGate } from "./witness-gate.ts";
@@ -68,7 +69,7 @@ export interface PeerPort {
    * built-in CA carry roles.
    */
   readonly roleOf?: (request: IncomingMessage) => "observer" | "member" | "voter";
-  /** True if the caller holds this member's private key. Default: no caller does. */
+  /** True if the caller holds this member's private key. Throws if that cannot be read. Default: no caller does. */
   readonly hasOwnKey?: (request: IncomingMessage) => boolean;
 }
 
@@ -177,10 +178,8 @@ export function jsonHandler<Asked>(
 
 function rejectionOf(name: RouteName, { request, response }: PeerCall, port: PeerPort): HttpResponse | null {
   const route = ROUTES[name];
-  if (!hasCertificate(route.credential, request, port)) {
-    const article = route.credential === "own key" ? "this member's" : "a";
-    return text(403, `this route needs ${article} ${route.credential}\n`);
-  }
+  const denial = denialOf(route.credential, request, port);
+  if (denial !== null) return denial;
   if (!allows(route, request.method ?? "")) {
     // etcd's lease routes send no Allow header.
     if (!route.path.startsWith("/leases"))
@@ -192,6 +191,22 @@ function rejectionOf(name: RouteName, { request, response }: PeerCall, port: Pee
   if (route.responseHeaders !== undefined) response.setHeader("x-etcd-cluster-id", idText(port.local.clusterId));
   const mismatch = mismatchOf(route.match, request, port);
   return mismatch === null ? null : text(412, `${mismatch}\n`);
+}
+
+function denialOf(credential: Credential, request: IncomingMessage, port: PeerPort): HttpResponse | null {
+  try {
+    if (hasCertificate(credential, request, port)) return null;
+  } catch (error) {
+    if (!couldNotLook(error)) throw error;
+    // A 403 would tell the command that it has reached another member.
+    return text(
+      503,
+      `the running member cannot read its authority/member.key (${error.code}): check the file's owner and its disk\n`,
+    );
+  }
+
+  const article = credential === "own key" ? "this member's" : "a";
+  return text(403, `this route needs ${article} ${credential}\n`);
 }
 
 function hasCertificate(credential: Credential, request: IncomingMessage, { roleOf, hasOwnKey }: PeerPort): boolean {

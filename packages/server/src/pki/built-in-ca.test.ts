@@ -205,9 +205,10 @@ test("checking a caller for the member's own key fails for a corrupt or deleted 
   assert.ok(!readdirSync(ca.directory).includes("member.key"));
 });
 
-test("a member key that cannot be seen is not replaced", () => {
+test("a member key that cannot be seen is neither replaced nor taken for another member's", () => {
   const ca = begun();
   rmSync(join(ca.directory, "member.key"));
   symlinkSync("member.key", join(ca.directory, "member.key"));
   assert.throws(() => ca.memberKey(), { code: "ELOOP" });
+  assert.throws(() => ca.certifiesOwnKey(ca.ownCertificate!), { code: "ELOOP" });
 });

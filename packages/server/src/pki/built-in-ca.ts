@@ -41,6 +41,7 @@ import { clientIssuedAfter } from "@quorate/lifecycle/pki/verdict";
 import { type Clock, type Log, nullOnError } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
 import { NodeDisk } from "../system/disk.ts";
+import { textIfPresent } from "../system/file-lookup.ts";
 import { writePrivateFileInBackground } from "../system/private-file.ts";
 import { type Issuer, issue, KeyUsage, Purpose } from "../tls/certificate-issuer.ts";
 import { commonNameOf } from "../tls/certificate-verification.ts";
@@ -287,9 +288,13 @@ export class BuiltInCa extends CaFiles {
     );
   }
 
-  /** True if the certificate is for this member's key. False if the key is missing or corrupt; writes nothing. */
+  /**
+   * True if the certificate is for this member's key. False if the key is missing or corrupt; writes nothing. Throws the
+   * system's error if the key cannot be read.
+   */
   certifiesOwnKey(certificate: X509Certificate): boolean {
-    return nullOnError(() => certificate.checkPrivateKey(createPrivateKey(this.read("member.key")))) === true;
+    const key = textIfPresent(this.path("member.key"));
+    return key !== null && nullOnError(() => certificate.checkPrivateKey(createPrivateKey(key))) === true;
   }
 
   /** Returns this member's private key, which is generated on first use and never leaves the machine. */

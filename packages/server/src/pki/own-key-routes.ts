@@ -11,7 +11,7 @@ const BODY_LIMITS = { idleTimeoutMs: 5000, sizeBytes: 1024 * 1024 } as const;
 
 /**
  * True if the caller has proved in the TLS handshake that it holds this member's private key. Keys are compared, because
- * any holder of the CA key can issue a certificate with any name or address.
+ * any holder of the CA key can issue a certificate with any name or address. Throws if the key cannot be read.
  */
 export function hasOwnKey(ca: Pick<BuiltInCa, "certifiesOwnKey">, { socket }: IncomingMessage): boolean {
   const certificate = peerCertificateOf(socket);

@@ -20,7 +20,7 @@ import type {
 import type { Presented } from "@quorate/lifecycle/pki/verdict";
 import type { CertificateOperations, Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { plainAddress } from "@quorate/platform";
+import { nullOnError, plainAddress } from "@quorate/platform";
 import { ENFORCES_HEADER } from "../peers/observer-streams.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import type { RouteHandlers } from "../peers/router.ts";
@@ -119,7 +119,12 @@ export class RegistryController extends Admission<BuiltInCa> {
 
   /** Wraps the peer port's router; see {@link heldWhileStarting}. */
   guarded(router: RequestListener): RequestListener {
-    return heldWhileStarting(this.service, (request) => hasOwnKey(this.files, request), router);
+    // If the key cannot be read, the caller waits like any other.
+    return heldWhileStarting(
+      this.service,
+      (request) => nullOnError(() => hasOwnKey(this.files, request)) ?? false,
+      router,
+    );
   }
 
   /** Returns the registry's part of the health report. A sync that clients can still wait for is no problem. */

@@ -6,8 +6,9 @@ import { isUnrecordedOldClient } from "@quorate/lifecycle/pki/old-clients";
 import type { Issued, Registry } from "@quorate/lifecycle/pki/registry";
 import type { CertificateListing } from "@quorate/member";
 import { idText, type Member, parseUrl } from "@quorate/membership";
-import { nullOnError } from "@quorate/platform";
+import { throwIfBroken } from "@quorate/platform";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
+import { couldNotLook } from "../system/file-lookup.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
 import { keyFingerprintOf } from "./ca-certificates.ts";
 import { issuedOf, presentedOf } from "./certificate-facts.ts";
@@ -30,13 +31,20 @@ export function listedMembers(
   });
 }
 
-/** Returns the record of a PEM certificate. Null if it is malformed, is a CA's, or `ca` has not signed it. */
+/**
+ * Returns the record of a PEM certificate. Null if it is malformed, is a CA's, or `ca` has not signed it. Throws the
+ * system's error if the CA's files cannot be read.
+ */
 export function inspectCertificate(pem: string, ca: BuiltInCa, nowMs: number): Issued | null {
-  return nullOnError(() => {
+  try {
     const certificate = new X509Certificate(pem);
     const signer = certificate.ca ? null : ca.signerOf(pem);
     return signer === null ? null : { ...issuedOf(certificate, signer, nowMs), isDiscovered: true };
-  });
+  } catch (error) {
+    throwIfBroken(error);
+    if (couldNotLook(error)) throw error;
+    return null;
+  }
 }
 
 /**
