@@ -3,9 +3,8 @@
  * --observer is omitted or the WAL is unreadable. It also caches the members' last known URLs. The file is outside of
  * `member/`, so it survives when that directory is moved into quarantine.
  */
-import { readFileSync } from "node:fs";
 import { observerFilePath } from "@quorate/lifecycle";
-import { exists } from "../system/file-lookup.ts";
+import { exists, textIfPresent } from "../system/file-lookup.ts";
 import { removeFileDurably, writePrivateFile } from "../system/private-file.ts";
 
 export interface ObserverState {
@@ -18,13 +17,19 @@ export function hasObserverState(dataDirectory: string): boolean {
   return exists(observerFilePath(dataDirectory));
 }
 
-/** Reads the state file. Returns empty values if it is missing or unreadable. */
+/**
+ * Reads the state file. Returns empty values if it is missing or corrupt. Throws the system's error if it cannot be read,
+ * because an observer without data or a cluster ID follows any cluster that answers.
+ */
 export function readObserverState(dataDirectory: string): ObserverState {
+  const text = textIfPresent(observerFilePath(dataDirectory)) ?? "";
   try {
-    const { clusterId, peerUrls } = JSON.parse(readFileSync(observerFilePath(dataDirectory), "utf8")) as ObserverState;
+    const { clusterId, peerUrls } = JSON.parse(text) as ObserverState;
     if ([clusterId, ...peerUrls].every((each) => typeof each === "string"))
       return { clusterId, peerUrls: [...peerUrls] };
-  } catch {}
+  } catch {
+    // The observer writes the file again once it knows its cluster.
+  }
   return { clusterId: "", peerUrls: [] };
 }
 

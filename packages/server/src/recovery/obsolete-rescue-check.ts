@@ -9,16 +9,17 @@ import { probeAll } from "@quorate/lifecycle/disaster-recovery/surviving-members
 import type { Platform } from "@quorate/member";
 import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import type { Config } from "../config/config.ts";
-import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
+import { readCachedMemberListOrThrow } from "../data-directory/member-list-cache.ts";
 import { filesOf } from "../data-directory/staging-and-quarantine.ts";
 import { clientOf } from "./member-rejoin.ts";
 
 /**
  * Cancels a pending `quorate cluster rescue` (recovery from quorum loss) if the old cluster has regained its quorum.
- * The replacement directory that the command has prepared is discarded.
+ * The replacement directory that the command has prepared is discarded. Rejects with the system's error if the list of
+ * the members to ask cannot be read, because a rescue beside a live cluster makes a second one.
  */
 export async function cancelRescueIfObsolete(config: Config, platform: Platform): Promise<void> {
-  const cached = readCachedMemberList(config.dataDirectory);
+  const cached = readCachedMemberListOrThrow(config.dataDirectory);
   if (cached === null) return;
   const deps = { probes: peerProbesOf(clientOf(config, platform), platform.timers), ownUrls: config.advertisePeerUrls };
   const found = await probeAll(cached.members, cached.clusterId, deps);

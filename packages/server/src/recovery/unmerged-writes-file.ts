@@ -7,7 +7,6 @@
  * lifecycle/src/disaster-recovery/unmerged-ledger.ts determines the contents. The files are outside of `member/`, so
  * they survive when a rejoin or another recovery replaces that directory.
  */
-import { existsSync, readFileSync } from "node:fs";
 import type { DismissUnmergedRequest } from "@quorate/api/messages";
 import type { ClusterReport, UnmergedWrites } from "@quorate/health";
 import {
@@ -18,6 +17,7 @@ import {
   withOpen,
 } from "@quorate/lifecycle/disaster-recovery/unmerged-ledger";
 import type { Log } from "@quorate/platform";
+import { couldNotLook, textIfPresent } from "../system/file-lookup.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 
 const FILES = { open: "unmerged.json", dismissed: "dismissed.json" } as const;
@@ -31,6 +31,8 @@ export class UnmergedWritesFile {
    * in-memory state (`#ledger`), and the next update writes the files again.
    */
   #stored: Ledger;
+  /** The lists whose files could not be read. They are not overwritten, and each update tries to read them again. */
+  readonly #unread = new Set<keyof Ledger>();
 
   /**
    * Errors in reading or writing the files are only logged as warnings. Serving clients, and rejecting the members of a
@@ -86,23 +88,34 @@ export class UnmergedWritesFile {
 
   #read(list: keyof Ledger): UnmergedWrites[] {
     const path = `${this.#dataDirectory}/${FILES[list]}`;
+    const hasWarned = this.#unread.has(list);
+    this.#unread.delete(list);
+
     let records: UnmergedWrites[] = [];
     try {
-      const stored = existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as unknown[]) : [];
+      const stored = JSON.parse(textIfPresent(path) ?? "[]") as unknown[];
       records = recordsAmong(stored);
       if (records.length !== stored.length) throw new Error("a record is malformed");
     } catch (error) {
-      this.#log.warn("cannot read which old members hold writes that this cluster lacks", { path, error });
+      if (couldNotLook(error)) this.#unread.add(list);
+      if (!hasWarned)
+        this.#log.warn("cannot read which old members hold writes that this cluster lacks", { path, error });
     }
     return records;
   }
 
   #save(ledger: Ledger): void {
     this.#ledger = ledger;
+    for (const list of [...this.#unread]) {
+      const found: Ledger = { open: [], dismissed: [], [list]: this.#read(list) };
+      this.#ledger = withCopies(this.#ledger, [found]);
+    }
+
     for (const list of ["open", "dismissed"] as const) {
-      const records = ledger[list];
+      const records = this.#ledger[list];
       if (records === this.#stored[list]) continue;
       try {
+        if (this.#unread.has(list)) throw new Error(`${FILES[list]} cannot be read, and may hold other records`);
         writePrivateFile(`${this.#dataDirectory}/${FILES[list]}`, `${JSON.stringify(records)}\n`);
         this.#stored = { ...this.#stored, [list]: records };
       } catch (error) {

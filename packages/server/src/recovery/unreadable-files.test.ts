@@ -1,0 +1,60 @@
+/** A file that records identity or unmerged writes, and cannot be read, is not taken for an empty one. */
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readlinkSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { after, test } from "node:test";
+import type { UnmergedWrites } from "@quorate/health";
+import type { Platform } from "@quorate/member";
+import { silentLog } from "@quorate/platform";
+import { configOf } from "../config/config.ts";
+import { readObserverState } from "../data-directory/observer-state-file.ts";
+import { cancelRescueIfObsolete } from "./obsolete-rescue-check.ts";
+import { UnmergedWritesFile } from "./unmerged-writes-file.ts";
+
+const root = mkdtempSync(`${tmpdir()}/quorate-unreadable-`);
+after(() => rmSync(root, { recursive: true }));
+
+/** Not even root can read a symbolic link to itself. */
+function makeUnreadable(path: string): void {
+  symlinkSync(path, path);
+}
+
+function recordOf(clusterId: string): UnmergedWrites {
+  return {
+    clusterId,
+    peerUrl: `http://${clusterId}:2380`,
+    revision: 9,
+    lastEntry: { term: 1, index: 9 },
+    upTo: { term: 1, index: 5 },
+    rescue: { shared: 5, rescued: 5, first: 6, sharedAuthVersion: 1 },
+  };
+}
+
+test("unreadable records of unmerged writes are not overwritten, and return when they can be read", () => {
+  const path = `${root}/unmerged.json`;
+  new UnmergedWritesFile(root, silentLog).add(recordOf("a"));
+  renameSync(path, `${path}.kept`);
+  makeUnreadable(path);
+
+  const file = new UnmergedWritesFile(root, silentLog);
+  file.add(recordOf("b"));
+  assert.equal(readlinkSync(path), path);
+
+  renameSync(`${path}.kept`, path);
+  file.add(recordOf("c"));
+  const { records } = new UnmergedWritesFile(root, silentLog);
+  assert.deepEqual(records.map(({ clusterId }) => clusterId).sort(), ["a", "b", "c"]);
+});
+
+test("an observer does not forget its cluster because its state is unreadable", () => {
+  assert.equal(readObserverState(root).clusterId, "");
+  makeUnreadable(`${root}/observer.json`);
+  assert.throws(() => readObserverState(root), { code: "ELOOP" });
+});
+
+test("a prepared rescue does not go ahead unchecked because the member list is unreadable", async () => {
+  mkdirSync(`${root}/member`);
+  makeUnreadable(`${root}/member/roster.json`);
+  const config = configOf(new Map([["data-dir", root]]), true);
+  await assert.rejects(cancelRescueIfObsolete(config, {} as Platform), /ELOOP.*roster\.json/);
+});
