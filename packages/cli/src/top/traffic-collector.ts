@@ -99,7 +99,8 @@ export class TrafficCollector {
       }));
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      return [];
+      // A failed report does not show that the known observers are gone.
+      return [...this.#observers];
     }
   }
 

@@ -22,6 +22,7 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { text as textOf } from "node:stream/consumers";
 import { throwIfBroken } from "@quorate/platform";
+import { couldNotLook, isDenial } from "@quorate/server/file-lookup";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import type { MemberConfig } from "./cluster-config.ts";
 
@@ -119,15 +120,27 @@ function dispatch(action: string, words: readonly string[], handler: ControlHand
   return action === "admit" ? handler.admit(name) : handler.settle();
 }
 
-/** Returns a client for the `quorate cluster up` that runs the cluster in `directory`, or null if none is running. */
+/**
+ * Returns a client for the `quorate cluster up` that runs the cluster in `directory`, or null if this user runs none.
+ * Rejects with {@link CommandFailure} if it cannot tell, because on null a command turns to another cluster.
+ */
 export async function connectToSupervisor(directory: string): Promise<ControlClient | null> {
   try {
     const { port, secret } = JSON.parse(readFileSync(controlFile(directory), "utf8"));
     const client = clientAt(port, secret);
     await client.exitedMembers();
     return client;
-  } catch {
-    return null;
+  } catch (error) {
+    const isUnreadable = couldNotLook(error) && !isDenial(error);
+    const hasTimedOut = ((error as Error).cause as Error | undefined)?.name === "AbortError";
+    // A killed process leaves its file behind, and another program may have its port by now.
+    if (!isUnreadable && !hasTimedOut) return null;
+
+    const why = isUnreadable ? error.message : "it does not respond, and may be suspended";
+    throw new CommandFailure(
+      `cannot tell whether quorate cluster up runs in ${directory}: ${why}. If it does not, delete ${controlFile(directory)}`,
+      { cause: error },
+    );
   }
 }
 

@@ -275,6 +275,8 @@ export class ChangeExecutor {
     const wasAddedByChange = ({ id, isLearner, peerUrls }: MemberState): boolean =>
       isLearner && !goes.includes(id) && comes.some((url) => peerUrls.includes(url));
     const lines = [why];
+    if (report === null && comes.length > 0)
+      lines.push('no member answers, so a learner that was added may remain: see "quorate cluster status"');
     for (const memberState of report === null ? [] : memberStatesIn(report).filter(wasAddedByChange)) {
       const problem = await this.#runStep({ kind: "remove", member: memberState }, report!);
       const learner = `the learner at ${memberState.peerUrls.join()}`;

@@ -129,7 +129,9 @@ function locationAdvice({ records, report }: Target): string | null {
 function finishWithoutWork(target: Target, why: string): void {
   const advice = locationAdvice(target);
   if (advice !== null) throw new CommandFailure(`${why}: ${advice}`);
-  const unreported = target.report.members.filter(({ report }) => report === null).map(({ endpoint }) => endpoint);
+  const unreported = target.report.members
+    .filter(({ report, reportProblem }) => report === null || reportProblem !== undefined)
+    .map(({ endpoint }) => endpoint);
   if (unreported.length > 0)
     throw new CommandFailure(`${unreported.join(", ")} may know of unmerged writes, and gives no report`);
   printLine("No member knows of unmerged writes.");

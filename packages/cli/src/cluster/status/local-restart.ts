@@ -9,7 +9,8 @@ import type { StatusReport } from "./status-report.ts";
 export async function restartableMembers(report: StatusReport | null): Promise<readonly string[]> {
   const silent = report?.members.filter(({ kind }) => kind === "silent") ?? [];
   const directory = resolve(DIRECTORY_DEFAULT);
-  const control = silent.length === 0 ? null : await connectToSupervisor(directory);
+  // Without an answer the members are still reported as down, only with the general advice.
+  const control = silent.length === 0 ? null : await connectToSupervisor(directory).catch(() => null);
   if (control === null) return [];
   const exited = await control.exitedMembers().catch((): readonly string[] => []);
   // A `cluster up` of an earlier release does not answer this.

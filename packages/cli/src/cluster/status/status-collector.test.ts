@@ -382,6 +382,13 @@ test("a member whose report times out is not called well, nor taken for etcd", a
   assert.match(findings[0]!.title, /of m1 were not checked: no answer within 1 s/);
 });
 
+test("a member whose report fails is not called well", async (t) => {
+  const seen = await ask([await playAlone(t, { failingMethods: ["/quorate.Diagnosis/Report"] })]);
+  const { health, findings } = diagnoseStatus(seen, Date.now());
+  assert.equal(health, "degraded");
+  assert.match(findings[0]!.title, /of m1 were not checked: etcdserver: /);
+});
+
 test("voters that answer late are a lost quorum only if those that answer have no leader", async (t) => {
   for (const [leader, expected] of [
     [1n, "unknown"],

@@ -182,22 +182,31 @@ interface MemberResult {
   /** The member's detailed report on its own state, from the Report RPC. Only Quorate has that RPC. */
   readonly own?: SelfReport;
   readonly release?: string;
-  /** The error of the Report RPC, if that has timed out. */
+  /** The error of the Report RPC, if that has failed or timed out. */
   readonly reportProblem?: string;
 }
 
 /**
- * Adds the member's release and its response to Quorate's Report RPC. If that RPC is unimplemented or fails, the
- * diagnosis relies on the Status RPC alone. A timeout is reported, because it does not show that the RPC is missing.
+ * Adds the member's release and its response to Quorate's Report RPC. If that RPC is unimplemented or denied, the
+ * diagnosis relies on the Status RPC alone, and says so. A timeout is a problem, and so is any other failure of a member
+ * that is known to have the RPC.
  */
 async function withReport(result: MemberResult): Promise<MemberResult> {
   if (!("at" in result.response)) return result;
   const { at, status } = result.response;
   if (status.errors.includes(FILES_GONE)) return { member: result.member, response: { problem: FILES_GONE } };
-  const own = await reportAt<SelfReport>(at, false).catch((error: Error) => (isTimeout(error) ? error.message : null));
-  if (typeof own === "string") return { ...result, reportProblem: own };
+  const own = await reportAt<SelfReport>(at, false).catch((error: Error) => error);
+  if (own instanceof Error) {
+    if (isTimeout(own)) return { ...result, reportProblem: own.message };
+
+    const release = await probeRelease(at, status.version);
+    const isDenied = adviceFor(own.message) !== undefined;
+    const owesReport = release === "Quorate" && !isDenied;
+    return owesReport ? { ...result, release, reportProblem: own.message } : { ...result, release };
+  }
+
   // Behind a load balancer, the report may come from another member.
-  if (own?.id !== idText(result.member.ID)) return { ...result, release: await probeRelease(at, status.version) };
+  if (own.id !== idText(result.member.ID)) return { ...result, release: await probeRelease(at, status.version) };
   return { ...result, own, release: reportedRelease({ report: own, etcdVersion: null }) };
 }
 

@@ -29,7 +29,7 @@ export interface MemberStatus extends ReportedMember {
    * earlier Quorate releases.
    */
   readonly isStatusOnly: boolean;
-  /** Set if the member responded to the Status RPC, and the Report RPC then timed out. */
+  /** Set if the member responded to the Status RPC, and the Report RPC then failed or timed out. */
   readonly reportProblem?: string;
   /**
    * The error from connecting to the member directly. Set only if the member's status was then fetched through an
