@@ -136,3 +136,34 @@ for (const flag of ["--data-dir", "--wal-dir"]) {
     await start("", options);
   });
 }
+
+test("a volume that /etc/fstab names through a symbolic link has to be mounted", { skip }, async (t) => {
+  const { root, volume, start, nodeAfter } = bench(t);
+  symlinkSync("volume", join(root, "link"));
+  writeFileSync(join(root, "fstab"), `none ${root}/link tmpfs nofail 0 0\n`);
+  const startAfter = (script: string) =>
+    start("", {
+      node: nodeAfter(`mount --bind ${root}/fstab /etc/fstab; ${script}`),
+      flags: [`--data-dir=${volume}/quorate`],
+    });
+  await assert.rejects(startAfter("true"), /link is not mounted/);
+  await startAfter(`mount ${root}/link`);
+  assert.deepEqual(readdirSync(volume), []);
+});
+
+test("a mounted subdirectory of the same device is accepted, and a sandbox's bind mount is not", {
+  skip,
+}, async (t) => {
+  const { root, volume, start, nodeAfter } = bench(t);
+  mkdirSync(join(root, "sub"));
+  writeFileSync(join(root, "fstab"), `/dev/sdz ${volume} ext4 X-mount.subdir=sub 0 0\n`);
+  // mount(8) implements the option as a bind mount of the subdirectory.
+  const startOn = (source: string) =>
+    start("", {
+      node: nodeAfter(`mount --bind ${root}/fstab /etc/fstab; mount --bind ${source} ${volume}`),
+      flags: [`--data-dir=${volume}/quorate`],
+    });
+  await assert.rejects(startOn(volume), /volume is not mounted/);
+  await startOn(join(root, "sub"));
+  assert.deepEqual(readdirSync(join(root, "sub")), ["quorate"]);
+});

@@ -174,12 +174,12 @@ function lostWalError(config: Config): DataDirectoryError {
 
 /**
  * Rejects with {@link DataDirectoryError} if /etc/fstab lists a volume for the directory, and that is not mounted. A new
- * member there would serve an empty store in place of the one on the volume.
+ * member there would serve an empty store in place of the one on the volume. Rejects with the system's error if it
+ * cannot tell.
  */
 export async function rejectMissingVolume(directory: string): Promise<void> {
-  // Creating the directory reports why a path is unusable.
-  const place = await placementOf(resolve(directory)).catch(() => null);
-  const missing = (await listedMounts()).find((each) => place !== null && isMissing(place, each));
+  const place = await placementOf(resolve(directory));
+  const missing = (await listedMounts(place.path)).find((each) => isMissing(place, each));
   if (missing !== undefined) throw new DataDirectoryError(`cannot use ${directory}: ${missing.problem}`);
 }
 

@@ -16,16 +16,27 @@ export function mountKindOf(path: string): "mount" | "link" | null {
   // The device number alone does not identify a mount point. On overlayfs a regular file may have a different device
   // than its directory, and a bind mount may have the same device as its parent.
   const hasOwnDevice = status.isDirectory() && status.dev !== statSync(dirname(real)).dev;
-  return hasOwnDevice || mountPoints().includes(real) ? "mount" : null;
+  return hasOwnDevice || mountTable().some(({ mountPoint }) => mountPoint === real) ? "mount" : null;
 }
 
-/**
- * Returns all mount points, or an empty list without /proc. They are the fifth field of mountinfo, with octal escapes
- * for space, tab, newline and backslash.
- */
-function mountPoints(): string[] {
-  const lines = textOrEmpty("/proc/self/mountinfo").split("\n");
-  return lines.map((line) => withoutOctalEscapes(line.split(" ")[4] ?? ""));
+export interface Mount {
+  readonly id: string;
+  readonly parentId: string;
+  readonly device: string;
+  /** The directory of the file system that appears at the mount point. */
+  readonly root: string;
+  readonly mountPoint: string;
+  readonly type: string;
+}
+
+/** Parses the mount table (proc_pid_mountinfo(5)). Without /proc it is empty, and callers rely on device numbers alone. */
+export function mountTable(mountinfo: string = textOrEmpty("/proc/self/mountinfo")): Mount[] {
+  const lines = mountinfo.split("\n").filter((line) => line !== "");
+  return lines.map((line) => {
+    const fields = line.split(" ").map(withoutOctalEscapes);
+    const [id = "", parentId = "", device = "", root = "", mountPoint = ""] = fields;
+    return { id, parentId, device, root, mountPoint, type: fields[fields.indexOf("-") + 1] ?? "" };
+  });
 }
 
 /** Decodes a path in fstab(5) or mountinfo, where "\040" is a space. */
