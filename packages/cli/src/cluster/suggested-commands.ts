@@ -50,6 +50,7 @@ export function ownCommand(
   const isOwn = (file: string): boolean => [main, launcher].includes(realPath(file) ?? "");
   // npm adds node_modules/.bin to the PATH of its scripts; the user's shell does not have these entries.
   const pathDirectories = PATH.split(delimiter).filter((entry) => entry !== "" && !entry.endsWith("node_modules/.bin"));
+  // Like the shell, this passes over the files that it cannot see.
   const first = pathDirectories.map((entry) => join(entry, "quorate")).find((file) => existsSync(file));
   if (first !== undefined && isOwn(first)) return "quorate";
   for (let ancestor = directory; ; ancestor = dirname(ancestor)) {

@@ -48,6 +48,7 @@ export function openerOf(path: string): () => Promise<AuditOutput> {
  * after a crash, that line is terminated. Rejects with the system error, which is ENXIO for a FIFO without a reader.
  */
 async function openPath(path: string): Promise<AuditOutput> {
+  // Opening the path reports why it cannot be examined.
   if ((await stat(path).catch(() => null))?.isFIFO() === true) {
     const descriptor = await promisify(openDescriptor)(path, O_WRONLY | O_NONBLOCK);
     return new PipeOutput(socketOn(descriptor), { path, stats: fstatSync(descriptor) });
@@ -78,6 +79,7 @@ async function endsInsideLine(path: string, sizeBytes: number): Promise<boolean>
 }
 
 async function placementOf(path: string, { dev, ino }: Stats): ReturnType<AuditOutput["placement"]> {
+  // A path that cannot be examined is opened again, which reports the error.
   const found = await stat(path).catch(() => null);
   if (found === null) return "renamed";
   return found.dev === dev && found.ino === ino ? "in place" : "replaced";

@@ -33,6 +33,7 @@ async function isWaitingToJoin(text: string, timers: Timers): Promise<boolean> {
   const { inspectCertificates } = await import("@quorate/certificates/machine");
   const socket = connect({ host: url.host || "localhost", port: url.port });
   const timer = ioTimeout(timers, RESPONSE_TIMEOUT_MS, () => socket.destroy(new Error("no answer in time")));
+  // Without a certificate, the machine is not known to have lost its data.
   const [own] = await inspectCertificates(socket, url.host).catch(() => []);
   timer.cancel();
   return own?.subject.endsWith(`CN=${WAITING_NAME}`) === true;

@@ -10,6 +10,7 @@ export const INSTALLED = "/var/lib/quorate/data";
 
 /** True if this installation has the unit under a running systemd, and this process is not part of any service. */
 export function isBesideService(): boolean {
+  // The result only selects advice, so a unit that cannot be seen counts as absent.
   if (!/^\/(opt|usr\/lib)\/quorate/.test(process.execPath) || !existsSync("/run/systemd/system")) return false;
   // A desktop's terminals inherit the variable that systemd gives to services.
   if (process.env.INVOCATION_ID && !process.getBuiltinModule("node:tty").isatty(0)) return false;
@@ -28,6 +29,7 @@ export function isTyped(): boolean {
 /** Returns how to give these settings to the service, if they are those of a printed join or restore. Else null. */
 export function serviceAdvice({ settings, file }: FoundSettings, dataDirectory: string): string | null {
   const joins = settings.has("join") || settings.get("initial-cluster-state") === "existing";
+  // A directory that cannot be seen leads to the advice, and nothing is started.
   const isMeant = settings.has("data-dir") ? dataDirectory === INSTALLED : joins && !existsSync(dataDirectory);
   if (!isMeant || file !== null || settings.has("force-new-cluster")) return null;
   const quoted = (value: string): string => (/[\s"'\\]/.test(value) ? `"${value.replace(/["\\]/g, "\\$&")}"` : value);

@@ -100,6 +100,7 @@ export function configFrom({ settings, file, meantAddress }: FoundSettings): Con
   const problems = old.droppedFlagProblems(settings);
   if (meantAddress !== undefined) problems.push(`ETCD_ADDRESS takes no prefix length: set it to ${meantAddress}`);
   // Without these settings, a first start would make a cluster of one. A member that has data does not need them.
+  // Data that cannot be seen excuses nothing.
   if (problems.length > 0 && !existsSync(`${config.dataDirectory}/member`)) throw new ConfigError(problems.join("; "));
   const notices = [...config.notices];
   for (const flag of ["data-dir", "wal-dir"]) {

@@ -26,6 +26,7 @@ export function unexpandedIn(path: string): string | null {
 export function newDirectoryProblem(flag: string, path: string): string | null {
   if (unexpandedIn(path) === null) return null;
   let existing = path;
+  // A directory that cannot be seen counts as new, which can only refuse the path.
   while (!existsSync(existing) && dirname(existing) !== existing) existing = dirname(existing);
   const unexpanded = unexpandedIn(existing === "." ? path : path.slice(existing.length));
   if (unexpanded === null) return null;

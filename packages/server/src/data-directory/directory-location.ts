@@ -21,6 +21,7 @@ export interface Location {
 export function locationOf(dataDirectory: string): Location {
   const path = realpathSync(join(dataDirectory, "member"));
   const { dev, ino, birthtimeNs, ctimeNs } = statSync(path, { bigint: true });
+  // Containers and other systems may lack both files, or hide them. The other properties remain.
   const bootId = textOrEmpty("/proc/sys/kernel/random/boot_id").trim();
   return {
     // Without the statx system call, Node reports the ctime as the birth time.

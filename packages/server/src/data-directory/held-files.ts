@@ -133,6 +133,7 @@ export class HeldFiles implements Fence, DatabaseHolder {
     try {
       this.files.set(path, reopen(like, path, constants.O_RDONLY, this.#openFile));
     } catch {
+      // Without a descriptor, the file is still watched by its name.
       this.files.set(path, null);
     }
   }

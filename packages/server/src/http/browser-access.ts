@@ -74,6 +74,7 @@ export class HostsFile {
         this.#changedMs = mtimeMs;
       }
     } catch {
+      // An unreadable file allows no name.
       return false;
     }
     return this.#names.has(name);

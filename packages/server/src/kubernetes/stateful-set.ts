@@ -82,6 +82,7 @@ export class StatefulSet implements StatefulSetView {
       };
       return typeof object.metadata?.deletionTimestamp === "string";
     } catch {
+      // If it is unknown, the quorum stays guarded.
       return false;
     }
   }

@@ -26,6 +26,7 @@ export interface MemberScript {
 /** Throws an Error for the user if the package's files were not deployed, or cannot be copied. */
 export function memberScript(): MemberScript {
   const own = `${dirname(fileURLToPath(import.meta.url))}/${SCRIPT}`;
+  // A file that cannot be seen cannot be run either, so the next place is tried.
   if (existsSync(own)) return { path: own, copy: null };
   const files = Object.entries(packageFiles());
   const assets = files.filter(([name]) => !HASHED_WORKER.test(name));

@@ -24,6 +24,7 @@ export function logStart(config: Config, log: Log): void {
     "quota-backend-bytes": config.quotaBytes,
     "max-request-bytes": config.maxRequestBytes,
   });
+  // This only adds a warning. Opening the member reports an unreadable directory.
   const hasCaFiles = config.builtInCa === null && existsSync(`${config.dataDirectory}/authority/has-run`);
   if (hasCaFiles && config.listenPeerUrls.every(isLoopback)) {
     log.warn(

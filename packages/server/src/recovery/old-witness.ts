@@ -45,6 +45,7 @@ export class OldWitnessAccess {
 
   /** See {@link drillSignOf}. `peerUrls` are the URLs of the old member list that the recovered member keeps. */
   async drillSign(peerUrls: readonly string[]): Promise<string | null> {
+    // Without a readable list, the recovery counts as a possible drill.
     const cached = readCachedMemberList(this.#dataDirectory)?.witness;
     const fingerprint = cached === undefined ? "" : fingerprintOf(this.#dataDirectory);
     const areHere = await Promise.all(peerUrls.map((url) => leadsToThisMachine(parseUrl(url).host)));

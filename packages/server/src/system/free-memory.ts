@@ -88,5 +88,6 @@ async function numberIn(directory: string, name: string): Promise<number | undef
 }
 
 function textOf(path: string): Promise<string> {
+  // Which of these files exist, and may be read, depends on the kernel and the container.
   return readFile(path, "utf8").catch(() => "");
 }

@@ -12,6 +12,7 @@ const PROBE_MS = 5000;
  * If process.execPath is gone, this blocks while it tries to start a process. Returns null if none starts.
  */
 export function nodeProgram(): string | null {
+  // A file that cannot be seen cannot be run either.
   if (existsSync(process.execPath)) return process.execPath;
   const env = { ...process.env, ELECTRON_RUN_AS_NODE: "1" };
   const found = ["/proc/self/exe", "node"].find(

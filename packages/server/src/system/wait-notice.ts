@@ -69,6 +69,7 @@ export async function leadsToThisMachine(host: string): Promise<boolean> {
   const own = Object.values(networkInterfaces()).flatMap((each = []) => each.map(({ address }) => address));
   // Imported lazily, because every start loads this file.
   const { lookup } = await import("node:dns/promises");
+  // A name that does not resolve is no evidence for this machine, so a recovery counts as a possible drill.
   const resolved = await lookup(host, { all: true }).catch(() => []);
   return resolved.some(({ address }) => own.includes(address) || address.startsWith("127."));
 }

@@ -49,6 +49,7 @@ const archive: Archive | null = HASH === "" ? null : { descriptor: openArchive()
 export function workerScript(name: string, moduleUrl: string): URL {
   if (archive === null) return new URL(`./${name}.${moduleUrl.endsWith(".ts") ? "ts" : "js"}`, moduleUrl);
   const installed = new URL(`./${name}-${HASH}.js`, moduleUrl);
+  // A script that cannot be seen cannot be run either, so it is unpacked.
   if (existsSync(installed)) return installed;
   try {
     return pathToFileURL(join(unpackedDirectory(archive), `${name}.js`));

@@ -197,6 +197,7 @@ function isAllowed({ allowedCommonNames, allowedHostnames }: TlsConfig, leaf: X5
 async function hasName(address: string, names: readonly string[], resolver: Resolver): Promise<boolean> {
   const wildcards = names.filter((each) => each.startsWith("*.")).map((each) => each.slice(1));
   const plain = names.filter((each) => !each.startsWith("*."));
+  // A failed lookup matches no name, so it admits nobody.
   const reversed = await resolver.reverse(address).catch(() => []);
   for (const name of reversed.map((each) => each.replace(/\.$/, ""))) {
     if (plain.includes(name) || wildcards.some((each) => name.endsWith(each))) return true;

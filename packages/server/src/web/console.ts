@@ -145,6 +145,7 @@ async function readAll(directory: string): Promise<ReadonlyMap<string, ConsoleFi
     }
     return files;
   } catch {
+    // The console is optional, and a member serves clients without it.
     return new Map();
   }
 }

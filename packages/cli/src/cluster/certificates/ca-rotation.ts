@@ -158,6 +158,7 @@ export async function printOpenRotation(directory: string): Promise<void> {
     if (status.phase === Phase.Retired) return await printOldClients(ask);
     printLine(`A rotation of the CA is unfinished. To resume it:  ${ownCommand()} cluster certificates --rotate-ca`);
   } catch (error) {
+    // The report above has a caveat if this member cannot be asked.
     if (!(error instanceof OwnMemberError)) throw error;
   }
 }

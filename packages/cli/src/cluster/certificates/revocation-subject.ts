@@ -31,6 +31,7 @@ export function subjectOf(argument: string, kind: string): Subject {
   }
   if (kind !== "") return byName;
   // An unrelated file, such as a program, may have the same name as a client.
+  // It need not be readable. The plan shows what the name selects before anything is revoked.
   return nullOnError(() => (statSync(name).isFile() ? subjectIn(name) : null)) ?? byName;
 }
 

@@ -53,6 +53,7 @@ async function run(values: OptionValues): Promise<number> {
     const peerUrls = voters.flatMap(({ peerURLs }) => peerURLs);
     const token = (isForObservers ? inviteObservers : invite)(directory, peerUrls, Date.now() + forMs);
     const endpoint = hostMemberEndpoint(address, values);
+    // Without a report, the warning below says that settings may be missing.
     const reported = (await reportAt<ClusterReport>(endpoint, true).catch(() => null))?.members ?? [];
     endpoint.close();
     for (const warning of unknownSettingsWarnings(reported)) process.stderr.write(`${warning}\n`);

@@ -221,6 +221,7 @@ async function observersAmong(
   const unlisted = results.filter(
     ({ status }) => status !== null && members.every(({ ID }) => ID !== status.header?.memberId),
   );
+  // An endpoint without a report is not listed as an observer, and nothing is claimed about it.
   const reports = await Promise.all(
     unlisted.map(({ endpoint }) => reportAt<SelfReport>(endpoint, false).catch(() => null)),
   );

@@ -34,6 +34,7 @@ export async function withObservers(
 ): Promise<StatusReport> {
   if (askedObservers.length === 0 && relay === undefined) return direct;
   const isMissing = ({ report }: ReportedMember): boolean => report === null;
+  // If the observer fails too, those members stay unreachable in the report.
   const relayed =
     relay !== undefined && direct.members.some(isMissing)
       ? await reportAt<ClusterReport>(relay, true).catch(() => null)

@@ -93,6 +93,7 @@ async function hasSeveralAddresses(endpoint: string): Promise<boolean> {
     const { host, path } = readEndpoints(endpoint)[0]!;
     return path === null && (await ipsOf(host)).length > 1;
   } catch {
+    // Connecting reports a malformed endpoint or a failed lookup.
     return false;
   }
 }
