@@ -17,10 +17,11 @@ import {
 } from "@quorate/member/salvage";
 import { idText } from "@quorate/membership";
 import type { Corruption } from "@quorate/platform";
-import { silentLog } from "@quorate/platform";
+import { isLostBytesError, silentLog } from "@quorate/platform";
 import { genSaltSync, hashSync } from "bcryptjs";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { storageDisk } from "../storage/storage-disk.ts";
+import { NodeDisk } from "../system/disk.ts";
 import { type Copy, lastWrittenMs, readSnapshot } from "./recovery-source.ts";
 import { SnapshotFile } from "./snapshot-file.ts";
 import { machinePlatform } from "./staging-directory.ts";
@@ -96,5 +97,17 @@ export function salvageCopy(
  * file system errors.
  */
 export function readFiles({ dataDirectory, walDirectory }: MemberPaths): MemberFiles {
-  return readMemberFiles(storageDisk(false).disk, { memberDirectory: `${dataDirectory}/member`, walDirectory });
+  return readMemberFiles(new SalvageDisk(), { memberDirectory: `${dataDirectory}/member`, walDirectory });
+}
+
+/** Takes a file with a corrupt inode for missing, so that a salvage reports its loss and still reads the other files. */
+class SalvageDisk extends NodeDisk {
+  override exists(path: string): boolean {
+    try {
+      return super.exists(path);
+    } catch (error) {
+      if (isLostBytesError(error)) return false;
+      throw error;
+    }
+  }
 }
