@@ -22,6 +22,10 @@ const MODULES = join(ROOT, "node_modules");
 const CACHE = join(MODULES, ".cache/quorate-releases");
 /** The tag or commit of the last release. Update the file `last-release` with each release. */
 export const LAST_RELEASE: string = readFileSync(join(import.meta.dirname, "last-release"), "utf8").trim();
+/** 1.2.0, the first release with continuous backup. */
+export const RELEASE_1_2_0 = "87dd184f";
+/** 1.1.0, the last release that ignores increments. */
+export const RELEASE_1_1_0 = "e0ed45ac";
 /** 1.0.0, which has none of the fixes that the changelog lists for 1.1.0. */
 export const RELEASE_1_0_0 = "c7e63da5";
 /** 0.1.0, the last release that writes format 1. */
