@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { ConflictError, connect, count, get, getAll, json, put, remove, type Store, touch } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import * as recipes from "@quorate/client/recipes";
+import { z } from "zod";
 import { until } from "../harness/processes.ts";
 import { endpointsOf, onBothStores } from "./test-clusters.ts";
 
@@ -37,6 +38,17 @@ onBothStores({ size: 1 }, (clusters) => {
       }),
     );
   }
+
+  testStore("an update applies no transformation twice, with or without a TTL", async (store) => {
+    await store.put("timeout", "2");
+    const key = store.key("timeout", json(z.number().transform((seconds) => seconds * 1000)));
+    for (const options of [{}, { ttl: "1h" }])
+      await assert.rejects(
+        key.update((ms) => ms, options),
+        /once more at each update/,
+      );
+    assert.equal((await key.get()).value, 2000);
+  });
 
   testStore("a write with a TTL that is refused leaves no lease and no key", async (store) => {
     const ttl = "1h";

@@ -13,14 +13,21 @@ import { without } from "../harness/programs.ts";
 import { stepsOf } from "../manual/page.ts";
 import { take, withoutProgramsOf } from "../manual/steps.ts";
 import { Checkout, Terminal, withoutOwnMachines } from "../manual/terminal.ts";
-import { extract, FIRST_RELEASE, LAST_RELEASE, RELEASE_1_0_0, withoutReleases } from "./release-builder.ts";
+import {
+  extract,
+  FIRST_RELEASE,
+  LAST_RELEASE,
+  RELEASE_1_0_0,
+  RELEASE_1_1_0,
+  withoutReleases,
+} from "./release-builder.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 /** The earlier build of 0.1.0 whose `LeaseState` has no "closed". */
 const FIRST_CLIENT = "3edacfa7";
 /** The earlier build of 1.0.0. */
 const FIRST_OF_1_0 = "f942494b";
-const RELEASES = [LAST_RELEASE, RELEASE_1_0_0, FIRST_OF_1_0, FIRST_RELEASE, FIRST_CLIENT];
+const RELEASES = [LAST_RELEASE, RELEASE_1_1_0, RELEASE_1_0_0, FIRST_OF_1_0, FIRST_RELEASE, FIRST_CLIENT];
 
 /** Type tests: a file of the client's own, and a program that a test has as a constant. */
 const TXN_TYPES = "packages/client/src/txn/txn.test.ts";
@@ -34,7 +41,8 @@ describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) },
   const project = join(checkout.directory, "earlier");
   installBuild(project, join(checkout.directory, "dist"));
   for (const name of RELEASES) addPrograms(name, join(project, name));
-  copyFileSync(join(import.meta.dirname, "lock-loops.ts"), join(project, "lock-loops.ts"));
+  for (const name of ["lock-loops.ts", "schema-writes.ts"])
+    copyFileSync(join(import.meta.dirname, name), join(project, name));
 
   it("compile with today's declarations: the examples, the type tests, and loops over a lock's state", () => {
     const { compilerOptions } = JSON.parse(readFileSync(join(ROOT, "tsconfig.json"), "utf8"));
@@ -63,6 +71,12 @@ describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) },
     } finally {
       await server.dispose();
     }
+  });
+
+  it("write through a schema that transforms values", async (t) => {
+    const server = await ServerProcess.quorate();
+    t.after(() => server.dispose());
+    execFileSync(process.execPath, ["schema-writes.ts", server.endpoint], { cwd: project, stdio: "pipe" });
   });
 
   // The examples mostly wait, so they run concurrently, each in its own network namespace.

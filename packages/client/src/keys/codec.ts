@@ -4,7 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { asBuffer } from "@quorate/platform/bytes";
 import { CodecError } from "../errors.ts";
 import { isBytes } from "../realms.ts";
-import { checkWritten, isSchema, type StandardSchema, validated } from "./standard-schema.ts";
+import { checkUpdated, checkWritten, isSchema, type StandardSchema, validated } from "./standard-schema.ts";
 
 /** Converts values to and from bytes. Programs may implement their own. */
 export interface Codec<Value> {
@@ -15,6 +15,9 @@ export interface Codec<Value> {
    */
   decode(bytes: Uint8Array): Value;
 }
+
+/** The property in which a codec of `json()` has its schema. It is the same in every copy of this package. */
+const SCHEMA = Symbol.for("@quorate/client schema");
 
 /** The default codec, which stores strings as UTF-8. It rejects stored bytes that are not valid UTF-8. */
 export const text: Codec<string> = {
@@ -40,9 +43,11 @@ export const bytes: Codec<Uint8Array> = {
  * Returns a codec that stores values as JSON, optionally checked by a schema of Zod, Valibot, ArkType or another library
  * that implements Standard Schema.
  *
- * The value has the schema's output type. A write is refused with CodecError unless its
- * JSON passes the schema, so that whatever is written can be read. The schema must not be asynchronous. One that transforms
- * values, such as text to numbers, is only for reading.
+ * The value has the schema's output type. A write is refused with CodecError unless its JSON passes the schema, so that
+ * whatever is written can be read. The schema must not be asynchronous.
+ *
+ * If the schema transforms values, such as text to numbers, write its input: that is stored, and each read transforms it.
+ * Where the two types differ, name both for a codec that writes: `json<Input | Output>(schema)`.
  */
 export function json<Value>(schema: StandardSchema<Value>): Codec<Value>;
 /**
@@ -63,7 +68,7 @@ export function json<Value>(check?: (stored: unknown) => Value): Codec<Value>;
 export function json<Value>(given?: StandardSchema<Value> | ((stored: unknown) => Value)): Codec<Value> {
   const schema = isSchema<Value>(given) ? given : null;
   const check = isSchema<Value>(given) ? (value: unknown): Value => validated(given, value) : given;
-  return {
+  const codec: Codec<Value> = {
     encode(value) {
       // JSON.stringify would silently write NaN and Infinity as null.
       if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`JSON has no ${value}`);
@@ -78,6 +83,7 @@ export function json<Value>(given?: StandardSchema<Value> | ((stored: unknown) =
       return check === undefined ? (value as Value) : check(value);
     },
   };
+  return schema === null ? codec : Object.assign(codec, { [SCHEMA]: schema });
 }
 
 /**
@@ -109,6 +115,18 @@ function typeOf(value: unknown): string {
 export function encodeValue<Value>(codec: Codec<Value>, value: Value, key: string): Uint8Array {
   try {
     return codec.encode(value);
+  } catch (cause) {
+    throw codecError(`the value for ${JSON.stringify(key)} cannot be stored`, cause);
+  }
+}
+
+/** Throws CodecError if the codec has a schema that this `update` may apply twice. `stored` is null for a new key. */
+export function checkUpdate<Value>(codec: Codec<Value>, stored: Uint8Array | null, next: Value, key: string): void {
+  if (!(SCHEMA in codec)) return;
+  try {
+    // The caller's function may have edited the value that it was given, so that is decoded again.
+    const current = stored === null ? undefined : codec.decode(stored);
+    checkUpdated(codec[SCHEMA] as StandardSchema, current, next);
   } catch (cause) {
     throw codecError(`the value for ${JSON.stringify(key)} cannot be stored`, cause);
   }

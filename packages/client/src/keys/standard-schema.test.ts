@@ -4,7 +4,7 @@ import { type } from "arktype";
 import * as valibot from "valibot";
 import { z } from "zod";
 import { CodecError } from "../errors.ts";
-import { type Codec, decodeValue, encodeValue, json } from "./codec.ts";
+import { type Codec, checkUpdate, decodeValue, encodeValue, json } from "./codec.ts";
 
 const CODECS = {
   Zod: json(z.object({ limits: z.object({ port: z.number() }) })),
@@ -31,11 +31,54 @@ test("a write is checked as it will be read, so that JSON cannot make it unreada
   assert.deepEqual(coerced.decode(coerced.encode(date)), date);
 });
 
-test("a schema may normalize what is written, but not change it at each read", () => {
+test("a schema may normalize what is written", () => {
   assert.equal(String(json(z.string().trim()).encode(" a ")), '" a "');
   assert.equal(String(json(z.object({ n: z.number().default(1) })).encode({} as never)), "{}");
-  const toMs = json(z.number().transform((seconds) => seconds * 1000));
-  assert.throws(() => toMs.encode(toMs.decode(Buffer.from("1"))), /only for reading/);
+  checkUpdate(json(z.string().trim()), Buffer.from('" a "'), " b ", "k");
+});
+
+const PARSERS = {
+  Zod: z.object({ n: z.string().transform(Number) }),
+  Valibot: valibot.object({ n: valibot.pipe(valibot.string(), valibot.transform(Number)) }),
+  ArkType: type({ n: "string.numeric.parse" }),
+};
+
+for (const [library, schema] of Object.entries(PARSERS)) {
+  test(`a transforming schema of ${library} stores its input, and refuses an output that it could not read`, () => {
+    const codec = json<{ n: string | number }>(schema);
+    const stored = codec.encode({ n: "5" });
+    assert.equal(String(stored), '{"n":"5"}');
+    assert.equal(json(schema).decode(stored).n satisfies number, 5);
+    checkUpdate(codec, stored, { n: "6" }, "k");
+    assert.throws(() => codec.encode({ n: 5 }), /^TypeError: n\b.*string/);
+  });
+}
+
+test("a schema's output need not be JSON", () => {
+  for (const output of [5n, undefined, new Set([5])]) {
+    const codec = json<unknown>(z.string().transform(() => output));
+    assert.equal(codec.decode(codec.encode("5")), output);
+    checkUpdate(codec, codec.encode("5"), "6", "k");
+  }
+});
+
+test("a schema that would transform its output again is written with a warning, and never updated", (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  const toMs = (seconds: number): number => seconds * 1000;
+  for (const schema of [
+    z.number().transform(toMs),
+    valibot.pipe(valibot.number(), valibot.transform(toMs)),
+    type("number").pipe(toMs),
+    type("number <= 3600").pipe(toMs),
+  ]) {
+    const codec = json<number>(schema);
+    const stored = codec.encode(1);
+    assert.equal(codec.decode(stored), 1000);
+    const refusal = { constructor: CodecError, message: /once more at each update/ };
+    assert.throws(() => checkUpdate(codec, stored, 1000, "k"), refusal);
+    assert.throws(() => checkUpdate(codec, null, 1, "k"), refusal);
+  }
+  assert.equal(warn.mock.callCount(), 1);
 });
 
 test("an asynchronous schema is refused, and a function checks only reads", () => {

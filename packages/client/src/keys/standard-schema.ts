@@ -1,4 +1,6 @@
 /** Validates values with any library that implements version 1 of Standard Schema (standardschema.dev). */
+import { nullOnError } from "@quorate/platform";
+import { warnOnce } from "../machine/warnings.ts";
 
 /** A schema of Zod, Valibot, ArkType or another library that implements Standard Schema. */
 export interface StandardSchema<Value = unknown> {
@@ -38,15 +40,47 @@ export function validated<Value>(schema: StandardSchema<Value>, value: unknown):
   });
 }
 
-/**
- * Throws TypeError unless the JSON `written` can be read, and what is read can be written back unchanged. Otherwise each
- * `update` would apply a schema's transformation once more.
- */
+/** Throws TypeError unless the JSON `written` can be read. It is the schema's input, whatever a read makes of it. */
 export function checkWritten(schema: StandardSchema, written: string): void {
-  const reread = (text: string): string => JSON.stringify(validated(schema, JSON.parse(text))) ?? "null";
-  const once = reread(written);
-  if (once !== written && reread(once) !== once)
-    throw new TypeError("the schema transforms the value again each time that it is read, so it is only for reading");
+  const output = jsonOf(validated(schema, JSON.parse(written)));
+  if (output === written || outcomeOfWriting(schema, output) !== "changed") return;
+  warnOnce(
+    "a value is written through a schema that would transform its own output again. Write the schema's input, never a value that was read.",
+  );
+}
+
+/**
+ * Throws TypeError if an `update` from `current` to `next` may apply a transformation twice. That happens where a schema
+ * accepts its own output and changes it, as from seconds to milliseconds. `current` is undefined for a new key.
+ */
+export function checkUpdated(schema: StandardSchema, current: unknown, next: unknown): void {
+  const written = jsonOf(next);
+  if (written === null || outcomeOfWriting(schema, written) !== "changed") return;
+
+  const nextOutcome = outcomeOfWriting(schema, jsonOf(validated(schema, JSON.parse(written))));
+  if (nextOutcome === "kept") return;
+
+  // The next output may be refused only because it has outgrown a limit, so the current one is tried too.
+  if (nextOutcome === "changed" || outcomeOfWriting(schema, jsonOf(current)) === "changed") {
+    throw new TypeError(
+      "the schema would transform the value once more at each update(); put() its input with ifRevision instead",
+    );
+  }
+}
+
+/** What a write of this JSON and a read would make of it. Null stands for a value that JSON cannot hold. */
+function outcomeOfWriting(schema: StandardSchema, written: string | null): "kept" | "changed" | "refused" {
+  if (written === null) return "refused";
+  try {
+    return jsonOf(validated(schema, JSON.parse(written))) === written ? "kept" : "changed";
+  } catch {
+    return "refused";
+  }
+}
+
+/** Returns null for what JSON cannot hold, such as a bigint that a schema has parsed. */
+function jsonOf(value: unknown): string | null {
+  return nullOnError(() => JSON.stringify(value)) ?? null;
 }
 
 function issueText({ message, path = [] }: Issue): string {
