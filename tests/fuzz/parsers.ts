@@ -51,6 +51,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "kubernetes-objects": "kubernetes/src/decoding/decode-object.test.ts",
   "kubernetes-yaml": "kubernetes/src/decoding/yaml.test.ts",
   // Texts and files from operators.
+  "backup-sources": "server/src/backups/source-parser.test.ts",
   "backup-destinations": "server/src/config/backup-destination.test.ts",
   config: "server/src/config/config.property.test.ts",
   times: "cli/src/time/time-arguments.test.ts",

@@ -54,6 +54,11 @@ export class FakeS3 {
     return s3;
   }
 
+  /** The variables with which a client reaches this server. */
+  get environment(): NodeJS.ProcessEnv {
+    return { AWS_ACCESS_KEY_ID: "the-id", AWS_SECRET_ACCESS_KEY: "the-secret", AWS_ENDPOINT_URL: this.endpoint };
+  }
+
   get operations(): string[] {
     return this.calls.map(({ operation }) => operation);
   }
