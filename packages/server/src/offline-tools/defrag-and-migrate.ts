@@ -18,7 +18,7 @@ import { salvageAdvice } from "../data-directory/salvage-advice.ts";
 import { DirectoryLock, DirectoryLockError, lockPathsIn } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { exists } from "../system/file-lookup.ts";
-import { EtcdRunningError, withSalvageAdvice } from "./errors.ts";
+import { EtcdRunningError, withSalvageAdvice, withSystemErrors } from "./errors.ts";
 
 export interface StoppedMemberOptions {
   /** The data directory. */
@@ -37,7 +37,7 @@ type Work<Result> = (storage: Storage) => Result | Promise<Result>;
  * with DirectoryLockError if it is still in use after the timeout, or with the error of `work`.
  */
 export function withStoppedMember<Result>(options: StoppedMemberOptions, work: Work<Result>): Promise<Result> {
-  return withSalvageAdvice(pathsOf(options), () => withDatabase(options, work));
+  return withSystemErrors(() => withSalvageAdvice(pathsOf(options), () => withDatabase(options, work)));
 }
 
 function pathsOf({ directory }: StoppedMemberOptions): MemberPaths {

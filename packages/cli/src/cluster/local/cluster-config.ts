@@ -25,7 +25,7 @@ import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-fla
 import type { ListedMember } from "@quorate/local-cluster/member-probes";
 import { type Disk, writeFileDurably } from "@quorate/platform";
 import { NodeDisk } from "@quorate/server/disk";
-import { exists } from "@quorate/server/file-lookup";
+import { exists, isSystemError } from "@quorate/server/file-lookup";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
 
@@ -87,6 +87,15 @@ export function newClusterConfigOnPorts(ports: readonly number[]): ClusterConfig
  * {@link CommandFailure}.
  */
 export function readClusterConfig(directory: string): ClusterConfig | null {
+  try {
+    return configIn(directory);
+  } catch (cause) {
+    if (!isSystemError(cause)) throw cause;
+    throw new CommandFailure(`cannot use ${directory}: ${cause.message}`, { cause });
+  }
+}
+
+function configIn(directory: string): ClusterConfig | null {
   const file = configFile(directory);
   if (!exists(file)) {
     if (exists(directory) && !statSync(directory).isDirectory()) {
