@@ -107,6 +107,8 @@ export interface ContinuousReport {
   readonly everyMs: number;
   /** True if this member stores increments that a full backup precedes. */
   readonly isWriting: boolean;
+  /** Set while this member stops: it stores the last increments, or waits for another member to store them. */
+  readonly stopping?: "storing" | "waiting";
   /** The newest write that this member knows to be stored, by any member, with its Unix time. */
   readonly stored?: { readonly revision: number; readonly timeMs: number; readonly ageMs: number };
   /** The age of the oldest revision that this member does not know to be stored; 0 if there is none. */

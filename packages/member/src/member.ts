@@ -391,7 +391,7 @@ export class Member implements MemberView {
 
   /** Fails pending requests, flushes the applied state, closes everything and calls back. */
   stop(done: (error: Error | null) => void): void {
-    this.#stopWork();
+    this.stopWork();
     // Wait for a snapshot installation in progress: it replaces the state, and the new state is what must be closed.
     if (this.#isHalted) this.walWriter.whenIdle(() => this.state.drop(done));
     else this.walWriter.whenIdle(() => this.state.close(done));
@@ -405,13 +405,14 @@ export class Member implements MemberView {
     const { state, consensus, options } = this;
     this.areFilesGone = true;
     state.abandon();
-    this.#stopWork();
+    this.stopWork();
     consensus.resign();
     this.clientSnapshots = new ClientSnapshots({ databases: files, state, consensus }, options);
     new Intervals(options.timers).every(TOKEN_EXPIRY_MS, () => options.tokens.expire());
   }
 
-  #stopWork(): void {
+  /** Stops taking part in the cluster. The applied state stays readable until {@link stop}. */
+  stopWork(): void {
     if (this.#isStopping) return;
     this.#isStopping = true;
     for (const component of this.#running.toReversed()) component.stop();
@@ -420,7 +421,7 @@ export class Member implements MemberView {
 
   /** Stops the member on a fatal error. It sends no further vote, acknowledgement or response. */
   #withdraw(error: Error): void {
-    this.#stopWork();
+    this.stopWork();
     this.#callbacks.failed(error);
   }
 
@@ -435,7 +436,7 @@ export class Member implements MemberView {
       if (!(error instanceof StorageCorruptError)) throw error;
       this.#isHalted = true;
       this.state.abandon();
-      this.#stopWork();
+      this.stopWork();
       this.#callbacks.failed(new MemberHalted(error));
       return first;
     }

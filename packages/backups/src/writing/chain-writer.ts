@@ -36,6 +36,12 @@ const OVERHEAD_BYTES = 200;
 
 type State = MemberView["state"]["state"];
 
+/** A point in a chain's changes. The count of journal entries covers the changes that create no revision. */
+export interface ChainPosition {
+  readonly revision: number;
+  readonly journalCount: number;
+}
+
 export class ChainWriter {
   readonly #chain: string;
   readonly #machine: MemberView["state"];
@@ -45,6 +51,7 @@ export class ChainWriter {
   readonly #journal: JournalEntry[] = [];
   readonly #rows = new Writer();
   #journalBytes = 0;
+  #cutJournalCount = 0;
   #sequence = 0;
   /** The last revision that is cut. It is pinned until the chain breaks. */
   #revision: number;
@@ -80,6 +87,14 @@ export class ChainWriter {
   /** The last revision that is cut. */
   get revision(): number {
     return this.#revision;
+  }
+
+  get cutPosition(): ChainPosition {
+    return { revision: this.#revision, journalCount: this.#cutJournalCount };
+  }
+
+  get appliedPosition(): ChainPosition {
+    return { revision: this.#state.store.revision, journalCount: this.#cutJournalCount + this.#journal.length };
   }
 
   /** True if a compaction waits for the next increment. */
@@ -136,6 +151,7 @@ export class ChainWriter {
   /** Drops the journal entries that `body` holds, and lets compactions remove its revisions. */
   #release(body: BodyEncoder): void {
     const taken = this.#journal.splice(0, body.takenCount);
+    this.#cutJournalCount += taken.length;
     for (const { bytes } of taken) this.#journalBytes -= bytes.length + OVERHEAD_BYTES;
 
     this.#state.store.pin(body.revision);

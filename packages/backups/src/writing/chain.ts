@@ -9,7 +9,7 @@
  */
 import type { MemberView } from "@quorate/member";
 import { Backoff, type Log, throwIfBroken } from "@quorate/platform";
-import { type ChainLimits, ChainWriter } from "./chain-writer.ts";
+import { type ChainLimits, type ChainPosition, ChainWriter } from "./chain-writer.ts";
 import { BaseMissingError, type Done, type SpooledIncrement, type Uploader } from "./uploader.ts";
 
 /** The newest write in an increment or a full backup, with its Unix time. */
@@ -38,6 +38,8 @@ export interface ChainCallbacks {
 const ABANDONED_FACTOR = 10;
 const PROBLEM_LENGTH_MAX = 400;
 const RETRY_BACKOFF = new Backoff({ minMs: 1000, maxMs: 10_000 });
+/** Replaces the backoff while the member stops. */
+const DRAIN_RETRY_MS = 500;
 
 /** The times in its fields are monotonic. */
 export class Chain {
@@ -50,6 +52,9 @@ export class Chain {
   #uploader: Uploader | null = null;
   #baseName: string | null = null;
   #stored: StoredWrite | null = null;
+  #storedPosition: ChainPosition;
+  /** What must be stored before the member exits; null until {@link drain}. */
+  #drainTarget: ChainPosition | null = null;
   #isClosed = false;
 
   // The next increment.
@@ -70,6 +75,7 @@ export class Chain {
   constructor(id: string, deps: ChainDeps, limits: ChainLimits, callbacks: ChainCallbacks) {
     this.id = id;
     this.writer = new ChainWriter(id, deps.member.state, deps.member.options.clock, limits);
+    this.#storedPosition = this.writer.cutPosition;
     this.#deps = deps;
     this.#limits = limits;
     this.#callbacks = callbacks;
@@ -128,6 +134,21 @@ export class Chain {
     return this.#busyMs >= abandonedMs ? "no increment could be stored" : null;
   }
 
+  /** True if all that was applied at {@link drain} can be restored. Other members may have written more since. */
+  get isDrained(): boolean {
+    const target = this.#drainTarget ?? this.writer.appliedPosition;
+    const stored = this.#storedPosition;
+    return this.hasBase && stored.revision >= target.revision && stored.journalCount >= target.journalCount;
+  }
+
+  /** Ends a backoff, and makes every further change due at once. Only the first call counts. */
+  drain(): void {
+    if (this.#drainTarget !== null) return;
+
+    this.#drainTarget = this.writer.appliedPosition;
+    this.#dueMs = 0;
+  }
+
   allowUploads(): void {
     this.#uploader ??= this.#deps.openUploader();
   }
@@ -157,7 +178,8 @@ export class Chain {
     if (uploader === null || this.#isAttempting) return;
 
     const hasWork = this.#spooled !== null || this.writer.hasChanges;
-    const isUrgent = this.writer.isDelayingCompaction && !this.isFailing;
+    const isAwaited = this.writer.isDelayingCompaction || this.#drainTarget !== null;
+    const isUrgent = isAwaited && !this.isFailing;
     const isDue = isUrgent || this.#nowMs >= this.#dueMs;
     if (!hasWork || !isDue) return;
 
@@ -215,6 +237,7 @@ export class Chain {
     if (this.isFailing) this.#deps.log.info("increments are stored again");
 
     this.#stored = { revision: increment.revision, timeMs: increment.timeMs };
+    this.#storedPosition = this.writer.cutPosition;
     this.#spooled = null;
     this.#isAttempting = false;
     this.#failureCount = 0;
@@ -236,7 +259,8 @@ export class Chain {
 
     this.#isAttempting = false;
     this.#failureCount++;
-    this.#dueMs = this.#nowMs + Math.min(this.#deps.everyMs, RETRY_BACKOFF.delayMs(this.#failureCount));
+    const delayMs = this.#drainTarget === null ? RETRY_BACKOFF.delayMs(this.#failureCount) : DRAIN_RETRY_MS;
+    this.#dueMs = this.#nowMs + Math.min(this.#deps.everyMs, delayMs);
     this.#callbacks.failed(problem, isPermanent);
   }
 

@@ -4,10 +4,11 @@ import { test } from "node:test";
 import { PutRequest } from "@quorate/api/messages";
 import { Backend, noLeases, Store } from "@quorate/mvcc";
 import { MemoryStorage } from "@quorate/mvcc/testing";
-import { silentLog } from "@quorate/platform";
+import { type Log, silentLog } from "@quorate/platform";
 import { ManualTime } from "@quorate/platform/testing";
 import { CHAIN_LIMITS } from "./chain-writer.ts";
 import { BaseMissingError, ContinuousBackup, type ContinuousDeps } from "./continuous-backup.ts";
+import type { PeerReport } from "./drain.ts";
 
 /** Returns a member whose first full backup is stored, or else will be with `storeBase`. Its increments hold about one revision each. */
 function writer(isStored = true) {
@@ -17,10 +18,17 @@ function writer(isStored = true) {
   const applied = { store, backend, membership: { clusterId: 1n }, rowListener: null };
   const state = { ...applied, state: applied, unpin: (revision: number) => store.unpin(revision) };
   const uploads: ((error: Error | null) => void)[] = [];
+  const losses: string[] = [];
+  const warn: Log["warn"] = (message, fields) => {
+    if (fields !== undefined && "changes" in fields) losses.push(`${message}: ${fields.changes}`);
+  };
   const continuous = new ContinuousBackup({
-    ...{ everyMs: 10_000, backupEveryMs: 3_600_000, log: silentLog, newChainId: () => "aaaaaaaa" },
+    everyMs: 10_000,
+    backupEveryMs: 3_600_000,
+    log: { ...silentLog, warn },
+    newChainId: () => "aaaaaaaa",
     limits: { ...CHAIN_LIMITS, incrementBytes: 1, sliceBytes: 1 },
-    member: { state, options: { clock: time } } as unknown as ContinuousDeps["member"],
+    member: { state, options: { clock: time, timers: time } } as unknown as ContinuousDeps["member"],
     openUploader: () => ({
       spool: (_slice, _position, done) => time.after(1, () => done(null)),
       store: (_spooled, _baseName, done) => uploads.push(done),
@@ -40,7 +48,27 @@ function writer(isStored = true) {
     }
   };
   const put = (): unknown => store.put({ ...PutRequest.zero(), key: Buffer.from("a") }, false);
-  return { continuous, store, uploads, pass, put, storeBase };
+  const grantLease = (): void => {
+    const { rowListener } = applied as unknown as ContinuousDeps["member"]["state"]["state"];
+    rowListener!(1, 0, false, [{ table: "lease", key: Buffer.from("id"), value: Buffer.from("ttl") }]);
+  };
+  /** Begins a graceful stop. The test may change `others` during it. */
+  const drain = (others: PeerReport[] = [], obstacle: string | null = null) => {
+    const stop = { hasEnded: false, losses };
+    continuous.prepareStop({
+      obstacle: () => obstacle,
+      isBackingUp: () => !isStored,
+      askOthers: (onReport, done) => {
+        for (const report of others) onReport(report);
+        done();
+      },
+    });
+    continuous.drain(() => {
+      stop.hasEnded = true;
+    });
+    return stop;
+  };
+  return { continuous, store, uploads, pass, put, storeBase, grantLease, drain };
 }
 
 test("a member whose uploads stall leaves the next backup to the others, and resumes if none has taken over", () => {
@@ -103,4 +131,123 @@ test("a new chain is due only after a writer has missed two polls", () => {
   assert.equal(continuous.needsChain, false);
   pass(7);
   assert.equal(continuous.needsChain, true);
+});
+
+const CLEAN_STOP = { hasEnded: true, losses: [] };
+const IDLE = { everyMs: 10_000, isWriting: false, lagMs: 0 };
+
+/** Returns a member without a chain, which does not know whether revision 2 is stored. */
+function nonWriter() {
+  const member = writer();
+  member.continuous.observe([{ continuous: { ...IDLE, isWriting: true } }], { name: "newer", timeMs: 0, revision: 1 });
+  member.put();
+  return member;
+}
+
+test("a stop with nothing to store does not wait", () => {
+  assert.deepEqual(writer().drain(), CLEAN_STOP);
+  assert.deepEqual(writer(false).drain(), CLEAN_STOP);
+});
+
+test("a stop waits for the upload in flight and for a lease behind it, but not for later writes", () => {
+  const { uploads, pass, put, grantLease, drain } = writer();
+  put();
+  pass(1);
+  grantLease();
+  const stop = drain();
+
+  uploads.shift()!(null);
+  pass(1);
+  assert.equal(stop.hasEnded, false);
+
+  put();
+  uploads.shift()!(null);
+  pass(1);
+  assert.deepEqual(stop, CLEAN_STOP);
+});
+
+test("a stop ends the backoff, retries, and names the revisions that it gives up after five seconds", () => {
+  const { store, uploads, pass, put, drain } = writer();
+  put();
+  put();
+  for (let i = 0; i < 5; i++) {
+    pass(11);
+    uploads.shift()!(new Error("away"));
+  }
+
+  const stop = drain();
+  for (let i = 0; i < 5; i++) {
+    uploads.shift()!(new Error("away"));
+    pass(1);
+  }
+  assert.deepEqual(stop, { hasEnded: true, losses: ["the last changes are not backed up: revisions 2 to 3"] });
+  assert.equal(store.pinCount, 0);
+});
+
+test("a stop waits for the first full backup, and warns if that takes too long", () => {
+  const quick = writer(false);
+  quick.put();
+  const stop = quick.drain();
+  quick.pass(1);
+  quick.storeBase();
+  quick.pass(1);
+  quick.uploads.shift()!(null);
+  quick.pass(1);
+  assert.deepEqual(stop, CLEAN_STOP);
+
+  const slow = writer(false);
+  slow.put();
+  const { losses } = slow.drain();
+  slow.pass(5);
+  assert.deepEqual(losses, ["the last changes may not be backed up: revisions 2 to 2"]);
+});
+
+test("a corrupt member stores nothing when it stops", () => {
+  const { uploads, pass, put, drain } = writer();
+  put();
+  const { losses } = drain([], "its database is corrupt");
+  pass(1);
+  assert.equal(uploads.length, 0);
+  assert.equal(losses.length, 1);
+});
+
+test("a member without a chain warns only if no running member will store its changes", () => {
+  assert.deepEqual(nonWriter().drain([{ continuous: IDLE }]), CLEAN_STOP);
+
+  const useless: PeerReport[] = [
+    { continuous: IDLE, failure: { cause: "access denied", ageMs: 0 } },
+    { continuous: { ...IDLE, stopping: "waiting" } },
+  ];
+  assert.deepEqual(nonWriter().drain(useless).losses, ["the last changes may not be backed up: revisions 2 to 2"]);
+});
+
+test("members that stop together wait for each other", () => {
+  const storing = writer();
+  const waiting = nonWriter();
+  storing.put();
+  waiting.put();
+  const writersPeers: PeerReport[] = [{ continuous: { ...IDLE, stopping: "waiting" } }];
+  const writersStop = storing.drain(writersPeers);
+  const othersStop = waiting.drain([
+    {
+      get continuous() {
+        return storing.continuous.report(false);
+      },
+    },
+  ]);
+
+  storing.pass(1);
+  storing.uploads.shift()!(null);
+  storing.put();
+  storing.pass(1);
+  waiting.pass(1);
+  assert.equal(writersStop.hasEnded || othersStop.hasEnded, false);
+
+  storing.uploads.shift()!(null);
+  waiting.pass(1);
+  assert.deepEqual(othersStop, CLEAN_STOP);
+
+  writersPeers.pop();
+  storing.pass(1);
+  assert.deepEqual(writersStop, CLEAN_STOP);
 });

@@ -7,12 +7,15 @@
  *
  * A chain is never resumed, by another member or after a restart. If nobody writes one, a full backup is due at once.
  * So no member has to prove that its data continues a chain in the destination.
+ *
+ * A graceful stop calls `prepareStop` and then `drain`, which stores the last increment (drain.ts).
  */
 import type { BackupsReport, ContinuousReport, LastBackup } from "@quorate/health";
-import { Backoff } from "@quorate/platform";
+import { assert, Backoff } from "@quorate/platform";
 import type { ChainLink } from "../format/increment-names.ts";
 import { Chain, type ChainDeps, type StoredWrite } from "./chain.ts";
 import { CHAIN_LIMITS, type ChainLimits } from "./chain-writer.ts";
+import { type AskOthers, Drain, type DrainProgress, type PeerReport } from "./drain.ts";
 
 export { BaseMissingError, type Done, type SpooledIncrement, type Uploader } from "./uploader.ts";
 
@@ -25,6 +28,17 @@ export interface ContinuousDeps extends ChainDeps {
   newChainId(): string;
 }
 
+/** What a stopping member needs from its process. */
+export interface StopDeps {
+  readonly askOthers: AskOthers;
+  /** Returns why this member's data must not be stored, or null. */
+  obstacle(): string | null;
+  /** True while this member makes a full backup. */
+  isBackingUp(): boolean;
+}
+
+/** The revision of a store that nobody has written to. */
+const EMPTY_REVISION = 1;
 /** The other members are asked this often whether one of them writes a chain, unless increments are more frequent. */
 const WATCH_MS = 10_000;
 /** The time that a poll of the other members may take, unless increments are very frequent. */
@@ -36,6 +50,7 @@ export class ContinuousBackup {
   readonly #deps: ContinuousDeps;
   readonly #limits: ChainLimits;
   readonly #startedMs: number;
+  readonly #startRevision: number;
   /** How long this member leaves it to others to begin a chain, if its own chains end without a stored increment. */
   readonly #restartBackoff: Backoff;
 
@@ -50,10 +65,15 @@ export class ContinuousBackup {
   #askedMs = Number.NEGATIVE_INFINITY;
   #coveredMs = Number.NEGATIVE_INFINITY;
 
+  /** Null until the member begins to stop. */
+  #stopping: StopDeps | null = null;
+  #drain: Drain | null = null;
+
   constructor(deps: ContinuousDeps) {
     this.#deps = deps;
     this.#limits = deps.limits ?? CHAIN_LIMITS;
     this.#startedMs = this.#nowMs;
+    this.#startRevision = this.#revision;
     this.#restartBackoff = new Backoff({
       minMs: Math.min(1000, deps.backupEveryMs),
       maxMs: deps.backupEveryMs,
@@ -76,7 +96,7 @@ export class ContinuousBackup {
 
   /** False while another member should make the next full backup. */
   get isReady(): boolean {
-    return this.#nowMs >= this.#pausedUntilMs && !this.#isStalled;
+    return this.#stopping === null && this.#nowMs >= this.#pausedUntilMs && !this.#isStalled;
   }
 
   /** `hasObstacle` is true if this member may lag behind its cluster. */
@@ -84,7 +104,7 @@ export class ContinuousBackup {
     const hasBase = this.#chain?.hasBase ?? false;
     let report: ContinuousReport = {
       everyMs: this.#deps.everyMs,
-      isWriting: hasBase && !hasObstacle && !this.#isStalled,
+      isWriting: hasBase && !hasObstacle && !this.#isStalled && this.#stopping === null,
       lagMs: Math.round(Math.max(0, this.#lagMs)),
     };
 
@@ -93,6 +113,7 @@ export class ContinuousBackup {
       report = { ...report, stored: { ...this.#stored, ageMs } };
     }
     if (this.#problem !== null) report = { ...report, problem: this.#problem };
+    if (this.#stopping !== null) report = { ...report, stopping: this.#canStore ? "storing" : "waiting" };
     return report;
   }
 
@@ -149,13 +170,73 @@ export class ContinuousBackup {
     else this.#abandon(chain, reason);
   }
 
-  /** Does not wait for the destination. The next full backup has the changes that are left. */
-  stop(): void {
-    const chain = this.#chain;
-    if (chain === null) return;
+  /** Call when a graceful stop begins. The member then begins no full backup, and no other member relies on it. */
+  prepareStop(deps: StopDeps): void {
+    this.#stopping = deps;
+  }
 
-    const loss = chain.hasUnstoredChanges ? ", and its last changes are not stored" : "";
-    this.#end(chain, `the member is stopping${loss}`);
+  /**
+   * Waits a few seconds at most until all that is applied is stored, warns if it is not, and ends the chain. Call it once,
+   * when the member acknowledges no more writes. With nothing to store, `done` is called synchronously.
+   */
+  drain(done: () => void): void {
+    const stopping = this.#stopping;
+    assert(stopping !== null, "a stop is prepared before its drain");
+    const revision = this.#revision;
+
+    const advance = (): DrainProgress => {
+      this.#chain?.drain();
+      this.tick(stopping.obstacle());
+      return { isStored: this.#isStoredUpTo(revision), isWriter: this.#canStore };
+    };
+    const askOthers: AskOthers = (onReport, asked) => {
+      const learnFrom = (report: PeerReport): void => {
+        this.#learn(report.continuous?.stored ?? null);
+        onReport(report);
+      };
+      stopping.askOthers(learnFrom, asked);
+    };
+    const ended = (problem: string | null): void => {
+      if (problem !== null) this.#warnIfUnstored(revision, stopping.obstacle() ?? problem);
+      if (this.#chain !== null) this.#end(this.#chain, "the member is stopping");
+      done();
+    };
+
+    this.#drain = new Drain({ timers: this.#deps.member.options.timers, advance, askOthers, ended });
+    this.#drain.start();
+  }
+
+  /** Stores nothing more, and cuts a {@link drain} short. */
+  stop(): void {
+    const reason = "the member had to stop at once";
+    this.#drain?.end(reason);
+    if (this.#chain === null) return;
+
+    this.#warnIfUnstored(this.#revision, reason);
+    this.#end(this.#chain, "the member is stopping");
+  }
+
+  #isStoredUpTo(revision: number): boolean {
+    const chain = this.#chain;
+    if (chain?.hasBase) return chain.isDrained;
+    if (chain?.hasUnstoredChanges) return false;
+    return this.#storedRevision >= revision;
+  }
+
+  #warnIfUnstored(revision: number, reason: string): void {
+    if (this.#isStoredUpTo(revision)) return;
+
+    // Only the writer knows where the increments end.
+    const message = this.#chain?.hasBase
+      ? "the last changes are not backed up"
+      : "the last changes may not be backed up";
+    const first = this.#storedRevision + 1;
+    const changes = first <= revision ? `revisions ${first} to ${revision}` : "leases, users or roles";
+    const advice = "keep the data directory until a member has made the next backup";
+
+    const fields: Record<string, string> = { changes, reason, advice };
+    if (this.#problem !== null) fields.error = this.#problem;
+    this.#deps.log.warn(message, fields);
   }
 
   #begin(): Chain {
@@ -233,10 +314,27 @@ export class ContinuousBackup {
 
     const stored = this.#stored;
     if (stored === null) return this.#nowMs - this.#startedMs;
-    if (stored.revision >= this.#deps.member.state.store.revision) return 0;
+    if (stored.revision >= this.#revision) return 0;
 
     const oldestUnstoredMs = this.#timeOf(stored.revision + 1) ?? stored.timeMs;
     return this.#wallMs - oldestUnstoredMs;
+  }
+
+  /** True if a stopping member has a chain to store its changes in, or a first backup that is worth waiting for. */
+  get #canStore(): boolean {
+    const chain = this.#chain;
+    if (chain?.hasBase) return true;
+
+    const hasNewChanges = this.#revision > this.#startRevision || chain?.hasUnstoredChanges === true;
+    return hasNewChanges && this.#stopping?.isBackingUp() === true;
+  }
+
+  get #revision(): number {
+    return this.#deps.member.state.store.revision;
+  }
+
+  get #storedRevision(): number {
+    return this.#stored?.revision ?? EMPTY_REVISION;
   }
 
   get #isStalled(): boolean {

@@ -5,7 +5,7 @@
  * (backup-attempt.ts).
  *
  * Invariants:
- * - the member's process never accesses the destination, and shutdown never waits for it;
+ * - the member's process never accesses the destination, and shutdown waits for it only to store the last increment;
  * - a member creates or deletes a backup only right after a quorum has confirmed its state;
  * - only a backup that the ledger records counts as the cluster's latest, or is deleted (backup-ownership.ts);
  * - every file with a backup's name has been verified, has matched the member's hash, and was complete when it got
@@ -24,6 +24,7 @@ import { join, resolve } from "node:path";
 import { AlarmType } from "@quorate/api";
 import { type Backup, isEncryptedName } from "@quorate/backups/format/backup-names";
 import { ContinuousBackup } from "@quorate/backups/writing/continuous-backup";
+import type { PeerReport } from "@quorate/backups/writing/drain";
 import {
   backoffMsAfter,
   type Candidate,
@@ -81,6 +82,7 @@ export interface BackupControllerOptions {
 const POLL_INTERVAL_MS_MAX = 2000;
 const VOLUME_CHECK_INTERVAL_MS = 60_000;
 const REPORT_TIMEOUT_MS = 2000;
+const STOP_REPORT_TIMEOUT_MS = 1000;
 /** Error messages are truncated to this length, because they are included in every status report. */
 const CAUSE_LENGTH_MAX = 400;
 const INCREMENT_TICK_MS = 500;
@@ -139,6 +141,8 @@ export class BackupController {
    * started.
    */
   #isConfirmed = false;
+  /** The uploader of the latest chain. */
+  #uploader: IncrementUploader | null = null;
   #isStarted = false;
   #isFetchingReports = false;
   #listing: Promise<BackupListing> | null = null;
@@ -157,13 +161,15 @@ export class BackupController {
     this.#startedMs = this.#nowMs();
     const { continuousMs: everyMs, everyMs: backupEveryMs } = options.config;
     const newChainId = (): string => randomBytes(4).toString("hex");
-    const openUploader = (): IncrementUploader =>
-      new IncrementUploader({
+    const openUploader = (): IncrementUploader => {
+      this.#uploader = new IncrementUploader({
         config: options.config,
         scratch: this.#scratch,
         withWorker: (work, descriptor) => this.#withWorker(INCREMENT_WORKER_BYTES, work, descriptor),
         checkVolume: (callWorker) => this.#checkVolume(callWorker),
       });
+      return this.#uploader;
+    };
     this.#continuous =
       everyMs === null ? null : new ContinuousBackup({ ...options, everyMs, backupEveryMs, newChainId, openUploader });
   }
@@ -204,13 +210,53 @@ export class BackupController {
     }
   }
 
-  /** Aborts any running attempt. Resolves when its temporary files on the member's disk have been removed. */
+  /** Call when a graceful stop begins. Without --backup-continuous nothing is left to store, so this is {@link stop}. */
+  async prepareStop(): Promise<void> {
+    if (this.#continuous === null || !this.#isStarted) return this.stop();
+
+    this.#continuous.prepareStop({
+      askOthers: (onReport, done) => void this.#askWhileStopping(onReport).then(done),
+      obstacle: () => this.#dataObstacle(),
+      isBackingUp: () => this.#isConfirmed && this.#dataObstacle() === null,
+    });
+  }
+
+  /**
+   * Tries for a few seconds to store the last increment, and then stops. Call it after {@link prepareStop}, when the member
+   * acknowledges no more writes and its database is still open.
+   */
+  async drain(): Promise<void> {
+    const continuous = this.#continuous;
+    const hasStopped = this.#stopping.signal.aborted;
+    if (continuous !== null && !hasStopped) await new Promise<void>((resolve) => continuous.drain(resolve));
+    await this.stop();
+  }
+
+  /** Aborts any running attempt. Resolves when its writes to the data directory have ended, and its temporary files are removed. */
   async stop(): Promise<void> {
     this.#continuous?.stop();
     this.#stopping.abort();
     this.#intervals.stop();
     this.#workers.stop();
+    await this.#uploader?.settled();
     await Promise.all([this.#ledger.settled(), this.#removeScratch().catch(() => {})]);
+  }
+
+  /** Passes each report on as it arrives, so that a dead member does not delay the stop. */
+  async #askWhileStopping(onReport: (report: PeerReport) => void): Promise<void> {
+    const { config, member, client } = this.#options;
+    const { membership } = member.state;
+    const others = membership.members().filter(({ id }) => id !== member.id);
+
+    const requests = others.map(async (other) => {
+      const answer = await client.report(other, membership.clusterId, STOP_REPORT_TIMEOUT_MS);
+      if (answer.kind !== "reported") return;
+
+      const { id, backups } = answer.report;
+      if (!isValidReport(backups) || !backups.continuous) return;
+      if (config.encryption === null || encrypts({ id, backups })) onReport(backups);
+    });
+    await Promise.all(requests);
   }
 
   report(): BackupsReport {

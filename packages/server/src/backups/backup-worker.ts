@@ -119,6 +119,8 @@ try {
 }
 disableV8HelperThreads();
 exitWithParent();
+// Ctrl-C and systemd signal the member and its workers together, and the member needs them for its last increment.
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => {});
 process.on("message", async ({ kind, args }: WorkerRequest) => {
   const answer = (message: WorkerResponse): void => void process.send!(message, () => {});
   try {

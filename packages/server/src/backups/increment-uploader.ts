@@ -106,6 +106,11 @@ export class IncrementUploader implements Uploader {
     });
   }
 
+  /** Resolves when the current call has ended. Once the worker is killed, that does not depend on the destination. */
+  async settled(): Promise<void> {
+    await this.#current;
+  }
+
   #run(done: Done, work: () => Promise<void>): void {
     const outcome = work().then(
       () => null,

@@ -3,7 +3,8 @@
  *
  *   open    configuration ─▶ ports ─▶ directory ─▶ member ─▶ services, metrics, web (open-server.ts)
  *   serve   corruption check ─▶ leader election ─▶ the member publishes its attributes ─▶ "ready to serve"
- *   stop    listeners close ─▶ calls drain ─▶ waiters fail ─▶ flush, snapshot marker, checkpoint ─▶ locks released
+ *   stop    listeners close ─▶ calls drain ─▶ last increment ─▶ waiters fail ─▶ flush, snapshot marker, checkpoint
+ *           ─▶ locks released
  *
  * An opened server can be stopped at any time, even while it waits for a quorum. If its files are deleted, moved or
  * replaced, it serves nothing but snapshots until it is stopped.
@@ -41,6 +42,8 @@ const VOTER_POLL_MS = 50;
 const IDENTITY_TICK_MS = 500;
 /** How often the member checks that its files and locks are still in place. */
 const FILE_CHECK_MS = 500;
+/** The interruptions that cast no doubt on the member's data, so that it still stores its last increment. */
+const SOUND_INTERRUPTIONS: readonly Interruption["kind"][] = ["staged", "superseded", "removed"];
 
 export interface ServeCallbacks {
   /** Called on a fatal error of the member. The process must exit. */
@@ -60,6 +63,7 @@ export class RunningServer {
    * served.
    */
   #isStopping = false;
+  #isInterrupted = false;
   #hasStarted = false;
   #isCheckingFiles = false;
   #keyDeletion: Promise<void> | null = null;
@@ -365,6 +369,7 @@ export class RunningServer {
       }
       return this.#interrupt(interruption);
     }
+    void this.#opened.backups?.stop();
     this.#failedStart(error);
     this.#callbacks?.onFailure(error);
   }
@@ -381,6 +386,8 @@ export class RunningServer {
    * continues without it.
    */
   #fenced(interruption: Interruption): void {
+    // A member that is stopping already must not stay in the cluster for its last increment.
+    if (this.#isStopping && !this.#isInterrupted) void this.#opened.backups?.stop();
     if (this.#isStopping || this.#opened.held.findLoss()) return;
     this.#opened.listeners.abandon();
     this.#interrupt(interruption);
@@ -412,7 +419,10 @@ export class RunningServer {
   }
 
   #interrupt(interruption: Interruption): void {
+    if (!SOUND_INTERRUPTIONS.includes(interruption.kind)) void this.#opened.backups?.stop();
     if (this.#isStopping || this.#opened.held.findLoss()) return;
+
+    this.#isInterrupted = true;
     this.#isStopping = true;
     this.#becameReady();
     this.#callbacks?.onInterrupted(interruption);
@@ -440,12 +450,13 @@ export class RunningServer {
     listeners.stopClients();
     await unlessGone(
       Promise.all([
-        this.#opened.backups?.stop(),
+        this.#opened.backups?.prepareStop(),
         this.#opened.identityMonitor.reported(),
         new Promise<void>((resolve) => rpc.drain(DRAIN_MS, resolve)),
         new Promise<void>((resolve) => member.prepareStop(LEADER_TRANSFER_MS, resolve)),
       ]),
     );
+    await unlessGone(this.#drainBackups());
     listeners.abandon();
     this.#opened.witness.stop();
     passwords.stop();
@@ -455,6 +466,22 @@ export class RunningServer {
     if (!held.findLoss() && error) throw error;
     releaseResources(listeners, locks, held);
     log.info("closed etcd server", { name: config.name, "data-dir": config.dataDirectory });
+  }
+
+  /**
+   * Stores the last increment, after the last client is disconnected. The member follows its cluster meanwhile, because
+   * other members that are stopping too rely on it for their last writes.
+   */
+  async #drainBackups(): Promise<void> {
+    const { backups, held, listeners, member } = this.#opened;
+    if (backups === null || held.findLoss()) return;
+
+    // A member that is being replaced must not help its old cluster to commit anything more.
+    if (this.#isInterrupted) {
+      listeners.abandon();
+      member.stopWork();
+    }
+    await backups.drain();
   }
 
   #stopTasks(): void {

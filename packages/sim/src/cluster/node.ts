@@ -127,6 +127,8 @@ export class SimNode {
    * start.
    */
   host: NodeHost;
+  /** Runs in a graceful stop, between the leadership transfer and the closing of the member. */
+  drainBackups: (done: () => void) => void = (done) => done();
   readonly #listener: SimNodeListener;
   readonly #identity: Bootstrap;
 
@@ -240,9 +242,10 @@ export class SimNode {
   close(done: (error: Error | null) => void): void {
     const { process } = this;
     const stopped = (error: Error | null): void => process.deliver(() => done(error));
+    const stopMember = (): void => process.deliver(() => this.member.stop(stopped));
     this.state = "stopping";
     process.deliver(() => {
-      this.member.prepareStop(HAND_OVER_MS, () => process.deliver(() => this.member.stop(stopped)));
+      this.member.prepareStop(HAND_OVER_MS, () => this.drainBackups(stopMember));
     });
   }
 

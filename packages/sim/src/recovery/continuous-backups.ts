@@ -9,6 +9,7 @@ import { type Increment, incrementName, incrementOf, linkText } from "@quorate/b
 import { visitRevisions } from "@quorate/backups/reading/past-revisions";
 import { storeAt } from "@quorate/backups/reading/past-store";
 import { ContinuousBackup, type Uploader } from "@quorate/backups/writing/continuous-backup";
+import type { PeerReport } from "@quorate/backups/writing/drain";
 import {
   encodeMetadataRows,
   type Storage,
@@ -68,12 +69,19 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
       stalledMs: 3 * electionMs,
     };
     const backupEveryMs = prngs.parameter("full backups", [3, 10, 1000]) * electionMs;
+    const warnings: string[] = [];
+    const log = { ...silentLog, warn: (message: string) => void warnings.push(message) };
     const continuous: ContinuousBackup = new ContinuousBackup({
-      ...{ everyMs: electionMs / 2, backupEveryMs, member: node.member, log: silentLog, limits },
+      everyMs: electionMs / 2,
+      backupEveryMs,
+      member: node.member,
+      log,
+      limits,
       newChainId: () => (0x10000000 + this.#rng.below(2 ** 30)).toString(16),
       openUploader: () => this.#uploaderOf(node, () => this.#runs(node, continuous)),
     });
     this.#members.set(node, continuous);
+    node.drainBackups = (done) => this.#drain(node, continuous, warnings, done);
     const tick = (): void => {
       if (!this.#runs(node, continuous)) return;
       continuous.tick();
@@ -83,10 +91,61 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
     node.process.after(electionMs / 4, tick);
   }
 
+  /** Stops a member's part gracefully. Unless a running member has responded, it must store what it has applied, or warn. */
+  #drain(node: SimNode, continuous: ContinuousBackup, warnings: readonly string[], done: () => void): void {
+    if (!this.#runs(node, continuous)) return done();
+
+    const { state } = node.member;
+    const { revision } = state.store;
+    let mayRelyOnAnother = false;
+    const respond = (onReport: (report: PeerReport) => void): void => {
+      for (const [other, each] of this.#members) {
+        if (other === node || other.process.isSuspended || other.member.isStopping) continue;
+
+        const report = each.report(false);
+        const isWriter = continuous.report(false).stopping === "storing";
+        if (report.stopping === undefined && !isWriter) mayRelyOnAnother = true;
+        onReport({ continuous: report });
+      }
+    };
+
+    continuous.prepareStop({
+      obstacle: () => state.corruption.text,
+      isBackingUp: () => this.#working.has(node),
+      askOthers: (onReport, asked) => {
+        node.process.after(this.#rng.between(0, 20), () => {
+          respond(onReport);
+          asked();
+        });
+      },
+    });
+
+    const storedRevision = (): number =>
+      Math.max(1, ...this.#backups.map((backup) => backup.revision), ...this.#incrementEnds());
+    const wasStored = storedRevision() >= revision;
+    continuous.drain(() => {
+      const isStored = storedRevision() >= revision;
+      const hasWarned = warnings.some((message) => message.startsWith("the last changes"));
+      if (!isStored && !hasWarned && !mayRelyOnAnother)
+        this.fail("a stop stores the last increment, or warns", `${node.name} at revision ${revision}`);
+      if (isStored && !wasStored) this.sim.count("lastIncrementsStored");
+
+      this.ended(node);
+      done();
+    });
+  }
+
+  /** Returns the last revision of each stored increment whose chain has a full backup. */
+  #incrementEnds(): number[] {
+    const increments = [...this.#increments.keys()].map((name) => incrementOf(name)!);
+    return increments.filter(({ chain }) => this.#promised.has(chain)).map(({ revision }) => revision);
+  }
+
   /** Stops the member's part if the member or the run is stopping. */
   #runs(node: SimNode, continuous: ContinuousBackup): boolean {
     if (this.#members.get(node) !== continuous) return false;
-    if (this.sim.phase !== "stopped" && node.state === "up" && !node.member.isStopping) return true;
+    const isOpen = node.state === "up" || node.state === "stopping";
+    if (this.sim.phase !== "stopped" && isOpen && !node.member.isStopping) return true;
     continuous.stop();
     this.ended(node);
     return false;
