@@ -11,11 +11,12 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { PutObjectCommand } from "@aws-sdk/client-s3";
 import { KeyValue } from "@quorate/api/messages";
+import { type Backup, backupOf } from "@quorate/backups/format/backup-names";
 import { writeRecord, writeRevision } from "@quorate/backups/format/increment-body";
 import { incrementName } from "@quorate/backups/format/increment-names";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { Writer } from "@quorate/protobuf";
-import { type Backup, backupOf, listWithSeries, openDestination } from "@quorate/server/backups";
+import { listWithMarkers, openDestination } from "@quorate/server/backups";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { packIncrement } from "../packages/server/src/backups/increment-file.ts";
 import { encryptBytes } from "../packages/server/src/offline-tools/encrypted-snapshot.ts";
@@ -95,7 +96,7 @@ async function storeFullBackup(): Promise<Backup> {
   await withServer("quorate", () => until("the member makes a backup", hasBackup), { flags });
   for (const name of readdirSync(place)) await upload(name, readFileSync(join(place, name)));
 
-  const [backup] = await listWithSeries(await openDestination(place));
+  const [backup] = await listWithMarkers(await openDestination(place));
   return backup!;
 }
 

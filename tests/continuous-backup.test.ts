@@ -5,9 +5,11 @@ import { copyFileSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { catalogOf } from "@quorate/backups/catalog/catalog";
+import { planRestore } from "@quorate/backups/catalog/restore-plan";
 import { storeAt } from "@quorate/backups/reading/past-store";
-import { DestinationFiles } from "@quorate/server/archive-files";
-import { listArchive, openDestination } from "@quorate/server/backups";
+import { listSource } from "@quorate/server/backups";
+import { DestinationFiles } from "@quorate/server/destination-files";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { Prng } from "../packages/sim/src/engine/prng.ts";
 import { bytesOf } from "../packages/sim/src/recovery/continuous-backups.ts";
@@ -227,12 +229,13 @@ test("100 random revisions, across leader changes, compactions and kills, equal 
   await until("a member has begun a chain", () => writerAt() >= 0);
   await untilStored(members[writerAt()]!);
 
-  const destination = await openDestination(place);
-  const archive = await listArchive(destination);
+  const catalog = catalogOf({ sources: [await listSource(place, {})], cluster: null });
   for (let i = 0; i < 100; i++) {
     const wanted = 1 + rng.below(revision);
-    const files = new DestinationFiles(destination, { identities: [], directory: tmpdir(), keepsAll: true });
-    const store = await storeAt(archive, { revision: wanted }, files);
+    const files = new DestinationFiles({ environment: {}, identities: [], directory: tmpdir(), keepsAll: true });
+    const plan = planRestore(catalog, { revision: wanted });
+    const store = plan.kind === "plan" ? await storeAt(plan, files) : plan;
+    assert.ok(store.kind === "store", `revision ${wanted}: ${JSON.stringify(store)}`);
     const restored = keysOf(openSnapshot(bytesOf((sink) => store.write(sink))).store);
     files.close();
     const { kvs = [] } = await call(etcd, "kv/range", { key: "AA==", range_end: "AA==", revision: wanted });

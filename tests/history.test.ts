@@ -10,7 +10,7 @@ import * as messages from "@quorate/api/messages";
 import { readFlags } from "../packages/cli/src/command-line/flags.ts";
 import { GLOBAL_FLAGS } from "../packages/cli/src/ctl/global-flags.ts";
 import { type CommandIo, Session } from "../packages/cli/src/ctl/session.ts";
-import { SOURCE_FLAGS } from "../packages/cli/src/history/backup-reader.ts";
+import { SOURCE_FLAGS } from "../packages/cli/src/history/backup-selection.ts";
 import { withHistoryReader } from "../packages/cli/src/history/history-reader.ts";
 import { type VisitPast, visitPast } from "../packages/cli/src/history/past-revisions.ts";
 import {

@@ -24,7 +24,7 @@ const GUARDS: Readonly<Record<string, readonly [file: string, names: string]>> =
   "cli/src/compile-cache.ts": ["command-files", "compile cache"],
   "cli/src/ctl/commands/snapshot.ts": ["command-files", "saved snapshot"],
   "platform/src/small-files.ts": ["server-files", "a private file"],
-  "server/src/backups/archive-files.ts": ["command-files", "exported moment"],
+  "server/src/backups/destination-files.ts": ["command-files", "exported moment"],
   "server/src/backups/destinations/directory/directory-destination.ts": ["server-files", "a backup"],
   "server/src/data-directory/open-data-directory.ts": ["data-directories", "a new data directory"],
   "server/src/data-directory/staging-and-quarantine.ts": ["data-directories", "copy of its CA"],

@@ -155,6 +155,9 @@ switch (command) {
     process.exitCode = await startCtl(args, IS_ETCDCTL ? "etcdctl" : "quorate ctl", {
       certificatesFor,
       rangeOfSnapshot: async (...given) => (await import("./history/snapshot-range.ts")).rangeOfSnapshot(...given),
+      ...(!IS_ETCDCTL && {
+        compactedAdvice: async (...given) => (await import("./history/compacted-advice.ts")).compactedAdvice(...given),
+      }),
       printYaml: async (...given) => (await import("./kubernetes/object-decoder.ts")).printYaml(...given),
     });
     break;

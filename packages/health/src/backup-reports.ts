@@ -100,6 +100,34 @@ export interface BackupsReport {
   readonly kept?: KeptBackups;
   /** Absent without --backup-continuous. */
   readonly continuous?: ContinuousReport;
+  /** The timelines whose writes the member has, the newest first. Absent while it starts, and before release 1.3.0. */
+  readonly timelines?: readonly TimelineRecord[] | undefined;
+  /** The IDs of the clusters that this one has replaced, the latest first. Absent if there are none. */
+  readonly replaces?: readonly string[] | undefined;
+  /** The cluster's newest backup in this member's latest listing, and whether increments follow any of them there. */
+  readonly held?: { readonly newest: string; readonly hasIncrements: boolean } | undefined;
+  /** Present if the cluster began empty beside backups with its ID, for as long as those are in the destination. */
+  readonly abandoned?: AbandonedHistory | undefined;
+  /** True if this cluster was restored with the destination of its original, and another cluster still writes there. */
+  readonly sharesWithOriginal?: true | undefined;
+}
+
+/** A timeline is a period in which at least one member keeps running, so that no write can have been rolled back. */
+export interface TimelineRecord {
+  /** 8 hexadecimal digits. */
+  readonly id: string;
+  /** The member has the timeline's writes up to this revision. */
+  readonly revision: number;
+  /** True if the member runs in this timeline, and so gets all its later writes too. */
+  readonly isOpen: boolean;
+}
+
+/** Backups that have a cluster's ID, but writes that it lacks. */
+export interface AbandonedHistory {
+  /** The newest of these backups. */
+  readonly name: string;
+  /** The revision that it reaches with its increments. */
+  readonly revision: number;
 }
 
 export interface ContinuousReport {

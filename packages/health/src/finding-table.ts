@@ -170,6 +170,11 @@ export const FINDINGS = {
   "backup-overdue": [["degraded"], "Remove the obstacle that the finding names."],
   /** With --backup-continuous, an increment has failed, or a write has waited for two intervals and a minute. */
   "backup-lags": [["degraded"], "Fix the backup destination, or what keeps the members from making a full backup."],
+  /** The cluster began with an empty store, although its destination has backups with its ID. */
+  "began-empty": [
+    ["degraded"],
+    'If the data was lost, restore it. If the empty start was meant, move those backups away and run "quorate backup list".',
+  ],
   /** The last backup lacks the built-in CA. */
   "backup-lacks-ca": [["degraded"], 'Check the directory "authority" of the member that made it.'],
   /** Only some members encrypt backups. */

@@ -4,5 +4,11 @@
  */
 
 export type { RevokeWaiter } from "./lease.ts";
-export { LeaseExistsError, LeaseNotFoundError, LeaseTtlTooLargeError } from "./lease-record.ts";
+export {
+  encodeLeaseKey,
+  encodeLeaseRecord,
+  LeaseExistsError,
+  LeaseNotFoundError,
+  LeaseTtlTooLargeError,
+} from "./lease-record.ts";
 export { type LeaseTimeToLive, Lessor, Renewal } from "./lessor.ts";

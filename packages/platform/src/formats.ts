@@ -17,6 +17,15 @@ export function localTimeText(timeMs: number): string {
   return new Date(localMs).toISOString().slice(0, 19).replace("T", " ");
 }
 
+/** Like {@link localTimeText}, with the zone: "2026-12-24 18:00:00 -05:00" or "2026-12-24 23:00:00 UTC". */
+export function zonedTimeText(timeMs: number): string {
+  const minutesWest = new Date(timeMs).getTimezoneOffset();
+  if (minutesWest === 0) return `${localTimeText(timeMs)} UTC`;
+
+  const hoursAndMinutes = isoTimeText(Math.abs(minutesWest) * 60_000).slice(11, 16);
+  return `${localTimeText(timeMs)} ${minutesWest > 0 ? "-" : "+"}${hoursAndMinutes}`;
+}
+
 /** Formats a measured duration like "0.04 ms", "120 ms", "1.5 s", "12 min" or "3 h". */
 export function durationText(ms: number): string {
   if (ms < 0.095 && ms > 0) return `${ms.toFixed(2)} ms`;

@@ -9,11 +9,42 @@
  * it.
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: Date only formats and parses the time in a name, and reads no clock.
-import type { ListedBackup } from "../archive.ts";
+import type { ChainLink } from "./increment-names.ts";
 
-export interface Backup extends ListedBackup {
+/** A full backup, as its name and its markers (markers.ts) describe it. */
+export interface Backup {
+  readonly name: string;
+  /** The cluster ID in hexadecimal. */
+  readonly clusterId: string;
+  /** The Unix time at which the backup began, by its member's clock, in ms, rounded down to a second. */
+  readonly timeMs: number;
+  readonly revision: number;
   readonly sizeBytes: number;
+  /** Who may delete it: 8 hexadecimal digits from its owner marker, or "" if unknown. */
+  readonly series: string;
+  /** The increments that continue it, according to its hold marker. Absent if there is none. */
+  readonly link?: ChainLink | undefined;
+  /** Whose writes it has, according to its origin marker. Releases before 1.3.0 write none. */
+  readonly origin?: Origin | undefined;
 }
+
+export interface Origin {
+  /** The ID of the timeline in which the backup was made: 8 hexadecimal digits. */
+  readonly timeline: string;
+  /** The earlier timelines whose writes it has, the newest first. */
+  readonly ancestors: readonly Ancestor[];
+  /** The IDs of the clusters that its cluster has replaced in a restore or rescue, the latest first. */
+  readonly replaces: readonly string[];
+}
+
+/** The writes of the timeline `id`, up to `revision`. */
+export interface Ancestor {
+  readonly id: string;
+  readonly revision: number;
+}
+
+/** The first ancestor of a cluster that has begun without data. */
+export const EMPTY_STORE: Ancestor = { id: "00000000", revision: 1 };
 
 const NAME = /^quorate-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-rev(\d{1,16})-([0-9a-f]{1,16})\.db(?:\.age)?$/;
 
@@ -38,6 +69,7 @@ export function backupOf(name: string, sizeBytes = 0): Backup | null {
   const [, year, month, day, hour, minute, second, revision, clusterId] = NAME.exec(name) ?? [];
   const timeMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
   if (clusterId === undefined || Number.isNaN(timeMs)) return null;
+
   const backup = { name, timeMs, revision: Number(revision), series: "", clusterId, sizeBytes };
   return backupName(backup, isEncryptedName(name)) === name ? backup : null;
 }

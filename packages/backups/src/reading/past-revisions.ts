@@ -1,16 +1,18 @@
 /**
- * Reads an archive as one stream of revisions, for `history`, `diff` and `undelete`.
+ * Executes a reading plan (catalog/reading-plan.ts): reads backups and increments as one stream of revisions.
  *
- *   a full backup ─▶ its increments ─▶ they end ─▶ the next backup's own history ─▶ its increments ─▶ …
+ *   a full backup ─▶ its increments ─▶ they end ─▶ the next backup's MVCC history ─▶ its increments ─▶ …
  */
 import { KeyValue } from "@quorate/api/messages";
 import { metadataLookup, RecordView, type RevisionMetadata } from "@quorate/mvcc";
 import { latin1Text, NO_BYTES } from "@quorate/platform/bytes";
-import { type Archive, type ArchiveFiles, endOf, follow, type ListedBackup, openBase } from "../archive.ts";
+import type { HistoryBackup } from "../catalog/history.ts";
+import type { ReadingPlan } from "../catalog/reading-plan.ts";
+import type { BackupFiles } from "./backup-files.ts";
+import { type Base, openBase } from "./base.ts";
+import { follow } from "./chain-reader.ts";
 
 export interface RevisionsRequest {
-  /** The backups of the wanted cluster, oldest first, where the reading begins. Never empty. Revision 0 means "unknown". */
-  readonly backups: readonly ListedBackup[];
   /** The reading ends with this revision. Default: the newest that is stored. */
   readonly lastRevision?: number;
   /** The wanted keys, as in etcd's API. Default: all. */
@@ -36,110 +38,30 @@ export interface RevisionsRead {
   readonly revision: number;
   readonly gaps: readonly Gap[];
   /** The full backups that were read. */
-  readonly files: readonly ListedBackup[];
+  readonly files: readonly HistoryBackup[];
 }
 
+/** Two files that were assumed to be of one history have different writes at one revision. */
+export class ContradictionError extends Error {
+  readonly kind = "Contradiction";
+}
+
+type Files = Pick<ReadingPlan, "archive" | "backups">;
+type StampLookup = (revision: number) => RevisionMetadata | undefined;
+
 /**
- * Visits all records of the first backup, and then every later change, each once and in ascending order. A deletion has
- * only its key and `modRevision`. Of a gap, the records that survive in the next backup are visited, and then a deletion
- * at its end, without a stamp, for each key that has vanished. Rejects like `files.open`, with `visit`'s error, or if a
- * backup contradicts what was visited.
+ * Visits all records of the plan's first backup, and then every later change, each once and in ascending order. A
+ * deletion has only its key and `modRevision`. Of a gap, the records that survive in the next backup are visited, and then
+ * a deletion at its end, without a stamp, for each key that has vanished. Rejects with UnusableFileError,
+ * {@link ContradictionError}, or `visit`'s error.
  */
-export async function visitRevisions(
-  archive: Archive,
-  { backups, lastRevision = Number.POSITIVE_INFINITY, range, gap }: RevisionsRequest,
-  files: ArchiveFiles,
+export function visitRevisions(
+  plan: Files,
+  request: RevisionsRequest,
+  files: BackupFiles,
   visit: RevisionVisitor,
 ): Promise<RevisionsRead> {
-  const read = { compactRevision: 0, revision: 0, gaps: [] as Gap[], files: [] as ListedBackup[] };
-  const view = new RecordView();
-  const live = new Set<string>();
-  let [stamp, name] = [undefined as RevisionMetadata | undefined, ""];
-  /** Returns the key of a wanted record, and otherwise null. */
-  const keyOf = (main: number, sub: number, bytes: Uint8Array, start: number, end: number): string | null => {
-    if (start === end) return null;
-    view.parse(bytes, start, end, main, sub);
-    const key = bytes.subarray(view.keyStart, view.keyEnd);
-    return range === undefined || isInRange(key, range) ? latin1Text(key) : null;
-  };
-  const take = (key: string, main: number, isTombstone: boolean, record: KeyValue): void => {
-    if (isTombstone) live.delete(key);
-    else live.add(key);
-    visit({ ...record, modRevision: main }, stamp?.timeMs ? stamp : undefined, name);
-  };
-
-  let backup = backups[0];
-  let problem: string | null = null;
-  while (backup !== undefined) {
-    const base = await openBase(backup, files);
-    const [after, until] = [read.revision, base.compactRevision];
-    const hasGap = read.files.push(backup) > 1 && until > after;
-    const stampOf = base.stamps === null ? null : metadataLookup(backup.name, base.stamps);
-    // Names do not show a rollback if the cluster had passed its former revision again when it made this backup, or
-    // if its clock was set back too.
-    const [last, conflict] = [stamp, `the backup ${backup.name} has another revision ${stamp?.revision} than ${name}`];
-    const check = (again: RevisionMetadata | undefined): void => {
-      if (last?.timeMs && again?.timeMs && again.revision === last.revision && again.timeMs !== last.timeMs)
-        throw new Error(`${conflict}: the cluster's disks were rolled back between the two`);
-    };
-    check(last && stampOf?.(last.revision));
-    if (read.files.length === 1) read.compactRevision = until;
-    if (hasGap)
-      read.gaps.push({ after, until, why: problem ?? `no increment has them, and ${backup.name} is compacted` });
-    if (hasGap && until > lastRevision) return read;
-    if (hasGap || read.files.length === 1) gap?.(read.gaps.at(-1) ?? { after, until, why: "" });
-    let reached = until;
-    let vanished = new Set(hasGap ? live : []);
-    name = backup.name;
-    const endGap = (): void => {
-      for (const key of vanished) {
-        const deletion = { ...KeyValue.decode(NO_BYTES, 0, 0), key: Buffer.from(key, "latin1"), modRevision: until };
-        if (live.delete(key)) visit(deletion, undefined, name);
-      }
-      vanished = new Set();
-    };
-    base.storage.scanRecords(0, 0, {
-      visit(main, sub, isTombstone, bytes, start, end) {
-        reached = Math.max(reached, main);
-        if (main > until && vanished.size > 0) endGap();
-        const key = main > lastRevision ? null : keyOf(main, sub, bytes, start, end);
-        if (key === null) return main <= lastRevision;
-        vanished.delete(key);
-        if (main <= after) return true;
-        stamp = stampOf?.(main);
-        take(key, main, isTombstone, KeyValue.decode(bytes, start, end));
-        return true;
-      },
-    });
-    endGap();
-    read.revision = Math.max(after, Math.min(backup.revision || reached, lastRevision));
-    if (read.revision >= lastRevision) return read;
-    const followed = await follow(archive, base, { revision: lastRevision }, files, {
-      revision(begun, increment) {
-        check(begun);
-        [stamp, name] = [begun, increment.name];
-      },
-      record(main, sub, isTombstone, bytes, start, end) {
-        const key = main > after ? keyOf(main, sub, bytes, start, end) : null;
-        if (key !== null) take(key, main, isTombstone, KeyValue.decode(bytes, start, end));
-      },
-      row() {},
-    });
-    read.revision = Math.max(read.revision, followed.revision);
-    if (followed.isReached) return read;
-    problem = followed.problem;
-    const chain = base.link?.chain;
-    const hasOtherIncrements = (each: ListedBackup): boolean =>
-      !read.files.includes(each) && (each.link?.chain !== chain || each.revision === read.revision);
-    const goesFarther = (each: ListedBackup): boolean =>
-      (hasOtherIncrements(each) ? endOf(archive, each) : each).revision > read.revision;
-    backup = backups.find(goesFarther);
-  }
-  if (problem !== null) {
-    const until = Math.min(lastRevision, endOf(archive, read.files.at(-1)!).revision);
-    read.gaps.push({ after: read.revision, until: Math.max(until, read.revision), why: problem });
-  }
-  return read;
+  return new RevisionReader(plan, request, files, visit).run();
 }
 
 /** True if `key` is in a range of etcd's API. */
@@ -147,5 +69,178 @@ export function isInRange(key: Uint8Array, range: NonNullable<RevisionsRequest["
   const { key: first, rangeEnd: end } = range;
   const order = Buffer.compare(key, first);
   if (end.length === 0) return order === 0;
-  return order >= 0 && ((end.length === 1 && end[0] === 0) || Buffer.compare(key, end) < 0);
+
+  const isOpenEnded = end.length === 1 && end[0] === 0;
+  return order >= 0 && (isOpenEnded || Buffer.compare(key, end) < 0);
+}
+
+class RevisionReader {
+  readonly #plan: Files;
+  readonly #request: RevisionsRequest;
+  readonly #lastRevision: number;
+  readonly #files: BackupFiles;
+  readonly #visit: RevisionVisitor;
+  readonly #view = new RecordView();
+  /** The wanted keys that exist after what was visited, as latin1 strings. */
+  readonly #live = new Set<string>();
+  readonly #gaps: Gap[] = [];
+  readonly #opened: HistoryBackup[] = [];
+  #compactRevision = 0;
+  /** Everything up to this revision has been visited. */
+  #revision = 0;
+  /** The stamp and the file of the latest revision that was seen. */
+  #stamp: RevisionMetadata | undefined;
+  #fileName = "";
+  /** Why the increments of the latest backup have ended early, if they have. */
+  #problem: string | null = null;
+
+  constructor(plan: Files, request: RevisionsRequest, files: BackupFiles, visit: RevisionVisitor) {
+    this.#plan = plan;
+    this.#request = request;
+    this.#lastRevision = request.lastRevision ?? Infinity;
+    this.#files = files;
+    this.#visit = visit;
+  }
+
+  async run(): Promise<RevisionsRead> {
+    let backup = this.#plan.backups[0];
+    while (backup !== undefined) {
+      const base = await openBase(backup, this.#files);
+      const wantsMore = await this.#read(base);
+      backup = wantsMore ? this.#backupAfter(base) : undefined;
+    }
+
+    if (this.#problem !== null) {
+      const until = Math.min(this.#lastRevision, this.#opened.at(-1)!.end.revision);
+      this.#gaps.push({ after: this.#revision, until: Math.max(until, this.#revision), why: this.#problem });
+    }
+    return { compactRevision: this.#compactRevision, revision: this.#revision, gaps: this.#gaps, files: this.#opened };
+  }
+
+  /** Visits what a base and its increments add. Resolves with false if no later backup can add a wanted revision. */
+  async #read(base: Base): Promise<boolean> {
+    const { backup, compactRevision } = base;
+    const stampOf: StampLookup = base.stamps === null ? () => undefined : metadataLookup(backup.name, base.stamps);
+    const checkStamp = this.#stampCheckFor(backup);
+    if (this.#stamp !== undefined) checkStamp(stampOf(this.#stamp.revision));
+
+    const isFirstBackup = this.#opened.length === 0;
+    const hasGap = !isFirstBackup && compactRevision > this.#revision;
+    const why = this.#problem ?? `no increment has them, and ${backup.name} is compacted`;
+    const gap = { after: this.#revision, until: compactRevision, why };
+    this.#opened.push(backup);
+    this.#problem = null;
+
+    if (isFirstBackup) this.#compactRevision = compactRevision;
+    if (hasGap) this.#gaps.push(gap);
+    if (hasGap && compactRevision > this.#lastRevision) return false;
+    if (hasGap || isFirstBackup) this.#request.gap?.(gap);
+
+    this.#readRecords(base, stampOf, hasGap);
+    if (this.#revision < this.#lastRevision) await this.#readIncrements(base, checkStamp);
+    return this.#revision < this.#lastRevision;
+  }
+
+  /** Returns a function that throws if a file of `backup` dates the latest revision differently than it was seen. */
+  #stampCheckFor(backup: HistoryBackup): (again: RevisionMetadata | undefined) => void {
+    const seen = this.#stamp;
+    const seenIn = this.#fileName;
+
+    return (again) => {
+      if (!seen?.timeMs || !again?.timeMs) return;
+      if (again.revision !== seen.revision || again.timeMs === seen.timeMs) return;
+
+      throw new ContradictionError(
+        `the backup ${backup.name} has another revision ${seen.revision} than ${seenIn}: the cluster's disks were rolled back between the two`,
+      );
+    };
+  }
+
+  #readRecords({ backup, storage, compactRevision }: Base, stampOf: StampLookup, hasGap: boolean): void {
+    const vanished = new Set(hasGap ? this.#live : []);
+    let scannedRevision = compactRevision;
+    this.#fileName = backup.name;
+
+    storage.scanRecords(0, 0, {
+      visit: (main, sub, isTombstone, bytes, start, end) => {
+        scannedRevision = Math.max(scannedRevision, main);
+        if (main > this.#lastRevision) return false;
+        if (main > compactRevision && vanished.size > 0) this.#deleteAll(vanished, compactRevision);
+
+        const key = this.#wantedKey(main, sub, bytes, start, end);
+        if (key === null) return true;
+
+        vanished.delete(key);
+        if (main <= this.#revision) return true;
+
+        this.#stamp = stampOf(main);
+        this.#take(key, main, isTombstone, KeyValue.decode(bytes, start, end));
+        return true;
+      },
+    });
+    this.#deleteAll(vanished, compactRevision);
+
+    const revision = Math.min(backup.revision || scannedRevision, this.#lastRevision);
+    this.#revision = Math.max(this.#revision, revision);
+  }
+
+  async #readIncrements(base: Base, checkStamp: (stamp: RevisionMetadata) => void): Promise<void> {
+    const followed = await follow(this.#plan.archive, base, { revision: this.#lastRevision }, this.#files, {
+      revision: (stamp, increment) => {
+        checkStamp(stamp);
+        this.#stamp = stamp;
+        this.#fileName = increment.name;
+      },
+      record: (main, sub, isTombstone, bytes, start, end) => {
+        if (main <= this.#revision) return;
+
+        const key = this.#wantedKey(main, sub, bytes, start, end);
+        if (key !== null) this.#take(key, main, isTombstone, KeyValue.decode(bytes, start, end));
+      },
+      row: () => {},
+    });
+
+    this.#revision = Math.max(this.#revision, followed.revision);
+    this.#problem = followed.problem;
+  }
+
+  /** Returns the oldest backup that goes further than the reading of `base` has got. */
+  #backupAfter(base: Base): HistoryBackup | undefined {
+    return this.#plan.backups.find((backup) => {
+      // The increments of an earlier backup on the same chain would break where these have.
+      const isPastBreak = backup.link?.chain !== base.link?.chain || backup.revision === this.#revision;
+      const hasOtherIncrements = isPastBreak && !this.#opened.includes(backup);
+      const reach = hasOtherIncrements ? backup.end.revision : backup.revision;
+      return reach > this.#revision;
+    });
+  }
+
+  /** Returns the key of a wanted record, and otherwise null. */
+  #wantedKey(main: number, sub: number, bytes: Uint8Array, start: number, end: number): string | null {
+    // An empty record only raises the revision after a restore.
+    if (start === end) return null;
+
+    this.#view.parse(bytes, start, end, main, sub);
+    const key = bytes.subarray(this.#view.keyStart, this.#view.keyEnd);
+    const { range } = this.#request;
+    return range === undefined || isInRange(key, range) ? latin1Text(key) : null;
+  }
+
+  #take(key: string, revision: number, isTombstone: boolean, record: KeyValue): void {
+    if (isTombstone) this.#live.delete(key);
+    else this.#live.add(key);
+
+    const stamp = this.#stamp?.timeMs ? this.#stamp : undefined;
+    this.#visit({ ...record, modRevision: revision }, stamp, this.#fileName);
+  }
+
+  /** Visits a deletion of each of `keys`, and empties that set. */
+  #deleteAll(keys: Set<string>, modRevision: number): void {
+    for (const key of keys) {
+      const deletion = { ...KeyValue.decode(NO_BYTES, 0, 0), key: Buffer.from(key, "latin1"), modRevision };
+      this.#live.delete(key);
+      this.#visit(deletion, undefined, this.#fileName);
+    }
+    keys.clear();
+  }
 }

@@ -13,8 +13,12 @@ import { InexactInteger, MalformedMessage, Writer } from "@quorate/protobuf";
 import { Prng } from "../../../sim/src/engine/prng.ts";
 import { bytesOf, sourceOf } from "../../../sim/src/recovery/continuous-backups.ts";
 import { keysOf, openSnapshot } from "../../../sim/src/recovery/snapshot-file.ts";
-import { endOf, type ListedBackup, type Moment } from "../archive.ts";
-import { withoutUndone } from "../backup-choice.ts";
+import type { Moment } from "../catalog/archive.ts";
+import { type CatalogInput, catalogOf } from "../catalog/catalog.ts";
+import { caveatLines, refusalLines } from "../catalog/explanations.ts";
+import { planReading } from "../catalog/reading-plan.ts";
+import { planRestore } from "../catalog/restore-plan.ts";
+import { type Backup, backupName, type Origin } from "../format/backup-names.ts";
 import {
   type ChangeVisitor,
   readChanges,
@@ -24,10 +28,13 @@ import {
   writeRow,
 } from "../format/increment-body.ts";
 import { type Increment, incrementName, incrementOf, linkOf, linkText } from "../format/increment-names.ts";
-import { visitRevisions } from "./past-revisions.ts";
+import { listingOf } from "../testing/listing.ts";
+import { type FileAddress, UnusableFileError } from "./backup-files.ts";
+import { type RevisionVisitor, visitRevisions } from "./past-revisions.ts";
 import { storeAt } from "./past-store.ts";
 
 const [A, B] = ["aaaaaaaa", "bbbbbbbb"];
+const [S, T] = ["55555555", "77777777"];
 /** Revision r is written at second r of this clock. */
 const at = (seconds: number): number => 1_800_000_000_000 + 1000 * seconds;
 const LEASE = { table: "lease", key: Buffer.from("0000000000000007", "hex"), value: Buffer.of(8, 7, 16, 100) } as const;
@@ -50,9 +57,11 @@ const keysAt = (revision: number, tag = "c1"): string[] =>
     .sort();
 
 class Destination {
-  backups: ListedBackup[] = [];
+  backups: Backup[] = [];
   increments: Increment[] = [];
   readonly files = new Map<string, Buffer>();
+  readonly unreadable = new Set<string>();
+  cluster: CatalogInput["cluster"] = null;
 
   backup(
     revision: number,
@@ -61,11 +70,12 @@ class Destination {
       sequence = 0,
       compacted = 1,
       clusterId = "c1",
-      series = "s",
+      series = S,
       late = 0,
       isListed = true,
       seconds = 0,
       timeOf = at,
+      origin = undefined as Origin | undefined,
     } = {},
   ) {
     const stamps = new RevisionMetadataTable({ scan: () => {} });
@@ -88,9 +98,10 @@ class Destination {
       const end = writeTrailerSection(sink, writeDatabase(contents, sink, () => {}).sizeBytes, "stamps", payload);
       return writeTrailerSection(sink, end, "chain", Buffer.from(linkText({ chain, sequence })));
     });
-    const name = `${clusterId}-${series}-${revision}${seconds || ""}.db`;
+    const timeMs = at(seconds || revision - late);
+    const name = backupName({ clusterId, revision, timeMs });
     const link = isListed ? { chain, sequence } : undefined;
-    this.backups.push({ name, clusterId, series, timeMs: at(seconds || revision - late), revision, link });
+    this.backups.push({ name, clusterId, series, timeMs, revision, link, origin, sizeBytes: 0 });
     this.files.set(name, file);
     return this;
   }
@@ -123,31 +134,52 @@ class Destination {
     return this;
   }
 
-  open = async ({ name }: { name: string }) => sourceOf(this.files.get(name) ?? assert.fail(`${name} is corrupt`));
-  load = async ({ name }: { name: string }) => {
-    if (!this.files.has(name)) throw new Error("it is truncated or corrupt");
-    return () => this.files.get(name)!;
-  };
+  #bytesOf(file: FileAddress) {
+    if (this.unreadable.has(file.name)) throw new UnusableFileError(file, "unreadable", "the server answers 503");
+    if (!this.files.has(file.name)) throw new UnusableFileError(file, "corrupt", "it is truncated or corrupt");
+    return this.files.get(file.name)!;
+  }
 
-  async restore(moment: Moment, named?: ListedBackup) {
-    const store = await storeAt(this, moment, this, named);
+  open = async (file: FileAddress) => sourceOf(this.#bytesOf(file));
+
+  async *load(files: readonly FileAddress[]) {
+    for (const file of files) {
+      const body = this.#bytesOf(file);
+      yield () => body;
+    }
+  }
+
+  get catalog() {
+    return catalogOf({ sources: [listingOf("/b", this.backups, this.increments)], cluster: this.cluster });
+  }
+
+  async read(visit: RevisionVisitor = () => {}) {
+    const plan = planReading(this.catalog);
+    if (plan.kind === "refusal") throw new Error(refusalLines(plan).join("\n"));
+    return visitRevisions(plan, {}, this, visit);
+  }
+
+  async restore(moment: Moment, named?: Backup) {
+    const plan = planRestore(this.catalog, moment, named?.name);
+    const store = plan.kind === "plan" ? await storeAt(plan, this) : plan;
+    if (store.kind === "refusal") throw new Error(refusalLines(store).join("\n"));
     const state = openSnapshot(bytesOf((sink) => store.write(sink)));
     assert.equal(state.store.revision, store.revision);
     assert.deepEqual(
       keysOf(state.store)
         .map(({ key, value }) => `${key}=${value}`)
         .sort(),
-      keysAt(store.revision, store.base.backup.clusterId),
+      keysAt(store.revision, store.backup.clusterId),
     );
-    return { ...store, leases: state.lessor.leases() };
+    return { ...store, remarks: caveatLines(store.caveats), leases: state.lessor.leases() };
   }
 }
 
 test("every revision and every time is restored, from the last backup before it", async () => {
   const archive = new Destination().backup(4).backup(13, { sequence: 1, compacted: 12 }).chain([3, 9, 14, 20]);
   for (const revision of range(4, 20)) {
-    const { base, remarks } = await archive.restore({ revision });
-    assert.deepEqual([base.backup.revision, remarks], [revision <= 13 ? 4 : 13, []]);
+    const { backup, remarks } = await archive.restore({ revision });
+    assert.deepEqual([backup.revision, remarks], [revision <= 13 ? 4 : 13, []]);
     assert.equal((await archive.restore({ timeMs: at(revision + 0.5) })).revision, revision);
     assert.equal((await archive.restore({ timeMs: at(revision) })).revision, revision);
   }
@@ -216,14 +248,14 @@ test("a gap between two chains is bridged by the history in the next backup, as 
   for (const moment of [{ revision: 14 }, { timeMs: at(14.5) }]) {
     const { revision, remarks } = await archive.restore(moment);
     assert.equal(revision, 14);
-    assert.match(remarks.join(" "), /history in c1-s-18.db.*users, roles and leases are as of that backup/);
+    assert.match(remarks.join(" "), /history in \S+-rev18-c1.db.*users, roles and leases are as of that backup/);
   }
   for (const moment of [{ revision: 11 }, { timeMs: at(11.5) }])
     await assert.rejects(archive.restore(moment), /--to 9\nThe next moment is revision 12/);
   assert.equal((await archive.restore({})).revision, 22);
 
   const seen: string[] = [];
-  const read = await visitRevisions(archive, { backups: archive.backups }, archive, (record, stamp) => {
+  const read = await archive.read((record, stamp) => {
     seen.push(
       `${record.modRevision}${record.createRevision === 0 ? ` -${Buffer.from(record.key)}` : ""}${stamp ? "" : " ?"}`,
     );
@@ -241,24 +273,24 @@ test("a backup's trailer decides which increments follow it, whatever its marker
 });
 
 test("of two clusters in one destination, the one that ran at the time is restored, and an overlap is refused", async () => {
-  const after = { clusterId: "c2", chain: B };
+  const after = { clusterId: "c2", chain: B, origin: { timeline: B, ancestors: [], replaces: ["c1"] } };
   const archive = new Destination().backup(4).chain([4, 9]).backup(12, after).chain([12, 20], after);
-  const clusterAt = async (moment: Moment) => (await archive.restore(moment)).base.backup.clusterId;
+  const clusterAt = async (moment: Moment) => (await archive.restore(moment)).backup.clusterId;
   assert.deepEqual(
     [await clusterAt({ timeMs: at(10) }), await clusterAt({ revision: 8 }), await clusterAt({})],
     ["c1", "c1", "c2"],
   );
   archive.chain([9, 15], { sequence: 1 });
   for (const moment of [{}, { revision: 13 }, { timeMs: at(13) }])
-    await assert.rejects(archive.restore(moment), /that you mean:\n {2}c2-s-12.db .*\n {2}c1-s-4.db /);
+    await assert.rejects(archive.restore(moment), /that you mean:\n {2}\S+-rev12-c2.db .*\n {2}\S+-rev4-c1.db /);
   assert.equal((await archive.restore({}, archive.backups[0])).revision, 15);
 });
 
 test("a cluster that was set back or started empty is not taken for the one before it, even without markers", async () => {
   for (const [series, next] of [
     ["", {}],
-    ["s", { series: "t" }],
-    ["s", { clusterId: "c2" }],
+    [S, { series: T }],
+    [S, { clusterId: "c2" }],
   ] as const) {
     const archive = new Destination()
       .backup(4, { series })
@@ -272,17 +304,17 @@ test("a cluster that was set back or started empty is not taken for the one befo
 
 test("a time before a cluster was set back is not taken from the history that it was set back to", async () => {
   const archive = new Destination().backup(4).chain([4, 9]);
-  archive.backup(12, { series: "t", chain: B, seconds: 50, timeOf: (each) => at(each <= 4 ? each : 40 + each / 10) });
+  archive.backup(12, { series: T, chain: B, seconds: 50, timeOf: (each) => at(each <= 4 ? each : 40 + each / 10) });
   await assert.rejects(archive.restore({ timeMs: at(20) }), /set back.*\n.*--to 9$/);
 });
 
 test("a restore of a named series says that another one has later writes", async () => {
-  const archive = new Destination().backup(4).chain([4, 9]).backup(9, { series: "t", chain: B });
+  const archive = new Destination().backup(4).chain([4, 9]).backup(9, { series: T, chain: B });
   archive.chain([9, 20], { chain: B });
   for (const moment of [{}, { timeMs: at(18) }]) {
     const { revision, remarks } = await archive.restore(moment, archive.backups[0]);
     assert.equal(revision, 9);
-    assert.match(remarks.join(), /^c1-t-9\.db has later writes/);
+    assert.match(remarks.join(), /other writes.*-rev9-c1.db +\(up to revision 20 /);
   }
 });
 
@@ -296,48 +328,69 @@ test("the history goes on with a later backup of the same revision", async () =>
   const archive = new Destination().backup(9, { isListed: false }).backup(9, { sequence: 1, seconds: 10 });
   archive.chain([9, 20], { sequence: 1 });
   const seen: number[] = [];
-  const { files, gaps } = await visitRevisions(archive, archive, archive, (each) => seen.push(each.modRevision));
+  const { files, gaps } = await archive.read((each) => seen.push(each.modRevision));
   assert.deepEqual([seen, gaps, files.length], [range(2, 20), [], 2]);
 });
 
 test("the history is not continued with a backup that has other writes at the same revisions", async () => {
   const archive = new Destination().backup(4).chain([4, 9]);
-  archive.backup(12, { series: "t", chain: B, seconds: 50, timeOf: (each) => at(each <= 6 ? each : 40 + each / 10) });
+  archive.backup(12, { series: T, chain: B, seconds: 50, timeOf: (each) => at(each <= 6 ? each : 40 + each / 10) });
   await assert.rejects(
-    visitRevisions(archive, archive, archive, () => {}),
-    /c1-t-1250.db has another revision 9 than increment-\S+: the cluster's disks were rolled back/,
+    archive.read(),
+    /rev12-c1.db has another revision 9 than increment-\S+: the cluster's disks were rolled back/,
   );
 });
 
 test("nor is it continued with such increments, if the clock was set back with the disks", async () => {
   const archive = new Destination().backup(4).chain([4, 9]).backup(6, { chain: B });
   archive.chain([6, 12], { chain: B, timeOf: (each) => at(each + 0.5) });
-  await assert.rejects(
-    visitRevisions(archive, archive, archive, () => {}),
-    /has another revision 9 /,
-  );
+  await assert.rejects(archive.read(), /has another revision 9 /);
 });
 
 test("a time after a rollback is not restored from the undone write of the same revision", async () => {
   const archive = new Destination().backup(4).chain([4, 9]);
-  archive.backup(12, { series: "t", chain: B, seconds: 60, timeOf: (each) => at(each <= 6 ? each : 40 + each) });
-  const { revision, base } = await archive.restore({ timeMs: at(49.5) });
-  assert.deepEqual([revision, base.backup.series], [9, "t"]);
+  archive.backup(12, { series: T, chain: B, seconds: 60, timeOf: (each) => at(each <= 6 ? each : 40 + each) });
+  const { revision, backup } = await archive.restore({ timeMs: at(49.5) });
+  assert.deepEqual([revision, backup.series], [9, T]);
 });
 
-test("a wrong clock is not taken for a rollback within a chain, nor by a restore within a series", async () => {
-  const archive = new Destination().backup(4).backup(6, { seconds: 30 }).chain([4, 9]);
-  assert.equal(withoutUndone(archive.backups, (each) => endOf(archive, each), at(99)).length, 2);
-  assert.equal((await archive.backup(7, { chain: B, seconds: 40 }).restore({})).revision, 9);
+test("a wrong clock is not taken for a rollback within a chain, nor within a timeline", async () => {
+  assert.equal((await new Destination().backup(4).backup(6, { seconds: 30 }).chain([4, 9]).restore({})).revision, 9);
+
+  const origin = { timeline: A, ancestors: [], replaces: [] };
+  const archive = new Destination().backup(4, { origin }).chain([4, 9]).backup(7, { chain: B, seconds: 40, origin });
+  const { revision, remarks } = await archive.restore({});
+  assert.deepEqual([revision, remarks], [9, []]);
 });
 
-test("the history leaves out backups with undone writes, but none for a backup that is dated in the future", () => {
-  const archive = new Destination().backup(3, { isListed: false }).backup(4).chain([4, 9]);
-  archive.backup(12, { isListed: false }).backup(6, { chain: B, seconds: 500 });
-  const keptAt = (seconds: number) =>
-    withoutUndone(archive.backups, (each) => endOf(archive, each), at(seconds)).map(({ revision }) => revision);
-  assert.deepEqual(keptAt(500), [3, 6]);
-  assert.deepEqual(keptAt(20), [3, 4, 12]);
+test("a recorded rollback keeps undone writes out of every moment, unless their backup is named", async () => {
+  const archive = new Destination().backup(4, { origin: { timeline: A, ancestors: [], replaces: [] } }).chain([4, 9]);
+  const origin = { timeline: B, ancestors: [{ id: A, revision: 6 }], replaces: [] };
+  archive.backup(12, { chain: B, seconds: 60, origin, timeOf: (each) => at(each <= 6 ? each : 40 + each) });
+  await assert.rejects(archive.restore({ revision: 8 }), /that you mean/);
+  assert.equal((await archive.restore({ revision: 6 })).revision, 6);
+
+  const saved = [{ timelines: [{ id: B, revision: 12, isOpen: true }] }];
+  archive.cluster = { clusterId: "c1", replaces: [], members: [], silent: [], saved, isSharedByAll: () => true };
+  assert.equal((await archive.restore({ revision: 8 })).timeMs, at(48));
+  assert.equal((await archive.restore({ revision: 8 }, archive.backups[0])).timeMs, at(8));
+  await assert.rejects(archive.restore({ timeMs: at(8) }), /rollback of its disks.*-rev4-c1.db .*--to 6$/s);
+
+  const times: number[] = [];
+  await archive.read((_record, stamp) => times.push(stamp!.timeMs));
+  assert.deepEqual(times, [...range(2, 6), ...range(47, 52)].map(at));
+});
+
+test("a file that could not be fetched is no gap, and no reason to offer an earlier moment", async () => {
+  const archive = new Destination().backup(4).chain([4, 9, 14]).backup(20, { chain: B });
+  archive.unreadable.add(archive.backups[1]!.name);
+  await assert.rejects(archive.restore({}), { fault: "unreadable" });
+
+  archive.unreadable.clear();
+  archive.unreadable.add(archive.increments[1]!.name);
+  await assert.rejects(archive.restore({ revision: 12 }), { fault: "unreadable" });
+  await assert.rejects(archive.read(), { fault: "unreadable" });
+  assert.equal((await archive.restore({ revision: 9 })).revision, 9);
 });
 
 test("a backup without increments hides neither a corrupt increment nor a later change of a lease", async () => {
@@ -360,11 +413,14 @@ test("a backup without increments hides neither a corrupt increment nor a later 
 
 test("a corrupt backup is replaced by an earlier one if its increments reach as far, and is otherwise named", async () => {
   const archive = new Destination().backup(4).backup(13, { sequence: 1 }).chain([3, 9, 14, 20]);
-  archive.files.delete("c1-s-13.db");
+  archive.files.delete(archive.backups[1]!.name);
   const { revision, remarks } = await archive.restore({});
-  assert.deepEqual([revision, remarks], [20, ["Another backup is used, because c1-s-13.db is corrupt."]]);
-  archive.backup(22, { chain: B }).files.delete("c1-s-22.db");
-  await assert.rejects(archive.restore({}), /c1-s-22.db is corrupt/);
+  assert.deepEqual(
+    [revision, remarks],
+    [20, [`Another backup is used, because ${archive.backups[1]!.name} cannot be read: it is truncated or corrupt.`]],
+  );
+  archive.backup(22, { chain: B }).files.delete(archive.backups[2]!.name);
+  await assert.rejects(archive.restore({}), /rev22-c1.db cannot be read: it is truncated or corrupt/);
 });
 
 test("names and links are parsed back, and changed bytes never cause more than a MalformedMessage", () => {

@@ -5,15 +5,10 @@ import { Printer, type Result } from "../command-line/result-printer.ts";
 import { badArguments, type CtlGroup } from "../ctl/command.ts";
 import { printable } from "../ctl/terminal.ts";
 import { Columns } from "../history/output-format.ts";
-import { seriesWarnings } from "./clone-detection.ts";
 import { exportCommand } from "./export-command.ts";
-import {
-  type Inventory,
-  inventoryOfDestination,
-  inventoryOfMembers,
-  type ListedBackup,
-  sourceOf,
-} from "./inventory.ts";
+import { type Inventory, inventoryOfDestination, inventoryOfMembers, type ListedBackup } from "./inventory.ts";
+import { seriesWarnings } from "./series-warnings.ts";
+import { placeOf, sourceOf } from "./source-arguments.ts";
 
 const OVERVIEW = `Members take backups automatically when they are started with
 
@@ -50,7 +45,7 @@ quorate backup list s3://backups/quorate -w json`,
           place === undefined ? session.printer : new Printer(session.values.text("write-out"), false, out);
         const inventory = await (place === undefined
           ? inventoryOfMembers(session)
-          : inventoryOfDestination(sourceOf(place, environment), environment));
+          : inventoryOfDestination(placeOf(sourceOf(place, environment)), environment));
         for (const problem of inventory.problems) err(`${printable(problem)}\n`);
         if (inventory.places.length === 0) throw noDestinationError(inventory);
         printer.print(resultOf(inventory));

@@ -1,15 +1,18 @@
 /** `quorate backup export`: writes the store at a past moment as a snapshot file. */
-import { existsSync, lstatSync, renameSync, rmSync } from "node:fs";
+import { lstatSync, renameSync, rmSync } from "node:fs";
 import { dirname, resolve } from "node:path";
+import type { Catalog } from "@quorate/backups/catalog/catalog";
 import { throwIfBroken } from "@quorate/platform";
-import { backupOf } from "@quorate/server/backups";
 import { syncDirectory } from "@quorate/server/directory-sync";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { CommandError } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
 import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
-import { inventoryOfMembers, sourceOf } from "./inventory.ts";
+import { identitiesOf } from "../history/backup-reader.ts";
+import { Output } from "../history/output-format.ts";
+import { askCluster, errorOfLines, gatherCatalog, noDestinationText } from "./cluster-catalog.ts";
+import { selectionOf, sourceOf } from "./source-arguments.ts";
 
 export const exportCommand: CtlCommand = {
   name: "export",
@@ -34,37 +37,41 @@ quorate backup export before.db --to 5119 --from s3://backups/quorate`,
     if (!values.isSet("to")) throw badArguments("say which moment, as in --to 14:05, --to 5119 or --to latest");
     if (path === "" || lstatSync(path, { throwIfNoEntry: false }) !== undefined)
       throw badArguments(path === "" ? "the file's name is empty" : `${path} exists already`);
+
     const { momentOf, writePointInTime } = await import("./point-in-time.ts");
-    const { readIdentities } = await import("@quorate/server/offline-tools");
+    const { environment } = io;
     const moment = momentOf(values.text("to"), Date.now());
-    const source = await sourceFor(session);
+    const { place, name } = selectionOf(values.isSet("from") ? sourceOf(values.text("from"), environment) : null);
+    const identities = await identitiesOf(values);
+    const output = new Output(io, false);
+    const catalog = await catalogFor(session, place, output);
+
     const directory = dirname(resolve(path));
     const part = `${path}.${process.pid}.part`;
-    const keyFiles = values.text("identity");
     try {
-      const identities = readIdentities(existsSync(keyFiles) ? [keyFiles] : keyFiles.split(",").filter(Boolean));
-      const request = { moment, source, environment: io.environment, identities, directory };
-      const { plan } = await writePointInTime(request, part);
+      const result = await writePointInTime(
+        { catalog, moment, name, environment, identities, directory, output },
+        part,
+      );
+      if (result.kind === "failed") throw errorOfLines(result.lines);
+
       renameSync(part, path);
       await syncDirectory(directory);
-      for (const line of [...plan, `Snapshot saved at ${path}`]) io.out(Buffer.from(`${printable(line)}\n`));
+      output.lines([...result.lines, `Snapshot saved at ${path}`].map(printable));
     } catch (error) {
       rmSync(part, { force: true });
       throwIfBroken(error);
-      const [first, ...rest] = (error as Error & { lines?: string[] }).lines ?? [(error as Error).message];
-      throw new CommandError(EXIT.error, first!, rest.length === 0 ? {} : { cause: new Error(rest.join("\n")) });
+      throw error instanceof CommandError ? error : errorOfLines([(error as Error).message]);
     }
   },
 };
 
-/** Returns the destination or backup of --from. A backup's name alone, or no flag, means the members' destination. */
-async function sourceFor(session: Session): Promise<string> {
-  const typed = session.values.text("from");
-  const isName = backupOf(typed) !== null && !existsSync(typed);
-  if (session.values.isSet("from") && !isName) return sourceOf(typed, session.io.environment);
-  const { places, problems } = await inventoryOfMembers(session);
-  if (places.length === 1) return isName ? `${places[0]}/${typed}` : places[0]!;
-  const why =
-    places.length > 1 ? `the members back up to ${places.join(" and ")}` : (problems[0] ?? "no member has --backup-to");
-  throw new CommandError(EXIT.error, `${why}: --from names a directory or an s3:// URL with backups`);
+/** Lists the destination `place` without asking a cluster, or else the members' destinations. */
+async function catalogFor(session: Session, place: string | undefined, output: Output): Promise<Catalog> {
+  const cluster = place === undefined ? await askCluster(session) : null;
+  if (cluster?.members.length === 0) {
+    throw errorOfLines([`${noDestinationText(cluster)}: --from names a directory or an s3:// URL with backups`]);
+  }
+
+  return gatherCatalog(session, { cluster, place, onWait: (text) => output.notice(text) });
 }

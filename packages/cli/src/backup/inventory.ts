@@ -3,9 +3,10 @@
  * listing a destination directly.
  */
 import { BackupListRequest, BackupListResponse } from "@quorate/api/messages";
+import { type Backup, backupOf, byTime } from "@quorate/backups/format/backup-names";
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
-import { type Backup, backupOf, byTime, listWithSeries, openDestination, readSource } from "@quorate/server/backups";
+import { listWithMarkers, openDestination } from "@quorate/server/backups";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { withFlagNames } from "../ctl/connection-options.ts";
 import type { Session } from "../ctl/session.ts";
@@ -44,35 +45,33 @@ const ERROR_EXPLANATIONS: Readonly<Record<string, string>> = {
   PERMISSION_DENIED: "only a user with the role root may list them",
 };
 
-/**
- * Converts a destination or backup given on the command line into an absolute path or an s3:// URL. Throws
- * CommandError.
- */
-export function sourceOf(typed: string, environment: NodeJS.ProcessEnv): string {
-  try {
-    return readSource(typed, environment);
-  } catch (error) {
-    throw new CommandError(EXIT.badArguments, `cannot read backups from there: ${(error as Error).message}`);
-  }
-}
-
-/** Lists a backup destination directly. `text` is a result of {@link sourceOf}. Rejects with CommandError. */
+/** Lists a backup destination directly. `text` is an absolute path or an s3:// URL. Rejects with CommandError. */
 export async function inventoryOfDestination(text: string, environment: NodeJS.ProcessEnv): Promise<Inventory> {
   const place = await openDestination(text, environment).catch((error: Error) => {
     throw new CommandError(EXIT.badArguments, error.message);
   });
-  const listed = await listWithSeries(place).catch((error: Error) => {
+  const listed = await listWithMarkers(place).catch((error: Error) => {
     throw new CommandError(EXIT.error, `cannot list ${place.text}: ${error.message}`);
   });
   const backups = listed.map((backup) => ({ ...backup, place: place.text, members: [], isOwn: false }));
   return { clusterId: null, places: [place.text], backups, problems: [] };
 }
 
+/** Collects the backup lists of all members. Works without a quorum. Rejects like {@link listingsOfMembers}. */
+export async function inventoryOfMembers(session: Session): Promise<Inventory> {
+  const { clusterId, listings } = await listingsOfMembers(session);
+  return { clusterId, ...mergeListings(listings) };
+}
+
 /**
- * Collects the backup lists of all members. Works without a quorum. Rejects with StoreError if no member returns the
- * member list. `refusedMs` limits the wait for a member that refuses connections; by default --command-timeout does.
+ * Has the members list their destinations, by default all. Rejects with StoreError if no member returns the member list.
+ * `refusedMs` limits the wait for a member that refuses connections; by default --command-timeout does.
  */
-export async function inventoryOfMembers(session: Session, refusedMs?: number): Promise<Inventory> {
+export async function listingsOfMembers(
+  session: Session,
+  refusedMs?: number,
+  isAsked: (name: string) => boolean = () => true,
+): Promise<{ clusterId: string; listings: MemberListing[] }> {
   const cluster = await session.connect();
   const { header, members } = await session.call({ ...methods.memberList, isLocal: true }, {});
   const ask = async (name: string, id: bigint, clientUrls: readonly string[]): Promise<MemberListing> => {
@@ -93,9 +92,17 @@ export async function inventoryOfMembers(session: Session, refusedMs?: number): 
       own?.close();
     }
   };
-  const started = members.filter(({ clientURLs }) => clientURLs.length > 0);
+  const started = members.filter(({ name, clientURLs }) => clientURLs.length > 0 && isAsked(name));
   const listings = await Promise.all(started.map(({ name, ID, clientURLs }) => ask(name, ID, clientURLs)));
-  return { clusterId: header!.clusterId.toString(16), ...mergeListings(listings) };
+  return { clusterId: header!.clusterId.toString(16), listings };
+}
+
+/** Parses a member's list. Members of earlier releases report no series, because they do not read markers. */
+export function backupsIn({ backups }: Pick<BackupListResponse, "backups">): Omit<ListedBackup, "members" | "place">[] {
+  return backups.flatMap(({ name, sizeBytes, isOwn, series }) => {
+    const backup = backupOf(name, sizeBytes);
+    return backup === null ? [] : { ...backup, series: /^[0-9a-f]{8}$/.test(series) ? series : "", isOwn };
+  });
 }
 
 /** Merges the members' lists. A backup that several members list in the same destination appears once. */
@@ -109,15 +116,11 @@ export function mergeListings(listings: readonly MemberListing[]): Omit<Inventor
     else if (response.place !== "") {
       const { place } = response;
       places.add(place);
-      for (const { name, sizeBytes, isOwn, series: told } of response.backups) {
-        const backup = backupOf(name, sizeBytes);
-        if (backup === null) continue;
-        const path = `${place}/${name}`;
+      for (const { isOwn, ...backup } of backupsIn(response)) {
+        const path = `${place}/${backup.name}`;
         const known = held.get(path);
         const members = [...(known?.members ?? []), member];
-        // The series ID identifies which cluster wrote a backup. Members of earlier releases report no series ID,
-        // because they do not read the marker files that contain it.
-        const series = known?.series || (/^[0-9a-f]{8}$/.test(told) ? told : "");
+        const series = known?.series || backup.series;
         held.set(path, { ...backup, series, place, members, isOwn: isOwn || known?.isOwn === true });
       }
     }

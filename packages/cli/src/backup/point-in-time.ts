@@ -1,29 +1,42 @@
 /** Writes a snapshot of the store at the moment of --to, for `quorate cluster restore` and `quorate backup export`. */
-import { basename, dirname } from "node:path";
-import { endOf, type Moment } from "@quorate/backups/archive";
-import { storeAt } from "@quorate/backups/reading/past-store";
-import { localTimeText } from "@quorate/platform/formats";
-import { type ArchiveFilesOptions, DestinationFiles } from "@quorate/server/archive-files";
-import { backupOf, listArchive, openDestination } from "@quorate/server/backups";
+import type { Moment } from "@quorate/backups/catalog/archive";
+import type { Catalog } from "@quorate/backups/catalog/catalog";
+import { caveatLines, positionText, refusalLines } from "@quorate/backups/catalog/explanations";
+import type { Refusal } from "@quorate/backups/catalog/outcomes";
+import { planRestore, type RestorePlan } from "@quorate/backups/catalog/restore-plan";
+import { type FileAddress, UnusableFileError } from "@quorate/backups/reading/backup-files";
+import { type PastStore, storeAt } from "@quorate/backups/reading/past-store";
+import { zonedTimeText } from "@quorate/platform/formats";
+import { DestinationFiles, type DestinationFilesOptions } from "@quorate/server/destination-files";
+import { printable } from "../ctl/terminal.ts";
+import type { Output } from "../history/output-format.ts";
 import { pastTimeOf } from "../time/time-arguments.ts";
 
-export interface PointInTimeRequest extends Pick<ArchiveFilesOptions, "identities" | "directory"> {
+export interface PointInTimeRequest extends Pick<DestinationFilesOptions, "directory" | "environment" | "identities"> {
+  readonly catalog: Catalog;
   readonly moment: Moment;
-  /** A directory or s3://BUCKET/PREFIX, or any backup of the wanted cluster in it. */
-  readonly source: string;
-  readonly environment: NodeJS.ProcessEnv;
+  /** Any backup of the wanted history, if the user has named one. */
+  readonly name: string | undefined;
+  /** Shows the progress. */
+  readonly output: Output;
 }
 
-export interface PointInTime {
-  /** The snapshot file. */
-  readonly path: string;
-  /** The Unix time of its newest change, in ms. */
-  readonly timeMs: number;
-  /** The path or URL of the full backup that it is based on. */
-  readonly origin: string;
-  /** Sentences that say which revision it is, and what it lacks. */
-  readonly plan: readonly string[];
-}
+export type PointInTime =
+  | {
+      readonly kind: "written";
+      /** The snapshot file. */
+      readonly path: string;
+      /** The Unix time of its newest change, in ms. */
+      readonly timeMs: number;
+      /** The full backup that it is based on. */
+      readonly backup: FileAddress;
+      /** Sentences that say which revision it is, and what it lacks. */
+      readonly lines: readonly string[];
+    }
+  | { readonly kind: "failed"; readonly lines: readonly string[] };
+
+/** A number is taken for a mistyped Unix time if that is at most this far from now. */
+const PLAUSIBLE_AGE_MS = 5 * 365 * 86_400_000;
 
 /** Parses --to. A number is a revision, so a Unix time needs an "@". Throws CommandError. */
 export function momentOf(typed: string, nowMs: number): Moment {
@@ -33,38 +46,55 @@ export function momentOf(typed: string, nowMs: number): Moment {
   return { timeMs: pastTimeOf("to", text, nowMs) };
 }
 
-/**
- * Writes the new file `newPath`, or else an unlinked one that also has the backup's CA. Rejects with UnreachableError, or
- * another user-facing Error.
- */
+/** Writes the new file `newPath`, or else an unlinked one that also has the backup's CA. Rejects with file system errors. */
 export async function writePointInTime(request: PointInTimeRequest, newPath?: string): Promise<PointInTime> {
-  const { moment, source, environment, identities, directory } = request;
-  const name = backupOf(basename(source))?.name;
-  const destination = await openDestination(name === undefined ? source : dirname(source), environment);
-  const archive = await listArchive(destination).catch((cause: Error) => {
-    throw new Error(`cannot list ${destination.text}: ${cause.message}`, { cause });
+  const { catalog, moment, name, output } = request;
+  const plan = planRestore(catalog, moment, name);
+  if (plan.kind === "refusal") return refused(plan, moment);
+
+  const files = new DestinationFiles({
+    ...request,
+    keepsAll: true,
+    progress: (text) => output.progress(() => text),
+    onWait: (text) => output.notice(printable(text)),
   });
-  const named = archive.backups.find((each) => each.name === name);
-  if (archive.backups.length === 0 || (name !== undefined && named === undefined)) {
-    throw new Error(`${destination.text} has no ${name ?? "backups"}`);
-  }
-  const files = new DestinationFiles(destination, { identities, directory, keepsAll: true });
   try {
-    const store = await storeAt(archive, moment, files, named);
-    const { backup } = store.base;
-    const own = archive.backups.filter(
-      ({ clusterId, series }) => clusterId === backup.clusterId && series === backup.series,
-    );
-    const end = own.map((each) => endOf(archive, each)).sort((a, b) => b.revision - a.revision)[0]!;
-    const later = `The backups go on to revision ${end.revision} of ${localTimeText(end.timeMs)}. Those later writes are left out.`;
-    const plan = [
-      `That is revision ${store.revision}, with the last change at ${localTimeText(store.timeMs)}.`,
-      ...store.remarks,
-      ...(end.revision > store.revision ? [later] : []),
-    ];
+    const store = await storeAt(plan, files);
+    if (store.kind === "refusal") return refused(store, moment);
+
     const path = files.writeSnapshot(store, newPath);
-    return { path, timeMs: store.timeMs, origin: `${destination.text}/${backup.name}`, plan };
+    return { kind: "written", path, timeMs: store.timeMs, backup: store.backup, lines: planLines(plan, store) };
+  } catch (error) {
+    if (!(error instanceof UnusableFileError)) throw error;
+
+    const isUnreadable = error.fault === "unreadable";
+    const advice = `The files in ${error.file.place} may well be intact: remove the cause, and run this command again.`;
+    return { kind: "failed", lines: isUnreadable ? [error.message, advice] : [error.message] };
   } finally {
     files.close();
+    output.endProgress();
   }
+}
+
+function planLines({ choice, unseen }: RestorePlan, store: PastStore): string[] {
+  const lines = [`That is revision ${store.revision}, with the last change at ${zonedTimeText(store.timeMs)}.`];
+
+  const { end } = choice.history;
+  if (end.revision > store.revision) {
+    lines.push(`The backups go on to ${positionText(end)}. Those later writes are left out.`);
+  }
+
+  const newer = unseen.filter((each) => each.kind === "newer" && !store.caveats.includes(each));
+  return [...lines, ...caveatLines([...store.caveats, ...newer])];
+}
+
+function refused(refusal: Refusal, { revision }: Moment): PointInTime {
+  const lines = refusalLines(refusal);
+
+  const readings = revision === undefined ? [] : [revision * 1000, revision];
+  const timeMs = readings.find((each) => Math.abs(Date.now() - each) < PLAUSIBLE_AGE_MS);
+  if (timeMs !== undefined) {
+    lines.push(`A number is a revision. For the Unix time of ${zonedTimeText(timeMs)}, write:  --to @${revision}`);
+  }
+  return { kind: "failed", lines };
 }

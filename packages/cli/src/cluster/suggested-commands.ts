@@ -7,6 +7,7 @@ import { existsSync, realpathSync } from "node:fs";
 import { delimiter, dirname, join, relative, resolve } from "node:path";
 import { isLocalCommand, shellQuote } from "@quorate/health";
 import { nullOnError } from "@quorate/platform";
+import type { FlagValues } from "../command-line/flags.ts";
 import { type OptionValues, textOf } from "./option-parser.ts";
 
 export { shellQuote };
@@ -150,4 +151,12 @@ export function connectionFlags(values: OptionValues, endpoints: string | null):
   });
   if (values["insecure-skip-tls-verify"] === true) flags.push("--insecure-skip-tls-verify");
   return flags;
+}
+
+/** Like {@link connectionFlags}, for the flags that were typed after a command of `ctl` or one like it. */
+export function typedConnectionFlags(typed: FlagValues): string[] {
+  const names = ["client-file", "endpoints", "cacert", "cert", "key", "user"].filter((name) => typed.isSet(name));
+  const values = Object.fromEntries(names.map((name) => [name, typed.text(name)]));
+  const skipsVerification = { "insecure-skip-tls-verify": typed.isTrue("insecure-skip-tls-verify") };
+  return connectionFlags({ ...values, ...skipsVerification }, null);
 }

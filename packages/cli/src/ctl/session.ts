@@ -47,6 +47,8 @@ export interface CommandIo {
   /** These two do `get --from` and `get -w yaml`. Their code is passed in, because it would slow the start of `ctl`. */
   rangeOfSnapshot?(values: FlagValues, request: Init<RangeRequest>): Promise<RangeResponse>;
   printYaml?(values: FlagValues, records: readonly KeyValue[], out: CommandIo["out"]): Promise<void>;
+  /** Likewise: resolves with how to read the compacted revision of `get --rev` from backups, or with null. */
+  compactedAdvice?(session: Session, typed: FlagValues, keys: readonly string[]): Promise<string | null>;
 }
 
 /** Returns the output for help pages, usage errors and shell completion, which need no session. */

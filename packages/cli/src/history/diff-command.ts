@@ -11,7 +11,7 @@ import { type CtlCommand, onlyOperand } from "../ctl/command.ts";
 import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
-import { backupsToShow, SOURCE_FLAGS, withReaderToShow } from "./backup-reader.ts";
+import { type Selection, SOURCE_FLAGS, selectPeriod, withReaderToShow } from "./backup-selection.ts";
 import { changesOf, type RevisionRange } from "./change-stream.ts";
 import { byKeyAndRevision, ExternalSorter, foldedByKey, type Row, type Version } from "./external-sort.ts";
 import type { HistoryReader } from "./history-reader.ts";
@@ -56,11 +56,11 @@ quorate diff app/ --since 1d --from s3://backups/main`,
   async run(session, operands) {
     const range = rangeOfPrefix(bytesOf(onlyOperand(operands, 'diff takes one prefix; "" means all keys')));
     const boundaries = boundariesOf(session.values, Date.now());
-    await withReaderToShow(session, range, async (reader, output) => {
+    await withReaderToShow(session, range, async (reader, backups, output) => {
       const yaml = await yamlWriterOf(session);
       const rows = new ExternalSorter<Place>(byKeyAndRevision, { isThinned: true });
       try {
-        const comparison = await compare(session, { reader, range, boundaries }, rows, output);
+        const comparison = await compare(session, { reader, range, boundaries }, backups, rows, output);
         await show(comparison, session.values.isTrue("values"), yaml, output);
       } catch (error) {
         if (!(error instanceof CompactedError)) throw error;
@@ -79,6 +79,8 @@ type Place = "inside" | "outside";
 interface Comparison extends RevisionRange {
   /** Every key that was written in the revision range, in key order and in batches. */
   readonly batches: AsyncIterable<Difference[]> | Iterable<Difference[]>;
+  /** Present if the beginning of the period is in backups that could not be read: the message that says so. */
+  readonly failure?: string;
 }
 
 interface Difference {
@@ -99,24 +101,36 @@ interface Difference {
 async function compare(
   session: Session,
   request: PastRequest,
+  backups: () => Promise<Selection>,
   rows: ExternalSorter<Place>,
   output: Output,
 ): Promise<Comparison> {
   const { reader, boundaries } = request;
-  if (reader === null) return comparePast(session, request, rows, output);
+  if (reader === null) return comparePast(session, { ...request, source: await backups() }, rows, output);
+
   const { compactRevision, revision } = await reader.bounds();
   const period = await periodOf(reader, boundaries, revision);
   const { firstRevision, lastRevision } = period;
   if (firstRevision > compactRevision) return compareHistory(reader, { firstRevision, lastRevision }, rows, output);
-  const source = await backupsToShow(session, reader, output);
-  if (source !== null) return comparePast(session, { ...request, source }, rows, output);
+
+  const source = selectPeriod(session.values, await backups(), period, compactRevision);
+  if (source.kind === "plan") return comparePast(session, { ...request, source }, rows, output);
+
   const compacted = `the history up to revision ${compactRevision} is compacted`;
-  if (lastRevision <= compactRevision) {
+  const retained = { firstRevision: compactRevision + 1, lastRevision };
+  const isAllCompacted = lastRevision <= compactRevision;
+  if (source.kind === "unseen") {
+    const failure = `${compacted}, and its changes are not shown: ${source.why}. "--from none" accepts that`;
+    if (isAllCompacted) throw new CommandError(EXIT.error, `${compacted}, and ${source.why}`);
+    return { ...(await compareHistory(reader, retained, rows, output)), failure };
+  }
+  if (isAllCompacted) {
     const cause = new Error("quorate undelete finds deleted keys in backups");
     throw new CommandError(EXIT.error, `${compacted}, and with it all changes ${periodText(period)}`, { cause });
   }
+
   output.notice(`${compacted}: only what has changed after it is shown`);
-  return compareHistory(reader, { firstRevision: compactRevision + 1, lastRevision }, rows, output);
+  return compareHistory(reader, retained, rows, output);
 }
 
 async function show(revisions: Comparison, hasValues: boolean, yaml: YamlWriter | null, output: Output): Promise<void> {
@@ -133,6 +147,7 @@ async function show(revisions: Comparison, hasValues: boolean, yaml: YamlWriter 
     else if (output.isJson) output.json(shown.map((each) => jsonOf(each, hasValues)));
     else output.lines(columns.lines(shown.map(asCells)));
   }
+  if (revisions.failure !== undefined) throw new CommandError(EXIT.error, revisions.failure);
   if (output.isJson || yaml !== null) return;
   const { added, changed, deleted, same } = counts;
   const others = same === 0 ? "" : `; ${counted(same)} written without a difference in the end`;

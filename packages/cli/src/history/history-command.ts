@@ -3,6 +3,7 @@
  * write. Those that the member has compacted come from backups and increments.
  */
 import type { Stamp } from "@quorate/api/messages";
+import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { CompactedError } from "@quorate/client";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
@@ -10,18 +11,8 @@ import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
 import { bytesOf } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
-import {
-  type BackupSource,
-  type BackupsRequest,
-  backupsToShow,
-  endText,
-  type Gap,
-  gapText,
-  identitiesOf,
-  readBackups,
-  SOURCE_FLAGS,
-  withReaderToShow,
-} from "./backup-reader.ts";
+import { type BackupsRequest, endText, type Gap, gapText, identitiesOf, readBackups } from "./backup-reader.ts";
+import { noticeCaveats, SOURCE_FLAGS, withReaderToShow } from "./backup-selection.ts";
 import { changesOf } from "./change-stream.ts";
 import { ExternalSorter, type Version } from "./external-sort.ts";
 import type { HistoryBounds, HistoryReader } from "./history-reader.ts";
@@ -66,9 +57,10 @@ quorate history app/config --from snapshot.db`,
     if (key.length === 0) throw badArguments("the key is empty");
     const limit = Number(session.values.integer("limit")) || Number.POSITIVE_INFINITY;
     const range = { key, rangeEnd: Buffer.alloc(0) };
-    await withReaderToShow(session, range, async (reader, output) => {
+    await withReaderToShow(session, range, async (reader, backups, output) => {
       const print = await printerOf(session, output);
-      let [count, oldestRevision] = [0, Number.POSITIVE_INFINITY];
+      let count = 0;
+      let oldestRevision = Number.POSITIVE_INFINITY;
       /** Returns true if more versions are wanted. */
       const show = (batch: readonly Version[]): boolean => {
         const versions = batch.slice(0, limit - count);
@@ -77,23 +69,50 @@ quorate history app/config --from snapshot.db`,
         oldestRevision = versions.at(-1)?.modRevision ?? oldestRevision;
         return count < limit;
       };
-      let compactRevision =
+
+      const compactRevision =
         reader === null ? Number.POSITIVE_INFINITY : await showRetained(reader, limit, show, output);
-      const source = count < limit && compactRevision > 0 ? await backupsToShow(session, reader, output) : null;
-      if (source !== null) {
+      let coverage: Coverage = { compactRevision, isCertain: true };
+      const source = count < limit && compactRevision > 0 ? await backups() : null;
+      if (source?.kind === "plan") {
         const lastRevision = Math.min(compactRevision, oldestRevision - 1);
-        compactRevision = await showStored(session, source, { range, lastRevision }, show, output);
+        coverage = await showStored(session, source, { range, lastRevision }, show, output);
+      } else if (source?.kind === "unseen") {
+        output.notice(source.why);
+        coverage = { compactRevision, isCertain: false };
       }
+
       output.explain();
-      const compacted = `the history before revision ${compactRevision} is compacted`;
-      if (count > 0 && count < limit && compactRevision > 0) output.notice(compacted);
-      if (count > 0) return;
-      const cause = new Error("for the keys under a prefix: quorate diff PREFIX --since 1h");
-      const text = `nothing is kept of the key ${displayText(key)}${compactRevision > 0 ? `; ${compacted}` : ""}`;
-      throw new CommandError(EXIT.error, text, { cause });
+      if (count === 0) throw noVersionError(key, coverage);
+      if (count < limit && coverage.compactRevision > 0) output.notice(compactedText(coverage));
     });
   },
 };
+
+/** How much of a key's past was searched. */
+interface Coverage {
+  /** Nothing before this revision was read; 0 if the history is whole. */
+  readonly compactRevision: number;
+  /** False if backups that were not read may have further versions. */
+  readonly isCertain: boolean;
+}
+
+function compactedText({ compactRevision }: Coverage): string {
+  return `the history before revision ${compactRevision} is compacted`;
+}
+
+function noVersionError(key: Uint8Array, coverage: Coverage): CommandError {
+  if (!coverage.isCertain) {
+    return new CommandError(
+      EXIT.error,
+      `the key ${displayText(key)} is not in the part of the history that could be read`,
+    );
+  }
+
+  const compacted = coverage.compactRevision > 0 ? `; ${compactedText(coverage)}` : "";
+  const cause = new Error("for the keys under a prefix: quorate diff PREFIX --since 1h");
+  return new CommandError(EXIT.error, `nothing is kept of the key ${displayText(key)}${compacted}`, { cause });
+}
 
 /** Prints versions, newest first. Returns true if more are wanted. */
 type Show = (versions: readonly Version[]) => boolean;
@@ -135,43 +154,62 @@ async function showRetained(reader: HistoryReader, limit: number, show: Show, ou
 
 /**
  * Shows the versions up to `lastRevision` that the backups have, and prints a notice for each gap. It goes back one
- * backup at a time, so that the newest versions appear first and --limit spares the rest. Returns the revision before
- * which nothing was read, or 0 if the history is whole.
+ * backup at a time, so that the newest versions appear first and --limit spares the rest.
  */
 async function showStored(
   session: Session,
-  source: BackupSource,
+  source: ReadingPlan,
   { range, lastRevision }: Pick<BackupsRequest, "range" | "lastRevision">,
   show: Show,
   output: Output,
-): Promise<number> {
-  const identities = await identitiesOf(session.values);
-  const first = session.values.isSet("from") ? 0 : source.backups.findIndex(({ increments }) => increments !== null);
+): Promise<Coverage> {
+  const { backups } = source;
+  const access = { identities: await identitiesOf(session.values), environment: session.io.environment };
+  const firstWithIncrements = backups.findIndex(({ link }) => link !== undefined);
+  const first = session.values.isSet("from") ? 0 : firstWithIncrements < 0 ? backups.length : firstWithIncrements;
+
+  let oldestRead = backups.at(-1)!;
   let baseRevision = lastRevision;
-  for (let at = source.backups.length - 1; at >= first && lastRevision > 1; at--) {
-    if (at > first && source.backups[at]!.revision > lastRevision) continue;
+  let hasGaps = false;
+  let wantsMore = true;
+  const gap = (each: Gap): void => {
+    if (each.after === 0) {
+      baseRevision = each.until;
+      return;
+    }
+    hasGaps = true;
+    output.notice(gapText(each));
+  };
+
+  for (let at = backups.length - 1; at >= first && lastRevision > 1 && wantsMore; at--) {
+    if (at > first && backups[at]!.revision > lastRevision) continue;
+
+    oldestRead = backups[at]!;
     const rows = new ExternalSorter(newestFirst);
     try {
-      const gap = (each: Gap): void => {
-        if (each.after === 0) baseRevision = each.until;
-        else output.notice(gapText(each));
-      };
       const take = (record: Version, stamp: Stamp | undefined): void => rows.add(record, "", 0, stamp);
-      const request = { range, lastRevision, identities, gap };
-      const { revision, end } = await readBackups(source.backups.slice(at), request, take, output);
+      const request = { ...access, range, lastRevision, gap };
+      const { revision, end } = await readBackups({ ...source, backups: backups.slice(at) }, request, take, output);
+
       const why = end?.why ?? endText(source, revision);
       if (lastRevision === Number.POSITIVE_INFINITY) output.notice(`later changes are unknown: ${why}`);
-      else if (revision < lastRevision) output.notice(gapText({ after: revision, until: lastRevision, why }));
+      else if (revision < lastRevision) gap({ after: revision, until: lastRevision, why });
+
       lastRevision = Math.min(lastRevision, baseRevision);
       for (const batch of batchesOf(rows)) {
-        if (!show(batch)) return baseRevision;
+        wantsMore = show(batch);
+        if (!wantsMore) break;
         lastRevision = Math.min(lastRevision, batch.at(-1)!.modRevision - 1);
       }
     } finally {
       rows.close();
     }
   }
-  return baseRevision > 1 && lastRevision > 1 ? baseRevision : 0;
+
+  const compactRevision = baseRevision > 1 && lastRevision > 1 ? baseRevision : 0;
+  const isIncomplete = hasGaps || (wantsMore && compactRevision > 0);
+  noticeCaveats(source, oldestRead, isIncomplete, output);
+  return { compactRevision, isCertain: !hasGaps && (!isIncomplete || source.catalog.unseen.length === 0) };
 }
 
 function newestFirst(a: Version, b: Version): number {

@@ -10,23 +10,22 @@
  * Memory grows with the number of keys that exist at one time, and not with their values or versions.
  */
 import type { KeyValue, Stamp } from "@quorate/api/messages";
+import { narrowed } from "@quorate/backups/catalog/reading-plan";
 import { CompactedError } from "@quorate/client";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import {
-  type BackupSource,
+  type BackupsRequest,
   beginningText,
-  coveringSourceOf,
   endText,
-  findBackups,
   type Gap,
   gapText,
   identitiesOf,
-  narrowed,
   readBackups,
   type StoredFile,
 } from "./backup-reader.ts";
+import { noticeCaveats, type Selection, selectBackups, selectPeriod } from "./backup-selection.ts";
 import { changesOf } from "./change-stream.ts";
 import type { HistoryBounds, HistoryReader } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
@@ -38,7 +37,7 @@ export interface PastRequest {
   readonly range: KeyRange;
   readonly boundaries: Boundaries;
   /** The backups to begin with, if the caller has found them already. */
-  readonly source?: BackupSource;
+  readonly source?: Selection;
   /** If true, the changes after the period may be left out. Default: false. */
   readonly endsWithPeriod?: boolean;
 }
@@ -57,7 +56,7 @@ export interface Past {
   /** The last revision that was read. */
   readonly revision: number;
   /** The backups that were used, or why there are none; null if the member's history was enough. */
-  readonly source: BackupSource | string | null;
+  readonly source: Selection | null;
   /** The full backups that were read, oldest first, and the increments as one. */
   readonly files: readonly StoredFile[];
   /** The gaps that may reach into the period, oldest first. */
@@ -81,23 +80,23 @@ export async function visitPast(
 ): Promise<Past> {
   const { reader, boundaries } = request;
   const identities = await identitiesOf(session.values);
-  const found = request.source ?? (reader === null ? await findBackups(session, null) : null);
-  if (typeof found === "string") throw new CommandError(EXIT.error, found);
+  const found = request.source ?? (reader === null ? await selectBackups(session, null, output) : null);
+  if (found !== null && found.kind !== "plan") throw new CommandError(EXIT.error, found.why);
+
   let bounds: HistoryBounds = (await reader?.bounds()) ?? {
     clusterId: "",
-    compactRevision: found!.revision,
-    revision: found!.revision,
+    compactRevision: found!.end.revision,
+    revision: found!.end.revision,
   };
   const period = await periodOf(reader ?? WITHOUT_TIMES, boundaries, bounds.revision);
   const past = new PastReader(request, period, visit, output);
   for (let pass = 1, coveredRevision = 0; ; pass++) {
     if (reader === null || bounds.compactRevision > Math.max(coveredRevision, past.neededRevision)) {
       coveredRevision = bounds.compactRevision;
-      const wanted = { period: past.remainingPeriod, bounds };
-      const listed = (pass === 1 ? found : null) ?? (await findBackups(session, reader));
-      const source = coveringSourceOf(session.values, listed, wanted);
-      if (typeof source === "string" && reader === null) throw new CommandError(EXIT.error, source);
-      await past.readBackups(source, bounds, identities);
+      const listed = (pass === 1 ? found : null) ?? (await selectBackups(session, reader, output));
+      const source = selectPeriod(session.values, listed, past.remainingPeriod, bounds.compactRevision);
+      if (source.kind !== "plan" && reader === null) throw new CommandError(EXIT.error, source.why);
+      await past.readBackups(source, bounds, { identities, environment: session.io.environment });
       if (reader === null || past.isComplete) break;
       // Reading the backups may have taken minutes.
       bounds = await reader.bounds();
@@ -114,6 +113,8 @@ export async function visitPast(
   }
   output.endProgress();
   const result = past.result();
+  if (result.source?.kind === "plan")
+    noticeCaveats(result.source, result.source.backups[0]!, result.gaps.length > 0, output);
   if (result.source === null && session.values.isSet("from"))
     output.notice("the history reaches back far enough: no backup is read");
   return result;
@@ -163,10 +164,18 @@ class PastReader {
     return this.#request.endsWithPeriod === true && this.#revision >= this.#possible.lastRevision;
   }
 
-  async readBackups(source: BackupSource | string, bounds: HistoryBounds, identities: string[]): Promise<void> {
-    if (typeof source !== "string" || this.#source === null) this.#source = source;
-    if (typeof source === "string") this.#endReason = source;
-    if (typeof source === "string" || source.revision <= this.#revision) return;
+  async readBackups(
+    source: Selection,
+    bounds: HistoryBounds,
+    access: Pick<BackupsRequest, "environment" | "identities">,
+  ): Promise<void> {
+    if (this.#source?.kind !== "plan") this.#source = source;
+    if (source.kind !== "plan") {
+      this.#endReason = source.why;
+      return;
+    }
+    if (source.end.revision <= this.#revision) return;
+
     this.#possible = narrowed(this.#possible, source);
     const { range, endsWithPeriod } = this.#request;
     // The member's history takes precedence over a backup, which may lack times and authors, or be another cluster's.
@@ -179,17 +188,14 @@ class PastReader {
       if (each.after === 0) this.#beginKeys(Math.min(each.until, storedRevision), why);
       else if (each.until > this.#revision) this.#gaps.push(each);
     };
-    const request = { range, lastRevision, identities, gap };
-    // Each round reads one place, and members may have different ones.
-    for (let { backups } = source; backups.length > 0 && this.#revision < lastRevision; ) {
-      const { files, revision, end } = await readBackups(backups, request, this.#take.bind(this), this.#output);
-      this.#files.push(...files.filter((file) => !this.#files.some(({ name }) => name === file.name)));
-      this.#endKeys();
-      this.#revision = Math.max(this.#revision, revision);
-      this.#endReason = end?.why ?? endText(source, this.#revision);
-      const { place } = backups[0]!;
-      backups = backups.filter((each) => each.place !== place && each.revision > revision);
-    }
+    if (this.#revision >= lastRevision) return;
+
+    const request = { ...access, range, lastRevision, gap };
+    const { files, revision, end } = await readBackups(source, request, this.#take.bind(this), this.#output);
+    this.#files.push(...files.filter((file) => !this.#files.some(({ name }) => name === file.name)));
+    this.#endKeys();
+    this.#revision = Math.max(this.#revision, revision);
+    this.#endReason = end?.why ?? endText(source, this.#revision);
   }
 
   /** Rejects with CompactedError. A later call continues where this one has stopped. */
@@ -288,7 +294,9 @@ class PastReader {
   }
 
   result(): Past {
-    const [period, source, revision] = [this.#period, this.#source, this.#revision];
+    const period = this.#period;
+    const source = this.#source;
+    const revision = this.#revision;
     const gaps = this.#gaps.filter((gap) => this.#mayBeInPeriod(gap));
     const uncovered = gaps.map(gapText);
     if (this.#unsureCount > 0)

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { coveringOf } from "@quorate/backups/catalog/reading-plan";
 import { readFlags } from "../command-line/flags.ts";
-import { type BackupSource, coveringOf, coveringSourceOf, SOURCE_FLAGS } from "./backup-reader.ts";
 import { boundariesOf, PERIOD_FLAGS, periodOf, positionInPeriod } from "./time-range.ts";
 
 const NOON = Date.parse("2026-12-24T12:00:00Z");
@@ -98,23 +98,9 @@ test("backups are read from the last one before the period to the first one that
   const backups = [1, 2, 4, 6, 8, 10].map((revision) => ({ revision, timeMs: 0 }));
   const covering = async (compactRevision: number, ...args: string[]): Promise<number[]> => {
     const period = await periodOf(reader, boundaries(...args), 11);
-    const bounds = { clusterId: "", compactRevision, revision: 11 };
-    return coveringOf(backups, { period, bounds }).map(({ revision }) => revision);
+    return coveringOf(backups, period, compactRevision).map(({ revision }) => revision);
   };
   assert.deepEqual(await covering(7, "--since=4"), [2, 4, 6, 8]);
   assert.deepEqual(await covering(11, "--revision=5"), [4, 6]);
   assert.deepEqual(await covering(11, "--since=11"), [10]);
-});
-
-test("the limit of 12 backups counts only those without increments", async () => {
-  const wanted = {
-    period: await periodOf(reader, boundaries("--since=2"), 99),
-    bounds: { clusterId: "", compactRevision: 99, revision: 99 },
-  };
-  const covering = (increments: [] | null): BackupSource | string => {
-    const backups = Array.from({ length: 13 }, (_, i) => ({ revision: i + 1, timeMs: 0, place: "s3://b", increments }));
-    return coveringSourceOf(readFlags(SOURCE_FLAGS, []).values, { backups } as unknown as BackupSource, wanted);
-  };
-  assert.match(covering(null) as string, /^13 backups cover that period/);
-  assert.equal((covering([]) as BackupSource).backups.length, 13);
 });

@@ -13,7 +13,7 @@ import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
 import { unambiguousTimeText } from "../time/time-arguments.ts";
-import { SOURCE_FLAGS } from "./backup-reader.ts";
+import { SOURCE_FLAGS } from "./backup-selection.ts";
 import type { Row } from "./external-sort.ts";
 import { type HistoryReader, withHistoryReader } from "./history-reader.ts";
 import { counted, displayText, type Output } from "./output-format.ts";

@@ -10,10 +10,12 @@
  * A finished plan contains all values, so a later compaction cannot affect it.
  */
 import type { Stamp } from "@quorate/api/messages";
+import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { methods } from "@quorate/client/cluster";
 import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
-import { type BackupSource, coveringSourceOf, findBackups, type StoredFile } from "./backup-reader.ts";
+import type { StoredFile } from "./backup-reader.ts";
+import { selectBackups, selectPeriod } from "./backup-selection.ts";
 import { changesOf } from "./change-stream.ts";
 import { Deletions } from "./deletion-summary.ts";
 import { byKeyAndRevision, ExternalSorter, foldedByKey, type Row } from "./external-sort.ts";
@@ -172,9 +174,10 @@ async function findInHistory(
   if (period.firstRevision > period.lastRevision) return { period, bounds, backups: null };
   let backups: BackupsRead | null = null;
   if (period.firstRevision <= bounds.compactRevision) {
-    const source = coveringSourceOf(session.values, await findBackups(session, reader), { period, bounds });
-    if (typeof source !== "string") return findInPast(session, { reader, period, source }, options, lists, output);
-    backups = { read: [], uncovered: { revision: bounds.compactRevision, why: source }, omissions: null };
+    const selected = await selectBackups(session, reader, output);
+    const source = selectPeriod(session.values, selected, period, bounds.compactRevision);
+    if (source.kind === "plan") return findInPast(session, { reader, period, source }, options, lists, output);
+    backups = { read: [], uncovered: { revision: bounds.compactRevision, why: source.why }, omissions: null };
   }
   // If a concurrent compaction removes part of the period, this read fails, and the next planning attempt reads backups.
   const firstRevision = Math.max(period.firstRevision, bounds.compactRevision + 1);
@@ -201,7 +204,7 @@ async function findInHistory(
  */
 async function findInPast(
   session: Session,
-  member: { reader: HistoryReader; period: Period; source: BackupSource } | null,
+  member: { reader: HistoryReader; period: Period; source: ReadingPlan } | null,
   { range, boundaries, by }: UndeleteOptions,
   { found, chosen, unsure, files }: Lists,
   output: Output,
@@ -222,7 +225,7 @@ async function findInPast(
   };
   const past = await visitPast(session, { reader: null, ...member, range, boundaries }, visit, output);
   const { period, revision, gaps } = past;
-  const { isContinuous, isNamed } = past.source as BackupSource;
+  const { isContinuous, isNamed } = past.source as ReadingPlan;
   const bounds = (await member?.reader.bounds()) ?? { clusterId: "", compactRevision: revision, revision };
   // Gaps between full backups are normal, and so is a named backup that does not reach back.
   const gap = isContinuous ? gaps.at(-1) : gaps.find(({ after }) => after === 0 && !isNamed);

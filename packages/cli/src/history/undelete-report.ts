@@ -1,7 +1,7 @@
 /** Prints the plan and the result of `quorate undelete`, as text or as JSON. */
 import { rootOf } from "@quorate/kubernetes/recovery/storage-keys";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
-import { connectionFlags, ownCommand, shellQuote } from "../cluster/suggested-commands.ts";
+import { ownCommand, shellQuote, typedConnectionFlags } from "../cluster/suggested-commands.ts";
 import type { FlagValues } from "../command-line/flags.ts";
 import { printable } from "../ctl/terminal.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
@@ -190,11 +190,8 @@ export function objectAdvice(typed: FlagValues, prefix: string, { tallies }: Pla
 
 /** Returns an `undelete` command for the same cluster and backups. `typed` are the flags without the environment's. */
 export function undeleteCommandLine(typed: FlagValues, words: readonly string[]): string {
-  const names = ["client-file", "endpoints", "cacert", "cert", "key", "user"].filter((name) => typed.isSet(name));
-  const values = Object.fromEntries(names.map((name) => [name, typed.text(name)]));
-  const skipsVerification = { "insecure-skip-tls-verify": typed.isTrue("insecure-skip-tls-verify") };
   const own = [...words, ...givenFlags(typed, "from", "identity")].map(shellQuote);
-  return [ownCommand(), "undelete", ...own, ...connectionFlags({ ...values, ...skipsVerification }, null)].join(" ");
+  return [ownCommand(), "undelete", ...own, ...typedConnectionFlags(typed)].join(" ");
 }
 
 function givenFlags(values: FlagValues, ...names: readonly string[]): string[] {

@@ -5,6 +5,7 @@ import { durationText } from "@quorate/platform/formats";
 import { type BackupsReport, backupFlags, type LastBackup } from "../backup-reports.ts";
 import { FINDINGS } from "../finding-table.ts";
 import { backupSettingsOf, type ReportedMember } from "../report.ts";
+import { shellQuote } from "../shell-quoting.ts";
 import { type Finding, finding, namedReportsOf } from "./finding.ts";
 
 interface BackupMember extends BackupsReport {
@@ -21,6 +22,7 @@ export function backupFindings(members: readonly ReportedMember[]): Finding[] {
   if (backupMembers.length === 0) return stoppedFindings(members);
   const last = lastOf(backupMembers);
   return [
+    ...emptyStartFindings(backupMembers),
     ...overdueFindings(backupMembers, last),
     ...lagFindings(backupMembers),
     ...encryptionFindings(backupMembers),
@@ -31,6 +33,7 @@ export function backupFindings(members: readonly ReportedMember[]): Finding[] {
     ]),
     ...[...new Set(backupMembers.map(({ place: destination }) => destination))].flatMap((destination) => [
       ...ownDiskFindings(destination, backupMembers),
+      ...copyFindings(destination, backupMembers),
       ...unownedBackupFindings(destination, backupMembers),
     ]),
   ];
@@ -93,6 +96,29 @@ function lastOf(backupMembers: readonly BackupMember[]): LastBackup | undefined 
 function lastText(last: LastBackup | undefined): string {
   if (last === undefined) return "There is no good backup yet.";
   return `The last good backup is ${durationText(last.ageMs)} old: ${last.name}.`;
+}
+
+/** The cluster serves all the same, because the operator may have emptied it on purpose. */
+function emptyStartFindings(backupMembers: readonly BackupMember[]): Finding[] {
+  const all = backupMembers.flatMap((member) =>
+    member.abandoned === undefined ? [] : { member, ...member.abandoned },
+  );
+  const [fullest] = all.sort((a, b) => b.revision - a.revision);
+  if (fullest === undefined) return [];
+
+  const { member, name, revision } = fullest;
+  const title = `This cluster began empty beside backups with its ID: ${member.name} sees them up to revision ${revision} in ${member.place}.`;
+  const identity = name.endsWith(".age") ? " --identity=FILE" : "";
+  const clusterCommand = `restore ${shellQuote(`${member.place}/${name}`)} --to latest${identity}`;
+  return [finding("began-empty", title, { clusterCommand })];
+}
+
+/** Reports a copy, as from the rehearsal of a restore, that was started with the destination of its original. */
+function copyFindings(destination: string, backupMembers: readonly BackupMember[]): Finding[] {
+  if (!backupMembers.some((each) => each.place === destination && each.sharesWithOriginal === true)) return [];
+
+  const title = `This cluster was restored from backups in ${destination}, and another cluster still backs up there.`;
+  return [finding("backups-shared", title, { ownCommands: LIST })];
 }
 
 function overdueFindings(backupMembers: readonly BackupMember[], last: LastBackup | undefined): Finding[] {
@@ -186,6 +212,10 @@ function unownedBackupFindings(destination: string, backupMembers: readonly Back
     const effect = `This cluster keeps ${amount} there that may be the other's.`;
     return [finding("backups-shared", title, { effect, ownCommands: LIST })];
   }
+
+  // The note would advise deleting what may be the only copy of the data.
+  if (backupMembers.some(({ abandoned }) => abandoned !== undefined)) return [];
+
   const title = `${destination} has ${amount} with this cluster's id that --backup-keep does not delete.`;
   const effect =
     "The members cannot tell that only this cluster owns them: they are from an earlier release, from another cluster with the same id, or from before a copy or a reboot.";

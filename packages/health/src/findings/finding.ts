@@ -77,7 +77,7 @@ export function remedyOf(kind: FindingKind): Brief {
 
 /** True if this {@link Finding.clusterCommand} finds its cluster by the local data directory, and takes no endpoints. */
 export function isLocalCommand(clusterCommand: string): boolean {
-  return /^(start|rescue|certificates --(rotate-ca|drop-old-clients))$/.test(clusterCommand);
+  return /^(start|rescue|restore .+|certificates --(rotate-ca|drop-old-clients))$/.test(clusterCommand);
 }
 
 /** Joins the title and the advice into one text. */

@@ -76,7 +76,7 @@ test("a named backup is taken although newer data runs, and the plan says what i
   const backup = copy(9n, 1, 5, { roster: null });
   const planned = plan({ backup, running: [peer(2, { ...IDLE, leader: "2", revision: 70 })] });
   assert.deepEqual([planned.by, planned.copy, planned.along], ["restore", backup, [member(2)]]);
-  assert.match(planned.losses.join(), /reached revision 70. All writes after the backup are discarded/);
+  assert.match(planned.losses.join(), /reached revision 70. All writes after revision \d+ are discarded/);
 });
 
 test("an observer in the member list is neither taken along nor turned away", () => {

@@ -95,7 +95,7 @@ export function planRecovery<Copy extends Candidate>(gathered: Gathered<Copy>): 
     "a rescue takes the most recent log",
   );
   assert(revision > latest, "a recovered cluster begins above every known revision");
-  const discarded = `The cluster has reached revision ${latest}. All writes after the backup are discarded.`;
+  const discarded = `The cluster has reached revision ${latest}. All writes after revision ${copy.revision} are discarded.`;
   const losses = backup === null ? lossesOfRescue(gathered, copy) : latest > copy.revision ? [discarded] : [];
   return { by: backup === null ? "rescue" : "restore", copy, others: copies, old, own, along, left, revision, losses };
 }

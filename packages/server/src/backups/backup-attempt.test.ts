@@ -3,12 +3,12 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { expiredOf } from "@quorate/backups/catalog/retention";
 import { type Backup, backupName, backupOf } from "@quorate/backups/format/backup-names";
 import { silentLog } from "@quorate/platform";
 import { parseRetention } from "../config/backups.ts";
 import { type AttemptResult, attemptBackup } from "./backup-attempt.ts";
 import { NO_CA } from "./carried-ca.ts";
-import { expiredOf } from "./retention.ts";
 import type { CallWorker, WorkerCommands } from "./worker-process.ts";
 
 const nameOf = (hour: number): string => `quorate-20260101T0${hour}0000Z-rev${hour}-c1.db`;

@@ -11,15 +11,15 @@
  */
 import { mkdir, mkdtemp, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
+import type { Review } from "@quorate/backups/catalog/expiry";
+import type { ClusterPosition } from "@quorate/backups/catalog/retention";
 import type { Backup } from "@quorate/backups/format/backup-names";
 import type { ContinuousBackup } from "@quorate/backups/writing/continuous-backup";
 import type { BackupSeries } from "@quorate/health";
 import { type Log, throwIfBroken } from "@quorate/platform";
 import type { BackupConfig } from "../config/backups.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";
-import type { Review } from "./backup-ownership.ts";
 import { type CarriedCa, NO_CA } from "./carried-ca.ts";
-import type { ClusterPosition } from "./retention.ts";
 import type { Capture } from "./snapshot-capture.ts";
 import type { CallWorker } from "./worker-process.ts";
 

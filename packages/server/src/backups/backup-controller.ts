@@ -7,10 +7,10 @@
  * Invariants:
  * - the member's process never accesses the destination, and shutdown waits for it only to store the last increment;
  * - a member creates or deletes a backup only right after a quorum has confirmed its state;
- * - only a backup that the ledger records counts as the cluster's latest, or is deleted (backup-ownership.ts);
+ * - only a backup that the ledger records counts as the cluster's latest, or is deleted;
  * - every file with a backup's name has been verified, has matched the member's hash, and was complete when it got
  *   that name.
- * The second is asserted here and the third in backup-ownership.ts. tests/backups.test.ts checks the first, and
+ * The second is asserted here and the third in backups/src/catalog/expiry.ts. tests/backups.test.ts checks the first, and
  * backup-attempt.test.ts the last.
  *
  * Members may differ in --backup-encrypt-to. One that has the flag disregards unencrypted backups and the members that
@@ -22,6 +22,10 @@ import { close } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { AlarmType } from "@quorate/api";
+import { type Review, review } from "@quorate/backups/catalog/expiry";
+import { type ListingFacts, listingFactsOf } from "@quorate/backups/catalog/listing-facts";
+import { isRecorded } from "@quorate/backups/catalog/ownership";
+import { type ClusterPosition, latestOf } from "@quorate/backups/catalog/retention";
 import { type Backup, isEncryptedName } from "@quorate/backups/format/backup-names";
 import { ContinuousBackup } from "@quorate/backups/writing/continuous-backup";
 import type { PeerReport } from "@quorate/backups/writing/drain";
@@ -33,7 +37,8 @@ import {
   nextBackupMember,
   plaintextObstacle,
 } from "@quorate/backups/writing/schedule";
-import { type BackupsReport, FAR_BEHIND_ENTRIES, type LastBackup } from "@quorate/health";
+import { type AbandonedHistory, type BackupsReport, FAR_BEHIND_ENTRIES, type LastBackup } from "@quorate/health";
+import { type Lineage, lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { type BackupListing, fanOut, type MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert, formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/platform";
@@ -47,7 +52,6 @@ import { freeMemory } from "../system/free-memory.ts";
 import { openUnlinked } from "../system/unlinked-file.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";
 import { type AttemptResult, attemptBackup, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
-import { isRecorded, type Review, review } from "./backup-ownership.ts";
 import { carriedCaOf } from "./carried-ca.ts";
 import { IncrementUploader } from "./increment-uploader.ts";
 import { Ledger } from "./ledger.ts";
@@ -59,9 +63,9 @@ import {
   WORKER_BYTES,
   withKillMarker,
 } from "./memory-guard.ts";
-import { type ClusterPosition, latestOf } from "./retention.ts";
 import { saveSettings } from "./settings-file.ts";
 import { capture, isUpToDate, truncate, type UnlinkedTarget } from "./snapshot-capture.ts";
+import { TimelineFile } from "./timeline-file.ts";
 import { BackupWorkers, type CallWorker } from "./worker-process.ts";
 
 type BackupControllerMember = Pick<
@@ -74,6 +78,8 @@ export interface BackupControllerOptions {
   readonly dataDirectory: string;
   /** True if the member was started with --force-new-cluster. */
   readonly isForked: boolean;
+  /** True if the member has begun its cluster at this start. */
+  readonly hasBootstrapped: boolean;
   readonly member: BackupControllerMember;
   readonly client: Pick<PeerClient, "report">;
   readonly log: Log;
@@ -109,14 +115,21 @@ export class BackupController {
   /** Why the latest check of the destination's volume failed, and since when the checks fail. */
   #volumeFailure: { readonly cause: string; readonly atMs: number } | null = null;
   /** The latest listing of the destination. */
-  #lastListing: { readonly listed: readonly Backup[]; readonly kept: Review["kept"]; readonly atMs: number } | null =
-    null;
+  #lastListing: {
+    readonly listed: readonly Backup[];
+    readonly kept: Review["kept"];
+    readonly facts: ListingFacts;
+    readonly atMs: number;
+  } | null = null;
   /** The result of the latest request for each other member's status report. */
   #reportOutcomes: readonly (ReportOutcome["kind"] | undefined)[] = [];
   /** True if every other member responded to that request with its report. */
   #hasAllReports = false;
   /** Why this member must not make unencrypted backups, as of the latest poll. */
   #plaintextObstacle: string | null = null;
+  /** Both are null until the member has caught up with its cluster. */
+  #timelines: TimelineFile | null = null;
+  #lineage: Lineage | null = null;
   #failureCount = 0;
   #backoffUntilMs = 0;
   /**
@@ -154,7 +167,8 @@ export class BackupController {
     this.#ca = new BuiltInCa(resolve(options.dataDirectory, "authority"));
     this.#workers = new BackupWorkers(timers);
     this.#memory = new MemoryGuard(timers, freeMemory);
-    const { dataDirectory, isForked } = options;
+    const { dataDirectory } = options;
+    const isForked = options.isForked || options.hasBootstrapped;
     const { clusterId } = this.#position();
     this.#ledger = new Ledger({ dataDirectory, clusterId, location: locationOf(dataDirectory), isForked });
     this.#intervals = new Intervals(timers);
@@ -165,6 +179,7 @@ export class BackupController {
       this.#uploader = new IncrementUploader({
         config: options.config,
         scratch: this.#scratch,
+        saveTimelines: () => this.#timelines!.save(),
         withWorker: (work, descriptor) => this.#withWorker(INCREMENT_WORKER_BYTES, work, descriptor),
         checkVolume: (callWorker) => this.#checkVolume(callWorker),
       });
@@ -181,8 +196,12 @@ export class BackupController {
 
   /** Starts scheduling backups. Call it when the member has caught up with its cluster. */
   start(): void {
-    const { config, dataDirectory } = this.#options;
+    const { config, dataDirectory, member, hasBootstrapped } = this.#options;
     this.#isStarted = true;
+    this.#timelines = new TimelineFile(dataDirectory, member, hasBootstrapped);
+    this.#lineage = lineageOf(member.state);
+    // This tells whether the timeline goes on, which must not wait for a destination that hangs.
+    void this.#fetchPeerReports();
     void this.#work(async () => {
       this.#noteKills(await killCountAt(this.#killMarkerPath()));
       await this.#removeScratch();
@@ -194,6 +213,7 @@ export class BackupController {
         return callWorker(SHORT_TIMEOUT_MS, "prepare", config.destination, clusterId, this.#ledger.records);
       });
       await this.#noteListing(listed);
+      await this.#checkEmptyStart(listed);
       const position = this.#position();
       const own = listed.filter((backup) => this.#isOwn(backup));
       const latest = latestOf(
@@ -239,7 +259,7 @@ export class BackupController {
     this.#intervals.stop();
     this.#workers.stop();
     await this.#uploader?.settled();
-    await Promise.all([this.#ledger.settled(), this.#removeScratch().catch(() => {})]);
+    await Promise.all([this.#ledger.settled(), this.#timelines?.settled(), this.#removeScratch().catch(() => {})]);
   }
 
   /** Passes each report on as it arrives, so that a dead member does not delay the stop. */
@@ -287,6 +307,9 @@ export class BackupController {
       ...(this.#isOnOwnDisk ? { isOnOwnDisk: true } : {}),
       ...(this.#continuous === null ? {} : { continuous: this.#continuous.report(obstacle !== null) }),
       series: this.#ledger.records,
+      timelines: this.#timelines?.records,
+      replaces: this.#lineage?.replaces,
+      ...seen?.facts,
       ...(seen === null
         ? {}
         : { kept: { count: 0, sizeBytes: 0, isShared: false, ...seen.kept, ageMs: nowMs - seen.atMs } }),
@@ -358,7 +381,37 @@ export class BackupController {
   async #noteListing(listed: readonly Backup[]): Promise<void> {
     const atMs = this.#nowMs();
     await this.#fetchPeerReports();
-    this.#lastListing = { listed, kept: this.#review(listed).kept, atMs };
+    this.#setListing(listed, atMs);
+  }
+
+  #setListing(listed: readonly Backup[], atMs: number): void {
+    const abandoned = this.#timelines?.abandoned ?? null;
+    const lineage = this.#lineage;
+    const hasOldDestination = lineage?.backups?.to === this.#options.config.destination;
+    const facts = listingFactsOf(listed, {
+      position: this.#position(),
+      records: this.#ledger.records,
+      abandoned: abandoned === "unchecked" ? null : abandoned,
+      recoveredMs: hasOldDestination ? lineage.atMs : null,
+    });
+    this.#lastListing = { listed, kept: this.#review(listed).kept, facts, atMs };
+  }
+
+  /** Once after an empty start, finds the backups that an earlier cluster with this ID has left among `listed`. */
+  async #checkEmptyStart(listed: readonly Backup[]): Promise<void> {
+    const timelines = this.#timelines!;
+    if (timelines.abandoned !== "unchecked") return;
+
+    const { destination } = this.#options.config;
+    const { clusterId } = this.#position();
+    const records = { series: this.#ledger.records, timelines: timelines.records };
+    const find = (callWorker: CallWorker): Promise<AbandonedHistory | null> =>
+      callWorker(SHORT_TIMEOUT_MS, "findAbandoned", destination, clusterId, records);
+
+    const hasForeign = listed.some((backup) => backup.clusterId === clusterId && !this.#isOwn(backup));
+    timelines.abandoned = hasForeign ? await this.#withWorker(WORKER_BYTES, find) : null;
+    this.#setListing(listed, this.#nowMs());
+    if (!this.#stopping.signal.aborted) await timelines.save();
   }
 
   #review(listed: readonly Backup[]): Review {
@@ -392,12 +445,15 @@ export class BackupController {
     this.#respondingIds = candidates.map(({ id }) => id);
     const news = candidates.filter(({ backups }) => this.#ledger.learn(backups.series));
     if (news.length > 0 && !this.#stopping.signal.aborted) {
-      if (this.#lastListing !== null)
-        this.#lastListing = { ...this.#lastListing, kept: this.#review(this.#lastListing.listed).kept };
+      if (this.#lastListing !== null) this.#setListing(this.#lastListing.listed, this.#lastListing.atMs);
       // Ignore a failure to save the ledger (the file that records which backups this cluster wrote). The next backup
       // saves it again and reports the error.
       await this.#ledger.save().catch(() => {});
     }
+
+    for (const { backups } of candidates) this.#timelines?.learn(backups.timelines);
+    // Older records stay true, so a failure is left to the next backup or increment, which saves them again.
+    if (!this.#stopping.signal.aborted) await this.#timelines?.save().catch(throwIfBroken);
     return candidates;
   }
 
@@ -430,7 +486,7 @@ export class BackupController {
       });
     }
     this.#last = { backup: summaryOf(backup), atMs: beganMs };
-    this.#lastListing = { listed, kept: this.#review(listed).kept, atMs: this.#nowMs() };
+    this.#setListing(listed, this.#nowMs());
     this.#failure = null;
     this.#kills = { count: 0, pauseUntilMs: 0 };
     this.#removalProblem = removalProblem?.slice(0, CAUSE_LENGTH_MAX) ?? null;
@@ -443,6 +499,8 @@ export class BackupController {
       "total-bytes": backup.sizeBytes,
       "took-ms": tookMs,
     });
+    // The listing at the start may have failed.
+    await this.#checkEmptyStart(listed);
   }
 
   async #attempt(neededBytes: number): Promise<AttemptResult> {
@@ -475,7 +533,11 @@ export class BackupController {
           checkVolume: () => this.#checkVolume(callWorker),
           review: (listed) => this.#review(listed),
           chain: this.#continuous ?? undefined,
-          record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasAllReports),
+          record: async (snapshot, listed) => {
+            signal.throwIfAborted();
+            const origin = await this.#timelines!.originOfBackup();
+            return this.#ledger.add({ ...snapshot, origin }, config, listed, this.#hasAllReports);
+          },
           capture: (path) => capture(member, plaintext ?? path, config.settings, signal),
           carriedCa: () => carriedCaOf(this.#ca),
         }),

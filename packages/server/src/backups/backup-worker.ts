@@ -5,17 +5,21 @@
 import { openSync, readSync, rmSync, writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
+import { catalogOf } from "@quorate/backups/catalog/catalog";
+import { abandonedHistory } from "@quorate/backups/catalog/newer-states";
+import { isRecorded } from "@quorate/backups/catalog/ownership";
 import type { ServerSideEncryption } from "../config/backups.ts";
+import { isSharedByAll } from "../config/destination-kinds.ts";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { exitWithParent, SHARED_DESCRIPTOR } from "../system/worker-process.ts";
 import { checkWritable, fences, fenceWith } from "../system/write-fence.ts";
-import { isRecorded } from "./backup-ownership.ts";
 import type { BackupDestination } from "./destinations/destination.ts";
 import { checkVolume } from "./destinations/directory/destination-volume.ts";
 import { tailOf } from "./destinations/directory/directory-destination.ts";
 import { openDestination } from "./destinations/open-destination.ts";
-import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList, release } from "./owner-markers.ts";
+import { claim, DIGEST_BYTES, expire, listWithMarkers, prepareAndList, release } from "./owner-markers.ts";
+import { listSource } from "./source-listing.ts";
 import type { WorkerCommands, WorkerRequest, WorkerResponse } from "./worker-process.ts";
 
 /** Opens the destination of increments once, so that not every increment needs new credentials and a new connection. */
@@ -33,11 +37,18 @@ const COMMANDS: WorkerCommands = {
       fenceWith({ roots: [dataDirectory], files: new Map([[member, openSync(member, "r")]]), lostPath: null });
     return checkVolume(destination, dataDirectory);
   },
-  list: async (destination) => listWithSeries(await openDestination(destination)),
+  list: async (destination) => listWithMarkers(await openDestination(destination)),
   prepare: async (destination, clusterId, records) =>
     prepareAndList(await openDestination(destination), clusterId, Date.now(), (backup) =>
       records === undefined ? backup.series === "" : isRecorded(backup, records),
     ),
+  findAbandoned: async (destination, clusterId, records) => {
+    const source = await listSource(destination, process.env);
+    if ("problem" in source) throw new Error(source.problem);
+
+    const cluster = { clusterId, replaces: [], members: [], silent: [], saved: [records], isSharedByAll };
+    return abandonedHistory(catalogOf({ sources: [source], cluster }));
+  },
   try: async (path, expected, link) => {
     const { appendDigest, verifyByRestore } = await import("./restore-verification.ts");
     lowerPriority();

@@ -27,6 +27,8 @@ export interface UploaderDeps {
   /** Runs `work` with a worker process that has inherited `descriptor`. */
   withWorker(work: (callWorker: CallWorker) => Promise<void>, descriptor: number): Promise<void>;
   checkVolume(callWorker: CallWorker): Promise<void>;
+  /** Durably records that the writes which the member has applied are its own, before any of them is stored. */
+  saveTimelines(): Promise<void>;
 }
 
 const BASE_CHECK_MS = 60_000;
@@ -84,6 +86,7 @@ export class IncrementUploader implements Uploader {
           throw new BaseMissingError(`the backup ${baseName} has been deleted`);
         this.#checkedMs = performance.now();
       }
+      await this.#deps.saveTimelines();
       await callWorker(SHORT_TIMEOUT_MS, "putIncrement", config.destination, request, config.serverSideEncryption);
       // The pages are dropped before the kernel would write them to the disk.
       await truncate({ descriptor: this.#descriptor! }).catch(() => {});

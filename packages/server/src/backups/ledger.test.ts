@@ -1,13 +1,13 @@
-/** Clusters that share a destination, each with a real ledger and the real decisions of backup-ownership.ts. */
+/** Clusters that share a destination, each with a real ledger and the real decisions of the catalog. */
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { type Review, review } from "@quorate/backups/catalog/expiry";
 import { type Backup, backupOf } from "@quorate/backups/format/backup-names";
 import { parseRetention } from "../config/backups.ts";
 import { type Location, locationOf } from "../data-directory/directory-location.ts";
-import { type Review, review } from "./backup-ownership.ts";
 import { Ledger, type LedgerOptions } from "./ledger.ts";
 
 const HOUR_MS = 3_600_000;

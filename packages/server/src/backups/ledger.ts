@@ -1,5 +1,5 @@
 /**
- * The ledger: a member's records of the backups that its cluster wrote (backup-ownership.ts), stored in the file
+ * The ledger: a member's records of the backups that its cluster wrote (backups/src/catalog/ownership.ts), stored in the file
  * `backup-ledger` in the data directory.
  *
  * The file also records where it was written, using properties that copying the files does not preserve. They are
@@ -14,14 +14,15 @@
 
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
+import { merged, recordsIn, seriesToContinue } from "@quorate/backups/catalog/ownership";
+import type { Policy } from "@quorate/backups/catalog/retention";
 import { type Backup, backupName, backupOf } from "@quorate/backups/format/backup-names";
 import type { BackupSeries } from "@quorate/health";
 import { assert, nullOnError } from "@quorate/platform";
 import type { BackupConfig } from "../config/backups.ts";
 import type { Location } from "../data-directory/directory-location.ts";
 import { textOrEmpty } from "../system/best-effort.ts";
-import { writePrivateFileInBackground } from "../system/private-file.ts";
-import { merged, type Policy, recordsIn, seriesToContinue } from "./backup-ownership.ts";
+import { StateFile } from "./state-file.ts";
 
 export interface StoredLedger {
   /** The cluster ID, in hexadecimal. */
@@ -34,15 +35,14 @@ export interface LedgerOptions {
   readonly dataDirectory: string;
   readonly clusterId: string;
   readonly location: Location;
-  /** True with --force-new-cluster, in which case the cluster that wrote the backups may still run elsewhere. */
+  /** True if this is no longer the cluster that wrote the backups: after --force-new-cluster, or an empty start. */
   readonly isForked: boolean;
 }
 
 export class Ledger {
   readonly #options: LedgerOptions;
   #records: readonly BackupSeries[];
-  #savedText = "";
-  #saving: Promise<void> = Promise.resolve();
+  readonly #file: StateFile<StoredLedger>;
 
   /**
    * Reads the ledger file, which records the backups that this cluster wrote. A missing or corrupt file counts as
@@ -50,6 +50,7 @@ export class Ledger {
    */
   constructor(options: LedgerOptions) {
     this.#options = options;
+    this.#file = new StateFile(pathIn(options.dataDirectory));
     this.#records = recordsAtStart(readLedger(options.dataDirectory), options);
   }
 
@@ -85,6 +86,7 @@ export class Ledger {
       ...backupOf(backupName(snapshot, encryption !== null), snapshot.sizeBytes)!,
       series: id,
       ...(snapshot.link && { link: snapshot.link }),
+      ...(snapshot.origin && { origin: snapshot.origin }),
     };
     const record = { id, lastTimeMs: backup.timeMs, lastRevision: backup.revision, isInherited: false, everyMs, keep };
     this.#records = merged(this.#records, [record]);
@@ -94,20 +96,13 @@ export class Ledger {
 
   /** Atomically and durably replaces the ledger file, unless it is up to date. Rejects with file system errors. */
   save(): Promise<void> {
-    const write = async (): Promise<void> => {
-      const { dataDirectory, clusterId, location } = this.#options;
-      const text = `${JSON.stringify({ clusterId, location, records: this.#records } satisfies StoredLedger)}\n`;
-      if (text === this.#savedText) return;
-      await writePrivateFileInBackground(pathIn(dataDirectory), text);
-      this.#savedText = text;
-    };
-    this.#saving = this.#saving.then(write, write);
-    return this.#saving;
+    const { clusterId, location } = this.#options;
+    return this.#file.save({ clusterId, location, records: this.#records });
   }
 
   /** Resolves when no write of the ledger file is in progress. */
   settled(): Promise<void> {
-    return this.#saving.catch(() => {});
+    return this.#file.settled();
   }
 }
 
@@ -121,7 +116,7 @@ function recordsAtStart(stored: StoredLedger | null, options: LedgerOptions): re
 
 /**
  * Reads the `backup-ledger` file, which records the backups that this cluster wrote. Returns null if it is missing or
- * unreadable.
+ * unreadable. Without records nothing is deleted, and the catalog says that it only assumes whose backups it takes.
  */
 export function readLedger(dataDirectory: string): StoredLedger | null {
   const { clusterId, location, records } = nullOnError(() => JSON.parse(textOrEmpty(pathIn(dataDirectory)))) ?? {};

@@ -10,7 +10,7 @@ import { incrementName } from "@quorate/backups/format/increment-names";
 import { FakeS3 } from "../testing/fake-s3.ts";
 import type { BackupDestination } from "./destinations/destination.ts";
 import { openDestination } from "./index.ts";
-import { claim, expire, listWithSeries, prepareAndList, release } from "./owner-markers.ts";
+import { claim, expire, listWithMarkers, prepareAndList, release } from "./owner-markers.ts";
 
 const [OURS, CLONE] = ["aaaaaaaa", "bbbbbbbb"];
 const DAY_MS = 24 * 3_600_000;
@@ -21,7 +21,7 @@ const at = (hour: number, series: string): Backup => ({
 });
 const digestOf = (text: string): Buffer => createHash("sha256").update(text).digest();
 const seriesIn = async (destination: BackupDestination): Promise<string[]> =>
-  (await listWithSeries(destination)).map(({ series }) => series);
+  (await listWithMarkers(destination)).map(({ series }) => series);
 
 function scratch(t: TestContext): string {
   const path = mkdtempSync(join(tmpdir(), "quorate-"));
@@ -53,7 +53,7 @@ for (const [kind, open] of Object.entries(DESTINATIONS)) {
     const destination = await open(t);
     for (const [hour, series] of [OURS, CLONE, ""].entries()) await store(t, destination, at(hour, series));
     assert.deepEqual(await seriesIn(destination), [OURS, CLONE, ""]);
-    const [ours] = await listWithSeries(destination);
+    const [ours] = await listWithMarkers(destination);
     assert.equal(await expire(destination, ours!), true);
     assert.equal(await expire(destination, ours!), true, "another member has deleted it first");
     assert.deepEqual([await seriesIn(destination), (await destination.names("")).length], [[CLONE, ""], 3]);
@@ -79,7 +79,7 @@ for (const [kind, open] of Object.entries(DESTINATIONS)) {
     const destination = await open(t);
     assert.ok(await claim(destination, at(0, OURS), digestOf("ours")));
     await store(t, destination, at(0, ""));
-    assert.equal(await expire(destination, (await listWithSeries(destination))[0]!), false);
+    assert.equal(await expire(destination, (await listWithMarkers(destination))[0]!), false);
     assert.deepEqual(await seriesIn(destination), [""]);
   });
 
@@ -112,7 +112,7 @@ test("an unreadable object is not deleted, unless it is in archive storage", asy
   const s3 = await FakeS3.start(t);
   const destination = await bucketAt(s3);
   await store(t, destination, at(0, OURS));
-  const [backup] = await listWithSeries(destination);
+  const [backup] = await listWithMarkers(destination);
   s3.faults.GetObject = (call) => call.refuse(403, "AccessDenied");
   await assert.rejects(expire(destination, backup!), /needs s3:GetObject/);
   assert.equal(s3.objects.size, 2);
@@ -133,7 +133,7 @@ test("encrypted and unencrypted backups in one destination have their own marker
   }
   assert.deepEqual((await seriesIn(destination)).sort(), [OURS, CLONE]);
   assert.ok(await expire(destination, encrypted));
-  assert.deepEqual(await listWithSeries(destination), [plain]);
+  assert.deepEqual(await listWithMarkers(destination), [plain]);
   assert.equal((await destination.names(".owner-")).length, 1);
 });
 
@@ -157,7 +157,7 @@ test("increments are deleted when no backup with a hold marker needs them, also 
       .sort()
       .join();
   assert.deepEqual(
-    (await listWithSeries(destination)).map(({ series, link }) => [series, link]),
+    (await listWithMarkers(destination)).map(({ series, link }) => [series, link]),
     bases.map(({ link }) => [OURS, link]),
   );
   await release(destination, bases[0]!);
@@ -167,7 +167,7 @@ test("increments are deleted when no backup with a hold marker needs them, also 
   await release(destination, bases[1]!);
   assert.equal(await left(), "");
   assert.deepEqual(
-    (await listWithSeries(destination)).map(({ link }) => link),
+    (await listWithMarkers(destination)).map(({ link }) => link),
     [undefined, undefined],
   );
 });

@@ -7,6 +7,7 @@ import { writeFileSync } from "node:fs";
 import { type BackupSettings, backupSettingsIn } from "@quorate/health";
 import { nullOnError } from "@quorate/platform";
 import { textOrEmpty } from "../system/best-effort.ts";
+import { textIfPresent } from "../system/file-lookup.ts";
 import { checkWritable } from "../system/write-fence.ts";
 
 /** Writes the settings without an fsync, because every start rewrites them. Throws file system errors. */
@@ -21,17 +22,18 @@ export function saveSettings(dataDirectory: string, settings: BackupSettings): v
  * destination.
  */
 export function savedSettings(dataDirectory: string): BackupSettings | undefined {
-  const to = savedDestination(dataDirectory);
+  // An unreadable file must not stop a recovery, whose plan names it among the sources that were not seen.
+  const to = nullOnError(() => savedDestination(dataDirectory));
   if (to === null) return undefined;
   const settings = nullOnError(() => backupSettingsIn(textOrEmpty(`${pathIn(dataDirectory)}.json`)));
   return settings?.to === to ? settings : { to };
 }
 
 /**
- * Reads the saved destination. Returns null if the member has never run with --backup-to, or the file is unreadable.
+ * Reads the saved destination. Returns null if the member has never run with --backup-to. Throws file system errors.
  */
 export function savedDestination(dataDirectory: string): string | null {
-  return textOrEmpty(pathIn(dataDirectory)).replace(/\n$/, "") || null;
+  return textIfPresent(pathIn(dataDirectory))?.replace(/\n$/, "") || null;
 }
 
 function pathIn(dataDirectory: string): string {

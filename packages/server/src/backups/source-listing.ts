@@ -1,15 +1,12 @@
 /** Lists a destination for the catalog. One that cannot be listed gives a problem, and never an empty list. */
+import type { Source } from "@quorate/backups/catalog/archive";
 import { INCREMENT_PREFIX } from "@quorate/backups/format/increment-names";
+import { MARKER_PREFIX } from "@quorate/backups/format/markers";
 import { formatDuration, type Timers, throwIfBroken } from "@quorate/platform";
 import { kindOf } from "../config/destination-kinds.ts";
 import { MachineTimers } from "../system/clock.ts";
 import type { ListedFile, WaitOptions } from "./destinations/destination.ts";
 import { openForReading } from "./destinations/open-destination.ts";
-
-/** `problem` and `remedy` are clauses for the user, without secrets. */
-export type SourceListing =
-  | { readonly place: string; readonly files: readonly ListedFile[] }
-  | { readonly place: string; readonly problem: string; readonly remedy: string };
 
 export interface ListingOptions {
   /**
@@ -23,7 +20,7 @@ export interface ListingOptions {
 }
 
 /** Markers are written before their backup. Listing them after it ensures that no new backup appears without them. */
-const PREFIXES = ["quorate-", ".owner-", INCREMENT_PREFIX];
+const PREFIXES = ["quorate-", MARKER_PREFIX, INCREMENT_PREFIX];
 const SILENT_MS_MAX = 2000;
 
 /** Lists the backups, markers and increments at the canonical `place`. Rejects only for a broken invariant. */
@@ -31,7 +28,7 @@ export async function listSource(
   place: string,
   environment: NodeJS.ProcessEnv,
   options: ListingOptions = {},
-): Promise<SourceListing> {
+): Promise<Source> {
   const { timeoutMs, timers = new MachineTimers() } = options;
   const finished = new AbortController();
   const { signal } = finished;

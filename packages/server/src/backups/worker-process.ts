@@ -1,9 +1,10 @@
 /** Starts the backup worker process (backup-worker.ts) and sends it requests. */
 
+import type { MemberRecords } from "@quorate/backups/catalog/own-cluster";
 import type { Backup } from "@quorate/backups/format/backup-names";
 import type { ChainLink } from "@quorate/backups/format/increment-names";
 import type { SpooledIncrement } from "@quorate/backups/writing/continuous-backup";
-import type { BackupSeries } from "@quorate/health";
+import type { AbandonedHistory, BackupSeries } from "@quorate/health";
 import { formatDuration, type Timer, type Timers } from "@quorate/platform";
 import type { ServerSideEncryption } from "../config/backups.ts";
 import type { KeysHash } from "../offline-tools/snapshot-file.ts";
@@ -26,6 +27,8 @@ export interface WorkerCommands {
    * release.
    */
   prepare(destination: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
+  /** For a cluster that has just begun empty and has these records: finds the backups of an earlier one with its ID. */
+  findAbandoned(destination: string, clusterId: string, records: MemberRecords): Promise<AbandonedHistory | null>;
   /** Turns the database at `path` into a snapshot file, and verifies it with a test restore. */
   try(path: string, expected: KeysHash, link?: ChainLink | null): Promise<Verdict>;
   /** Verifies and encrypts the database in the worker's SHARED_DESCRIPTOR. */

@@ -1,25 +1,14 @@
 /** Parses the flags for automatic backups: destination, interval, retention and encryption. */
+
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
+import type { RetentionPolicy } from "@quorate/backups/catalog/retention";
 import type { BackupSettings } from "@quorate/health";
 import { parseDurationMs, SPAN_UNIT_MS } from "@quorate/platform";
 import { hasPrivateKey, parseRecipients } from "./age-keys.ts";
 import { readDestination } from "./backup-destination.ts";
 import { kindOf } from "./destination-kinds.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
-
-/**
- * The parsed --backup-keep. For example, `24h,30d` keeps all backups for 24 hours, and the last backup of each day for
- * 30 days.
- */
-export interface RetentionPolicy {
-  readonly allMs: number;
-  /**
-   * The retention tiers, such as "one backup per day for 30 days". A tier keeps the last backup of each period, for the
-   * latest `count` periods that have a backup. Periods are aligned to the Unix epoch, in UTC.
-   */
-  readonly thinned: readonly { readonly periodMs: number; readonly count: number }[];
-}
 
 /** The encryption of backups with age, before they leave the member. */
 export interface BackupEncryption {

@@ -280,7 +280,7 @@ async function openComponents(
   listener: OpenedServerListener,
 ): Promise<Omit<OpenedServer, "locks">> {
   const { log, platform, audit, registry, tls, limiters, observerController } = host;
-  const { isInitialized, isObserver } = parts;
+  const { hasBootstrapped, isInitialized, isObserver } = parts;
   const tracing = await tracingOf(config, platform, log);
   const listedMembers = host.joinController === null ? [] : membersAtLogEnd(parts, config.maxLearners);
   // A member responds only after its start, when the services exist.
@@ -300,7 +300,7 @@ async function openComponents(
 
   restoreCorruptionState(member, config, log);
   // An observer never takes backups, and must not delete backups based on its own view of the cluster.
-  const backups = isObserver ? null : await backupControllerOf(config, core, log.for("backups"));
+  const backups = isObserver ? null : await backupControllerOf(config, core, hasBootstrapped, log.for("backups"));
   if (backups !== null) metrics.registry.collect(() => backupMetrics(backups.report(), backups.failureCount));
   if (audit !== null) metrics.registry.collect(() => auditMetrics(audit.counts, audit.report()));
   if (registry !== null) metrics.registry.collect(() => registryMetrics(registry));
@@ -538,12 +538,21 @@ async function observerControllerOf(
 async function backupControllerOf(
   config: Config,
   { member, client }: Core,
+  hasBootstrapped: boolean,
   log: Log,
 ): Promise<BackupController | null> {
   const { backups, dataDirectory, forceNewCluster } = config;
   if (backups === null) return null;
   const { BackupController } = await import("../backups/backup-controller.ts");
-  return new BackupController({ config: backups, dataDirectory, isForked: forceNewCluster, member, client, log });
+  return new BackupController({
+    config: backups,
+    dataDirectory,
+    isForked: forceNewCluster,
+    hasBootstrapped,
+    member,
+    client,
+    log,
+  });
 }
 
 /** Creates the quorum guard. Returns null, without loading its code, unless --keep-quorum is set. */

@@ -3,11 +3,17 @@
  * is slow, fails, and loses responses. Only the scheduling of full backups is a stand-in. At the end, the real readers
  * restore random revisions, which must equal the reference history, and none that was stored may be refused.
  */
-import type { Archive, ArchiveFiles, ListedBackup } from "@quorate/backups/archive";
-import { UnreachableError } from "@quorate/backups/backup-choice";
-import { type Increment, incrementName, incrementOf, linkText } from "@quorate/backups/format/increment-names";
+
+import { type Catalog, catalogOf } from "@quorate/backups/catalog/catalog";
+import { refusalLines } from "@quorate/backups/catalog/explanations";
+import { planReading } from "@quorate/backups/catalog/reading-plan";
+import { planRestore } from "@quorate/backups/catalog/restore-plan";
+import { type Backup, backupName } from "@quorate/backups/format/backup-names";
+import { incrementName, incrementOf, linkText } from "@quorate/backups/format/increment-names";
+import type { BackupFiles } from "@quorate/backups/reading/backup-files";
 import { visitRevisions } from "@quorate/backups/reading/past-revisions";
 import { storeAt } from "@quorate/backups/reading/past-store";
+import { listingOf } from "@quorate/backups/testing/listing";
 import { ContinuousBackup, type Uploader } from "@quorate/backups/writing/continuous-backup";
 import type { PeerReport } from "@quorate/backups/writing/drain";
 import {
@@ -33,6 +39,7 @@ import {
 } from "../oracles/revision-ledger.ts";
 import { differenceOfKeys, keysOf, openSnapshot } from "./snapshot-file.ts";
 
+const ORIGIN = { timeline: "71e11e00", ancestors: [], replaces: [] };
 const RESTORES = 12;
 const CAPTURE_ELECTIONS_MAX = 5;
 
@@ -41,7 +48,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
   readonly #equalState: EqualState;
   readonly #rng: Prng;
   readonly #members = new Map<SimNode, ContinuousBackup>();
-  readonly #backups: (ListedBackup & { readonly file: Buffer; readonly atMs: number })[] = [];
+  readonly #backups: (Backup & { readonly file: Buffer; readonly atMs: number })[] = [];
   readonly #increments = new Map<string, Buffer>();
   /** The revisions that a member has reported as stored, as the ranges from each base on. */
   readonly #promised = new Map<string, { first: number; last: number }>();
@@ -158,23 +165,29 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
 
   async verifyLater(): Promise<void> {
     const { ledger } = this.cluster;
-    const archive: Archive = {
-      backups: this.#backups,
-      increments: [...this.#increments.keys()].map((name) => incrementOf(name)!),
-    };
-    if (archive.backups.length === 0) return;
-    const files: ArchiveFiles = {
+    if (this.#backups.length === 0) return;
+
+    const increments = this.#increments;
+    const listing = listingOf(
+      "/backups",
+      this.#backups,
+      [...increments.keys()].map((name) => ({ name })),
+    );
+    const catalog = catalogOf({ sources: [listing], cluster: null });
+    const files: BackupFiles = {
       open: async ({ name }) => sourceOf(this.#backups.find((each) => each.name === name)!.file),
-      load:
-        async ({ name }: Increment) =>
-        () =>
-          this.#increments.get(name)!,
+      async *load(wanted) {
+        for (const { name } of wanted) yield () => increments.get(name)!;
+      },
     };
-    const first = Math.min(...archive.backups.map(({ revision }) => revision));
+    const first = Math.min(...this.#backups.map(({ revision }) => revision));
     for (let i = 0; i < RESTORES; i++)
-      await this.#restore(archive, files, first + this.#rng.below(ledger.revision - first + 1));
+      await this.#restore(catalog, files, first + this.#rng.below(ledger.revision - first + 1));
     const found = new Map<number, KeyEvent[]>();
-    const read = await visitRevisions(archive, { backups: archive.backups }, files, (record) => {
+    const plan = planReading(catalog);
+    if (plan.kind === "refusal")
+      return this.fail("the backups of one cluster are one history", refusalLines(plan).join(" "));
+    const read = await visitRevisions(plan, {}, files, (record) => {
       const event = { key: textOf(record.key), state: record.createRevision === 0 ? null : keyStateOf(record) };
       found.set(record.modRevision, [...(found.get(record.modRevision) ?? []), event]);
     });
@@ -189,21 +202,25 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
     }
   }
 
-  async #restore(archive: Archive, files: ArchiveFiles, revision: number): Promise<void> {
+  async #restore(catalog: Catalog, files: BackupFiles, revision: number): Promise<void> {
     const { ledger } = this.cluster;
-    const store = await storeAt(archive, { revision }, files).catch((error: Error) => {
-      if (!(error instanceof UnreachableError)) throw error;
+    const plan = planRestore(catalog, { revision });
+    const store = plan.kind === "plan" ? await storeAt(plan, files) : plan;
+    if (store.kind === "refusal") {
       if ([...this.#promised.values()].some(({ first, last }) => first <= revision && revision <= last))
-        this.fail("a revision that was reported as stored can be restored", `${revision}: ${error.message}`);
-    });
-    if (store === undefined) return this.sim.count("momentsRefused");
+        this.fail(
+          "a revision that was reported as stored can be restored",
+          `${revision}: ${refusalLines(store).join(" ")}`,
+        );
+      return this.sim.count("momentsRefused");
+    }
     const state = openSnapshot(bytesOf((sink) => store.write(sink)));
     const keys = state.store.revision === revision ? keysOf(state.store) : [];
     const difference = differenceOfKeys(keys, ledger.keysAt(revision));
     if (difference !== null) this.fail("a restored moment has the keys of its revision", `${revision} ${difference}`);
     const orphan = keys.find(({ lease }) => lease !== 0n && !state.lessor.exists(lease));
     if (orphan !== undefined) this.fail("a restored key has its lease", `${orphan.key} at revision ${revision}`);
-    const isFromIncrements = revision > store.base.backup.revision;
+    const isFromIncrements = revision > store.backup.revision;
     this.sim.count(isFromIncrements ? "momentsRestored" : "momentsFromBackups");
     if (isFromIncrements) this.#equalState.compareLeasesAndUsers(state, ledger.change(revision)!.index);
   }
@@ -227,7 +244,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
     const link = continuous.link();
     const { state, options } = node.member;
     let isOver = false;
-    const end = (backup: ListedBackup | null): void => {
+    const end = (backup: Backup | null): void => {
       if (isOver || !this.#runs(node, continuous)) return;
       isOver = true;
       this.#working.delete(node);
@@ -238,13 +255,15 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
       const captured = isOver || node.member.isStopping ? null : capture(state.backend.storage, linkText(link));
       if (captured === null) return end(null);
       const clusterId = state.membership.clusterId.toString(16);
-      const backup = { ...captured, name: `backup-${this.#rng.below(2 ** 30)}`, clusterId, series: "5e71e500", link };
+      const backup = { ...captured, clusterId, series: "5e71e500", link, origin: ORIGIN, sizeBytes: 0 };
       node.process.after(this.#rng.between(0, config.electionMs), () => {
         if (isOver || !this.#runs(node, continuous)) return;
         continuous.claimed(link);
         node.process.after(this.#rng.between(0, config.electionMs), () => {
           if (isOver || time.nowMs < this.#awayUntilMs) return end(null);
-          const stored = { ...backup, timeMs: Math.floor(options.clock.wallMs()), atMs: time.nowMs };
+          let timeMs = Math.floor(options.clock.wallMs());
+          while (this.#backups.some(({ name }) => name === backupName({ ...backup, timeMs }))) timeMs += 1000;
+          const stored = { ...backup, name: backupName({ ...backup, timeMs }), timeMs, atMs: time.nowMs };
           this.#backups.push(stored);
           if (!this.#promised.has(link.chain))
             this.#promised.set(link.chain, { first: backup.revision, last: backup.revision });
@@ -316,6 +335,6 @@ export function bytesOf(write: (sink: Sink) => number): Buffer {
   return file;
 }
 
-export function sourceOf(file: Buffer): Awaited<ReturnType<ArchiveFiles["open"]>> {
+export function sourceOf(file: Buffer): Awaited<ReturnType<BackupFiles["open"]>> {
   return { sizeBytes: () => file.length, read: (into, length, at) => file.copy(into, 0, at, at + length) };
 }

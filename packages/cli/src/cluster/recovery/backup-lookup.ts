@@ -1,18 +1,13 @@
 /**
  * Locates the backup for `quorate cluster restore`, given a path, an s3:// URL, or a name from `quorate backup list`.
  */
-import { existsSync, statSync } from "node:fs";
-import { basename, dirname, join, resolve } from "node:path";
-import {
-  backupOf,
-  isRecorded,
-  listWithSeries,
-  openDestination,
-  readLedger,
-  readSource,
-  savedDestination,
-} from "@quorate/server/backups";
-import { seriesWarnings } from "../../backup/clone-detection.ts";
+import { join, resolve } from "node:path";
+import type { UnreadableSource } from "@quorate/backups/catalog/archive";
+import { backupOf } from "@quorate/backups/format/backup-names";
+import type { FileAddress } from "@quorate/backups/reading/backup-files";
+import { kindOf, openForReading, type ParsedSource, parseSource, savedDestination } from "@quorate/server/backups";
+import { exists } from "@quorate/server/file-lookup";
+import { placeOf } from "../../backup/source-arguments.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { shellQuote } from "../suggested-commands.ts";
 
@@ -42,77 +37,74 @@ export interface FoundBackup {
  * unchanged, so that the code that opens the path reports the error.
  */
 export async function findBackup(typed: string, search: BackupSearch): Promise<FoundBackup> {
-  const { from, environment } = search;
-  // With --from, `typed` is a backup's name, so do not resolve it as a path. Keep a path that needs no expansion as the
-  // user typed it, for display.
-  const source = from !== undefined || typed === "" ? typed : sourceOf("the backup's path", typed, environment);
-  const given = source === resolve(typed) ? typed : source;
-  const name = given.slice(given.lastIndexOf("/") + 1);
-  if (from !== undefined) {
-    if (name !== given) throw new CommandFailure("with --from, name the backup without a directory");
-    return fetched(sourceOf("--from", from, environment), name, search);
+  const source = parsedOperand(typed, search, "file")!;
+  if (source.kind === "name") return findByName(source.name, search);
+
+  // Keep a path that needs no expansion as the user typed it, for display.
+  const path = placeOf(source) === resolve(typed) ? typed : placeOf(source);
+  if (source.kind === "destination") {
+    await rejectUnlessDataDirectory(source.place, path, search.environment);
+    return { path, origin: path, timeMs: null };
   }
-  if (/^\w+:\/\//.test(given)) {
-    if (!/^s3:\/\/[^/]+\/.*\.\w+$/.test(given)) {
-      const { text } = await openDestination(given, environment);
-      throw new CommandFailure(`${text} is no single backup: ${choiceIn(text)}`);
-    }
-    return fetched(given.slice(0, -name.length), name, search);
-  }
-  if (existsSync(given) || backupOf(given) === null) {
-    await rejectBackupDirectory(given);
-    return { path: given, origin: given, timeMs: backupOf(name)?.timeMs ?? null };
-  }
-  const { destinations, problems } = knownDestinations(search);
-  for (const destination of destinations) {
-    try {
-      return await fetched(destination, name, search);
-    } catch (error) {
-      problems.push((error as Error).message);
-    }
-  }
-  const why =
-    problems.length === 0 ? `${name} is no file here, and no member here has --backup-to` : problems.join("; ");
-  throw new CommandFailure(
-    `${why}. --from names another backup destination; a backup in another machine's directory has to be copied here`,
-  );
+
+  const isPlainPath = search.from === undefined && kindOf(source.place).isOnFileSystem;
+  return isPlainPath ? { path, origin: path, timeMs: backupOf(source.name)?.timeMs ?? null } : fetched(source, search);
 }
 
-/** Returns the backup destinations of the environment and of the members here, and why one of them is unusable. */
+/** Combines the operand of `restore` with --from. Returns null if neither is given. Throws {@link CommandFailure}. */
+export function parsedOperand(
+  typed: string | undefined,
+  { from, environment }: Pick<BackupSearch, "environment" | "from">,
+  likely: "file" | "destination",
+): ParsedSource | null {
+  if (from === undefined) return typed === undefined ? null : parsed("the backup's path", typed, environment, likely);
+
+  const source = parsed("--from", from, environment, "destination");
+  if (typed === undefined) return source;
+  if (typed.includes("/")) throw new CommandFailure("with --from, name the backup without a directory");
+
+  return { kind: "file", place: placeOf(source), name: typed };
+}
+
+/** Returns the backup destinations of the environment and of the members here, and the settings that cannot be read. */
 export function knownDestinations({ dataDirectories, environment }: BackupSearch): {
   destinations: string[];
-  problems: string[];
+  unreadable: UnreadableSource[];
 } {
-  const problems: string[] = [];
   const destinations = new Set<string>();
-  try {
-    if (environment.ETCD_BACKUP_TO)
-      destinations.add(sourceOf("ETCD_BACKUP_TO", environment.ETCD_BACKUP_TO, environment));
-  } catch (error) {
-    problems.push((error as Error).message);
-  }
-  for (const destination of dataDirectories.map(savedDestination))
-    if (destination !== null) destinations.add(destination);
-  return { destinations: [...destinations], problems };
+  const unreadable: UnreadableSource[] = [];
+  const add = (place: string, read: () => string | null): void => {
+    try {
+      const destination = read();
+      if (destination !== null) destinations.add(destination);
+    } catch (error) {
+      unreadable.push({
+        place,
+        problem: (error as Error).message,
+        remedy: 'give "cluster restore" the destination as --from',
+      });
+    }
+  };
+
+  const { ETCD_BACKUP_TO } = environment;
+  if (ETCD_BACKUP_TO) add("$ETCD_BACKUP_TO", () => placeOf(parseSource(ETCD_BACKUP_TO, environment)));
+  for (const directory of dataDirectories) add(`the destination of ${directory}`, () => savedDestination(directory));
+
+  return { destinations: [...destinations], unreadable };
 }
 
-export function sourceOf(what: string, typed: string, environment: NodeJS.ProcessEnv): string {
-  try {
-    return readSource(typed, environment);
-  } catch (error) {
-    throw new CommandFailure(`${what}: ${(error as Error).message}`, { cause: error });
-  }
-}
-
-async function fetched(text: string, name: string, search: BackupSearch): Promise<FoundBackup> {
-  const destination = await openDestination(text, search.environment);
+/** Returns the path of a backup, which is downloaded if necessary. Rejects with a user-facing Error. */
+export async function fetched({ place, name }: FileAddress, search: BackupSearch): Promise<FoundBackup> {
+  const destination = await openForReading(place, search.environment, printLine);
   const origin = `${destination.text}/${name}`;
   const timeMs = backupOf(name)?.timeMs ?? null;
-  if (!origin.startsWith("s3://")) {
-    if (statSync(origin, { throwIfNoEntry: false }) === undefined)
-      throw new CommandFailure(`${destination.text} has no ${name}`);
-    return { path: origin, origin, timeMs };
+
+  const localPath = destination.localPath(name);
+  if (localPath !== null) {
+    if (!exists(localPath)) throw new CommandFailure(`${destination.text} has no ${name}`);
+    return { path: localPath, origin, timeMs };
   }
+
   const path = search.downloadPath();
   printLine(`Fetching ${origin} ...`);
   await destination.fetch(name, path).catch((error: Error) => {
@@ -121,43 +113,44 @@ async function fetched(text: string, name: string, search: BackupSearch): Promis
   return { path, origin, timeMs };
 }
 
-/**
- * Rejects with a specific message if `path` is a directory of backups. Such a directory would otherwise be reported as
- * a data directory without `member/`.
- */
-async function rejectBackupDirectory(path: string): Promise<void> {
-  if (path === "" || existsSync(join(path, "member"))) return;
-  const backups = await (await openDestination(resolve(path))).list().catch(() => []);
-  if (backups.length > 0)
-    throw new CommandFailure(`${path} holds backups, of which one has to be named: ${choiceIn(path)}`);
+async function findByName(name: string, search: BackupSearch): Promise<FoundBackup> {
+  const { destinations, unreadable } = knownDestinations(search);
+  const problems = unreadable.map(({ place, problem }) => `${place}: ${problem}`);
+  for (const place of destinations) {
+    try {
+      return await fetched({ place, name }, search);
+    } catch (error) {
+      problems.push((error as Error).message);
+    }
+  }
+
+  const why =
+    problems.length === 0 ? `${name} is no file here, and no member here has --backup-to` : problems.join("; ");
+  throw new CommandFailure(
+    `${why}. --from names another backup destination; a backup in another machine's directory has to be copied here`,
+  );
 }
 
-/**
- * Returns warnings if the backup might come from a clone of the cluster, such as a copied VM. A clone has the same
- * cluster ID, so its backups look like the real cluster's. There are no warnings if a member on this machine has
- * recorded that its cluster wrote this backup. `origin` is the backup's original path or URL. Never rejects.
- */
-export async function provenanceWarnings(
-  origin: string,
-  { dataDirectories, environment }: Pick<BackupSearch, "dataDirectories" | "environment">,
-): Promise<string[]> {
-  const named = backupOf(basename(origin).replace(/\.gz$/, ""));
-  if (named === null) return [];
-  const listed = await openDestination(dirname(origin), environment)
-    .then(listWithSeries)
-    .catch(() => []);
-  const backup = listed.find(({ name }) => name === named.name) ?? named;
-  const ledgers = dataDirectories.map(readLedger).filter((ledger) => ledger?.clusterId === backup.clusterId);
-  const records = ledgers.flatMap((ledger) => ledger!.records);
-  if (records.some((record) => isRecorded(backup, [record]))) return [];
-  const remarks = seriesWarnings(listed.filter(({ clusterId }) => clusterId === backup.clusterId));
-  if (ledgers.length === 0 || backup.series === "") return remarks;
-  return [
-    "Warning: the member here has no record that its cluster wrote this backup. It may be from a clone, which has the same cluster id.",
-    ...remarks,
-  ];
+function parsed(what: string, ...args: Parameters<typeof parseSource>): ParsedSource {
+  try {
+    return parseSource(...args);
+  } catch (error) {
+    throw new CommandFailure(`${what}: ${(error as Error).message}`, { cause: error });
+  }
+}
+
+/** A directory of backups would otherwise be reported as a data directory without `member/`. */
+async function rejectUnlessDataDirectory(place: string, shown: string, environment: NodeJS.ProcessEnv): Promise<void> {
+  if (!kindOf(place).isOnFileSystem) throw new CommandFailure(`${place} is no single backup: ${choiceIn(place)}`);
+  if (exists(join(place, "member"))) return;
+
+  const destination = await openForReading(place, environment);
+  const backups = await destination.list();
+  if (backups.length > 0) {
+    throw new CommandFailure(`${shown} holds backups, of which one has to be named: ${choiceIn(shown)}`);
+  }
 }
 
 function choiceIn(destination: string): string {
-  return `"quorate backup list ${shellQuote(destination)}" shows them`;
+  return `"quorate backup list ${shellQuote(destination)}" shows them, and --to latest takes the newest`;
 }

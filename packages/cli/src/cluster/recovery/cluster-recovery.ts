@@ -7,7 +7,7 @@
  *
  * A restore differs in that the operator has chosen the copy, and wants it even if the old cluster works.
  */
-import { existsSync } from "node:fs";
+
 import { join, resolve } from "node:path";
 import { backupSettingsOf, compareLogEnds, hasMajority, quorumText } from "@quorate/health";
 import type { OldMember } from "@quorate/lifecycle/disaster-recovery/new-cluster";
@@ -16,18 +16,21 @@ import {
   memberName,
   NO_REPORT_ADVICE,
   planRecovery,
+  type RecoveryPlan,
   rankCopies,
   rejectBetterMember,
 } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { wasUsedBetween } from "@quorate/lifecycle/disaster-recovery/witness-loss";
+import { exists } from "@quorate/server/file-lookup";
 import { hasDeletedKeys } from "@quorate/server/local-ca";
 import type { CachedMemberList, Copy, RecoveryTarget, RunningPeer } from "@quorate/server/recovery";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { textOf } from "../option-parser.ts";
 import { ownCommand } from "../suggested-commands.ts";
 import { recreateCluster } from "./cluster-recreation.ts";
+import { newerDataLines, type OldCluster, optionalCatalog, provenanceWarnings } from "./recovery-catalog.ts";
 import type { RecoveryContext } from "./recovery-context.ts";
-import { newerBackupText, readBackup, readCopies, readObserver } from "./recovery-sources.ts";
+import { readBackup, readCopies, readObserver, scheduledBackupAt } from "./recovery-sources.ts";
 import { hasLeaderStill, rejectIfElectable, rejectIfStartable, voterStatesOf } from "./rescue-preconditions.ts";
 
 /**
@@ -128,8 +131,8 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
   if (isRescue) printLine(["The copies, the best first:", ...rankCopies(copies).map((each) => `  ${copyText(each)}`)]);
   else if (atMoment !== null) printLine(`It is based on the backup ${copy.path}.`);
   else printLine(`The backup is ${copyText(copy)}.`);
-  const newer = isRescue ? await newerBackupText(context, old, copy) : [];
-  [...plan.losses, ...newer].forEach(printLine);
+  plan.losses.forEach(printLine);
+  if (atMoment === null) await compareWithBackups(context, { old, running }, plan);
 
   const backups = backupSettingsOf(running.map(({ report }) => report)) ?? target.backupSettingsOf([copy, ...copies]);
   const reporters = running.map(({ member, report }) => ({ isLearner: member.isLearner, report }));
@@ -154,6 +157,29 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
   });
 }
 
+/** Prints what the backups have that the plan's copy lacks, and warns of a named backup that may be a clone's. */
+async function compareWithBackups(
+  context: RecoveryContext,
+  found: OldCluster,
+  plan: RecoveryPlan<Copy>,
+): Promise<void> {
+  const { copy, others, by } = plan;
+  const copies = [...new Set([copy, ...others])];
+  const named = copies.flatMap(({ path }) => scheduledBackupAt(path) ?? []);
+  const directories = copies
+    .filter(({ roster, isObservers }) => roster !== null && !isObservers)
+    .map(({ path }) => path);
+
+  // A backup that was copied to a new machine still names the destination where its increments are.
+  const places = named.map(({ place }) => place);
+  if (found.old === null && copy.backups?.continuous !== undefined) places.push(copy.backups.to);
+
+  const catalog = await optionalCatalog(context, found, places, directories);
+  const warnings = named.flatMap(({ name }) => provenanceWarnings(catalog, name));
+  const restored = { revision: copy.revision, name: scheduledBackupAt(copy.path)?.name, isRescue: by === "rescue" };
+  [...warnings, ...newerDataLines(context, catalog, restored)].forEach(printLine);
+}
+
 /** Returns this machine's member, or else the one that the flags describe. Throws {@link CommandFailure}. */
 function ownMember(
   { recoveryTarget: { config }, cachedMembers }: RecoveryContext,
@@ -162,7 +188,7 @@ function ownMember(
   const { name, advertisePeerUrls: peerUrls, dataDirectory } = config;
   // `old` may come from a newer copy, in which this member is removed.
   const known = [...(old?.members ?? []), ...(cachedMembers?.members ?? [])].find(({ id }) => id === old?.memberId);
-  if (known === undefined && config.builtInCa === null && existsSync(join(dataDirectory, "authority")))
+  if (known === undefined && config.builtInCa === null && exists(join(dataDirectory, "authority")))
     throw new CommandFailure(`${dataDirectory} no longer records the address of its member: give it with --address`);
   return known ?? { id: 0n, name, peerUrls };
 }

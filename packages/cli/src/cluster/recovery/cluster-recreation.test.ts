@@ -57,7 +57,10 @@ test("the start on a new machine has the settings of the old members that run, o
     await recreateCluster(context as never, { ...plan, backups: { to: "/b" } } as never, null, async () => {});
     return printed;
   };
-  assert.match(await printedWith(), /No copy records .*\nThe data is ready\..* --data-dir \/new --backup-to \/b\n$/);
+  assert.match(
+    await printedWith(),
+    /No copy records .*\nIf this is a rehearsal .* backs up to \/b\.\nThe data is ready\..* --data-dir \/new --backup-to \/b\n$/,
+  );
   const known = await printedWith({ isLearner: false, report: { settings: { forRoot: { "max-txn-ops": "9" } } } });
   assert.match(known, / --data-dir \/new --max-txn-ops 9 --backup-to \/b\n$/);
   assert.doesNotMatch(known, /No copy records/);

@@ -203,7 +203,7 @@ function startLines(
   const ready = `The data is ready. ${action}:`;
   if (local !== null) return [`${ready}  ${ownCommand()} cluster up${directoryFlag(local.directory)}`];
   if (recoveryTarget.hasMember || cachedMembers !== null)
-    return [`${ready}  the command by which the member here is always started`];
+    return [...copyWarnings(backups), `${ready}  the command by which the member here is always started`];
   const peerUrl = textOf(values, "peer-url");
   const flags = {
     address: textOf(values, "address"),
@@ -216,5 +216,15 @@ function startLines(
     value === undefined ? [] : [`--${flag}`, shellQuote(value)],
   );
   const command = [ownCommand(), "serve", ...words].join(" ") + newMemberFlags(reporters, true) + backupFlags(backups);
-  return [...unknownSettingsWarnings(reporters).map(() => UNKNOWN_SETTINGS), `${ready}  ${command}`];
+  const unknownSettings = unknownSettingsWarnings(reporters).map(() => UNKNOWN_SETTINGS);
+  return [...unknownSettings, ...copyWarnings(backups), `${ready}  ${command}`];
+}
+
+/** Only the operator knows whether the old cluster is lost, or this is a rehearsal. */
+function copyWarnings(backups: Recreation["backups"]): string[] {
+  if (backups === undefined) return [];
+
+  return [
+    `If this is a rehearsal or a copy, change --backup-to before you start it: the original cluster backs up to ${backups.to}.`,
+  ];
 }

@@ -2,9 +2,12 @@
  * Salvages corrupt data directories, that is, recovers their readable data, for `quorate cluster rescue` (recovery from
  * quorum loss). Unreadable records are taken from other corrupt directories, intact copies and backups.
  */
+
+import type { StoredBackup } from "@quorate/backups/catalog/archive";
+import { caveatLines } from "@quorate/backups/catalog/explanations";
+import { salvageSources } from "@quorate/backups/catalog/history-choice";
 import { foreignCopyError, preferredTo } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { isLostBytesError, lacksSpace } from "@quorate/platform";
-import { type Backup, byTime, openDestination, savedDestination } from "@quorate/server/backups";
 import {
   type Copy,
   type CorruptDirectory,
@@ -13,7 +16,8 @@ import {
   type SalvagedCopy,
 } from "@quorate/server/recovery";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
-import { findBackup } from "./backup-lookup.ts";
+import { fetched } from "./backup-lookup.ts";
+import { optionalCatalog } from "./recovery-catalog.ts";
 import { backupSearch, orSkip, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
 import { salvageLines } from "./salvage-report.ts";
 
@@ -122,10 +126,10 @@ async function withBackup(
   salvage: (backupPath: string) => SalvagedCopy,
   names: Map<string, string>,
 ): Promise<SalvagedCopy | null> {
-  const backups = await backupsOf(directory, readCachedMemberList(directory)?.clusterId);
-  for (const { name, from } of backups.slice(0, BACKUPS_TRIED_MAX)) {
-    const copy = await orSkip(`A backup in ${from} cannot be used`, async () => {
-      const found = await findBackup(name, { ...backupSearch(context), from });
+  const backups = await backupsFor(context, directory);
+  for (const { name, place } of backups.slice(0, BACKUPS_TRIED_MAX)) {
+    const copy = await orSkip(`A backup in ${place} cannot be used`, async () => {
+      const found = await fetched({ place, name }, backupSearch(context));
       const { snapshotPath } = await context.recoveryTarget.read(found.path);
       const salvaged = salvage(snapshotPath);
       if (salvaged.rejectedBackups.includes(snapshotPath)) throw new Error(`${name} is of another history`);
@@ -137,15 +141,15 @@ async function withBackup(
   return null;
 }
 
-/**
- * Lists the backups of a cluster, or of any if its ID is unknown, in the destination of the member in `directory`. The
- * newest is first. If the destination cannot be listed, prints the reason and resolves with none.
- */
-export async function backupsOf(directory: string, clusterId?: bigint): Promise<(Backup & { from: string })[]> {
-  const from = savedDestination(directory) ?? (process.env.ETCD_BACKUP_TO || null);
-  if (from === null) return [];
-  const list = async (): Promise<Backup[]> => (await openDestination(from, process.env)).list();
-  const all = await orSkip(`A backup in ${from} cannot be used`, list);
-  const own = (all ?? []).filter((each) => clusterId === undefined || each.clusterId === clusterId.toString(16));
-  return own.map((each) => ({ ...each, from })).sort((a, b) => byTime(b, a));
+/** Returns the backups that may help the member in `directory`, the best first. Prints which sources were not seen. */
+async function backupsFor(context: RecoveryContext, directory: string): Promise<StoredBackup[]> {
+  const catalog = await optionalCatalog(
+    context,
+    { old: readCachedMemberList(directory), running: [] },
+    [],
+    [directory],
+  );
+  for (const line of caveatLines(catalog.unseen.filter(({ kind }) => kind === "unreadable"))) printLine(line);
+
+  return salvageSources(catalog);
 }

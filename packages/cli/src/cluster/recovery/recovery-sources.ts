@@ -1,19 +1,19 @@
 /** Reads the copies of the data that a recovery can reach: data directories, backups, and running observers. */
-import { existsSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
-import { setTimeout } from "node:timers/promises";
+import { basename, dirname, join, resolve } from "node:path";
+import { backupOf } from "@quorate/backups/format/backup-names";
+import type { FileAddress } from "@quorate/backups/reading/backup-files";
 import { type CallingObserver, compareLogEnds, type SeenObserver, type SelfReport, shortened } from "@quorate/health";
 import { BEFORE_STOP_WARNING } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
-import { backupOf } from "@quorate/server/backups";
+import { kindOf } from "@quorate/server/backups";
+import { exists } from "@quorate/server/file-lookup";
 import type { CachedMemberList, Copy, CorruptDirectory } from "@quorate/server/recovery";
 import { saveSnapshot } from "../../ctl/commands/snapshot.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { resolveConnection } from "../connection/connection-options.ts";
 import { Endpoint, parseAddress } from "../connection/endpoint-client.ts";
 import { reportAt } from "../status/status-via-observer.ts";
-import { shellQuote } from "../suggested-commands.ts";
-import { findBackup, provenanceWarnings } from "./backup-lookup.ts";
-import { backupsOf, corruptDirectoryAt, salvageAndReport } from "./corruption-salvage.ts";
+import { findBackup } from "./backup-lookup.ts";
+import { corruptDirectoryAt, salvageAndReport } from "./corruption-salvage.ts";
 import { clientAt } from "./merge-lost-writes.ts";
 import { backupSearch, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
 
@@ -30,7 +30,7 @@ export async function readCopies(context: RecoveryContext, named: readonly strin
   const { recoveryTarget: target, local, isRunning } = context;
   const { dataDirectory, walDirectory } = target.config;
   const here = [...(local?.members.values() ?? [])].map((each) => each.dataDirectory);
-  const paths = new Set([...here.filter((path) => existsSync(named ? path : join(path, "member"))), ...(named ?? [])]);
+  const paths = new Set([...here.filter((path) => exists(named ? path : join(path, "member"))), ...(named ?? [])]);
   const others = [...paths].filter((path) => resolve(path) !== resolve(dataDirectory));
   const halfSwapped = named === null ? undefined : others.find((path) => target.isSwapUnfinished(path));
   if (halfSwapped !== undefined) {
@@ -43,8 +43,8 @@ export async function readCopies(context: RecoveryContext, named: readonly strin
   const unreadPaths: string[] = [];
   for (const path of [...(target.hasMember ? [undefined] : []), ...others]) {
     if (named === null && (isRunning || intact.length > 0)) break;
-    if (path !== undefined && !existsSync(path) && !isBackupName(path)) throw new CommandFailure(`there is no ${path}`);
-    if (path !== undefined && !existsSync(path)) {
+    if (path !== undefined && !exists(path) && !isBackupName(path)) throw new CommandFailure(`there is no ${path}`);
+    if (path !== undefined && !exists(path)) {
       intact.push(await readBackup(context, path));
       continue;
     }
@@ -54,7 +54,7 @@ export async function readCopies(context: RecoveryContext, named: readonly strin
       else corrupt.push(directory);
     } catch (cause) {
       throwUnlessAboutCopy(cause);
-      if (path === undefined && !existsSync(walDirectory)) {
+      if (path === undefined && !exists(walDirectory)) {
         throw new CommandFailure(
           `${dataDirectory} has no WAL: if its member was started with --wal-dir, give that. If the WAL is permanently lost, create the empty directory ${walDirectory}, and run this command again`,
           { cause },
@@ -79,7 +79,7 @@ export async function readCopies(context: RecoveryContext, named: readonly strin
 }
 
 function isBackupName(text: string): boolean {
-  return text.startsWith("s3://") || backupOf(text) !== null;
+  return !kindOf(text).isOnFileSystem || backupOf(text) !== null;
 }
 
 /** Reads a backup that the operator has named. Rejects with a user-facing Error. */
@@ -91,32 +91,20 @@ export async function readBackup(context: RecoveryContext, given: string): Promi
     const reason = error.message.startsWith(`${path} is `) ? `it${error.message.slice(path.length)}` : error.message;
     throw new CommandFailure(`cannot read ${origin}: ${reason.replaceAll(path, origin)}`, { cause: error });
   });
-  for (const warning of await provenanceWarnings(origin, search)) printLine(warning);
   // A backup written by an older Quorate release does not record the cluster's backup settings, so guess the
   // destination. If the file name contains a time, this was a scheduled backup, and its directory is most likely the
   // destination.
-  const directory = origin.startsWith("s3://") ? dirname(origin) : resolve(dirname(origin));
-  const backups = copy.backups ?? (timeMs === null ? undefined : { to: directory });
+  const backups = copy.backups ?? (timeMs === null ? undefined : { to: scheduledBackupAt(origin)!.place });
   return { ...copy, backups, path: origin, writtenMs: timeMs ?? copy.writtenMs };
 }
 
-/**
- * Names the cluster's latest backup if that is ahead of `best`. It is not used unasked, because a clone of the cluster
- * writes backups under the same ID.
- */
-export async function newerBackupText(
-  { recoveryTarget }: RecoveryContext,
-  old: CachedMemberList | null,
-  best: Copy,
-): Promise<string[]> {
-  if (old === null) return [];
-  // The disaster may have hit the backups' storage too.
-  const listed = backupsOf(recoveryTarget.config.dataDirectory, old.clusterId).catch(() => []);
-  const [latest] = await Promise.race([listed, setTimeout(SOURCE_TIMEOUT_MS, [], { ref: false })]);
-  if (latest === undefined || latest.revision <= best.revision) return [];
-  return [
-    `A backup has reached revision ${latest.revision}. To use it, add this argument:  ${shellQuote(`${latest.from}/${latest.name}`)}`,
-  ];
+/** Returns where a copy was read from, if that is a scheduled backup, which may have been gzipped since. */
+export function scheduledBackupAt(origin: string): FileAddress | null {
+  const name = basename(origin, ".gz");
+  if (backupOf(name) === null) return null;
+
+  const directory = dirname(origin);
+  return { place: kindOf(origin).isOnFileSystem ? resolve(directory) : directory, name };
 }
 
 /**

@@ -17,7 +17,7 @@ import { type Flag, type FlagValues, flag } from "../../command-line/flags.ts";
 import { parseInt64, quoted, saturated } from "../../command-line/go-formatting.ts";
 import { messageResult, type Result } from "../../command-line/result-printer.ts";
 import { ENCRYPTION_FLAG } from "../../kubernetes/object-flags.ts";
-import { badArguments, type CtlCommand, onlyOperand } from "../command.ts";
+import { badArguments, type CtlCommand, errorKindOf, failureOf, onlyOperand } from "../command.ts";
 import { bytesOf, type KeyRange, rangeOfPrefix, type Word } from "../input-parsing.ts";
 import type { Session } from "../session.ts";
 import { leaseIdOf } from "./lease.ts";
@@ -64,7 +64,13 @@ export const get: CtlCommand = {
     const { values } = session;
     const request = getRequest(values, operands);
     if (values.isSet("identity") && !values.isSet("from")) throw badArguments("--identity is only for --from");
-    const response = await (values.isSet("from") ? rangeOfFile : rangeOfCluster)(session, request);
+    const read = values.isSet("from") ? rangeOfFile : rangeOfCluster;
+    const response = await read(session, request).catch(async (error: unknown) => {
+      if (errorKindOf(error) !== "Compacted") throw error;
+
+      const advice = await session.io.compactedAdvice?.(session, values, operands.map(String));
+      throw advice ? new CommandError(EXIT.error, `${failureOf(error).message}\n${advice}`) : error;
+    });
     const isYaml = session.printer.format === "yaml";
     if (values.isSet(ENCRYPTION_FLAG.name) && !isYaml) {
       throw badArguments(`--${ENCRYPTION_FLAG.name} is only for \`--write-out=yaml\``);

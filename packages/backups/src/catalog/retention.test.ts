@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Backup, backupName, backupOf } from "@quorate/backups/format/backup-names";
-import { parseRetention } from "../config/backups.ts";
+import { parseRetention } from "../../../server/src/config/backups.ts";
+import { type Backup, backupName, backupOf } from "../format/backup-names.ts";
 import { type ClusterPosition, expiredOf, latestOf } from "./retention.ts";
 
 const HOUR_MS = 3_600_000;

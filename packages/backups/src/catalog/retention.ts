@@ -1,5 +1,5 @@
 /**
- * The retention policy: decides which of a cluster's backups is the latest, and which have expired. backup-ownership.ts
+ * The retention policy: decides which of a cluster's backups is the latest, and which have expired. ownership.ts
  * decides which backups belong to the cluster.
  *
  * A retention period is not measured by the clock alone. The policy also keeps as many of the newest backups as would
@@ -7,9 +7,27 @@
  * neither a month without backups nor a clock jump makes all existing backups expire.
  */
 
-import { type Backup, byTime } from "@quorate/backups/format/backup-names";
 import { assert } from "@quorate/platform";
-import type { RetentionPolicy } from "../config/backups.ts";
+import { type Backup, byTime } from "../format/backup-names.ts";
+
+/**
+ * The parsed --backup-keep. For example, `24h,30d` keeps all backups for 24 hours, and the last backup of each day for
+ * 30 days.
+ */
+export interface RetentionPolicy {
+  readonly allMs: number;
+  /**
+   * The retention tiers, such as "one backup per day for 30 days". A tier keeps the last backup of each period, for the
+   * latest `count` periods that have a backup. Periods are aligned to the Unix epoch, in UTC.
+   */
+  readonly thinned: readonly { readonly periodMs: number; readonly count: number }[];
+}
+
+/** The values of --backup-every and --backup-keep. */
+export interface Policy {
+  readonly everyMs: number;
+  readonly keep: RetentionPolicy;
+}
 
 /** The cluster's ID, current revision and wall-clock time, against which backups are evaluated. */
 export interface ClusterPosition {
@@ -43,10 +61,12 @@ export function expiredOf(
     ...newestFirst.slice(0, Math.max(1, Math.floor(keep.allMs / everyMs))),
     ...own.filter(({ timeMs }) => position.nowMs - timeMs < keep.allMs),
   ]);
+
   for (const { periodMs, count } of keep.thinned) {
     const lastByPeriod = new Map(own.map((backup) => [Math.floor(backup.timeMs / periodMs), backup]));
     for (const backup of [...lastByPeriod.values()].slice(-count)) kept.add(backup);
   }
+
   const expired = own.filter((backup) => !kept.has(backup));
   assert(own.length === 0 || expired.length < own.length, "retention never deletes all backups");
   return expired;

@@ -1,0 +1,198 @@
+/** The catalog's rules, each on a small listing. past-store.test.ts executes plans, and the simulator combines faults. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { BackupsReport } from "@quorate/health";
+import { type Backup, backupName, backupOf, EMPTY_STORE } from "../format/backup-names.ts";
+import { incrementName } from "../format/increment-names.ts";
+import { listingOf } from "../testing/listing.ts";
+import type { Moment } from "./archive.ts";
+import { type Catalog, catalogOf } from "./catalog.ts";
+import { refusalLines } from "./explanations.ts";
+import { headOf } from "./history.ts";
+import { caveatsOfUsing, chooseHistory } from "./history-choice.ts";
+import { abandonedHistory, newerThan } from "./newer-states.ts";
+import type { OwnCluster } from "./own-cluster.ts";
+import { planPeriod, planReading } from "./reading-plan.ts";
+import { judgeEnd, planRestore } from "./restore-plan.ts";
+
+const A = "aaaaaaaa";
+const B = "bbbbbbbb";
+const C = "cccccccc";
+const RESTORED = 1e9 + 9;
+const DENIED = { place: "s3://b", problem: "access is denied", remedy: "log in" };
+
+const timeOf = (hour: number) => Date.UTC(2026, 0, 1, hour);
+const hoursOf = (backups: readonly Backup[]) => backups.map(({ timeMs }) => (timeMs - timeOf(0)) / 3_600_000);
+
+/** A backup whose revision is its hour, unless `more` says otherwise. */
+function at(hour: number, series: string, more: Partial<Backup> = {}): Backup {
+  const name = backupName({ timeMs: timeOf(hour), revision: hour, clusterId: "c1", ...more });
+  return { ...backupOf(name)!, series, ...more, timeMs: timeOf(hour) };
+}
+
+function originOf(timeline: string, ancestors: Record<string, number> = {}, ...replaces: string[]) {
+  return { timeline, replaces, ancestors: Object.entries(ancestors).map(([id, revision]) => ({ id, revision })) };
+}
+
+/** A running cluster, whose last backup is `last`. */
+function running(last: Backup, more: Partial<BackupsReport> = {}): OwnCluster {
+  const policy = { everyMs: 1, keep: { allMs: 1, thinned: [] }, isInherited: false };
+  const series = [{ id: last.series, lastTimeMs: last.timeMs, lastRevision: last.revision, ...policy }];
+  const timelines = last.origin && [{ id: last.origin.timeline, revision: last.revision, isOpen: true }];
+  const usual = { place: "/b", everyMs: 1, watchedMs: 1, isReady: true };
+  const report = { ...usual, series, timelines, last: { ...last, ageMs: 0 }, ...more };
+  return {
+    clusterId: last.clusterId,
+    replaces: last.origin?.replaces ?? [],
+    members: [{ name: "m1", report }],
+    silent: [],
+    saved: [],
+    isSharedByAll: (place) => place !== "/b",
+  };
+}
+
+function stopped(last: Backup): OwnCluster {
+  const cluster = running(last);
+  return { ...cluster, members: [], saved: [cluster.members[0]!.report] };
+}
+
+function catalog(backups: readonly Backup[], cluster: OwnCluster | null = null): Catalog {
+  return catalogOf({ sources: [listingOf("/b", backups)], cluster });
+}
+
+/** Returns the hours of the chosen backups and the kinds of the caveats, or the kind of the refusal. */
+function chosen(from: Catalog, moment: Moment = {}, named?: Backup): string {
+  const choice = chooseHistory(from, moment, named?.name);
+  if (choice.kind === "refusal") return choice.cause.kind;
+
+  const caveats = caveatsOfUsing(choice, headOf(choice.history));
+  return [...hoursOf(choice.history.backups), ...caveats.map(({ kind }) => kind)].join(" ");
+}
+
+const PRODUCTION = at(2, A, { origin: originOf(A) });
+
+test("a cluster's own backups come before the later ones of a rehearsal, which need a name", () => {
+  const staging = at(3, B, { clusterId: "c2", revision: RESTORED, origin: originOf(B) });
+  const both = [PRODUCTION, staging];
+  assert.equal(chosen(catalog(both, running(PRODUCTION))), "2");
+  assert.equal(chosen(catalog(both, stopped(PRODUCTION))), "2");
+  assert.equal(chosen(catalog(both, running(PRODUCTION)), {}, staging), "3");
+  assert.equal(chosen(catalog(both)), "ambiguous");
+  assert.equal(chosen(catalog([staging], running(PRODUCTION))), "absent");
+});
+
+test("a moment before a restore means the cluster that was replaced", () => {
+  const restored = at(5, B, { clusterId: "c2", revision: RESTORED, origin: originOf(B, {}, "c1") });
+  const both = catalog([PRODUCTION, restored], running(restored));
+  assert.equal(chosen(both), "5");
+  assert.equal(chosen(both, { timeMs: timeOf(3) }), "2 replaced");
+  assert.equal(chosen(catalog([PRODUCTION, restored], stopped(PRODUCTION))), "ambiguous");
+});
+
+test("only a cluster's records tell the clone of a quiet cluster from a reboot, until the original backs up again", () => {
+  const clone = at(3, B, { origin: originOf(B, { [A]: 2 }) });
+  assert.equal(chosen(catalog([PRODUCTION, clone], running(PRODUCTION))), "2");
+  assert.equal(chosen(catalog([PRODUCTION, clone], running(clone))), "2 3");
+  assert.equal(chosen(catalog([PRODUCTION, clone])), "2 3 maybe-copy");
+  assert.equal(chosen(catalog([PRODUCTION, clone]), {}, PRODUCTION), "2");
+  assert.equal(chosen(catalog([PRODUCTION, clone, at(4, A, { revision: 2, origin: originOf(A) })])), "ambiguous");
+});
+
+test("a rollback shows in the records, whatever the clock says and however far the revision has got", () => {
+  const undone = at(4, A, { origin: originOf(A) });
+  for (const hour of [1, 3, 9]) {
+    const after = at(hour, A, { revision: 20, origin: originOf(B, { [A]: 2 }) });
+    assert.equal(chosen(catalog([PRODUCTION, undone, after], running(after, { series: [] }))), `2 ${hour}`);
+    assert.equal(chosen(catalog([PRODUCTION, undone, after])), "ambiguous");
+  }
+});
+
+test("a member that was down while its cluster restarted still finds the cluster's newest backup", () => {
+  const later = at(5, A, { origin: originOf(B, { [A]: 4 }) });
+  assert.equal(chosen(catalog([PRODUCTION, later], stopped(PRODUCTION))), "2 5");
+});
+
+test("a cluster that began empty finds what it has left, and does not restore its own emptiness unasked", () => {
+  const empty = at(3, B, { revision: 1, origin: originOf(B, { [EMPTY_STORE.id]: 1 }) });
+  const both = catalog([PRODUCTION, empty], running(empty));
+  assert.deepEqual(abandonedHistory(both), { name: PRODUCTION.name, revision: 2 });
+  assert.equal(chosen(both), "ambiguous");
+  assert.equal(abandonedHistory(catalog([PRODUCTION], running(PRODUCTION))), null);
+});
+
+test("without origins, a cluster has its own series and what preceded its markers, but never a clone's backups", () => {
+  const listed = [at(1, ""), at(2, A), at(3, B), at(4, ""), at(5, A), at(6, A)];
+  assert.equal(chosen(catalog(listed, running(at(5, A)))), "1 2 5 assumed");
+  assert.equal(chosen(catalog([at(1, A), at(2, B)], running(at(9, A)))), "1 assumed");
+});
+
+test("backups that were copied without markers are used, except those that the members list as a clone's", () => {
+  const cluster = running(at(1, A));
+  const members = [{ ...cluster.members[0]!, listed: [{ ...at(3, B), isOwn: false }] }];
+  const copied = [1, 2, 3, 4].map((hour) => at(hour, ""));
+  assert.equal(chosen(catalog(copied, { ...cluster, members })), "1 2 4 assumed");
+});
+
+test("without origins, backups with undone writes are left out, but none for a backup with a wrong date", () => {
+  const undone = at(4, A, { revision: 12 });
+  const after = at(6, A);
+  const { series } = running(at(6, A, { revision: 12 })).members[0]!.report;
+  assert.equal(chosen(catalog([at(3, A), undone, after], running(after, { series: series! }))), "3 6 assumed");
+  assert.equal(chosen(catalog([at(3, A), undone, after], running(undone, { series: series! }))), "3 4 assumed");
+});
+
+test("without origins or a cluster, a history goes back across reboots, but not across a restore, a reset or a clone", () => {
+  const endingWith = (last: Backup) => chosen(catalog([at(1, A), at(2, B), last]));
+  assert.equal(endingWith(at(3, C)), "1 2 3 maybe-copy assumed");
+  assert.equal(endingWith(at(3, C, { revision: RESTORED })), "3 maybe-copy");
+  assert.equal(endingWith(at(3, C, { revision: RESTORED, clusterId: "c2" })), "3 maybe-copy");
+  assert.equal(endingWith(at(3, C, { revision: 1 })), "ambiguous");
+  assert.equal(endingWith(at(3, C, { clusterId: "c2" })), "ambiguous");
+  assert.equal(endingWith(at(3, A)), "ambiguous");
+});
+
+test("a source that cannot be listed is not an empty one", () => {
+  assert.equal(chosen(catalog([])), "absent");
+
+  const denied = catalogOf({ sources: [DENIED], cluster: running(PRODUCTION, { place: DENIED.place }) });
+  const plan = planReading(denied);
+  assert.ok(plan.kind === "refusal" && plan.cause.kind === "unseen");
+  assert.match(refusalLines(plan).join("\n"), /s3:\/\/b cannot be read: access is denied\. To read them, log in\./);
+  assert.equal(newerThan(denied, 2).unseen[0]?.kind, "unreadable");
+});
+
+test("the end of one machine's directory does not pass for the end of the backups", () => {
+  const last = at(7, A, { origin: originOf(A) });
+  const here = catalog([PRODUCTION], running(last, { held: { newest: last.name, hasIncrements: true } }));
+  const plan = planRestore(here, {});
+  assert.ok(plan.kind === "plan");
+
+  const verdict = judgeEnd(plan, plan.bases[0]!, PRODUCTION, null);
+  assert.ok(!Array.isArray(verdict));
+  assert.match(refusalLines(verdict).join("\n"), /up to revision 7, and the rest is in \/b on the machine of m1\./);
+});
+
+test("a recovery from an older copy learns how far the increments go", () => {
+  const link = { chain: C, sequence: 0 };
+  const name = incrementName({ ...link, clusterId: "c1", timeMs: timeOf(3), afterRevision: 2, revision: 22 }, false);
+  const sources = [listingOf("/b", [{ ...PRODUCTION, link }], [{ name }])];
+
+  for (const cluster of [stopped(PRODUCTION), null]) {
+    const endsAfter = (revision: number) =>
+      newerThan(catalogOf({ sources, cluster }), revision, PRODUCTION.name).states.map(
+        (each) => each.history.end.revision,
+      );
+    assert.deepEqual([endsAfter(2), endsAfter(22)], [[22], []]);
+  }
+});
+
+test("the limit of 12 backups for a period counts only those without increments", () => {
+  const planOf = (link: Backup["link"]) => {
+    const whole = planReading(catalog(Array.from({ length: 13 }, (_, i) => at(i + 1, A, { link }))));
+    assert.ok(whole.kind === "plan");
+    const plan = planPeriod(whole, { since: {}, until: {}, firstRevision: 2, lastRevision: 99 }, 99);
+    return plan.kind === "plan" ? plan.backups.length : plan.cause.kind;
+  };
+  assert.equal(planOf(undefined), "too-many");
+  assert.equal(planOf({ chain: C, sequence: 0 }), 13);
+});

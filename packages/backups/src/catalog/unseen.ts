@@ -1,0 +1,93 @@
+/** Works out what a command could not see, by comparing what it has listed with what the members say. */
+import { type Backup, backupOf } from "../format/backup-names.ts";
+import type { Archive, Source, UnreadableSource } from "./archive.ts";
+import type { History } from "./history.ts";
+import { isCurrent, lastBackupOf, type OwnCluster, type ReportingMember, seriesOf } from "./own-cluster.ts";
+
+/** A member, and its destination as its own machine sees it. */
+export interface Holder {
+  readonly member: string;
+  readonly place: string;
+}
+
+export type Unseen =
+  /** A source could not be listed. */
+  | ({ readonly kind: "unreadable" } & UnreadableSource)
+  /** The members have stored more than was listed. `holder` is null if no other machine is known to have it. */
+  | { readonly kind: "newer"; readonly revision: number; readonly holder: Holder | null }
+  /** A directory on a member's machine has these backups of the cluster, and perhaps increments after them. */
+  | { readonly kind: "elsewhere"; readonly holder: Holder; readonly backups: readonly Backup[] }
+  /** These members could not tell what the directories on their machines have. */
+  | { readonly kind: "silent"; readonly members: readonly string[] }
+  /** The cluster has begun a backup of this revision that was not listed. The attempt may have failed. */
+  | { readonly kind: "attempted"; readonly revision: number };
+
+export function unreadableAmong(sources: readonly Source[], cluster: OwnCluster | null): Unseen[] {
+  const hasListed = sources.some((source) => "files" in source);
+  const isKnownEmpty = (place: string): boolean => {
+    const users = cluster?.members.filter(({ report }) => report.place === place) ?? [];
+    return users.length > 0 && users.every(({ listed }) => listed?.length === 0);
+  };
+
+  return sources
+    .filter((source) => "problem" in source)
+    .filter(({ place }) => !(hasListed && isKnownEmpty(place)))
+    .map((source) => ({ kind: "unreadable", ...source }));
+}
+
+/** Returns what the cluster has stored, or may have, that `own`, its history in the archive, lacks. */
+export function unseenOf(
+  cluster: OwnCluster,
+  own: History | null,
+  archive: Archive,
+  places: readonly string[],
+): Unseen[] {
+  const unseen: Unseen[] = [];
+  const withDirectory = cluster.members.filter(({ report }) => !cluster.isSharedByAll(report.place));
+
+  const elsewhere = withDirectory.flatMap((member) => {
+    const backups = heldBy(member).filter(({ name }) => archive.find(name) === undefined);
+    const holder = { member: member.name, place: member.report.place };
+    return backups.length === 0 ? [] : { kind: "elsewhere" as const, holder, backups };
+  });
+
+  const revision = newerRevision(cluster, own);
+  const attemptedRevision = seriesOf(cluster).at(-1)?.lastRevision ?? 0;
+  if (revision !== null) {
+    const lastName = lastBackupOf(cluster)?.name;
+    const withLast = elsewhere.find(({ backups }) => backups.some(({ name }) => name === lastName));
+    unseen.push({ kind: "newer", revision, holder: withLast?.holder ?? null });
+  } else if (!isCurrent(cluster) && attemptedRevision > (own?.end.revision ?? 0)) {
+    unseen.push({ kind: "attempted", revision: attemptedRevision });
+  }
+  unseen.push(...elsewhere);
+
+  const mayBeLocal = places.some((place) => !cluster.isSharedByAll(place));
+  if (mayBeLocal && cluster.silent.length > 0) unseen.push({ kind: "silent", members: cluster.silent });
+
+  return unseen;
+}
+
+/** Returns the backups of the cluster that are known to be in a member's destination. */
+function heldBy({ listed, report }: ReportingMember): Backup[] {
+  if (listed !== undefined) return listed.filter(({ isOwn }) => isOwn);
+
+  // Release 1.2.0 does not report what it holds, but the writer of the chain has made the last backup.
+  const written = report.continuous?.isWriting ? report.last?.name : undefined;
+  const newest = backupOf(report.held?.newest ?? written ?? "");
+  return newest === null ? [] : [newest];
+}
+
+/** Returns the newest revision that the members have stored, if `own` lacks any of what they have stored last. */
+function newerRevision(cluster: OwnCluster, own: History | null): number | null {
+  const last = lastBackupOf(cluster);
+  const stored = cluster.members.map(({ report }) => report.continuous?.stored?.revision ?? 0);
+  const revision = Math.max(last?.revision ?? 0, ...stored);
+  const listedRevision = own?.end.revision ?? 0;
+  if (revision > listedRevision) return revision;
+
+  // Leases and users change without a revision, and the members may not know how far the last backup's chain has got.
+  if (last === undefined || last.revision < listedRevision) return null;
+  const isListed = own!.backups.some((each) => each.revision >= last.revision && each.timeMs >= last.timeMs);
+  return isListed ? null : revision;
+}

@@ -1,0 +1,44 @@
+/** Tells the user of `quorate get --rev` how to read a compacted revision from the members' continuous backup. */
+import { mayHaveIncrements } from "@quorate/backups/catalog/reading-plan";
+import { StoreError } from "@quorate/client";
+import { askCluster } from "../backup/cluster-catalog.ts";
+import { ownCommand, shellQuote, typedConnectionFlags } from "../cluster/suggested-commands.ts";
+import type { FlagValues } from "../command-line/flags.ts";
+import type { Session } from "../ctl/session.ts";
+import { printable } from "../ctl/terminal.ts";
+
+/** The flags of `get` that select keys, or what is printed of them. */
+const SELECTING_FLAGS = ["prefix", "from-key", "keys-only", "print-value-only"];
+
+/**
+ * Resolves with the lines to add to the error, or with null if no continuous backup is known. `typed` are the flags
+ * without the environment's, and `keys` the operands.
+ */
+export async function compactedAdvice(
+  session: Session,
+  typed: FlagValues,
+  keys: readonly string[],
+): Promise<string | null> {
+  // If the members cannot be asked, the error stands as it is. It says nothing about backups.
+  const cluster = await askCluster(session).catch((error: unknown) => {
+    if (error instanceof StoreError) return null;
+    throw error;
+  });
+  if (cluster === null || !mayHaveIncrements(cluster)) return null;
+
+  const revision = session.values.integer("rev");
+  const file = `revision-${revision}.db`;
+  const isEncrypted = cluster.members.some(({ report }) => report.settings?.encryptTo !== undefined);
+  const identity = isEncrypted ? ["--identity=FILE"] : [];
+  const selection = SELECTING_FLAGS.filter((name) => typed.isTrue(name)).map((name) => `--${name}`);
+
+  const exporting = [
+    ownCommand(),
+    `backup export ${file} --to ${revision}`,
+    ...identity,
+    ...typedConnectionFlags(typed),
+  ];
+  const getting = [ownCommand(), `get --from ${file}`, ...selection, "--", ...keys.map(shellQuote)];
+  const command = printable(`${exporting.join(" ")} && ${getting.join(" ")}`);
+  return `To read it from the continuous backup, through an unencrypted snapshot in this directory:\n  ${command}`;
+}

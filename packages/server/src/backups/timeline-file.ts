@@ -1,0 +1,87 @@
+/**
+ * Keeps a member's timeline records (backups/src/writing/timelines.ts) in the file `backup-timelines`. It is inside
+ * `member/`, so that whatever copies, rolls back or quarantines the data does the same to it.
+ */
+import { randomBytes } from "node:crypto";
+import { join } from "node:path";
+import type { Origin } from "@quorate/backups/format/backup-names";
+import { Timelines, timelinesIn } from "@quorate/backups/writing/timelines";
+import type { AbandonedHistory, TimelineRecord } from "@quorate/health";
+import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
+import type { MemberView } from "@quorate/member";
+import { idText } from "@quorate/membership";
+import { nullOnError } from "@quorate/platform";
+import { textOrEmpty } from "../system/best-effort.ts";
+import { StateFile } from "./state-file.ts";
+
+export interface StoredTimelines {
+  /** The cluster ID, in hexadecimal. */
+  readonly clusterId: string;
+  readonly timelines: readonly TimelineRecord[];
+  /** What the destination had when the cluster began empty; "unchecked" until it has been listed. */
+  readonly abandoned: AbandonedHistory | "unchecked" | null;
+}
+
+export class TimelineFile {
+  abandoned: StoredTimelines["abandoned"];
+  readonly #member: Pick<MemberView, "state">;
+  readonly #clusterId: string;
+  readonly #timelines: Timelines;
+  readonly #file: StateFile<StoredTimelines>;
+
+  /** Call when the member has caught up with its cluster. `hasBootstrapped` is true if it has begun that cluster now. */
+  constructor(dataDirectory: string, member: Pick<MemberView, "state">, hasBootstrapped: boolean) {
+    const { revision } = member.state.store;
+    this.#member = member;
+    this.#clusterId = idText(member.state.membership.clusterId);
+    this.#file = new StateFile(pathIn(dataDirectory));
+
+    const stored = readTimelines(dataDirectory, this.#clusterId);
+    const beganEmpty = hasBootstrapped || (stored === null && revision === 1);
+    this.#timelines = new Timelines({ saved: stored?.timelines ?? [], revision, beganEmpty });
+    this.abandoned = beganEmpty ? "unchecked" : (stored?.abandoned ?? null);
+  }
+
+  get records(): TimelineRecord[] {
+    return this.#timelines.recordsAt(this.#member.state.store.revision);
+  }
+
+  /** Takes the records in another member's report, in memory only. */
+  learn(reported: unknown): void {
+    this.#timelines.learn(reported);
+  }
+
+  /** Resolves with the origin of a backup that is about to be stored, once that is saved. Rejects like {@link save}. */
+  async originOfBackup(): Promise<Origin> {
+    const { state } = this.#member;
+    const replaces = lineageOf(state)?.replaces ?? [];
+    const origin = this.#timelines.originAt(state.store.revision, replaces, () => randomBytes(4).toString("hex"));
+
+    await this.save();
+    return origin;
+  }
+
+  /** Durably records what the member has applied by now. Rejects with file system errors. */
+  save(): Promise<void> {
+    return this.#file.save({ clusterId: this.#clusterId, timelines: this.records, abandoned: this.abandoned });
+  }
+
+  settled(): Promise<void> {
+    return this.#file.settled();
+  }
+}
+
+/**
+ * Returns null if the file is missing, corrupt, unreadable or of another cluster. That claims nothing: without the
+ * records, the catalog says that it only assumes which backups are the cluster's.
+ */
+export function readTimelines(dataDirectory: string, clusterId: string): StoredTimelines | null {
+  const stored = nullOnError(() => JSON.parse(textOrEmpty(pathIn(dataDirectory))));
+  if (stored?.clusterId !== clusterId) return null;
+
+  return { clusterId, timelines: timelinesIn(stored.timelines), abandoned: stored.abandoned ?? null };
+}
+
+function pathIn(dataDirectory: string): string {
+  return join(dataDirectory, "member", "backup-timelines");
+}
