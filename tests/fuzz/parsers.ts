@@ -46,6 +46,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   bbolt: "bbolt/src/round-trip.test.ts",
   "bbolt-snapshots": "mvcc/src/backend/snapshot-file.test.ts",
   "snapshot-formats": "server/src/offline-tools/file-type-detection.test.ts",
+  "backup-markers": "backups/src/format/markers.test.ts",
   "etcd-log": "etcd-wal/src/read-log.test.ts",
   "etcd-snap": "etcd-wal/src/snap-file.test.ts",
   "kubernetes-objects": "kubernetes/src/decoding/decode-object.test.ts",
