@@ -19,8 +19,9 @@ export const NO_CA: CarriedCa = { state: null, problem: null };
  * the data needs a backup all the same.
  */
 export function carriedCaOf(ca: BuiltInCa): CarriedCa {
-  if (!ca.hasKey) return ca.exists ? { state: null, problem: "it does not have the CA key" } : NO_CA;
   try {
+    if (!ca.hasKey) return ca.exists ? { state: null, problem: "it does not have the CA key" } : NO_CA;
+
     const state = ca.exportState();
     parseCaState(state, ca.crypto);
     return { state, problem: null };

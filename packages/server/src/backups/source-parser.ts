@@ -30,6 +30,7 @@ export function parseSource(
   environment: NodeJS.ProcessEnv,
   likely: Likely = "destination",
 ): ParsedSource {
+  // A working directory that cannot be searched, as under sudo -u, must not keep a name from working.
   const isName = backupOf(typed) !== null && !existsSync(typed);
   if (isName) return { kind: "name", name: typed };
 

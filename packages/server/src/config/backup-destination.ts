@@ -75,6 +75,7 @@ export function readDestination(typed: string, environment: NodeJS.ProcessEnv): 
 /**
  * Like {@link readDestination}, for commands that only read backups. Earlier releases did not expand `~` or variables,
  * and wrote backups to the literal path. So the literal path is returned if it exists and the expanded path does not.
+ * A path that cannot be examined counts as missing here, because the attempt to read the result then reports why.
  */
 export function readSource(typed: string, environment: NodeJS.ProcessEnv): string {
   if (!kindOf(typed).isOnFileSystem || !existsSync(typed)) return readDestination(typed, environment);

@@ -145,6 +145,7 @@ export function backupNotices(values: SettingValues): string[] {
     const notices = isCaIgnored
       ? ["--backup-ca has no effect without --backup-encrypt-to: an unencrypted backup never carries the CA"]
       : [];
+    // This decides only a notice, so a path that cannot be examined must not stop the start.
     if (literal === destination || !existsSync(literal)) return notices;
     return [
       ...notices,
