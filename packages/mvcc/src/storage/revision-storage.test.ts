@@ -337,6 +337,31 @@ test("an fsync that runs out of space is never retried", async () => {
   }
 });
 
+test("a snapshot succeeds after the writer has failed just after replacing the manifest", async () => {
+  for (const failingCall of ["syncDirectory", "open"]) {
+    const storages = new SimulatedStorages(1);
+    const { disk } = storages;
+    const storage = storages.open();
+    await fill(storage, 2, 10);
+    await defragment(storage);
+    await commit(storage, batchOf([], ["meta a=1"]));
+    await writeSnapshot(storage, "/before");
+
+    let isReplaced = false;
+    disk.onCall = (call, path) => {
+      if (call === "rename") isReplaced = true;
+      return isReplaced && call === failingCall ? systemError("EIO", call, path) : null;
+    };
+    await assert.rejects(defragment(storage), StorageFailedError);
+    disk.onCall = null;
+
+    await writeSnapshot(storage, "/after");
+    assert.deepEqual(disk.contents("/after"), disk.contents("/before"));
+    await writeSnapshot(storage, "/files", { form: "files" });
+    assert.deepEqual(mainsIn(await storages.readSnapshot("/files", "/copy").read), mains(2, 10));
+  }
+});
+
 test("rewrites and snapshots abort when space is short, leave no files, and the storage stays usable", async () => {
   // covers: ST-11 WA-10 (etcd#13701, etcd#18842)
   const storages = new SimulatedStorages(1);

@@ -370,6 +370,8 @@ export class RevisionStorage implements Storage {
     const { form = "bbolt", lifetime = "durable", rows = [], unflushed, ...others } = snapshot.options;
     const manifestBytes = this.#manifestBytes;
     const catalog = this.#catalog;
+    // A failed request may have replaced the manifest without reporting its new size, which would look like corruption.
+    const isFromMemory = unflushed !== undefined || this.#failure !== null;
     const task = {
       ...others,
       kind: "write",
@@ -380,7 +382,7 @@ export class RevisionStorage implements Storage {
       directory,
       manifestBytes,
       reserveBytes,
-      fromMemory: unflushed && { edit: catalog.toEdit(catalog.tables.toSection()), batch: unflushed() },
+      fromMemory: isFromMemory ? { edit: catalog.toEdit(catalog.tables.toSection()), batch: unflushed?.() } : undefined,
     } as const;
     snapshot.running = platform.startTask(task, (outcome) => {
       if (outcome.kind === "failed" && this.#detectCorruptManifest(outcome.problem)) {

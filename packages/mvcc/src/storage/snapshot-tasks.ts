@@ -101,7 +101,8 @@ function writeInto(
     checkFreeSpace(CHECK_INTERVAL_BYTES);
   });
   const reader = new RecordReader({ disk, directory, catalog });
-  const rows = fromMemory?.batch.changes ?? task.rows ?? [];
+  const batch = fromMemory?.batch;
+  const rows = batch?.changes ?? task.rows ?? [];
   const contents: SnapshotContents = {
     scan(table, visit) {
       const added = rows.filter((row) => row.table === table).sort((a, b) => Buffer.compare(b.key, a.key));
@@ -116,7 +117,7 @@ function writeInto(
       for (const row of added.reverse()) if (row.value !== null) visit(row.key, row.value);
     },
     scanRecords: (main, sub, visitor) =>
-      fromMemory ? scanWithBatch(reader, fromMemory.batch, visitor) : reader.scan(main, sub, visitor),
+      batch ? scanWithBatch(reader, batch, visitor) : reader.scan(main, sub, visitor),
   };
   try {
     const info =

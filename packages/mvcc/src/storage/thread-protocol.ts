@@ -131,8 +131,8 @@ export type Task =
       readonly hasRevisionMetadata?: boolean;
       /** See `SnapshotOptions.existingFileIn`. */
       readonly existingFileIn?: string | undefined;
-      /** The catalog as one edit, which is used instead of the manifest, and the changes that follow it. */
-      readonly fromMemory?: { readonly edit: Uint8Array; readonly batch: StorageBatch } | undefined;
+      /** The catalog as one edit, which is used instead of the manifest, and any changes that follow it. */
+      readonly fromMemory?: { readonly edit: Uint8Array; readonly batch: StorageBatch | undefined } | undefined;
       readonly directory: string;
       readonly manifestBytes: number;
       /** The bytes to leave free on the snapshot's volume; null picks a default from the volume's size. */
