@@ -7,7 +7,7 @@ import type { Index, NodeId } from "./types.ts";
 
 /**
  * Thrown when this node's Raft log has lost entries that the node had acknowledged. The loss is detected when the
- * leader sends a commit index beyond the end of the log.
+ * leader sends a commit index beyond the end of the log, or relies on an entry that differs from the one in the log.
  */
 export class LogRollbackDetected extends BrokenInvariant {
   constructor() {

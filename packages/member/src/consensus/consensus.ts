@@ -64,7 +64,7 @@ import { ApplyQueue } from "./apply-queue.ts";
 import type { ConsensusCallbacks, Proposal } from "./consensus-callbacks.ts";
 import { LocalProposals } from "./local-proposals.ts";
 import { DivergenceCheck } from "./log-divergence.ts";
-import { checkLogRollback } from "./log-rollback.ts";
+import { RollbackCheck } from "./log-rollback.ts";
 import { PeerInbox } from "./peer-inbox.ts";
 import { PeerOutbox } from "./peer-outbox.ts";
 import { ProposalThrottle } from "./proposal-throttle.ts";
@@ -101,6 +101,7 @@ export class Consensus {
   readonly #leadershipChecks: ReadIndexBatcher;
   readonly #appends: AppendBatcher;
   readonly #divergence: DivergenceCheck;
+  readonly #rollback: RollbackCheck;
   readonly #applyQueue: ApplyQueue;
   readonly #throttle: ProposalThrottle;
   readonly #proposals: LocalProposals;
@@ -146,6 +147,7 @@ export class Consensus {
     this.#throttle = throttle;
     this.#proposals = new LocalProposals({ ...options, throttle });
     this.#inbox = new PeerInbox({ ...options, throttle });
+    this.#rollback = new RollbackCheck(options.raft, options.storage);
     this.#divergence = new DivergenceCheck(options.raft, options.clock, options.stallMs);
     this.#appends = new AppendBatcher(options, this.#appendCallbacks());
     this.#lastTickMs = options.clock.monotonicMs();
@@ -368,7 +370,7 @@ export class Consensus {
     if (this.#isStopped || this.#divergence.rejects(message)) return;
     this.#outbox.commitNotifier.received(message);
     this.#witness?.received(message);
-    if (message.type === MessageType.Heartbeat) checkLogRollback(this.#raft, this.#storage, message);
+    this.#rollback.check(message);
     if (message.type === MessageType.HeartbeatResp && this.leadsInRaft)
       this.#callbacks.guard().onHeartbeatResponse(message);
     if (message.type === MessageType.Prop && this.#throttle.exceedsWindow(message)) {

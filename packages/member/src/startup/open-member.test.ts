@@ -132,6 +132,27 @@ test("a member detects that its WAL was rolled back if a leader of an unknown te
   assert.equal(member.machine.member.consensus.commitIndex, 0);
 });
 
+test("a member detects that its WAL was rolled back if an entry that it has acknowledged differs from the leader's", async () => {
+  const cases = [
+    { name: "the acknowledged entry differs", acknowledged: 2, appendTerm: 4, logTerm: 3, isRolledBack: true },
+    { name: "the acknowledged entry matches", acknowledged: 2, appendTerm: 4, logTerm: 2, isRolledBack: false },
+    { name: "a later entry differs", acknowledged: 1, appendTerm: 4, logTerm: 3, isRolledBack: false },
+    { name: "the append is from an earlier leader", acknowledged: 2, appendTerm: 3, logTerm: 3, isRolledBack: false },
+    { name: "the append is from a later leader", acknowledged: 2, appendTerm: 5, logTerm: 3, isRolledBack: false },
+  ];
+  for (const { name, acknowledged, appendTerm, logTerm, isRolledBack } of cases) {
+    const { member } = await withOldCopy();
+    const receive = (type: MessageType, fields: object): readonly string[] =>
+      member.answersTo(Object.assign(new Message(type, 3n, 2n), fields));
+    receive(MessageType.Heartbeat, { term: 4 });
+    receive(MessageType.Heartbeat, { term: 4, commit: acknowledged });
+    assert.equal(member.machine.member.consensus.commitIndex, 0, name);
+
+    receive(MessageType.App, { term: appendTerm, logTerm, index: 2 });
+    assert.equal(member.machine.failure instanceof LogRollbackDetected, isRolledBack, name);
+  }
+});
+
 test("a member does not respond to a leader whose entries conflict with committed ones, in term or only in data", async () => {
   const appendOf = (leaderTerm: number, previous: [number, number], entries: [number, number][]): Message =>
     Object.assign(new Message(MessageType.App, 3n, 2n), {
