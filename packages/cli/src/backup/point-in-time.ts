@@ -77,7 +77,7 @@ export async function writePointInTime(request: PointInTimeRequest, newPath?: st
 }
 
 function planLines({ choice, unseen }: RestorePlan, store: PastStore): string[] {
-  const lines = [`That is revision ${store.revision}, with the last change at ${zonedTimeText(store.timeMs)}.`];
+  const lines = [`That is revision ${store.revision}, with the last change at ${exactTimeText(store.timeMs)}.`];
 
   const { end } = choice.history;
   if (end.revision > store.revision) {
@@ -86,6 +86,13 @@ function planLines({ choice, unseen }: RestorePlan, store: PastStore): string[] 
 
   const newer = unseen.filter((each) => each.kind === "newer" && !store.caveats.includes(each));
   return [...lines, ...caveatLines([...store.caveats, ...newer])];
+}
+
+/** --to takes a whole second for its beginning, so without the milliseconds this time would select an earlier revision. */
+function exactTimeText(timeMs: number): string {
+  const [date, time, zone] = zonedTimeText(timeMs).split(" ");
+  const milliseconds = String(new Date(timeMs).getMilliseconds()).padStart(3, "0");
+  return `${date} ${time}.${milliseconds} ${zone}`;
 }
 
 function refused(refusal: Refusal, { revision }: Moment): PointInTime {
