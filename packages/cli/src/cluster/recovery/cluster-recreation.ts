@@ -46,9 +46,13 @@ export async function recreateCluster(
   const voters = taken.map(() => ({ isLearner: false, isReachable: true }));
   const keptWarning = await keptWitnessWarning(witness, recreation);
   const fenced = keptWarning === null ? witness : null;
+  // With --to, the path is only that of the full backup to which the increments were applied.
+  const isAtMoment = values.to !== undefined;
+  const data = isAtMoment ? `the restored revision ${copy.revision}` : copy.path;
+  const usersSource = isAtMoment ? "the restored data" : "the backup";
   const steps = [
     ...(fenced ? [`delete the witness's record ${fenced.recordPath}, so that no old member can lead with it`] : []),
-    `begin a new cluster of ${names(taken)} with ${copy.path}: after this step ${quorumText(voters)}`,
+    `begin a new cluster of ${names(taken)} with ${data}: after this step ${quorumText(voters)}`,
     `raise the revision to ${revision} and compact what is before, so that old watches resync`,
     ...(recoveryTarget.hasMember || along.length > 0
       ? ["keep each member's old files in aside/ of its data directory"]
@@ -59,7 +63,7 @@ export async function recreateCluster(
   ];
   if (by === "restore")
     steps.push(
-      `take users and leases from the backup, in which authentication is ${copy.isAuthEnabled ? "on" : "off"}`,
+      `take users and leases from ${usersSource}, in which authentication is ${copy.isAuthEnabled ? "on" : "off"}`,
     );
   const { ca, keepsCa, backupStep } = await recoveryTarget.planCa(recreation);
   if (backupStep !== null) steps.push(backupStep);
