@@ -77,7 +77,7 @@ export function newerDataLines(
   if (unseen.length === 0) return lines;
 
   const warning =
-    'Newer writes may be in backups that were not seen, from which "cluster restore --to latest" takes them.';
+    'Newer writes may be in backups that were not seen. Where those can be read, "cluster restore --to latest" restores them.';
   return [...lines, warning, ...caveatLines(unseen)];
 }
 
