@@ -415,7 +415,7 @@ describe("compacted history with --backup-continuous", { timeout: 300_000 }, () 
     const copy = join(root, "holed");
     cpSync(folder, copy, { recursive: true });
     rmSync(join(copy, filesOf("increment-").find((name) => name.endsWith("-10.inc"))!));
-    const named = /the changes from revision \d+ to \d+ are not all stored: the increment increment-\S+ is missing/;
+    const named = /the changes from revision \d+ to \d+ were not all found: the increment increment-\S+ is missing/;
     for (const words of ["history app/a", "diff app/ --since 1h"]) {
       assert.match((await run(`${words} --from ${copy}`)).stderr, named, words);
     }

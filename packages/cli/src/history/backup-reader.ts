@@ -100,7 +100,7 @@ export async function readBackups(
 /** Describes a gap. One after revision 0 is what lies before the oldest backup. */
 export function gapText({ after, until, why }: Gap): string {
   const revisions = after === 0 ? `up to revision ${until}` : `from revision ${after + 1} to ${until}`;
-  return `the changes ${revisions} are not all stored: ${why}`;
+  return `the changes ${revisions} were not all found: ${why}`;
 }
 
 /** Says why nothing before the first backup is known. */

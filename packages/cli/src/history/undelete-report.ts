@@ -50,6 +50,7 @@ export async function showPlan(
   await showSkipped(reader, tallies, output);
   output.explain();
   if (tallies.count("put-back") > 0) output.lines(restoreLines(plan));
+  else if (backups?.uncovered) output.lines(["Nothing to put back was found in what could be read."]);
   else if (tallies.size > 0 || backups !== null) output.lines(["Nothing to put back."]);
 }
 
