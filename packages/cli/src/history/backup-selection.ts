@@ -45,8 +45,11 @@ export const SOURCE_FLAGS: readonly Flag[] = [
 
 /** No backups are read. */
 export interface Unread {
-  /** "none": there are none, or they are not wanted. "unseen": some may have the answer. */
-  readonly kind: "none" | "unseen";
+  /**
+   * "none": there are none, or they are not wanted. "unseen": some may have the answer. "encrypted": they need a key, which
+   * the user has not given.
+   */
+  readonly kind: "none" | "unseen" | "encrypted";
   /** A printable clause, which further sentences may follow. It has no final period. */
   readonly why: string;
 }
@@ -142,7 +145,7 @@ async function selectContinuous(session: Session, reader: HistoryReader, output:
   if (!isLocked) return selected;
 
   const why = "the continuous backup has older changes, and is encrypted: --identity names the file with its key";
-  return { kind: "unseen", why };
+  return { kind: "encrypted", why };
 }
 
 async function selectOfMembers(

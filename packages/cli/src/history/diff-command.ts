@@ -124,6 +124,8 @@ async function compare(
     if (isAllCompacted) throw new CommandError(EXIT.error, `${compacted}, and ${source.why}`);
     return { ...(await compareHistory(reader, retained, rows, output)), failure };
   }
+
+  if (source.kind === "encrypted") output.notice(source.why);
   if (isAllCompacted) {
     const cause = new Error("quorate undelete finds deleted keys in backups");
     throw new CommandError(EXIT.error, `${compacted}, and with it all changes ${periodText(period)}`, { cause });

@@ -77,7 +77,7 @@ quorate history app/config --from snapshot.db`,
       if (source?.kind === "plan") {
         const lastRevision = Math.min(compactRevision, oldestRevision - 1);
         coverage = await showStored(session, source, { range, lastRevision }, show, output);
-      } else if (source?.kind === "unseen") {
+      } else if (source !== null && source.kind !== "none") {
         output.notice(source.why);
         coverage = { compactRevision, isCertain: false };
       }
