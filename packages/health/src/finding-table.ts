@@ -173,7 +173,7 @@ export const FINDINGS = {
   /** The cluster began with an empty store, although its destination has backups with its ID. */
   "began-empty": [
     ["degraded"],
-    'If the data was lost, restore it. If the empty start was meant, move those backups away and run "quorate backup list".',
+    'If the data was lost, restore it on the machine of that member, with its --data-dir. If the empty start was meant, move those backups away and run "quorate backup list".',
   ],
   /** The last backup lacks the built-in CA. */
   "backup-lacks-ca": [["degraded"], 'Check the directory "authority" of the member that made it.'],
