@@ -57,7 +57,7 @@ export async function follow(
   }
 
   const { revision, timeMs, isReached, isAtFork } = cursor;
-  if (isReached) problem = null;
+  if (cursor.hasEnded) problem = null;
   if (isAtFork) {
     problem = `the cluster has no record of the writes that follow ${base.backup.name} after revision ${revision}, as after a rollback of its disks`;
   }
@@ -79,6 +79,8 @@ class Cursor {
   readonly #moment: Moment;
   readonly #visitor: Visitor;
   #hasSeenLaterChange = false;
+  /** True if the chain has ended for this history, before or after the moment. */
+  #hasLeftHistory = false;
 
   constructor(base: Base, moment: Moment, visitor: Visitor) {
     this.revision = base.backup.revision;
@@ -92,7 +94,7 @@ class Cursor {
   }
 
   get hasEnded(): boolean {
-    return this.isReached || this.isAtFork;
+    return this.isReached || this.#hasLeftHistory;
   }
 
   read(increment: StoredIncrement, body: Buffer): void {
@@ -112,10 +114,13 @@ class Cursor {
     }
 
     this.#noteTime(timeMs);
-    if (this.isReached) return "stop";
+    if (this.hasEnded) return "stop";
 
-    this.isAtFork = stamp.revision > backup.sharedRevision;
-    if (this.isAtFork) return "stop";
+    if (stamp.revision > backup.sharedRevision) {
+      this.isAtFork = true;
+      this.#hasLeftHistory = true;
+      return "stop";
+    }
 
     this.revision = stamp.revision;
     this.timeMs = timeMs;
@@ -127,13 +132,17 @@ class Cursor {
     if (index <= this.#base.index) return "skip";
 
     this.#noteTime(timeMs);
-    if (this.isReached) return "stop";
+    if (this.hasEnded) return "stop";
 
     this.timeMs = timeMs;
     return "visit";
   }
 
   #noteTime(timeMs: number): void {
-    if (timeMs > (this.#moment.timeMs ?? Infinity)) this.#hasSeenLaterChange = true;
+    if (timeMs <= (this.#moment.timeMs ?? Infinity)) return;
+
+    // A change after the fork is another history's, and says nothing about when this one wrote next.
+    if (this.revision < this.#base.backup.sharedRevision) this.#hasSeenLaterChange = true;
+    else this.#hasLeftHistory = true;
   }
 }

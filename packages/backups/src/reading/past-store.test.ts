@@ -441,3 +441,14 @@ test("names and links are parsed back, and changed bytes never cause more than a
     }
   }
 });
+
+test("a late write of the original does not prove that its clone had written nothing by then", async () => {
+  const original = { timeline: A, ancestors: [], replaces: [] };
+  const clone = { timeline: B, ancestors: [{ id: A, revision: 6 }], replaces: [] };
+  const archive = new Destination()
+    .backup(4, { origin: original })
+    .chain([4, 6])
+    .chain([6, 7], { sequence: 1, timeOf: () => at(7.8) })
+    .backup(9, { chain: B, series: T, origin: clone });
+  assert.equal((await archive.restore({ timeMs: at(7.5) }, archive.backups[1])).revision, 7);
+});
