@@ -196,3 +196,9 @@ test("the limit of 12 backups for a period counts only those without increments"
   assert.equal(planOf(undefined), "too-many");
   assert.equal(planOf({ chain: C, sequence: 0 }), 13);
 });
+
+test("a fork whose common backups have expired is not taken for a wipe", () => {
+  const original = at(4, A, { origin: originOf(A, { [EMPTY_STORE.id]: 1 }) });
+  const clone = at(5, B, { revision: 3, origin: originOf(B, { [A]: 2, [EMPTY_STORE.id]: 1 }) });
+  assert.equal(chosen(catalog([original, clone], running(clone))), "5");
+});

@@ -7,6 +7,7 @@
  *
  * Anything else is refused with the choices. A newer date never makes a history win over one that it does not continue.
  */
+import { EMPTY_STORE } from "../format/backup-names.ts";
 import { type Moment, type StoredBackup, TIME_SLACK_MS } from "./archive.ts";
 import type { Catalog } from "./catalog.ts";
 import { type History, type HistoryBackup, hasAllOf, headOf } from "./history.ts";
@@ -174,7 +175,16 @@ function checkedAgainstRivals(catalog: Catalog, cluster: OwnCluster, own: Choice
 function wasWipedFor(earlier: History, own: History): boolean {
   const hasEndedBefore = earlier.end.timeMs <= own.backups[0]!.timeMs + TIME_SLACK_MS;
   const hasMore = earlier.clusterId === own.clusterId && earlier.end.revision > own.end.revision;
-  return own.beganEmpty && hasMore && hasEndedBefore;
+  const ownTimelines = timelinesOf(own);
+  const hasCommonPast = timelinesOf(earlier).some((id) => ownTimelines.includes(id));
+  return own.beganEmpty && hasMore && hasEndedBefore && !hasCommonPast;
+}
+
+/** Returns the IDs of the timelines that a history's markers name. */
+function timelinesOf({ backups }: History): string[] {
+  const origins = backups.flatMap(({ origin }) => origin ?? []);
+  const ids = origins.flatMap(({ timeline, ancestors }) => [timeline, ...ancestors.map(({ id }) => id)]);
+  return ids.filter((id) => id !== EMPTY_STORE.id);
 }
 
 function goesOnFrom(later: History, own: History): boolean {
