@@ -79,7 +79,7 @@ export class Archive {
       const backup = backupOf(file.name);
       return backup === null ? [] : this.#withEnd(withMarkers({ ...backup, ...file }));
     });
-    this.backups = withoutForkedOrigins(backups).sort(byTime);
+    this.backups = withoutForkedOrigins(backups.sort(byTime));
   }
 
   find(name: string): StoredBackup | undefined {
@@ -166,17 +166,23 @@ function distinctFiles(sources: readonly ListedSource[]): PlacedFile[] {
 
 /**
  * A machine that is cloned or rolled back with its memory goes on with its timeline, but begins another series when it
- * finds a backup that it has not made (ownership.ts). So a timeline with several series proves nothing.
+ * finds a backup that it has not made (ownership.ts). So a timeline with several series proves nothing, unless that backup
+ * is of another timeline, which a rollback of the disks has undone. `backups` must be sorted, oldest first.
  */
 function withoutForkedOrigins(backups: readonly StoredBackup[]): StoredBackup[] {
-  const seriesByTimeline = new Map<string, string>();
+  const lastByTimeline = new Map<string, StoredBackup>();
   const forked = new Set<string>();
-  for (const { origin, series } of backups) {
+  for (const [at, backup] of backups.entries()) {
+    const { origin, series } = backup;
     if (origin === undefined || series === "") continue;
 
-    const known = seriesByTimeline.get(origin.timeline) ?? series;
-    if (known !== series) forked.add(origin.timeline);
-    seriesByTimeline.set(origin.timeline, series);
+    const last = lastByTimeline.get(origin.timeline) ?? backup;
+    lastByTimeline.set(origin.timeline, backup);
+    if (last.series === series) continue;
+
+    const isUndone = (other: StoredBackup): boolean =>
+      other.series === last.series && other.origin?.timeline !== origin.timeline && other.revision > last.revision;
+    if (!backups.slice(0, at).some(isUndone)) forked.add(origin.timeline);
   }
 
   return backups.map((backup) =>

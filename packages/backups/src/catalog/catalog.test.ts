@@ -202,3 +202,10 @@ test("a fork whose common backups have expired is not taken for a wipe", () => {
   const clone = at(5, B, { revision: 3, origin: originOf(B, { [A]: 2, [EMPTY_STORE.id]: 1 }) });
   assert.equal(chosen(catalog([original, clone], running(clone))), "5");
 });
+
+test("a timeline still counts if its cluster has changed the series because of an undone backup", () => {
+  const origin = originOf(B, { [A]: 2 });
+  const last = at(6, B, { origin });
+  const listed = [PRODUCTION, at(4, A, { origin: originOf(A) }), at(5, A, { revision: 3, origin }), last];
+  assert.equal(chosen(catalog(listed, running(last))), "2 5 6");
+});
