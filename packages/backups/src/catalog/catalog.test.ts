@@ -209,3 +209,13 @@ test("a timeline still counts if its cluster has changed the series because of a
   const listed = [PRODUCTION, at(4, A, { origin: originOf(A) }), at(5, A, { revision: 3, origin }), last];
   assert.equal(chosen(catalog(listed, running(last))), "2 5 6");
 });
+
+test("an assumed backup here does not hide the cluster's backup on another machine from a recovery", () => {
+  const last = at(7, A, { origin: originOf(A) });
+  const here = catalog(
+    [at(1, "", { revision: 9 })],
+    running(last, { held: { newest: last.name, hasIncrements: false } }),
+  );
+  assert.equal(newerThan(here, 6).unseen[0]?.kind, "elsewhere");
+  assert.deepEqual(newerThan(here, 7).unseen, []);
+});

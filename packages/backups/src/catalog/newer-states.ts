@@ -39,8 +39,10 @@ export function newerThan(catalog: Catalog, revision: number, name?: string): Ne
     if (!isListed) states.push({ history, isMeant: meant.includes(history) });
   }
 
-  const mayBeNewer = (each: Unseen): boolean =>
-    "revision" in each ? each.revision > revision : each.kind !== "elsewhere";
+  const mayBeNewer = (each: Unseen): boolean => {
+    if (each.kind === "elsewhere") return each.backups.some((backup) => backup.revision > revision);
+    return !("revision" in each) || each.revision > revision;
+  };
   return { states, unseen: catalog.unseen.filter(mayBeNewer) };
 }
 
