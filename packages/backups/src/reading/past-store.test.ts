@@ -452,3 +452,12 @@ test("a late write of the original does not prove that its clone had written not
     .backup(9, { chain: B, series: T, origin: clone });
   assert.equal((await archive.restore({ timeMs: at(7.5) }, archive.backups[1])).revision, 7);
 });
+
+test("a late backup of a quiet original does not prove that its clone had written nothing by then", async () => {
+  const original = { timeline: A, ancestors: [], replaces: [] };
+  const clone = { timeline: B, ancestors: [{ id: A, revision: 6 }], replaces: [] };
+  const archive = new Destination()
+    .backup(6, { origin: original, seconds: 20 })
+    .backup(9, { chain: B, series: T, origin: clone });
+  assert.equal((await archive.restore({ timeMs: at(7.5) }, archive.backups[1])).revision, 7);
+});

@@ -139,10 +139,19 @@ class Restore {
   }
 
   async #fromLaterBackup(backup: HistoryBackup): Promise<PastStore | Refusal> {
-    const { moment } = this.#plan;
+    const { choice, moment } = this.#plan;
     const best = this.#best;
     const readRevision = best?.revision ?? 0;
     const base = this.#tooNew.get(backup) ?? (await openBase(backup, this.#files));
+
+    // A quiet original may have made this backup long after its clone had written more.
+    const endsAtFork = backup.revision === backup.sharedRevision;
+    if (endsAtFork && moment.timeMs !== undefined && !hasWriteAfter(base, moment.timeMs)) {
+      const afterFork = choice.history.backups.find(
+        (each) => each.revision >= backup.revision && each.sharedRevision > backup.sharedRevision,
+      );
+      if (afterFork !== undefined) return this.#fromLaterBackup(afterFork);
+    }
 
     const revision = moment.revision ?? revisionAt(base, moment.timeMs!, readRevision);
     const timeMs = timeOf(base, revision ?? 0);
