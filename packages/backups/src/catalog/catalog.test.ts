@@ -219,3 +219,13 @@ test("an assumed backup here does not hide the cluster's backup on another machi
   assert.equal(newerThan(here, 6).unseen[0]?.kind, "elsewhere");
   assert.deepEqual(newerThan(here, 7).unseen, []);
 });
+
+test("a named backup without markers may be the cluster's, whose end is on another machine", () => {
+  const unmarked = at(3, "");
+  const plan = planRestore(
+    catalog([PRODUCTION, unmarked], running(at(7, A, { origin: originOf(A) }))),
+    {},
+    unmarked.name,
+  );
+  assert.ok(plan.kind === "plan" && plan.isEndUnseen);
+});

@@ -81,10 +81,13 @@ export function unreachable(
 }
 
 /** False if the user has chosen another history than the cluster's, of which the members know nothing. */
-function concernsCluster({ own }: Catalog, { history, by, caveats }: Choice): boolean {
+function concernsCluster({ own, cluster }: Catalog, { history, by, caveats }: Choice): boolean {
   if (by !== "name") return !caveats.some(({ kind }) => kind === "foreign");
 
-  const { name } = headOf(history);
+  const { name, series, clusterId } = headOf(history);
+  const mayBeOwn = series === "" && clusterId === cluster?.clusterId;
+  if (mayBeOwn) return true;
+
   return own?.backups.some((backup) => backup.name === name) === true;
 }
 
