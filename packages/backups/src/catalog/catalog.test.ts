@@ -229,3 +229,8 @@ test("a named backup without markers may be the cluster's, whose end is on anoth
   );
   assert.ok(plan.kind === "plan" && plan.isEndUnseen);
 });
+
+test("a moment before the first backup of a replaced cluster is sought in that backup", () => {
+  const restored = at(5, B, { clusterId: "c2", revision: RESTORED, origin: originOf(B, {}, "c1") });
+  assert.equal(chosen(catalog([PRODUCTION, restored], running(restored)), { timeMs: timeOf(1) }), "2 replaced");
+});

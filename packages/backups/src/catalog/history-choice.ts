@@ -8,7 +8,7 @@
  * Anything else is refused with the choices. A newer date never makes a history win over one that it does not continue.
  */
 import { EMPTY_STORE } from "../format/backup-names.ts";
-import { type Moment, type StoredBackup, TIME_SLACK_MS } from "./archive.ts";
+import { isAfter, type Moment, type StoredBackup, TIME_SLACK_MS } from "./archive.ts";
 import type { Catalog } from "./catalog.ts";
 import { type History, type HistoryBackup, hasAllOf, headOf } from "./history.ts";
 import { type Caveat, type Refusal, refusal } from "./outcomes.ts";
@@ -147,7 +147,10 @@ function predecessorsAt(catalog: Catalog, cluster: OwnCluster, moment: Moment): 
       hasBegunBy(history, moment) && history.end.revision >= (moment.revision ?? 0);
     if (histories.some(hasMoment)) return histories;
   }
-  return [];
+
+  // The MVCC history in a first backup may reach back to an earlier moment.
+  const replaced = cluster.replaces.map((clusterId) => historiesOf(catalog, clusterId));
+  return replaced.findLast((histories) => histories.some(({ end }) => isAfter(end, moment))) ?? [];
 }
 
 /** Refuses the cluster's own history where the user may well mean another. */
