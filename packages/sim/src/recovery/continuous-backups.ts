@@ -16,6 +16,8 @@ import { storeAt } from "@quorate/backups/reading/past-store";
 import { listingOf } from "@quorate/backups/testing/listing";
 import { ContinuousBackup, type Uploader } from "@quorate/backups/writing/continuous-backup";
 import type { PeerReport } from "@quorate/backups/writing/drain";
+import { Timelines } from "@quorate/backups/writing/timelines";
+import type { TimelineRecord } from "@quorate/health";
 import {
   encodeMetadataRows,
   type Storage,
@@ -39,7 +41,6 @@ import {
 } from "../oracles/revision-ledger.ts";
 import { differenceOfKeys, keysOf, openSnapshot } from "./snapshot-file.ts";
 
-const ORIGIN = { timeline: "71e11e00", ancestors: [], replaces: [] };
 const RESTORES = 12;
 const CAPTURE_ELECTIONS_MAX = 5;
 
@@ -53,6 +54,9 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
   /** The revisions that a member has reported as stored, as the ranges from each base on. */
   readonly #promised = new Map<string, { first: number; last: number }>();
   readonly #working = new Set<SimNode>();
+  /** The timelines of the running members that have caught up, and the records that each member has saved. */
+  readonly #timelines = new Map<SimNode, Timelines>();
+  readonly #saved = new Map<SimNode, TimelineRecord[]>();
   #awayUntilMs = 0;
 
   constructor(cluster: Cluster, equalState: EqualState) {
@@ -160,6 +164,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
 
   ended(node: SimNode): void {
     this.#members.delete(node);
+    this.#timelines.delete(node);
     this.#working.delete(node);
   }
 
@@ -228,6 +233,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
   #poll(node: SimNode, continuous: ContinuousBackup, backupEveryMs: number): void {
     const { time, config } = this.sim;
     const last = this.#backups.at(-1);
+    if (node.machine.isReady) this.#exchangeTimelines(node);
     if (continuous.wantsReports) {
       const others = [...this.#members].filter(
         ([other]) => other !== node && other.state === "up" && !other.process.isSuspended && !this.#rng.oneIn(6),
@@ -255,7 +261,8 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
       const captured = isOver || node.member.isStopping ? null : capture(state.backend.storage, linkText(link));
       if (captured === null) return end(null);
       const clusterId = state.membership.clusterId.toString(16);
-      const backup = { ...captured, clusterId, series: "5e71e500", link, origin: ORIGIN, sizeBytes: 0 };
+      const origin = this.#originOfBackup(node);
+      const backup = { ...captured, clusterId, series: "5e71e500", link, origin, sizeBytes: 0 };
       node.process.after(this.#rng.between(0, config.electionMs), () => {
         if (isOver || !this.#runs(node, continuous)) return;
         continuous.claimed(link);
@@ -273,7 +280,33 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
     });
   }
 
-  #uploaderOf({ process }: SimNode, runs: () => boolean): Uploader {
+  #exchangeTimelines(node: SimNode): void {
+    const { revision } = node.member.state.store;
+    const saved = this.#saved.get(node) ?? [];
+    const timelines = this.#timelines.get(node) ?? new Timelines({ saved, revision, beganEmpty: revision === 1 });
+    this.#timelines.set(node, timelines);
+
+    for (const [other, each] of this.#timelines) {
+      if (other.state === "up" && !other.process.isSuspended)
+        timelines.learn(each.recordsAt(other.member.state.store.revision));
+    }
+    this.#saveTimelines(node);
+  }
+
+  #originOfBackup(node: SimNode): Backup["origin"] {
+    const newId = (): string => (0x10000000 + this.sim.prngs.get("timelines").below(2 ** 30)).toString(16);
+    const origin = this.#timelines.get(node)?.originAt(node.member.state.store.revision, [], newId);
+    this.#saveTimelines(node);
+    return origin;
+  }
+
+  #saveTimelines(node: SimNode): void {
+    const timelines = this.#timelines.get(node);
+    if (timelines !== undefined) this.#saved.set(node, timelines.recordsAt(node.member.state.store.revision));
+  }
+
+  #uploaderOf(node: SimNode, runs: () => boolean): Uploader {
+    const { process } = node;
     const { time, config } = this.sim;
     let body = Buffer.alloc(0);
     return {
@@ -288,6 +321,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
         process.after(this.#rng.between(0, config.electionMs / 2), () => {
           if (!runs()) return;
           if (time.nowMs < this.#awayUntilMs) return done(new Error("the destination is away"));
+          this.#saveTimelines(node);
           this.#increments.set(incrementName(increment, false), body);
           if (this.#rng.oneIn(15)) return done(new Error("the response was lost"));
           const promised = this.#promised.get(increment.chain);
