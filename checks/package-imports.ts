@@ -57,7 +57,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   client: "platform protobuf api rpc node:buffer{isUtf8} node:stream{Duplex}",
   "client/src/machine": "platform api rpc certificates node:*",
   "etcd3-api": "platform api rpc client node:events",
-  sim: "platform api raft wal mvcc membership member backups lifecycle health node:crypto{createHash}",
+  sim: "platform protobuf api raft wal mvcc membership member backups lifecycle health node:crypto{createHash}",
   "sim/src/run.ts": "node:fs node:util",
   "local-cluster": "platform server node:*",
   cli: "platform api membership rpc health backups kubernetes lifecycle client local-cluster server node:*",

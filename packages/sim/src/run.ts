@@ -20,7 +20,7 @@ const USAGE = `usage: npm run sim -- SPEC | --seeds FROM..TO | --search SECONDS
 
   SPEC                replays one run and prints its trace; SPEC is a seed such as 42, or the run spec that a failure printed
     --shrink          first removes all steps that the failure does not need
-  --seeds FROM..TO    runs each seed, every fourth again with observers, every second as a life-cycle run, and every fourth as a PKI run and as a witness run
+  --seeds FROM..TO    runs each seed, every fourth again with observers, every second as a life-cycle run, and every fourth as a PKI run, a witness run and a backup run
     --seconds N       the simulated seconds of faults in each run (default ${DEFAULT_SECONDS})
     --counts          prints the event counters, and how many life-cycle runs had each pair of features
   --search SECONDS    runs a coverage-guided search, until a guarantee is violated or this much CPU time is used

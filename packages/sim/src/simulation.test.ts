@@ -16,6 +16,7 @@ const RUNS: readonly [name: string, kind: RunKind, seeds: readonly number[], sec
   ["life-cycle runs", "l", [1], 1, "restoresOnMachines"],
   ["PKI runs", "p", [160], 10, "revocations"],
   ["witness runs", "w", [5, 7], 2, "witnessEngagements failoverCompleted"],
+  ["backup runs", "b", [1, 2, 3, 4, 5, 6], 30, "rightRestores periodsRead plansRefused"],
 ];
 
 for (const [name, kind, seeds, seconds, wanted] of RUNS) {
@@ -32,6 +33,7 @@ test("a run replays exactly, line by line, regardless of earlier runs and of tra
     runSpecOf(2, 1, "l"),
     runSpecOf(1, 3, "p"),
     runSpecOf(1, 2, "w"),
+    runSpecOf(1, 60, "b"),
   ]) {
     const traces: string[][] = [[], []];
     const silent = await simulate(spec);

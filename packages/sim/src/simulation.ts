@@ -11,6 +11,7 @@
  * Only the opening of a member is asynchronous. It continues in the microtasks between two events.
  */
 import type { ActiveCluster, Actor, PendingCondition } from "./actor.ts";
+import { BackupRun } from "./backups/backup-run.ts";
 import { Cluster } from "./cluster/cluster.ts";
 import { ProcessEnded } from "./cluster/process.ts";
 import { createActors } from "./cluster-actors.ts";
@@ -47,8 +48,9 @@ const EVENTS_PER_MS_MAX = 20_000;
 
 export async function simulate(spec: RunSpec, listener: TraceListener | null = null): Promise<Outcome> {
   const sim = new SimRun(spec, listener);
-  listener?.write(`run ${formatRunSpec(spec)}: ${describeRunConfig(sim.config)}`);
-  const simulation = new Simulation(sim);
+  const backupRun = spec.profile === "backups" ? new BackupRun(sim) : null;
+  listener?.write(`run ${formatRunSpec(spec)}: ${backupRun?.describe() ?? describeRunConfig(sim.config)}`);
+  const simulation = backupRun ?? new Simulation(sim);
   await simulation.run(spec.seconds * 1000);
   return {
     spec,

@@ -15,9 +15,9 @@ const SEED_PROFILES = ["elections", "reads", "members", "storage", "leases", "re
 /**
  * The fault profiles that a seed never chooses. Instead, every seed has an additional run for each: "lifecycle" tests
  * member identity and data directories, "pki" is a life-cycle run with the features that test revocation and CA
- * rotation, and "witness" tests clusters with a witness.
+ * rotation, "witness" tests clusters with a witness, and "backups" tests which backups the commands choose.
  */
-export const EXTRA_PROFILES = ["lifecycle", "pki", "witness"] as const;
+export const EXTRA_PROFILES = ["lifecycle", "pki", "witness", "backups"] as const;
 export type ExtraProfile = (typeof EXTRA_PROFILES)[number];
 /** All fault profiles (the mixes of faults that a simulation can focus on). */
 export const FAULT_PROFILES: readonly FaultProfile[] = [...SEED_PROFILES, ...EXTRA_PROFILES];

@@ -8,6 +8,7 @@
  *   l42                       the life-cycle run of the same seed
  *   p42                       the PKI run of the same seed
  *   w42                       the witness run of the same seed
+ *   b42                       the backup run of the same seed
  *   42:8s                     seed 42, but all faults heal after 8 seconds
  *   42:8s/5120=7              the same until 5,120 ms, when all PRNGs are reseeded with seed 7
  *   42:8s@faults.2.5,c1.9-11  only steps 2 and 5 of `faults` and 9 to 11 of `c1` are executed, and none of any other actor
@@ -40,11 +41,11 @@ export interface RunSpec {
 export const DEFAULT_SECONDS = 60;
 const SECONDS_MAX = 86_400;
 const STEP_MAX = 10_000_000;
-const RUN_SPEC = /^([oclpw]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
+const RUN_SPEC = /^([oclpwb]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
 const STEPS = /^([a-zA-Z][a-zA-Z\d]*)((?:\.\d+(?:-\d+)?)+)$/;
 
 /** The letter before the seed. */
-export type RunKind = "" | "o" | "c" | "l" | "p" | "w";
+export type RunKind = "" | "o" | "c" | "l" | "p" | "w" | "b";
 
 export function runSpecOf(seed: number, seconds: number = DEFAULT_SECONDS, kind: RunKind = ""): RunSpec {
   const profile = EXTRA_PROFILES.find((each) => each[0] === kind) ?? null;
@@ -63,7 +64,7 @@ export function runSpecOf(seed: number, seconds: number = DEFAULT_SECONDS, kind:
 const KINDS: readonly (readonly RunKind[])[] = [
   ["", "o"],
   ["", "l", "w"],
-  ["", "p"],
+  ["", "p", "b"],
   ["c", "l"],
 ];
 

@@ -23,6 +23,7 @@ export const ORACLES = [
   "no-split-brain",
   "no-silent-loss",
   "advice",
+  "right-backup",
   "observers",
   "revocation",
   "ca-rotation",

@@ -9,7 +9,7 @@
 
 import { hashOf, Prng, PrngRegistry } from "../engine/prng.ts";
 import { EXTRA_PROFILES, FAULT_PROFILES, type FaultProfile, runConfigOf } from "../engine/run-config.ts";
-import { type RunSpec, runSpecOf } from "../engine/run-spec.ts";
+import { DEFAULT_SECONDS, type RunSpec, runSpecOf } from "../engine/run-spec.ts";
 import { type Outcome, simulate } from "../simulation.ts";
 
 interface Situation {
@@ -112,6 +112,7 @@ class ProfileSearch {
   #newRun(): RunSpec {
     let seed = this.#rng.below(1e6);
     if (this.#profile === "lifecycle") return runSpecOf(seed, LIFECYCLE_SECONDS, "l");
+    if (this.#profile === "backups") return runSpecOf(seed, DEFAULT_SECONDS, "b");
     if (this.#profile === "pki") return runSpecOf(seed, PKI_SECONDS, "p");
     if (this.#profile === "witness") return runSpecOf(seed, this.#rng.pick(WITNESS_SECONDS), "w");
     while (runConfigOf(new PrngRegistry(seed)).profile !== this.#profile) seed++;
