@@ -1,5 +1,6 @@
 /** Lists all known bugs, in the order in which they are tested and reported. */
 import { APPLY } from "./apply-bugs.ts";
+import { BACKUP_BUGS } from "./backup-bugs.ts";
 import { DATABASE_FILES } from "./database-file-bugs.ts";
 import { LEASES } from "./lease-and-auth-bugs.ts";
 import { LIFECYCLE } from "./lifecycle-bugs.ts";
@@ -34,4 +35,5 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   ...OBSERVERS,
   ...PKI_BUGS,
   ...WITNESS_BUGS,
+  ...BACKUP_BUGS,
 ];

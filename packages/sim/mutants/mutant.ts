@@ -36,6 +36,8 @@ export interface Mutant {
   readonly needsPki?: true;
   /** Like `needsLifecycle`, for witness runs. */
   readonly needsWitness?: true;
+  /** Like `needsLifecycle`, for backup runs. */
+  readonly needsBackups?: true;
   /** The search's CPU time limit, in seconds. Defaults to `DEFAULT_SECONDS`. */
   readonly allowedSeconds?: number;
   /** The run spec with which the simulator found this bug in the product itself, at the commit before the fix. */
