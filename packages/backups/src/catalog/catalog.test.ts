@@ -216,7 +216,7 @@ test("an assumed backup here does not hide the cluster's backup on another machi
     [at(1, "", { revision: 9 })],
     running(last, { held: { newest: last.name, hasIncrements: false } }),
   );
-  assert.equal(newerThan(here, 6).unseen[0]?.kind, "elsewhere");
+  assert.equal(newerThan(here, 6).unseen.at(-1)?.kind, "elsewhere");
   assert.deepEqual(newerThan(here, 7).unseen, []);
 });
 
@@ -233,4 +233,9 @@ test("a named backup without markers may be the cluster's, whose end is on anoth
 test("a moment before the first backup of a replaced cluster is sought in that backup", () => {
   const restored = at(5, B, { clusterId: "c2", revision: RESTORED, origin: originOf(B, {}, "c1") });
   assert.equal(chosen(catalog([PRODUCTION, restored], running(restored)), { timeMs: timeOf(1) }), "2 replaced");
+});
+
+test("an older backup without markers does not stand in for the members' last one", () => {
+  const here = catalog([at(1, "", { revision: 9 })], running(at(7, A)));
+  assert.deepEqual(here.unseen, [{ kind: "newer", revision: 7, holder: null }]);
 });

@@ -1,6 +1,6 @@
 /** Works out what a command could not see, by comparing what it has listed with what the members say. */
 import { type Backup, backupOf } from "../format/backup-names.ts";
-import type { Archive, Source, UnreadableSource } from "./archive.ts";
+import { type Archive, furthestOf, type Source, type UnreadableSource } from "./archive.ts";
 import type { History } from "./history.ts";
 import { isCurrent, lastBackupOf, type OwnCluster, type ReportingMember, seriesOf } from "./own-cluster.ts";
 
@@ -83,7 +83,10 @@ function newerRevision(cluster: OwnCluster, own: History | null): number | null 
   const last = lastBackupOf(cluster);
   const stored = cluster.members.map(({ report }) => report.continuous?.stored?.revision ?? 0);
   const revision = Math.max(last?.revision ?? 0, ...stored);
-  const listedRevision = own?.end.revision ?? 0;
+
+  // An older backup without markers may be from before a wipe, and must not stand in for the last one.
+  const vouching = own?.backups.filter(({ series, timeMs }) => series !== "" || timeMs >= (last?.timeMs ?? 0)) ?? [];
+  const listedRevision = furthestOf(vouching.map(({ end }) => end)).revision;
   if (revision > listedRevision) return revision;
 
   // Leases and users change without a revision, and the members may not know how far the last backup's chain has got.
