@@ -172,6 +172,17 @@ test("the end of one machine's directory does not pass for the end of the backup
   assert.match(refusalLines(verdict).join("\n"), /up to revision 7, and the rest is in \/b on the machine of m1\./);
 });
 
+test("nor does it if the members are stopped, and the records show a later backup of the same revision", () => {
+  const cluster = { ...stopped(at(7, A, { revision: 2, origin: originOf(A) })), silent: ["m2"] };
+  const plan = planRestore(catalog([PRODUCTION], cluster), {});
+  assert.ok(plan.kind === "plan" && plan.isEndUnseen);
+});
+
+test("a member that has stopped before it heard of the first backup goes by the cluster ID", () => {
+  const saved = [{ timelines: [{ ...EMPTY_STORE, isOpen: false }] }];
+  assert.equal(chosen(catalog([PRODUCTION], { ...stopped(PRODUCTION), saved })), "2 assumed");
+});
+
 test("a recovery from an older copy learns how far the increments go", () => {
   const link = { chain: C, sequence: 0 };
   const name = incrementName({ ...link, clusterId: "c1", timeMs: timeOf(3), afterRevision: 2, revision: 22 }, false);

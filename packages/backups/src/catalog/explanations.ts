@@ -10,6 +10,8 @@ export const UNKNOWN_TTL_SECONDS = 60;
 /** The most histories that a message lists. */
 export const HISTORIES_SHOWN_MAX = 8;
 
+const GATHERING = "copy the directories of all members into one, with their hidden files, and name that with --from";
+
 /** Returns a text like "revision 7 of 2026-12-24 18:00:00 UTC". */
 export function positionText({ revision, timeMs }: Position): string {
   return `revision ${revision} of ${zonedTimeText(timeMs)}`;
@@ -73,11 +75,14 @@ function linesOf(caveat: Caveat, hasUnreadable: boolean): string[] {
       return [`The backups in ${caveat.place} cannot be read: ${caveat.problem}. To read them, ${caveat.remedy}.`];
     case "newer": {
       const stored = `The members have stored the writes up to revision ${caveat.revision}`;
-      if (caveat.holder !== null) return [`${stored}, and the rest is ${whereText(caveat.holder)}`];
+      if (caveat.holder !== null)
+        return [`${stored}, and the rest is ${whereText(caveat.holder)}. Run this command there, or ${GATHERING}.`];
       return [hasUnreadable ? `${stored}.` : `${stored}, but their newest files are not here.`];
     }
     case "elsewhere":
-      return [`Backups that are not here, up to ${caveat.backups.at(-1)!.name}, are ${whereText(caveat.holder)}`];
+      return [
+        `Backups that are not here, up to ${caveat.backups.at(-1)!.name}, are ${whereText(caveat.holder)}. To read them, ${GATHERING}.`,
+      ];
     case "silent":
       return [
         `${caveat.members.join(" and ")} could not be asked. Unless all machines share the backup directory, more backups may be there.`,
@@ -130,10 +135,7 @@ function linesOf(caveat: Caveat, hasUnreadable: boolean): string[] {
 }
 
 function whereText({ member, place }: Holder): string {
-  return (
-    `in ${place} on the machine of ${member}. Run this command there, or copy the directories of all members into one, ` +
-    "with their hidden files, and name that with --from."
-  );
+  return `in ${place} on the machine of ${member}`;
 }
 
 function historyLines(histories: readonly History[]): string[] {

@@ -1,6 +1,6 @@
 /** What a command knows of the cluster that it works on, and the history that follows from that. */
 import type { BackupSeries, BackupsReport, LastBackup, TimelineRecord } from "@quorate/health";
-import type { Backup } from "../format/backup-names.ts";
+import { type Backup, EMPTY_STORE } from "../format/backup-names.ts";
 import { mergedTimelines, timelinesIn } from "../writing/timelines.ts";
 import type { Archive, StoredBackup } from "./archive.ts";
 import { type Evidence, type History, traceHistory } from "./history.ts";
@@ -56,7 +56,9 @@ export function seriesOf({ members, saved }: OwnCluster): BackupSeries[] {
 export function ownHistoryOf(archive: Archive, cluster: OwnCluster): History | null {
   const series = seriesOf(cluster);
   const timelines = timelinesOf(cluster);
-  if (series.length === 0 && timelines.length === 0) return null;
+  // A member that has stopped before it heard of the first backup knows only that its cluster began empty.
+  const telling = isCurrent(cluster) ? timelines : timelines.filter(({ id }) => id !== EMPTY_STORE.id);
+  if (series.length === 0 && telling.length === 0) return null;
 
   const { clusterId, revision = Infinity } = cluster;
   const lastName = lastBackupOf(cluster)?.name;

@@ -91,7 +91,7 @@ function concernsCluster({ own, cluster }: Catalog, { history, by, caveats }: Ch
   return own?.backups.some((backup) => backup.name === name) === true;
 }
 
-function hidesEnd({ kind }: Unseen, { cluster, isRedirected }: Catalog): boolean {
+function hidesEnd({ kind }: Unseen, { cluster, isRedirected, unseen }: Catalog): boolean {
   // Whoever names a copy of the destination means the end of that copy.
   if (kind === "newer") return !isRedirected;
 
@@ -99,7 +99,8 @@ function hidesEnd({ kind }: Unseen, { cluster, isRedirected }: Catalog): boolean
   const hasWord = cluster !== null && isCurrent(cluster);
   if (kind === "unreadable") return !hasWord;
 
-  return kind === "attempted" && !isRedirected && cluster!.silent.length > 0;
+  const mayBeElsewhere = unseen.some((each) => each.kind === "silent");
+  return kind === "attempted" && !isRedirected && mayBeElsewhere;
 }
 
 /** Ranks the backups that began by `moment`. */

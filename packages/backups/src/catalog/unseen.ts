@@ -1,6 +1,13 @@
 /** Works out what a command could not see, by comparing what it has listed with what the members say. */
 import { type Backup, backupOf } from "../format/backup-names.ts";
-import { type Archive, furthestOf, type Source, type UnreadableSource } from "./archive.ts";
+import {
+  type Archive,
+  furthestOf,
+  type Position,
+  type Source,
+  type StoredBackup,
+  type UnreadableSource,
+} from "./archive.ts";
 import type { History } from "./history.ts";
 import { isCurrent, lastBackupOf, type OwnCluster, type ReportingMember, seriesOf } from "./own-cluster.ts";
 
@@ -52,13 +59,15 @@ export function unseenOf(
   });
 
   const revision = newerRevision(cluster, own);
-  const attemptedRevision = seriesOf(cluster).at(-1)?.lastRevision ?? 0;
+  const attempted = seriesOf(cluster)
+    .map((each) => ({ revision: each.lastRevision, timeMs: each.lastTimeMs }))
+    .at(-1);
   if (revision !== null) {
     const lastName = lastBackupOf(cluster)?.name;
     const withLast = elsewhere.find(({ backups }) => backups.some(({ name }) => name === lastName));
     unseen.push({ kind: "newer", revision, holder: withLast?.holder ?? null });
-  } else if (!isCurrent(cluster) && attemptedRevision > (own?.end.revision ?? 0)) {
-    unseen.push({ kind: "attempted", revision: attemptedRevision });
+  } else if (!isCurrent(cluster) && attempted !== undefined && isBeyond(attempted, own?.backups ?? [])) {
+    unseen.push({ kind: "attempted", revision: attempted.revision });
   }
   unseen.push(...elsewhere);
 
@@ -89,8 +98,15 @@ function newerRevision(cluster: OwnCluster, own: History | null): number | null 
   const listedRevision = furthestOf(vouching.map(({ end }) => end)).revision;
   if (revision > listedRevision) return revision;
 
-  // Leases and users change without a revision, and the members may not know how far the last backup's chain has got.
-  if (last === undefined || last.revision < listedRevision) return null;
-  const isListed = own!.backups.some((each) => each.revision >= last.revision && each.timeMs >= last.timeMs);
-  return isListed ? null : revision;
+  return last !== undefined && isBeyond(last, vouching) ? revision : null;
+}
+
+/**
+ * True if `listed` have neither a backup nor anything later. It counts even if it adds no revision, because its chain may,
+ * and because leases and users change without one.
+ */
+function isBeyond(backup: Position, listed: readonly StoredBackup[]): boolean {
+  const isPassed = listed.some(({ end }) => end.revision > backup.revision);
+  const isListed = listed.some(({ revision, timeMs }) => revision >= backup.revision && timeMs >= backup.timeMs);
+  return !isPassed && !isListed;
 }
