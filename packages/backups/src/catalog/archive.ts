@@ -79,7 +79,7 @@ export class Archive {
       const backup = backupOf(file.name);
       return backup === null ? [] : this.#withEnd(withMarkers({ ...backup, ...file }));
     });
-    this.backups = withoutForkedOrigins(backups.sort(byTime));
+    this.backups = withoutContestedOrigins(backups.sort(byTime));
   }
 
   find(name: string): StoredBackup | undefined {
@@ -164,30 +164,11 @@ function distinctFiles(sources: readonly ListedSource[]): PlacedFile[] {
   return [...byName.values()];
 }
 
-/**
- * A machine that is cloned or rolled back with its memory goes on with its timeline, but begins another series when it
- * finds a backup that it has not made (ownership.ts). So a timeline with several series proves nothing, unless that backup
- * is of another timeline, which a rollback of the disks has undone. `backups` must be sorted, oldest first.
- */
-function withoutForkedOrigins(backups: readonly StoredBackup[]): StoredBackup[] {
-  const lastByTimeline = new Map<string, StoredBackup>();
-  const forked = new Set<string>();
-  for (const [at, backup] of backups.entries()) {
-    const { origin, series } = backup;
-    if (origin === undefined || series === "") continue;
-
-    const last = lastByTimeline.get(origin.timeline) ?? backup;
-    lastByTimeline.set(origin.timeline, backup);
-    if (last.series === series) continue;
-
-    const isUndone = (other: StoredBackup): boolean =>
-      other.series === last.series && other.origin?.timeline !== origin.timeline && other.revision > last.revision;
-    if (!backups.slice(0, at).some(isUndone)) forked.add(origin.timeline);
-  }
-
-  return backups.map((backup) =>
-    forked.has(backup.origin?.timeline ?? "") ? { ...backup, origin: undefined } : backup,
-  );
+/** A timeline that two writers may have used proves nothing (ownership.ts). */
+function withoutContestedOrigins(backups: readonly StoredBackup[]): StoredBackup[] {
+  const contested = new Set(backups.flatMap(({ origin }) => (origin?.isContested ? origin.timeline : [])));
+  const isContested = ({ origin }: StoredBackup): boolean => origin !== undefined && contested.has(origin.timeline);
+  return backups.map((backup) => (isContested(backup) ? { ...backup, origin: undefined } : backup));
 }
 
 /** Returns why `listed[at]` does not continue what comes before it, or null if it does. */

@@ -12,6 +12,7 @@ import { headOf } from "./history.ts";
 import { caveatsOfUsing, chooseHistory } from "./history-choice.ts";
 import { abandonedHistory, newerThan } from "./newer-states.ts";
 import type { OwnCluster } from "./own-cluster.ts";
+import { checkedOrigin } from "./ownership.ts";
 import { planPeriod, planReading } from "./reading-plan.ts";
 import { judgeEnd, planRestore } from "./restore-plan.ts";
 
@@ -249,4 +250,12 @@ test("a moment before the first backup of a replaced cluster is sought in that b
 test("an older backup without markers does not stand in for the members' last one", () => {
   const here = catalog([at(1, "", { revision: 9 })], running(at(7, A)));
   assert.deepEqual(here.unseen, [{ kind: "newer", revision: 7, holder: null }]);
+});
+
+test("a timeline proves nothing once its writer has found a backup of a clone with its memory", () => {
+  const listed = [PRODUCTION, at(4, A, { origin: originOf(A) })];
+  const records = running(PRODUCTION).members[0]!.report.series!;
+  const last = at(6, B, { origin: checkedOrigin(originOf(A), records, listed, true) });
+  const series = [...records, ...running(last).members[0]!.report.series!];
+  assert.equal(chosen(catalog([...listed, last], running(last, { series }))), "2 6 assumed");
 });

@@ -10,7 +10,7 @@
  * inherited series is never continued, so a clone's backups have a different series than the original's.
  */
 import type { BackupSeries } from "@quorate/health";
-import type { Backup } from "../format/backup-names.ts";
+import type { Backup, Origin } from "../format/backup-names.ts";
 import type { RetentionPolicy } from "./retention.ts";
 
 /** Every status report lists the series. Backups of older series are never deleted, and are reported as kept. */
@@ -40,6 +40,21 @@ export function seriesToContinue(
 
   const hasUnknownBackup = listed.some((backup) => backup.series === latest.id && !isRecorded(backup, records));
   return hasAllReports && hasUnknownBackup ? null : latest.id;
+}
+
+/**
+ * Returns the origin for the next backup's marker. A machine that is cloned or rolled back with its memory keeps its
+ * timeline, and learns of that only as {@link seriesToContinue} does: by a backup that its cluster has not made.
+ */
+export function checkedOrigin(
+  origin: Origin,
+  records: readonly BackupSeries[],
+  listed: readonly Backup[],
+  hasAllReports: boolean,
+): Origin {
+  const ofTimeline = listed.filter((backup) => backup.origin?.timeline === origin.timeline && backup.series !== "");
+  const hasUnknownBackup = ofTimeline.some((backup) => !isRecorded(backup, records));
+  return hasAllReports && hasUnknownBackup ? { ...origin, isContested: true } : origin;
 }
 
 /** Merges two lists of records of one cluster. The most recently written series comes last. */

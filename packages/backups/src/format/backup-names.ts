@@ -35,6 +35,8 @@ export interface Origin {
   readonly ancestors: readonly Ancestor[];
   /** The IDs of the clusters that its cluster has replaced in a restore or rescue, the latest first. */
   readonly replaces: readonly string[];
+  /** True if another writer seems to use this timeline too, as a machine does that was cloned with its memory. */
+  readonly isContested?: true;
 }
 
 /** The writes of the timeline `id`, up to `revision`. */

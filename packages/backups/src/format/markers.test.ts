@@ -16,6 +16,7 @@ property("a marker's name is parsed back, and a changed name is parsed or ignore
       { kind: "owner", series: `1f${hex(3)}`, digest: hex(8) },
       { kind: "hold", link: { chain: hex(4), sequence: chance.below(2 ** 30) } },
       { kind: "origin", origin: { timeline: hex(4), ancestors, replaces: chance.list(chance.below(3), () => hex(8)) } },
+      { kind: "origin", origin: { timeline: hex(4), ancestors, replaces: [], isContested: true } },
     ]);
     const backup = backupOf(backupName({ ...BACKUP, clusterId: hex(chance.pick([4, 8])) }, chance.oneIn(2)))!;
 

@@ -14,7 +14,7 @@
 
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
-import { merged, recordsIn, seriesToContinue } from "@quorate/backups/catalog/ownership";
+import { checkedOrigin, merged, recordsIn, seriesToContinue } from "@quorate/backups/catalog/ownership";
 import type { Policy } from "@quorate/backups/catalog/retention";
 import { type Backup, backupName, backupOf } from "@quorate/backups/format/backup-names";
 import type { BackupSeries } from "@quorate/health";
@@ -86,7 +86,7 @@ export class Ledger {
       ...backupOf(backupName(snapshot, encryption !== null), snapshot.sizeBytes)!,
       series: id,
       ...(snapshot.link && { link: snapshot.link }),
-      ...(snapshot.origin && { origin: snapshot.origin }),
+      ...(snapshot.origin && { origin: checkedOrigin(snapshot.origin, this.#records, listed, hasAllReports) }),
     };
     const record = { id, lastTimeMs: backup.timeMs, lastRevision: backup.revision, isInherited: false, everyMs, keep };
     this.#records = merged(this.#records, [record]);

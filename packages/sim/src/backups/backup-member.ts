@@ -1,7 +1,7 @@
 /** A running member of a backup run. It drives the real records and retention as server/src/backups/backup-controller.ts does. */
 import { review } from "@quorate/backups/catalog/expiry";
 import { type ListingFacts, listingFactsOf } from "@quorate/backups/catalog/listing-facts";
-import { isRecorded, merged, seriesToContinue } from "@quorate/backups/catalog/ownership";
+import { checkedOrigin, isRecorded, merged, seriesToContinue } from "@quorate/backups/catalog/ownership";
 import { type ClusterPosition, latestOf } from "@quorate/backups/catalog/retention";
 import { type Backup, backupName } from "@quorate/backups/format/backup-names";
 import { type ChainLink, incrementName } from "@quorate/backups/format/increment-names";
@@ -143,11 +143,12 @@ export class BackupMember {
     const name = backupName({ clusterId, revision, timeMs });
     if (destination.files.has(name)) return;
 
-    const origin = this.#timelines?.originAt(
+    const known = this.#timelines?.originAt(
       revision,
       replaced.map((each) => each.clusterId),
       () => world.newId(),
     );
+    const origin = known && checkedOrigin(known, saved.series, destination.backups(), hasAllReports);
     const series = seriesToContinue(saved.series, destination.backups(), hasAllReports) ?? world.newId();
     const record = {
       id: series,

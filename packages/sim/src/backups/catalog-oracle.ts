@@ -290,7 +290,11 @@ export class CatalogOracle {
   }
 
   #fail(rule: string, detail: string): never {
-    throw this.#world.sim.verdict.violate("right-backup", rule, `${this.#command.site}: ${detail}`);
+    throw this.#world.sim.verdict.violate(
+      "right-backup",
+      rule,
+      `${this.#command.site}, ${this.#command.name ?? "no name"}, ${JSON.stringify(this.#command.moment)}: ${detail}`,
+    );
   }
 }
 
