@@ -259,3 +259,9 @@ test("a timeline proves nothing once its writer has found a backup of a clone wi
   const series = [...records, ...running(last).members[0]!.report.series!];
   assert.equal(chosen(catalog([...listed, last], running(last, { series }))), "2 6 assumed");
 });
+
+test("an earlier timeline is assumed only if all its backups fit", () => {
+  const wiped = [1, 4].map((hour) => at(hour, A, { origin: originOf(A) }));
+  const later = at(6, B, { revision: 1, origin: originOf(B, { [C]: 1 }) });
+  assert.equal(chosen(catalog([...wiped, later]), {}, later), "6");
+});

@@ -55,12 +55,20 @@ export function traceHistory(archive: Archive, evidence: Evidence): History {
   tracer.acceptTimelines(evidence.timelines, false);
   if (head !== undefined) tracer.accept(head, false);
 
-  for (const backup of candidates) {
-    if (tracer.isSettled(backup)) continue;
-    if (!evidence.isPlausible(backup, tracer.accepted, tracer.beganEmpty)) continue;
+  const fits = (backup: StoredBackup): boolean =>
+    evidence.isPlausible(backup, tracer.accepted, tracer.beganEmpty) &&
+    !tracer.accepted.some((other) => isUndoneBy(backup, other) || isUndoneBy(other, backup));
 
-    const isContradicted = tracer.accepted.some((other) => isUndoneBy(backup, other) || isUndoneBy(other, backup));
-    if (isContradicted) continue;
+  const judgedTimelines = new Set<string>();
+  for (const backup of candidates) {
+    const timeline = backup.origin?.timeline;
+    if (timeline !== undefined && judgedTimelines.has(timeline)) continue;
+    if (timeline !== undefined) judgedTimelines.add(timeline);
+    if (tracer.isSettled(backup)) continue;
+
+    // A backup brings its whole timeline along.
+    const group = timeline === undefined ? [backup] : candidates.filter(({ origin }) => origin?.timeline === timeline);
+    if (!group.every(fits)) continue;
 
     const isOnChainOfHead = head !== undefined && head.series !== "" && isSameChain(backup, head);
     tracer.accept(backup, !isOnChainOfHead);
