@@ -124,9 +124,7 @@ export function encodeValue<Value>(codec: Codec<Value>, value: Value, key: strin
 export function checkUpdate<Value>(codec: Codec<Value>, stored: Uint8Array | null, next: Value, key: string): void {
   if (!(SCHEMA in codec)) return;
   try {
-    // The caller's function may have edited the value that it was given, so that is decoded again.
-    const current = stored === null ? undefined : codec.decode(stored);
-    checkUpdated(codec[SCHEMA] as StandardSchema, current, next);
+    checkUpdated(codec[SCHEMA] as StandardSchema, stored === null ? null : new TextDecoder().decode(stored), next);
   } catch (cause) {
     throw codecError(`the value for ${JSON.stringify(key)} cannot be stored`, cause);
   }

@@ -62,7 +62,7 @@ test("a schema's output need not be JSON", () => {
   }
 });
 
-test("a schema that would transform its output again is written with a warning, and never updated", (t) => {
+test("a schema that would transform its output again is written with a warning, and updated only with its input", (t) => {
   const warn = t.mock.method(process, "emitWarning", () => {});
   const toMs = (seconds: number): number => seconds * 1000;
   for (const schema of [
@@ -76,9 +76,37 @@ test("a schema that would transform its output again is written with a warning, 
     assert.equal(codec.decode(stored), 1000);
     const refusal = { constructor: CodecError, message: /once more at each update/ };
     assert.throws(() => checkUpdate(codec, stored, 1000, "k"), refusal);
+    assert.throws(() => checkUpdate(codec, stored, 1001, "k"), refusal);
+    checkUpdate(codec, stored, 2, "k");
     assert.throws(() => checkUpdate(codec, null, 1, "k"), refusal);
   }
   assert.equal(warn.mock.callCount(), 1);
+});
+
+test("a field is not transformed twice because the schema refuses the output of another", () => {
+  const others = [
+    z.string().transform(Number),
+    z.string().transform(BigInt),
+    z.string().transform((text) => text.split(",")),
+    z.enum(["1", "2"]).transform((digit) => `level ${digit}`),
+  ];
+  const schemas = [
+    type({ n: "string.numeric.parse", t: type("number").pipe((s) => s * 1000) }),
+    ...others.map((n) => z.object({ n, t: z.number().transform((s) => Math.min(s * 1000, 60_000)) })),
+  ];
+  for (const schema of schemas) {
+    const update = (t: number) =>
+      checkUpdate(json<unknown>(schema), Buffer.from('{"n":"1","t":2}'), { n: "2", t }, "k");
+    for (const t of [2000, 2001]) assert.throws(() => update(t), /transform t once more/);
+    for (const t of [2, 3]) update(t);
+  }
+});
+
+test("an update may rely on a schema that sorts, but not on one that appends", () => {
+  const update = (change: (list: number[]) => number[]) =>
+    checkUpdate(json(z.array(z.number()).transform(change)), Buffer.from("[2]"), [2, 1], "k");
+  update((list) => list.toSorted());
+  assert.throws(() => update((list) => [...list, 1]), /once more/);
 });
 
 test("an asynchronous schema is refused, and a function checks only reads", () => {

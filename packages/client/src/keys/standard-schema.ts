@@ -18,6 +18,14 @@ interface Issue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
+/** What a schema is given and what it returns, both as JSON would hold them. */
+interface Reading {
+  readonly input: unknown;
+  readonly output: unknown;
+}
+
+type Path = readonly string[];
+
 const ISSUES_SHOWN = 3;
 
 /** ArkType's schemas are also functions, so test this first. */
@@ -42,45 +50,87 @@ export function validated<Value>(schema: StandardSchema<Value>, value: unknown):
 
 /** Throws TypeError unless the JSON `written` can be read. It is the schema's input, whatever a read makes of it. */
 export function checkWritten(schema: StandardSchema, written: string): void {
-  const output = jsonOf(validated(schema, JSON.parse(written)));
-  if (output === written || outcomeOfWriting(schema, output) !== "changed") return;
+  if (transformedAgain(schema, readingOf(schema, written)).length === 0) return;
   warnOnce(
     "a value is written through a schema that would transform its own output again. Write the schema's input, never a value that was read.",
   );
 }
 
 /**
- * Throws TypeError if an `update` from `current` to `next` may apply a transformation twice. That happens where a schema
- * accepts its own output and changes it, as from seconds to milliseconds. `current` is undefined for a new key.
+ * Throws TypeError if an `update` from the JSON `stored` to `next` may apply a transformation twice. That happens where a
+ * schema accepts a field of its own output and changes it, as from seconds to milliseconds. `stored` is null for a new key.
  */
-export function checkUpdated(schema: StandardSchema, current: unknown, next: unknown): void {
-  const written = jsonOf(next);
-  if (written === null || outcomeOfWriting(schema, written) !== "changed") return;
+export function checkUpdated(schema: StandardSchema, stored: string | null, next: unknown): void {
+  // The write itself refuses a value that does not match.
+  const after = nullOnError(() => readingOf(schema, JSON.stringify(next)));
+  if (after === null || differences(after.input, after.output).length === 0) return;
 
-  const nextOutcome = outcomeOfWriting(schema, jsonOf(validated(schema, JSON.parse(written))));
-  if (nextOutcome === "kept") return;
+  const before = stored === null ? null : readingOf(schema, stored);
+  // The next output may be stable only because it has reached a limit, so the stored value is tried too.
+  const earlier = before === null ? [] : transformedAgain(schema, before);
+  const fields = [
+    ...transformedAgain(schema, after, before?.output),
+    ...earlier.filter((path) => at(after.input, path) !== at(after.output, path)),
+  ];
 
-  // The next output may be refused only because it has outgrown a limit, so the current one is tried too.
-  if (nextOutcome === "changed" || outcomeOfWriting(schema, jsonOf(current)) === "changed") {
-    throw new TypeError(
-      "the schema would transform the value once more at each update(); put() its input with ifRevision instead",
-    );
-  }
+  const field = fields.find(
+    (path) => !isInput(at(after.input, path), at(before?.input, path), at(before?.output, path)),
+  );
+  if (field === undefined) return;
+  throw new TypeError(
+    `the schema would transform ${field.join(".") || "the value"} once more at each update(); put() its input with ifRevision instead`,
+  );
 }
 
-/** What a write of this JSON and a read would make of it. Null stands for a value that JSON cannot hold. */
-function outcomeOfWriting(schema: StandardSchema, written: string | null): "kept" | "changed" | "refused" {
-  if (written === null) return "refused";
-  try {
-    return jsonOf(validated(schema, JSON.parse(written))) === written ? "kept" : "changed";
-  } catch {
-    return "refused";
-  }
+/** True if a field was converted back: it is what was stored, or a number nearer to that than to what was read. */
+function isInput(next: unknown, stored: unknown, read: unknown): boolean {
+  if (typeof next === "number" && typeof stored === "number" && typeof read === "number")
+    return Math.abs(next - stored) < Math.abs(next - read);
+  return next !== undefined && next === stored;
 }
 
-/** Returns null for what JSON cannot hold, such as a bigint that a schema has parsed. */
-function jsonOf(value: unknown): string | null {
-  return nullOnError(() => JSON.stringify(value)) ?? null;
+/** Returns the fields that may change if their output is written back. `read` is the value that an `update` began with. */
+function transformedAgain(schema: StandardSchema, { input, output }: Reading, read?: unknown): Path[] {
+  const changed = differences(input, output);
+  if (changed.length === 0) return [];
+
+  const reread = (value: unknown): Reading | null => nullOnError(() => readingOf(schema, JSON.stringify(value)));
+  const again = reread(output) ?? reread(withInputTypes(input, output));
+  if (again !== null) return differences(output, again.output);
+
+  // The schema refuses some field of its output, which says nothing about the others.
+  return changed.filter((path) => {
+    const value = at(input, path);
+    return typeof value === typeof at(output, path) && (typeof value === "number" || value === at(read, path));
+  });
+}
+
+/** Returns `output`, with the input in place of each field that has changed its type. */
+function withInputTypes(input: unknown, output: unknown): unknown {
+  if (!isContainer(input) || !isContainer(output)) return typeof input === typeof output ? output : input;
+  if (Array.isArray(input)) return input.map((each, index) => withInputTypes(each, output[index]));
+  return Object.fromEntries(Object.entries(input).map(([key, each]) => [key, withInputTypes(each, output[key])]));
+}
+
+/** Throws like {@link validated}. Leaves out what JSON cannot hold, such as a bigint that the schema has parsed. */
+function readingOf(schema: StandardSchema, written: string): Reading {
+  const value = validated(schema, JSON.parse(written));
+  const text = nullOnError(() => JSON.stringify(value, (_, each) => (typeof each === "bigint" ? undefined : each)));
+  // A schema may edit its input, so that is parsed again.
+  return { input: JSON.parse(written), output: JSON.parse(text ?? "null") };
+}
+
+function differences(a: unknown, b: unknown, path: Path = []): Path[] {
+  if (!isContainer(a) || !isContainer(b)) return a === b ? [] : [path];
+  return Object.keys({ ...a, ...b }).flatMap((key) => differences(a[key], b[key], [...path, key]));
+}
+
+function at(value: unknown, path: Path): unknown {
+  return path.reduce((outer, key) => (isContainer(outer) ? outer[key] : undefined), value);
+}
+
+function isContainer(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null;
 }
 
 function issueText({ message, path = [] }: Issue): string {
