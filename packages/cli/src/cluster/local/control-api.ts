@@ -67,6 +67,8 @@ export type ControlClient = ControlHandler;
 const HOST = "127.0.0.1";
 /** The timeout of a control API request. It is longer than a starting member needs to replay a large WAL. */
 const RESPONSE_TIMEOUT_MS = 120_000;
+/** How long a command that can do without `cluster up` waits for its first response. */
+const OPTIONAL_TIMEOUT_MS = 10_000;
 
 /**
  * Starts the server side of the control API in `quorate cluster up`, and writes `control.json`. Rejects if either fails.
@@ -124,12 +126,14 @@ function dispatch(action: string, words: readonly string[], handler: ControlHand
  * Returns a client for the `quorate cluster up` that runs the cluster in `directory`, or null if this user runs none.
  * Rejects with {@link CommandFailure} if it cannot tell, because on null a command turns to another cluster.
  */
-export async function connectToSupervisor(directory: string): Promise<ControlClient | null> {
+export async function connectToSupervisor(
+  directory: string,
+  timeoutMs: number = RESPONSE_TIMEOUT_MS,
+): Promise<ControlClient | null> {
   try {
     const { port, secret } = JSON.parse(readFileSync(controlFile(directory), "utf8"));
-    const client = clientAt(port, secret);
-    await client.exitedMembers();
-    return client;
+    await clientAt(port, secret, timeoutMs).exitedMembers();
+    return clientAt(port, secret, RESPONSE_TIMEOUT_MS);
   } catch (error) {
     const isUnreadable = couldNotLook(error) && !isDenial(error);
     const hasTimedOut = ((error as Error).cause as Error | undefined)?.name === "AbortError";
@@ -144,9 +148,23 @@ export async function connectToSupervisor(directory: string): Promise<ControlCli
   }
 }
 
-function clientAt(port: number, secret: string): ControlClient {
+/**
+ * Like {@link connectToSupervisor}, for a command that already knows its cluster and can do without `cluster up`. If it
+ * cannot tell, it says so on standard error, and resolves with null.
+ */
+export async function optionalSupervisor(directory: string): Promise<ControlClient | null> {
+  try {
+    return await connectToSupervisor(directory, OPTIONAL_TIMEOUT_MS);
+  } catch (error) {
+    if (!(error instanceof CommandFailure)) throw error;
+    process.stderr.write(`Warning: ${error.message}. Continuing without it.\n`);
+    return null;
+  }
+}
+
+function clientAt(port: number, secret: string, timeoutMs: number): ControlClient {
   const send = <Answer>(path: string, method = "POST"): Promise<Answer> =>
-    requestJson<Answer>({ host: HOST, port, method, path, headers: { authorization: secret } }).catch(
+    requestJson<Answer>({ host: HOST, port, method, path, headers: { authorization: secret } }, timeoutMs).catch(
       (cause: Error) => {
         throw new CommandFailure(`quorate cluster up did not report the state of its members: ${cause.message}`, {
           cause,
@@ -168,9 +186,9 @@ function clientAt(port: number, secret: string): ControlClient {
   };
 }
 
-async function requestJson<Answer>(options: RequestOptions): Promise<Answer> {
+async function requestJson<Answer>(options: RequestOptions, timeoutMs: number): Promise<Answer> {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS);
+    const signal = AbortSignal.timeout(timeoutMs);
     request({ ...options, signal, agent: false }, resolve)
       .on("error", reject)
       .end();

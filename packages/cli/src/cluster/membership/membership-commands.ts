@@ -25,10 +25,11 @@ import {
   type ConnectionOptions,
   givenDirectory,
   resolveConnection,
+  setting,
   trustedCaOf,
 } from "../connection/connection-options.ts";
 import { clusterMismatch, HOST_MEMBER_OPTIONS, NAME_ENDPOINTS, onVoter } from "../connection/member-on-this-host.ts";
-import { connectToSupervisor } from "../local/control-api.ts";
+import { connectToSupervisor, optionalSupervisor } from "../local/control-api.ts";
 import { localRemoveChange, localReplaceChange, localResizeChange } from "../local/member-arguments.ts";
 import {
   changeLocalMembership,
@@ -155,11 +156,12 @@ async function run(
   changeOf: (report: StatusReport) => Change,
 ): Promise<number> {
   const local = localDirectoryOf(values);
+  const connect = setting(values, "endpoints") === undefined ? connectToSupervisor : optionalSupervisor;
   // Use the development cluster of `cluster up` only if it is running or named by --data-dir. Otherwise its directory
   // may be a leftover of an experiment, and the user may mean a production member on the same machine.
   const isLocal =
     isLocalClusterNamed(values) ||
-    (local !== null && (textOf(values, "data-dir") !== undefined || (await connectToSupervisor(local)) !== null));
+    (local !== null && (textOf(values, "data-dir") !== undefined || (await connect(local)) !== null));
   if (isLocal) return changeLocalMembership({ wait: "1h", ...values }, localChangeOf);
   const waitMs = lifetimeOf(values, "wait");
   const connection = await resolveConnection(values);

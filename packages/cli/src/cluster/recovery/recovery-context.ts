@@ -11,7 +11,7 @@ import { waitNoticeAt } from "@quorate/server/wait-notice";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import { peerUrl as peerUrlOf, readClusterConfig } from "../local/cluster-config.ts";
-import { type ControlClient, connectToSupervisor } from "../local/control-api.ts";
+import { type ControlClient, connectToSupervisor, optionalSupervisor } from "../local/control-api.ts";
 import { type OptionTable, type OptionValues, textOf, UsageError } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
 import type { BackupSearch } from "./backup-lookup.ts";
@@ -64,11 +64,12 @@ export async function openRecoveryContext(values: OptionValues, allowsObserver =
   const given = givenDirectory(values);
   const address = textOf(values, "address");
   const found = given ?? (address === undefined ? directoryWithData(process.cwd(), allowsObserver) : undefined);
-  const local = await localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));
+  const connect = (values.endpoints ?? values["client-file"]) === undefined ? connectToSupervisor : optionalSupervisor;
+  const local = await localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined), connect);
   // The user gave no --data-dir, and a member's data directory was found. If a development cluster (`cluster up`) is
   // running here too, it is unclear which one the user means. A stopped development cluster is ignored, because it may
   // be left over from an experiment.
-  if (given === undefined && found !== undefined && (await connectToSupervisor(resolve(DIRECTORY_DEFAULT))) !== null) {
+  if (given === undefined && found !== undefined && (await connect(resolve(DIRECTORY_DEFAULT))) !== null) {
     throw new CommandFailure(
       `there are several data directories, of which --data-dir has to name one: ${found}, ${DIRECTORY_DEFAULT}`,
     );
@@ -119,13 +120,16 @@ function clientAddressOf(list: CachedMemberList | null): { host: string; port: n
 }
 
 /** Returns the local cluster in the directory `given`, or null if there is none. Throws CommandFailure. */
-async function localCluster(given: string | undefined): Promise<RecoveryContext["local"]> {
+async function localCluster(
+  given: string | undefined,
+  connect: typeof optionalSupervisor,
+): Promise<RecoveryContext["local"]> {
   if (given === undefined || !existsForThisUser(join(given, "cluster.json"))) return null;
   const directory = resolve(given);
   const members = readClusterConfig(directory)!.members.map(
     (each) => [peerUrlOf(each), { name: each.name, dataDirectory: join(directory, each.name) }] as const,
   );
-  return { directory, members: new Map(members), control: await connectToSupervisor(directory) };
+  return { directory, members: new Map(members), control: await connect(directory) };
 }
 
 /** Returns where the backups that the operator names are looked for. */

@@ -1,7 +1,7 @@
 /** Asks the `quorate cluster up` of the working directory which of its members have exited. */
 import { resolve } from "node:path";
 import { clientUrl, hasData, readClusterConfig } from "../local/cluster-config.ts";
-import { connectToSupervisor } from "../local/control-api.ts";
+import { optionalSupervisor } from "../local/control-api.ts";
 import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
 import type { StatusReport } from "./status-report.ts";
 
@@ -10,7 +10,7 @@ export async function restartableMembers(report: StatusReport | null): Promise<r
   const silent = report?.members.filter(({ kind }) => kind === "silent") ?? [];
   const directory = resolve(DIRECTORY_DEFAULT);
   // Without an answer the members are still reported as down, only with the general advice.
-  const control = silent.length === 0 ? null : await connectToSupervisor(directory).catch(() => null);
+  const control = silent.length === 0 ? null : await optionalSupervisor(directory);
   if (control === null) return [];
   const exited = await control.exitedMembers().catch((): readonly string[] => []);
   // A `cluster up` of an earlier release does not answer this.
