@@ -36,6 +36,7 @@ import { resourceFindings } from "./findings/resource-limits.ts";
 import { slowDiskFindings } from "./findings/slow-disks.ts";
 import { withDisplaced, withSplits } from "./findings/split-brain.ts";
 import { unmergedWritesFindings } from "./findings/unmerged-writes.ts";
+import { unreadableFileFindings } from "./findings/unreadable-files.ts";
 import { witnessFindings } from "./findings/witness.ts";
 import { zoneFindings } from "./findings/zones.ts";
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "./report.ts";
@@ -91,6 +92,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...report.alarms.map((alarm) => alarmFinding(alarm, report)),
     ...corruptionFindings(members),
     ...unmergedWritesFindings(members),
+    ...unreadableFileFindings(members),
     ...others,
     ...slowDiskFindings(report),
     ...peerUrlFindings(members),

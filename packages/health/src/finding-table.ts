@@ -81,6 +81,8 @@ export const FINDINGS = {
   ],
   /** A data directory holds acknowledged writes that the cluster lacks. */
   "unmerged-writes": [["degraded"], 'Keep that directory, and run "quorate cluster merge" on its machine.'],
+  /** A member cannot read its CA key, or its records of unmerged writes. */
+  "file-unreadable": [["degraded"], "Repair the file, or let the member's user read it. No restart is needed."],
   /** Live keys take 80 % of the quota. */
   "database-nearly-full": [["degraded", "note"], "Delete keys, or raise --quota-backend-bytes."],
   /** History takes 80 % of its limit, and is not compacted automatically. */

@@ -53,6 +53,7 @@ export {
   reportText,
   type SelfReport,
   type UnmergedWrites,
+  type UnreadableFile,
   type WriteTimes,
 } from "./report.ts";
 export type { CaReport, InsecureSetting, SecurityReport } from "./security-reports.ts";

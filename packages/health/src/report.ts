@@ -176,6 +176,8 @@ export interface SelfReport {
    * list, and stops warning about those writes.
    */
   readonly dismissedWrites?: readonly UnmergedWrites[];
+  /** The files without which other fields of this report may be incomplete. Absent if there are none. */
+  readonly unreadableFiles?: readonly UnreadableFile[];
   /** The other clusters that claim the address of one of this cluster's members; absent if there are none. */
   readonly foreignClusters?: readonly ForeignCluster[];
   /** Present if the member runs with a join secret. */
@@ -185,6 +187,13 @@ export interface SelfReport {
    * old cluster's Raft log at which that happened. Absent otherwise.
    */
   readonly rescuedFrom?: RescuePoint | undefined;
+}
+
+/** A file that a running member cannot read or parse. */
+export interface UnreadableFile {
+  readonly holds: "ca-key" | "unmerged-writes" | "dismissed-writes";
+  readonly path: string;
+  readonly problem: string;
 }
 
 /** The Raft configuration of a member. The IDs are sorted, and a witness is among the voters. */

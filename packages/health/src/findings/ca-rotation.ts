@@ -68,8 +68,10 @@ export function blockedRotationFinding(members: readonly ReportedMember[]): Find
   return finding("ca-rotation", title, { advice, brief, clusterCommand: `remove ${memberWord(down[0]!, members)}` });
 }
 
-/** False also if the member is down, or does not report its keys. */
+/** False also if the member is down, does not report its keys, or cannot read them. */
 function holdsNoKey({ report }: ReportedMember): boolean {
+  if (report?.unreadableFiles?.some(({ holds }) => holds === "ca-key")) return false;
+
   const heldKeys = report?.ca?.heldKeys;
   return heldKeys !== undefined && !Object.values(heldKeys).includes(true);
 }

@@ -126,6 +126,10 @@ const REPORTED_PROBLEMS: readonly ((random: FuzzRandom) => Partial<SelfReport>)[
       renewer: random.pick(["member", "auto-tls", "operator", "authority"] as const),
     })),
   }),
+  (random) => {
+    const holds = random.pick(["ca-key", "unmerged-writes", "dismissed-writes"] as const);
+    return { unreadableFiles: [{ holds, path: "/var/lib/quorate/file", problem: "EIO: i/o error, read" }] };
+  },
   (random) => ({
     registryProblem: random.pick([
       { state: "lost", path: "/var/lib/quorate/authority/registry" },

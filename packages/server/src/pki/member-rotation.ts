@@ -5,7 +5,7 @@
 import { createPublicKey } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import { peerCertificateOf } from "@quorate/certificates/machine";
-import type { CaReport } from "@quorate/health";
+import type { CaReport, UnreadableFile } from "@quorate/health";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
 import { handoverOf } from "@quorate/lifecycle/pki/key-handover";
@@ -136,6 +136,18 @@ export class MemberRotation extends MemberCa {
     const ca = this.caReport();
     if (!this.#isLeaving) return { ca };
     return { ca: { ...ca, heldKeys: Object.fromEntries(Object.keys(ca.heldKeys ?? {}).map((key) => [key, false])) } };
+  }
+
+  /** Tells a CA key that cannot be read from a missing one. {@link report} counts neither as held. */
+  unreadableFiles(): UnreadableFile[] {
+    const { files } = this.#deps.registry;
+    try {
+      for (const ca of Object.keys(this.controller.heldKeys())) files.keyOf(ca);
+      return [];
+    } catch (error) {
+      throwIfBroken(error);
+      return [{ holds: "ca-key", path: `${files.directory}/authority*.key`, problem: (error as Error).message }];
+    }
   }
 
   /** Returns the handlers of its routes on the peer port. */

@@ -454,7 +454,13 @@ function reportOf(components: Components): ProcessReport {
   const { config, tls, limiters, audit, registry, member, splits, diverged, unmerged, rotation, backups } = components;
   const foreignClusters = [...splits.foreignClusters, ...components.identityMonitor.foreignClusters];
   const links = member.network instanceof PeerTransport ? member.network.links : [];
+
+  unmerged.retryReads();
+  const unreadableKeys = member.isStopping ? [] : (rotation?.unreadableFiles?.() ?? []);
+  const unreadableFiles = [...unmerged.unreadableFiles, ...unreadableKeys];
+
   return {
+    ...(unreadableFiles.length === 0 ? {} : { unreadableFiles }),
     ...(foreignClusters.length === 0 ? {} : { foreignClusters }),
     ...(diverged.ids.length === 0 ? {} : { divergedPeers: diverged.ids }),
     ...processReportOf({ config, tls, clientLimiter: limiters.client, links }),

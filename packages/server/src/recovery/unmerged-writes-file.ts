@@ -8,7 +8,7 @@
  * they survive when a rejoin or another recovery replaces that directory.
  */
 import type { DismissUnmergedRequest } from "@quorate/api/messages";
-import type { ClusterReport, UnmergedWrites } from "@quorate/health";
+import type { ClusterReport, UnmergedWrites, UnreadableFile } from "@quorate/health";
 import {
   type Ledger,
   recordsAmong,
@@ -31,11 +31,11 @@ export class UnmergedWritesFile {
    * in-memory state (`#ledger`), and the next update writes the files again.
    */
   #stored: Ledger;
-  /** The lists whose files could not be read. They are not overwritten, and each update tries to read them again. */
-  readonly #unread = new Set<keyof Ledger>();
+  /** The lists whose files are unreadable or malformed. They may hold other records, so they are not overwritten. */
+  readonly #unread = new Map<keyof Ledger, UnreadableFile>();
 
   /**
-   * Errors in reading or writing the files are only logged as warnings. Serving clients, and rejecting the members of a
+   * Errors in reading or writing the files are never thrown. Serving clients, and rejecting the members of a
    * replaced cluster, must not depend on these files.
    */
   constructor(dataDirectory: string, log: Log) {
@@ -51,6 +51,21 @@ export class UnmergedWritesFile {
 
   get dismissed(): readonly UnmergedWrites[] {
     return this.#ledger.dismissed;
+  }
+
+  get unreadableFiles(): readonly UnreadableFile[] {
+    return [...this.#unread.values()];
+  }
+
+  /** Takes in the records of {@link unreadableFiles} that have been repaired. Writes nothing. */
+  retryReads(): void {
+    for (const list of [...this.#unread.keys()]) {
+      const records = this.#read(list);
+      if (this.#unread.has(list)) continue;
+
+      this.#stored = { ...this.#stored, [list]: records };
+      this.#ledger = withCopies(this.#ledger, [{ open: [], dismissed: [], [list]: records }]);
+    }
   }
 
   /**
@@ -97,7 +112,9 @@ export class UnmergedWritesFile {
       records = recordsAmong(stored);
       if (records.length !== stored.length) throw new Error("a record is malformed");
     } catch (error) {
-      if (couldNotLook(error)) this.#unread.add(list);
+      // A SyntaxError quotes the file, parts of which only root may see.
+      const problem = couldNotLook(error) ? error.message : "it is malformed";
+      this.#unread.set(list, { holds: list === "open" ? "unmerged-writes" : "dismissed-writes", path, problem });
       if (!hasWarned)
         this.#log.warn("cannot read which old members hold writes that this cluster lacks", { path, error });
     }
@@ -106,10 +123,7 @@ export class UnmergedWritesFile {
 
   #save(ledger: Ledger): void {
     this.#ledger = ledger;
-    for (const list of [...this.#unread]) {
-      const found: Ledger = { open: [], dismissed: [], [list]: this.#read(list) };
-      this.#ledger = withCopies(this.#ledger, [found]);
-    }
+    this.retryReads();
 
     for (const list of ["open", "dismissed"] as const) {
       const records = this.#ledger[list];

@@ -1,6 +1,6 @@
 /** A file that records identity or unmerged writes, and cannot be read, is not taken for an empty one. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readlinkSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readlinkSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { after, test } from "node:test";
 import type { UnmergedWrites } from "@quorate/health";
@@ -44,6 +44,22 @@ test("unreadable records of unmerged writes are not overwritten, and return when
   file.add(recordOf("c"));
   const { records } = new UnmergedWritesFile(root, silentLog);
   assert.deepEqual(records.map(({ clusterId }) => clusterId).sort(), ["a", "b", "c"]);
+});
+
+test("malformed records are reported until their repair, and then read without an update", () => {
+  const directory = mkdtempSync(`${root}/malformed-`);
+  for (const text of ["", "null", "{}", "[{}]"]) {
+    writeFileSync(`${directory}/unmerged.json`, text);
+    const file = new UnmergedWritesFile(directory, silentLog);
+    file.add(recordOf("b"));
+    file.retryReads();
+    assert.equal(file.unreadableFiles[0]?.problem, "it is malformed");
+
+    writeFileSync(`${directory}/unmerged.json`, JSON.stringify([recordOf("a")]));
+    file.retryReads();
+    assert.deepEqual(file.unreadableFiles, []);
+    assert.deepEqual(file.records.map(({ clusterId }) => clusterId).sort(), ["a", "b"]);
+  }
 });
 
 test("an observer does not forget its cluster because its state is unreadable", () => {

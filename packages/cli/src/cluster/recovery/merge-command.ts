@@ -134,6 +134,14 @@ function finishWithoutWork(target: Target, why: string): void {
     .map(({ endpoint }) => endpoint);
   if (unreported.length > 0)
     throw new CommandFailure(`${unreported.join(", ")} may know of unmerged writes, and gives no report`);
+
+  for (const member of target.report.members) {
+    const file = member.report?.unreadableFiles?.find(({ holds }) => holds === "unmerged-writes");
+    if (file === undefined) continue;
+    throw new CommandFailure(
+      `${nameOf(member)} may know of unmerged writes, and cannot read ${file.path}: ${file.problem}. See quorate cluster status`,
+    );
+  }
   printLine("No member knows of unmerged writes.");
 }
 
