@@ -62,7 +62,7 @@ test("a schema's output need not be JSON", () => {
   }
 });
 
-test("a schema that would transform its output again is written with a warning, and updated only with its input", (t) => {
+test("a schema that would transform its output again is written with a warning, and updated only with its stored input", (t) => {
   const warn = t.mock.method(process, "emitWarning", () => {});
   const toMs = (seconds: number): number => seconds * 1000;
   for (const schema of [
@@ -77,7 +77,8 @@ test("a schema that would transform its output again is written with a warning, 
     const refusal = { constructor: CodecError, message: /once more at each update/ };
     assert.throws(() => checkUpdate(codec, stored, 1000, "k"), refusal);
     assert.throws(() => checkUpdate(codec, stored, 1001, "k"), refusal);
-    checkUpdate(codec, stored, 2, "k");
+    assert.throws(() => checkUpdate(codec, stored, 2, "k"), refusal);
+    checkUpdate(codec, stored, 1, "k");
     assert.throws(() => checkUpdate(codec, null, 1, "k"), refusal);
   }
   assert.equal(warn.mock.callCount(), 1);
@@ -97,8 +98,8 @@ test("a field is not transformed twice because the schema refuses the output of 
   for (const schema of schemas) {
     const update = (t: number) =>
       checkUpdate(json<unknown>(schema), Buffer.from('{"n":"1","t":2}'), { n: "2", t }, "k");
-    for (const t of [2000, 2001]) assert.throws(() => update(t), /transform t once more/);
-    for (const t of [2, 3]) update(t);
+    for (const t of [3, 2000, 2001]) assert.throws(() => update(t), /transform t once more/);
+    update(2);
   }
 });
 

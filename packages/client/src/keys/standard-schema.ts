@@ -73,20 +73,14 @@ export function checkUpdated(schema: StandardSchema, stored: string | null, next
     ...earlier.filter((path) => at(after.input, path) !== at(after.output, path)),
   ];
 
-  const field = fields.find(
-    (path) => !isInput(at(after.input, path), at(before?.input, path), at(before?.output, path)),
-  );
+  // Nothing tells whether a new value in such a field is an input or an output.
+  const isAsStored = (path: Path): boolean =>
+    at(after.input, path) !== undefined && at(after.input, path) === at(before?.input, path);
+  const field = fields.find((path) => !isAsStored(path));
   if (field === undefined) return;
   throw new TypeError(
     `the schema would transform ${field.join(".") || "the value"} once more at each update(); put() its input with ifRevision instead`,
   );
-}
-
-/** True if a field was converted back: it is what was stored, or a number nearer to that than to what was read. */
-function isInput(next: unknown, stored: unknown, read: unknown): boolean {
-  if (typeof next === "number" && typeof stored === "number" && typeof read === "number")
-    return Math.abs(next - stored) < Math.abs(next - read);
-  return next !== undefined && next === stored;
 }
 
 /** Returns the fields that may change if their output is written back. `read` is the value that an `update` began with. */
