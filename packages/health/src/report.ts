@@ -191,7 +191,7 @@ export interface SelfReport {
 
 /** A file that a running member cannot read or parse. */
 export interface UnreadableFile {
-  readonly holds: "ca-key" | "unmerged-writes" | "dismissed-writes";
+  readonly holds: "ca-key" | "unmerged-writes" | "dismissed-writes" | "backup-timelines";
   readonly path: string;
   readonly problem: string;
 }

@@ -7,6 +7,8 @@ const EFFECTS: Readonly<Record<UnreadableFile["holds"], string>> = {
   "unmerged-writes":
     "It may name writes that the cluster lacks. If it is beyond repair, merge any data from before a recovery, and move it away.",
   "dismissed-writes": "Merged or dismissed writes may be reported again. If it is beyond repair, move it away.",
+  "backup-timelines":
+    "It says which backups have this cluster's writes, so delete none meanwhile. If it is beyond repair, move it away.",
 };
 
 export function unreadableFileFindings(members: readonly ReportedMember[]): Finding[] {

@@ -127,7 +127,7 @@ const REPORTED_PROBLEMS: readonly ((random: FuzzRandom) => Partial<SelfReport>)[
     })),
   }),
   (random) => {
-    const holds = random.pick(["ca-key", "unmerged-writes", "dismissed-writes"] as const);
+    const holds = random.pick(["ca-key", "unmerged-writes", "dismissed-writes", "backup-timelines"] as const);
     return { unreadableFiles: [{ holds, path: "/var/lib/quorate/file", problem: "EIO: i/o error, read" }] };
   },
   (random) => ({

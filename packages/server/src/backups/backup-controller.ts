@@ -37,7 +37,13 @@ import {
   nextBackupMember,
   plaintextObstacle,
 } from "@quorate/backups/writing/schedule";
-import { type AbandonedHistory, type BackupsReport, FAR_BEHIND_ENTRIES, type LastBackup } from "@quorate/health";
+import {
+  type AbandonedHistory,
+  type BackupsReport,
+  FAR_BEHIND_ENTRIES,
+  type LastBackup,
+  type UnreadableFile,
+} from "@quorate/health";
 import { type Lineage, lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { type BackupListing, fanOut, type MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
@@ -314,6 +320,16 @@ export class BackupController {
         ? {}
         : { kept: { count: 0, sizeBytes: 0, isShared: false, ...seen.kept, ageMs: nowMs - seen.atMs } }),
     };
+  }
+
+  /** Returns the records that could not be read at the start, and still cannot. */
+  retryReads(): UnreadableFile[] {
+    const before = this.#timelines?.abandoned;
+    const unreadable = this.#timelines?.retryRead() ?? [];
+
+    const listing = this.#lastListing;
+    if (listing !== null && this.#timelines?.abandoned !== before) this.#setListing(listing.listed, listing.atMs);
+    return unreadable;
   }
 
   /** Lists the backups in the destination. Concurrent callers share one listing. */

@@ -6,12 +6,11 @@ import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import type { Origin } from "@quorate/backups/format/backup-names";
 import { Timelines, timelinesIn } from "@quorate/backups/writing/timelines";
-import type { AbandonedHistory, TimelineRecord } from "@quorate/health";
+import type { AbandonedHistory, TimelineRecord, UnreadableFile } from "@quorate/health";
 import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import type { MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { nullOnError } from "@quorate/platform";
-import { textOrEmpty } from "../system/best-effort.ts";
+import { textIfPresent } from "../system/file-lookup.ts";
 import { StateFile } from "./state-file.ts";
 
 export interface StoredTimelines {
@@ -28,6 +27,10 @@ export class TimelineFile {
   readonly #clusterId: string;
   readonly #timelines: Timelines;
   readonly #file: StateFile<StoredTimelines>;
+  readonly #dataDirectory: string;
+  readonly #startRevision: number;
+  /** Why the file could not be read. It is not overwritten until it could. */
+  #problem: string | null = null;
 
   /** Call when the member has caught up with its cluster. `hasBootstrapped` is true if it has begun that cluster now. */
   constructor(dataDirectory: string, member: Pick<MemberView, "state">, hasBootstrapped: boolean) {
@@ -35,8 +38,10 @@ export class TimelineFile {
     this.#member = member;
     this.#clusterId = idText(member.state.membership.clusterId);
     this.#file = new StateFile(pathIn(dataDirectory));
+    this.#dataDirectory = dataDirectory;
+    this.#startRevision = revision;
 
-    const stored = readTimelines(dataDirectory, this.#clusterId);
+    const stored = hasBootstrapped ? null : this.#read();
     const beganEmpty = hasBootstrapped || (stored === null && revision === 1);
     this.#timelines = new Timelines({ saved: stored?.timelines ?? [], revision, beganEmpty });
     this.abandoned = beganEmpty ? "unchecked" : (stored?.abandoned ?? null);
@@ -44,6 +49,19 @@ export class TimelineFile {
 
   get records(): TimelineRecord[] {
     return this.#timelines.recordsAt(this.#member.state.store.revision);
+  }
+
+  /** Returns the file if it still cannot be read. Otherwise takes its records, so that a repair needs no restart. */
+  retryRead(): UnreadableFile[] {
+    const stored = this.#problem === null ? null : this.#read();
+    if (stored !== null) {
+      const revision = this.#startRevision;
+      this.learn(new Timelines({ saved: stored.timelines, revision, beganEmpty: false }).recordsAt(revision));
+      this.abandoned ??= stored.abandoned;
+    }
+
+    const problem = this.#problem;
+    return problem === null ? [] : [{ holds: "backup-timelines", path: pathIn(this.#dataDirectory), problem }];
   }
 
   /** Takes the records in another member's report, in memory only. */
@@ -62,21 +80,31 @@ export class TimelineFile {
   }
 
   /** Durably records what the member has applied by now. Rejects with file system errors. */
-  save(): Promise<void> {
-    return this.#file.save({ clusterId: this.#clusterId, timelines: this.records, abandoned: this.abandoned });
+  async save(): Promise<void> {
+    if (this.#problem !== null) return;
+
+    await this.#file.save({ clusterId: this.#clusterId, timelines: this.records, abandoned: this.abandoned });
   }
 
   settled(): Promise<void> {
     return this.#file.settled();
   }
+
+  #read(): StoredTimelines | null {
+    try {
+      const stored = readTimelines(this.#dataDirectory, this.#clusterId);
+      this.#problem = null;
+      return stored;
+    } catch (error) {
+      this.#problem = error instanceof SyntaxError ? "it is corrupt" : (error as Error).message;
+      return null;
+    }
+  }
 }
 
-/**
- * Returns null if the file is missing, corrupt, unreadable or of another cluster. That claims nothing: without the
- * records, the catalog says that it only assumes which backups are the cluster's.
- */
+/** Returns null if the file is missing or of another cluster. Throws file system errors, or SyntaxError. */
 export function readTimelines(dataDirectory: string, clusterId: string): StoredTimelines | null {
-  const stored = nullOnError(() => JSON.parse(textOrEmpty(pathIn(dataDirectory))));
+  const stored = JSON.parse(textIfPresent(pathIn(dataDirectory)) ?? "null");
   if (stored?.clusterId !== clusterId) return null;
 
   return { clusterId, timelines: timelinesIn(stored.timelines), abandoned: stored.abandoned ?? null };

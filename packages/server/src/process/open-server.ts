@@ -457,7 +457,8 @@ function reportOf(components: Components): ProcessReport {
 
   unmerged.retryReads();
   const unreadableKeys = member.isStopping ? [] : (rotation?.unreadableFiles?.() ?? []);
-  const unreadableFiles = [...unmerged.unreadableFiles, ...unreadableKeys];
+  const unreadableRecords = backups?.retryReads() ?? [];
+  const unreadableFiles = [...unmerged.unreadableFiles, ...unreadableKeys, ...unreadableRecords];
 
   return {
     ...(unreadableFiles.length === 0 ? {} : { unreadableFiles }),

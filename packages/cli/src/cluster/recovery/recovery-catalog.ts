@@ -7,6 +7,7 @@ import type { MemberRecords, OwnCluster } from "@quorate/backups/catalog/own-clu
 import { isEncryptedName } from "@quorate/backups/format/backup-names";
 import { memberName } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { idText } from "@quorate/membership";
+import { nullOnError } from "@quorate/platform";
 import { listSource, readLedger, readTimelines } from "@quorate/server/backups";
 import type { CachedMemberList, RunningPeer } from "@quorate/server/recovery";
 import { clusterOf, placesOf } from "../../backup/cluster-catalog.ts";
@@ -138,10 +139,11 @@ function ownClusterOf(
   return { ...cluster, replaces: old.replaces, silent, saved };
 }
 
+/** Unreadable records must not stop a recovery. Without them, its plan says that it only assumes whose backups it takes. */
 function recordsIn(dataDirectory: string, clusterId: string): MemberRecords {
   const ledger = readLedger(dataDirectory);
   return {
     series: ledger?.clusterId === clusterId ? ledger.records : [],
-    timelines: readTimelines(dataDirectory, clusterId)?.timelines,
+    timelines: nullOnError(() => readTimelines(dataDirectory, clusterId))?.timelines,
   };
 }
