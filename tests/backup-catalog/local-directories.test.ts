@@ -47,7 +47,7 @@ test("commands on the former writer name the machine that has the rest", { skip 
     await writer.store("app/a", "newest");
     const refusal = await former.restore("--to latest", { code: 1 });
     assert.match(refusal, namesWriter);
-    assert.doesNotMatch(refusal, /Nothing later is stored/);
+    assert.doesNotMatch(refusal, /have nothing later/);
     await writer.restore("--to latest");
     assert.deepEqual(await former.data(), { "app/a": "newest", other: "kept" });
   });
@@ -74,7 +74,7 @@ test("a restore names the members that are stopped, and a copy of all directorie
   await former.stop("SIGKILL");
   const plan = await former.restore("--to latest --dry-run");
   assert.match(plan, namesWriter);
-  assert.doesNotMatch(plan, /Nothing later is stored/);
+  assert.doesNotMatch(plan, /have nothing later/);
 
   await copyAll(machines, former);
   await former.restore("--to latest --from all");

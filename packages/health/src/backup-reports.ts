@@ -106,7 +106,10 @@ export interface BackupsReport {
   readonly replaces?: readonly string[] | undefined;
   /** The cluster's newest backup in this member's latest listing, and whether increments follow any of them there. */
   readonly held?: { readonly newest: string; readonly hasIncrements: boolean } | undefined;
-  /** Present if the cluster began empty beside backups with its ID, for as long as those are in the destination. */
+  /** The series of the clusters that had this member's data directory before, and their newest backups in that listing. */
+  readonly earlierSeries?: readonly string[] | undefined;
+  readonly heldEarlier?: readonly string[] | undefined;
+  /** Present if the cluster began empty beside earlier backups, until those are gone or their own cluster adds to them. */
   readonly abandoned?: AbandonedHistory | undefined;
   /** True if this cluster was restored with the destination of its original, and another cluster still writes there. */
   readonly sharesWithOriginal?: true | undefined;
@@ -122,12 +125,16 @@ export interface TimelineRecord {
   readonly isOpen: boolean;
 }
 
-/** Backups that have a cluster's ID, but writes that it lacks. */
+/** The backups that a cluster has found in its destination when it began empty. */
 export interface AbandonedHistory {
   /** The newest of these backups. */
   readonly name: string;
   /** The revision that it reaches with its increments. */
   readonly revision: number;
+  /** False if they have another cluster ID. With the built-in CA, each empty start draws a new one. */
+  readonly hasSameId: boolean;
+  /** False if the destination had further histories, so that the operator has to choose. */
+  readonly isOnly: boolean;
 }
 
 export interface ContinuousReport {

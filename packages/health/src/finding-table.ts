@@ -172,7 +172,7 @@ export const FINDINGS = {
   "backup-overdue": [["degraded"], "Remove the obstacle that the finding names."],
   /** With --backup-continuous, an increment has failed, or a write has waited for two intervals and a minute. */
   "backup-lags": [["degraded"], "Fix the backup destination, or what keeps the members from making a full backup."],
-  /** The cluster began with an empty store, although its destination has backups with its ID. */
+  /** The cluster began with an empty store, although its destination has earlier backups with writes. */
   "began-empty": [
     ["degraded"],
     'If the data was lost, restore it on the machine of that member, with its --data-dir. If the empty start was meant, move those backups away and run "quorate backup list".',

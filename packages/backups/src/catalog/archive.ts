@@ -62,6 +62,7 @@ export const TIME_SLACK_MS = 2000;
 export class Archive {
   /** By the times in their names, oldest first. A file that several sources have is taken from the first. */
   readonly backups: readonly StoredBackup[];
+  readonly #byName: ReadonlyMap<string, StoredBackup>;
   /** The increments of each chain in order, by the prefix of their names. */
   readonly #chains = new Map<string, StoredIncrement[]>();
 
@@ -80,10 +81,11 @@ export class Archive {
       return backup === null ? [] : this.#withEnd(withMarkers({ ...backup, ...file }));
     });
     this.backups = withoutContestedOrigins(backups.sort(byTime));
+    this.#byName = new Map(this.backups.map((backup) => [backup.name, backup]));
   }
 
   find(name: string): StoredBackup | undefined {
-    return this.backups.find((backup) => backup.name === name);
+    return this.#byName.get(name);
   }
 
   /** Returns the listed increments that follow a backup, in order. Some may be missing, and some may be there twice. */
@@ -121,8 +123,9 @@ export class Archive {
   #withEnd(backup: Omit<StoredBackup, "end">): StoredBackup {
     const hasMarkers = backup.series !== "" || backup.link !== undefined;
     const link = hasMarkers ? backup.link : this.#guessLink(backup);
-    const last = this.incrementsAfter({ clusterId: backup.clusterId, link }).at(-1) ?? backup;
-    return { ...backup, link, end: furthestOf([backup, last]) };
+    const last = link && this.#chains.get(chainPrefix(backup.clusterId, link.chain))?.at(-1);
+    const isFollowed = last !== undefined && last.sequence >= link!.sequence;
+    return { ...backup, link, end: furthestOf(isFollowed ? [backup, last] : [backup]) };
   }
 
   /** A copy of a destination may lack the markers. The guess only leads to the backup, whose trailer then decides. */

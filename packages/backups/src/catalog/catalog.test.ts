@@ -7,10 +7,11 @@ import { incrementName } from "../format/increment-names.ts";
 import { listingOf } from "../testing/listing.ts";
 import type { Moment } from "./archive.ts";
 import { type Catalog, catalogOf } from "./catalog.ts";
+import { abandonedHistory, isStillAbandoned } from "./empty-start.ts";
 import { refusalLines } from "./explanations.ts";
 import { headOf } from "./history.ts";
 import { caveatsOfUsing, chooseHistory } from "./history-choice.ts";
-import { abandonedHistory, newerThan } from "./newer-states.ts";
+import { newerThan } from "./newer-states.ts";
 import type { OwnCluster } from "./own-cluster.ts";
 import { checkedOrigin } from "./ownership.ts";
 import { planPeriod, planReading } from "./reading-plan.ts";
@@ -116,8 +117,10 @@ test("a member that was down while its cluster restarted still finds the cluster
 test("a cluster that began empty finds what it has left, and does not restore its own emptiness unasked", () => {
   const empty = at(3, B, { revision: 1, origin: originOf(B, { [EMPTY_STORE.id]: 1 }) });
   const both = catalog([PRODUCTION, empty], running(empty));
-  assert.deepEqual(abandonedHistory(both), { name: PRODUCTION.name, revision: 2 });
-  assert.equal(chosen(both), "ambiguous");
+  const abandoned = abandonedHistory(both)!;
+  assert.deepEqual(abandoned, { name: PRODUCTION.name, revision: 2, hasSameId: true, isOnly: true });
+  assert.equal(chosen(catalog([PRODUCTION, empty], running(empty, { abandoned }))), "ambiguous");
+  assert.equal(isStillAbandoned(abandoned, [PRODUCTION, at(4, A)]), false);
   assert.equal(abandonedHistory(catalog([PRODUCTION], running(PRODUCTION))), null);
 });
 
@@ -170,7 +173,10 @@ test("the end of one machine's directory does not pass for the end of the backup
 
   const verdict = judgeEnd(plan, plan.bases[0]!, PRODUCTION, null);
   assert.ok(!Array.isArray(verdict));
-  assert.match(refusalLines(verdict).join("\n"), /up to revision 7, and the rest is in \/b on the machine of m1\./);
+  assert.match(
+    refusalLines(verdict).join("\n"),
+    /up to revision 7 or beyond, and the rest is in \/b on the machine of m1\./,
+  );
 });
 
 test("nor does it if the members are stopped, and the records show a later backup of the same revision", () => {
@@ -264,4 +270,37 @@ test("an earlier timeline is assumed only if all its backups fit", () => {
   const wiped = [1, 4].map((hour) => at(hour, A, { origin: originOf(A) }));
   const later = at(6, B, { revision: 1, origin: originOf(B, { [C]: 1 }) });
   assert.equal(chosen(catalog([...wiped, later]), {}, later), "6");
+});
+
+const SUCCESSOR = at(9, B, {
+  clusterId: "c2",
+  revision: RESTORED,
+  origin: { ...originOf(B, {}, "c1"), recoveredMs: timeOf(5) },
+});
+
+test("an empty start finds the cluster that ran last, whatever its ID, and picks none of several", () => {
+  const empty = at(10, C, { revision: 1, origin: originOf(C, { [EMPTY_STORE.id]: 1 }) });
+  const abandoned = abandonedHistory(catalog([PRODUCTION, SUCCESSOR], running(empty)));
+  assert.deepEqual(abandoned, { name: SUCCESSOR.name, revision: RESTORED, hasSameId: false, isOnly: true });
+
+  const rehearsed = { ...SUCCESSOR, origin: originOf(B) };
+  assert.equal(abandonedHistory(catalog([PRODUCTION, rehearsed], running(empty)))?.isOnly, false);
+});
+
+test("a time after a restore never means the replaced cluster, even if the first backups since have expired", () => {
+  for (const cluster of [running(SUCCESSOR), null]) {
+    assert.match(chosen(catalog([PRODUCTION, SUCCESSOR], cluster), { timeMs: timeOf(6) }), /^9/);
+  }
+  assert.equal(chosen(catalog([PRODUCTION], stopped(SUCCESSOR))), "absent");
+});
+
+test("a second restore takes neither a copy of the replaced cluster, nor one machine's part for all of it", () => {
+  const moment = { timeMs: timeOf(4) };
+  const copy = at(3, C, { origin: originOf(C, { [A]: 2 }) });
+  const cluster = running(SUCCESSOR, { earlierSeries: [A], heldEarlier: [at(4, A).name] });
+  const all = catalog([PRODUCTION, copy, SUCCESSOR], cluster);
+  assert.equal(chosen(all, moment), "2 replaced");
+
+  const plan = planRestore(all, moment);
+  assert.ok(plan.kind === "plan" && plan.isEndUnseen);
 });

@@ -51,7 +51,9 @@ function causeLines(cause: RefusalCause, hasOthers: boolean): string[] {
     case "unreachable": {
       const { problem, last, next } = cause;
       const lines = [
-        last === null ? "that moment is before the first backup" : `that moment cannot be reached: ${problem}`,
+        last === null
+          ? "that moment is before the first backup of this history"
+          : `that moment cannot be reached: ${problem}`,
       ];
       if (last !== null) {
         lines.push(`The last moment that can be reached before it is ${positionText(last)}:  --to ${last.revision}`);
@@ -74,7 +76,7 @@ function linesOf(caveat: Caveat, hasUnreadable: boolean): string[] {
     case "unreadable":
       return [`The backups in ${caveat.place} cannot be read: ${caveat.problem}. To read them, ${caveat.remedy}.`];
     case "newer": {
-      const stored = `The members have stored the writes up to revision ${caveat.revision}`;
+      const stored = `The members have stored the writes up to revision ${caveat.revision} or beyond`;
       if (caveat.holder !== null)
         return [`${stored}, and the rest is ${whereText(caveat.holder)}. Run this command there, or ${GATHERING}.`];
       return [hasUnreadable ? `${stored}.` : `${stored}, but their newest files are not here.`];
@@ -109,7 +111,7 @@ function linesOf(caveat: Caveat, hasUnreadable: boolean): string[] {
       ];
     case "others":
       return [
-        "These backups have other writes: of another cluster, of a copy, or from before a rollback. They are used only if you name one:",
+        "These backups have other writes: of another cluster or a copy, or from beyond a recovery, a rollback or a reboot. They are used only if you name one:",
         ...historyLines(caveat.histories),
       ];
     case "orphan":
@@ -127,10 +129,8 @@ function linesOf(caveat: Caveat, hasUnreadable: boolean): string[] {
         `The keys are exact, but users, roles and leases are as of that backup. Keys whose lease had ended by then expire after ${UNKNOWN_TTL_SECONDS} s.`,
       ];
     }
-    case "ends-early": {
-      const end = caveat.isCertain ? "Nothing later is stored." : "The files that can be read from here end there.";
-      return [`${end} Any write between then and the requested time is lost.`];
-    }
+    case "ends-early":
+      return ["These backups have nothing later. Any write between then and the requested time is left out."];
   }
 }
 

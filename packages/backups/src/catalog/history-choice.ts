@@ -7,13 +7,14 @@
  *
  * Anything else is refused with the choices. A newer date never makes a history win over one that it does not continue.
  */
-import { EMPTY_STORE } from "../format/backup-names.ts";
+
 import { isAfter, type Moment, type StoredBackup, TIME_SLACK_MS } from "./archive.ts";
 import type { Catalog } from "./catalog.ts";
+import { isStillAbandoned } from "./empty-start.ts";
 import { type History, type HistoryBackup, hasAllOf, headOf } from "./history.ts";
 import { type Caveat, type Refusal, refusal } from "./outcomes.ts";
-import { isCurrent, type OwnCluster, seriesOf } from "./own-cluster.ts";
-import { agreeAt, hasBegunBy, historiesIn, replacedBy, succeeds } from "./stored-histories.ts";
+import { isCurrent, type OwnCluster, recordsOf, seriesOf } from "./own-cluster.ts";
+import { agreeAt, hasBegunBy, historiesIn, lastSuccessors, replacedBy, succeeds } from "./stored-histories.ts";
 
 export interface Choice {
   readonly kind: "choice";
@@ -62,7 +63,7 @@ export function chooseOwn(catalog: Catalog, cluster: OwnCluster, moment: Moment)
 export function salvageSources({ archive, cluster, own }: Catalog): StoredBackup[] {
   const ownBackups = own?.backups ?? [];
   const withId = archive.backups.filter(({ clusterId }) => clusterId === (cluster?.clusterId ?? clusterId));
-  const others = withId.filter(({ name }) => !ownBackups.some((backup) => backup.name === name));
+  const others = withId.filter(({ name }) => !own?.byName.has(name));
   return [...others, ...ownBackups].reverse();
 }
 
@@ -110,8 +111,7 @@ function chooseAmong(catalog: Catalog, histories: readonly History[], moment: Mo
   // The MVCC history in a first backup may reach back to an earlier moment.
   const begun = histories.filter((history) => hasBegunBy(history, moment));
   const earliest = histories.filter((history) => !histories.some((other) => succeeds(history, other)));
-  const latestBegun = begun.filter((history) => !begun.some((other) => succeeds(other, history)));
-  const running = begun.length > 0 ? latestBegun : earliest;
+  const running = begun.length > 0 ? lastSuccessors(begun) : earliest;
 
   const reaching = running.filter(({ end }) => end.revision >= (moment.revision ?? 0));
   const candidates = reaching.length > 0 ? reaching : running;
@@ -141,16 +141,27 @@ function predecessorsAt(catalog: Catalog, cluster: OwnCluster, moment: Moment): 
   const own = catalog.own === null ? historiesOf(catalog, cluster.clusterId) : [catalog.own];
   if (own.some((history) => hasBegunBy(history, moment))) return [];
 
-  for (const clusterId of cluster.replaces) {
-    const histories = historiesOf(catalog, clusterId);
+  // The newest write is the cluster's own once it has made a backup, even if that cannot be found.
+  const wantsNewest = moment.revision === undefined && moment.timeMs === undefined;
+  if (wantsNewest && seriesOf(cluster).length > 0) return [];
+
+  const replaced = cluster.replaces.map((clusterId) => replacedHistories(catalog, cluster, clusterId));
+  for (const histories of replaced) {
     const hasMoment = (history: History): boolean =>
       hasBegunBy(history, moment) && history.end.revision >= (moment.revision ?? 0);
     if (histories.some(hasMoment)) return histories;
   }
 
   // The MVCC history in a first backup may reach back to an earlier moment.
-  const replaced = cluster.replaces.map((clusterId) => historiesOf(catalog, clusterId));
   return replaced.findLast((histories) => histories.some(({ end }) => isAfter(end, moment))) ?? [];
+}
+
+/** A copy of a replaced cluster has its ID too, but none of the series that the members remember. */
+function replacedHistories(catalog: Catalog, cluster: OwnCluster, clusterId: string): History[] {
+  const { archive } = catalog;
+  const remembered = new Set(recordsOf(cluster).flatMap(({ earlierSeries = [] }) => earlierSeries));
+  const written = archive.backups.filter((backup) => backup.clusterId === clusterId && remembered.has(backup.series));
+  return written.length > 0 ? historiesIn(archive, written) : historiesOf(catalog, clusterId);
 }
 
 /** Refuses the cluster's own history where the user may well mean another. */
@@ -160,11 +171,11 @@ function checkedAgainstRivals(catalog: Catalog, cluster: OwnCluster, own: Choice
   const { history } = own;
   const others = othersThan(history, catalog).filter((other) => hasBegunBy(other, moment));
   const differing = others.filter((other) => !agreeAt(history, other, moment));
-  const wiped = differing.filter((other) => wasWipedFor(other, history));
+  const wiped = wipedAmong(differing, history, catalog);
   // The cluster may have gone on since its members here last ran.
   const successors = isCurrent(cluster) ? [] : differing.filter((other) => goesOnFrom(other, history));
 
-  const rivals = [...wiped, ...successors];
+  const rivals = [...new Set([...wiped, ...successors])];
   if (rivals.length === 0) return own;
 
   const rival = rivals[0]!;
@@ -174,27 +185,24 @@ function checkedAgainstRivals(catalog: Catalog, cluster: OwnCluster, own: Choice
   return refusal({ kind: "ambiguous", histories: [history, ...rivals] });
 }
 
-/** True if the cluster began empty after `earlier`, and still has fewer writes. Its disks may have been lost. */
-function wasWipedFor(earlier: History, own: History): boolean {
-  const hasEndedBefore = earlier.end.timeMs <= own.backups[0]!.timeMs + TIME_SLACK_MS;
-  const hasMore = earlier.clusterId === own.clusterId && earlier.end.revision > own.end.revision;
-  const ownTimelines = timelinesOf(own);
-  const hasCommonPast = timelinesOf(earlier).some((id) => ownTimelines.includes(id));
-  return own.beganEmpty && hasMore && hasEndedBefore && !hasCommonPast;
-}
+/** Returns those of `others` that may have the data which the cluster has lost when it began empty. */
+function wipedAmong(others: readonly History[], own: History, { archive, cluster }: Catalog): History[] {
+  const noted = recordsOf(cluster!).flatMap(({ abandoned }) => abandoned ?? []);
+  const hasRecord = noted.some((each) => !own.byName.has(each.name) && isStillAbandoned(each, archive.backups));
+  if (hasRecord) return lastSuccessors(others).filter(({ end }) => end.revision > 1);
 
-/** Returns the IDs of the timelines that a history's markers name. */
-function timelinesOf({ backups }: History): string[] {
-  const origins = backups.flatMap(({ origin }) => origin ?? []);
-  const ids = origins.flatMap(({ timeline, ancestors }) => [timeline, ...ancestors.map(({ id }) => id)]);
-  return ids.filter((id) => id !== EMPTY_STORE.id);
+  // Earlier releases recorded no empty start.
+  const first = own.backups[0]!;
+  if (first.origin !== undefined) return [];
+
+  return others.filter(({ end }) => end.revision > own.end.revision && end.timeMs <= first.timeMs + TIME_SLACK_MS);
 }
 
 function goesOnFrom(later: History, own: History): boolean {
   if (replacedBy(later).includes(own.clusterId)) return true;
 
   const head = headOf(own);
-  const hasHead = later.backups.some(({ name }) => name === head.name);
+  const hasHead = later.byName.has(head.name);
   const hasLeftTimeline = later.backups.some(({ origin }) =>
     origin?.ancestors.some(({ id }) => id === head.origin?.timeline),
   );

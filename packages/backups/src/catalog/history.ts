@@ -26,10 +26,9 @@ export interface History {
   readonly clusterId: string;
   /** By revision, oldest first. */
   readonly backups: readonly HistoryBackup[];
+  readonly byName: ReadonlyMap<string, HistoryBackup>;
   /** The newest stored write; zeros if there are no backups. */
   readonly end: Position;
-  /** True if the records reach back to an empty store, so that no other history leads to this one. */
-  readonly beganEmpty: boolean;
 }
 
 /** What is known of a history before it is traced. */
@@ -56,8 +55,7 @@ export function traceHistory(archive: Archive, evidence: Evidence): History {
   if (head !== undefined) tracer.accept(head, false);
 
   const fits = (backup: StoredBackup): boolean =>
-    evidence.isPlausible(backup, tracer.accepted, tracer.beganEmpty) &&
-    !tracer.accepted.some((other) => isUndoneBy(backup, other) || isUndoneBy(other, backup));
+    evidence.isPlausible(backup, tracer.accepted, tracer.beganEmpty) && !tracer.contradicts(backup);
 
   const judgedTimelines = new Set<string>();
   for (const backup of candidates) {
@@ -79,7 +77,9 @@ export function traceHistory(archive: Archive, evidence: Evidence): History {
     assert(backup.clusterId === clusterId, "a history is of one cluster");
     assert(backup.end.revision <= backup.sharedRevision, "a history has no write from after a fork");
   }
-  return { clusterId, backups, end: furthestOf(backups.map(({ end }) => end)), beganEmpty: tracer.beganEmpty };
+
+  const byName = new Map(backups.map((backup) => [backup.name, backup]));
+  return { clusterId, backups, byName, end: furthestOf(backups.map(({ end }) => end)) };
 }
 
 /** Returns the newest backup of a history that has any. */
@@ -90,7 +90,7 @@ export function headOf({ backups }: History): HistoryBackup {
 
 /** True if `history` has this backup, and all the writes up to the backup's `end`. */
 export function hasAllOf(history: History, backup: StoredBackup): boolean {
-  return history.backups.some(({ name, end }) => name === backup.name && end.revision >= backup.end.revision);
+  return (history.byName.get(backup.name)?.end.revision ?? 0) >= backup.end.revision;
 }
 
 class Tracer {
@@ -101,6 +101,8 @@ class Tracer {
   readonly #candidates: readonly StoredBackup[];
   /** For each timeline, the ancestors that its markers name. */
   readonly #ancestors = new Map<string, SharedRevisions>();
+  /** The lowest revision and the earliest time of the accepted backups. */
+  readonly #earliest = { revision: Infinity, timeMs: Infinity };
 
   constructor(archive: Archive, candidates: readonly StoredBackup[]) {
     this.#archive = archive;
@@ -115,6 +117,7 @@ class Tracer {
     }
   }
 
+  /** True if the records reach back to an empty store, so that no other history leads to this one. */
   get beganEmpty(): boolean {
     return this.#shared.has(EMPTY_STORE.id);
   }
@@ -127,6 +130,15 @@ class Tracer {
     const past = this.#withAncestors([{ id: origin.timeline, revision: Infinity }]);
     past.delete(EMPTY_STORE.id);
     return [...past.keys()].some((id) => this.#shared.has(id));
+  }
+
+  /** True if the clocks say that the backup has undone an accepted one, or was undone by it. */
+  contradicts(backup: StoredBackup): boolean {
+    // Backups usually come newest first, which spares comparing each with all.
+    const { revision, timeMs } = this.#earliest;
+    if (backup.end.revision <= revision && backup.timeMs <= timeMs) return false;
+
+    return this.accepted.some((other) => isUndoneBy(backup, other) || isUndoneBy(other, backup));
   }
 
   /** Accepts a backup, and all that its markers connect it with. */
@@ -159,6 +171,8 @@ class Tracer {
   #add(backup: StoredBackup, sharedRevision: number, isAssumed: boolean): void {
     if (this.#acceptedNames.has(backup.name)) return;
 
+    this.#earliest.revision = Math.min(this.#earliest.revision, backup.revision);
+    this.#earliest.timeMs = Math.min(this.#earliest.timeMs, backup.timeMs);
     this.#acceptedNames.add(backup.name);
     this.accepted.push({ ...backup, end: this.#endOf(backup, sharedRevision), sharedRevision, isAssumed });
   }

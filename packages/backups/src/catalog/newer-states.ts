@@ -1,7 +1,6 @@
-/** Finds the stored data that is newer than a copy, for the plans of `cluster rescue` and `restore`, and for status. */
-import type { AbandonedHistory } from "@quorate/health";
+/** Finds the stored data that is newer than a copy, for the plans of `cluster rescue` and `restore`. */
 import type { Catalog } from "./catalog.ts";
-import { type History, hasAllOf, headOf } from "./history.ts";
+import { type History, hasAllOf } from "./history.ts";
 import { chooseHistory } from "./history-choice.ts";
 import { replacedBy } from "./stored-histories.ts";
 import type { Unseen } from "./unseen.ts";
@@ -44,17 +43,4 @@ export function newerThan(catalog: Catalog, revision: number, name?: string): Ne
     return !("revision" in each) || each.revision > revision;
   };
   return { states, unseen: catalog.unseen.filter(mayBeNewer) };
-}
-
-/**
- * For a cluster that has just begun empty: returns the newest backup of the fullest history with its ID that it has not
- * written, and the revision which that history reaches. Null if there is none with a write.
- */
-export function abandonedHistory({ histories, own, cluster }: Catalog): AbandonedHistory | null {
-  const withWrites = histories.filter(({ clusterId, end }) => clusterId === cluster?.clusterId && end.revision > 1);
-  const ownNames = new Set(own?.backups.filter(({ series }) => series !== "").map(({ name }) => name));
-  const foreign = withWrites.filter((history) => !ownNames.has(headOf(history).name));
-
-  const [fullest] = foreign.sort((a, b) => b.end.revision - a.end.revision);
-  return fullest === undefined ? null : { name: headOf(fullest).name, revision: fullest.end.revision };
 }

@@ -22,8 +22,8 @@ export type Caveat =
   | { readonly kind: "skipped"; readonly problem: string }
   /** The moment is taken from the MVCC history of a later backup. `problem` says why no increment could be used. */
   | { readonly kind: "bridged"; readonly backup: StoredBackup; readonly problem: string | null }
-  /** The listed files end before the requested time. `isCertain` is false if something could not be seen. */
-  | { readonly kind: "ends-early"; readonly isCertain: boolean };
+  /** The listed files end before the requested time. */
+  | { readonly kind: "ends-early" };
 
 export type RefusalCause =
   /** The sources were listed, and lack the backup `name`, or else any backup of the cluster. */

@@ -7,10 +7,7 @@ import { type Evidence, type History, traceHistory } from "./history.ts";
 import { isRecorded, merged, recordsIn } from "./ownership.ts";
 
 /** A member's records, from its report or from its data directory. Earlier releases have no timelines. */
-export interface MemberRecords {
-  readonly series?: readonly BackupSeries[] | undefined;
-  readonly timelines?: readonly TimelineRecord[] | undefined;
-}
+export type MemberRecords = Pick<BackupsReport, "abandoned" | "earlierSeries" | "series" | "timelines">;
 
 export interface ReportingMember {
   readonly name: string;
@@ -46,10 +43,15 @@ export function lastBackupOf({ members }: OwnCluster): LastBackup | undefined {
   return reported.sort((a, b) => b.revision - a.revision || a.ageMs - b.ageMs)[0];
 }
 
+export function recordsOf({ members, saved }: OwnCluster): MemberRecords[] {
+  return [...members.map(({ report }) => report), ...saved];
+}
+
 /** Returns the series that the cluster has written, the latest last. */
-export function seriesOf({ members, saved }: OwnCluster): BackupSeries[] {
-  const all = [...members.map(({ report }) => report), ...saved];
-  return all.map(({ series }) => recordsIn(series)).reduce(merged, []);
+export function seriesOf(cluster: OwnCluster): BackupSeries[] {
+  return recordsOf(cluster)
+    .map(({ series }) => recordsIn(series))
+    .reduce(merged, []);
 }
 
 /** Returns the cluster's history, which may have no backups. Null if the cluster has no records to tell it by. */
@@ -68,6 +70,7 @@ export function ownHistoryOf(archive: Archive, cluster: OwnCluster): History | n
   const isOfClone = (backup: StoredBackup): boolean =>
     hasAllRecords && backup.series === series.at(-1)?.id && !isRecorded(backup, series);
   const withId = archive.backups.filter((backup) => backup.clusterId === clusterId && !isOfClone(backup));
+  const firstMarked = withId.find((backup) => isRecorded(backup, series));
   const candidates = withId.reverse().sort((a, b) => Number(b.name === lastName) - Number(a.name === lastName));
 
   const isPlausible: Evidence["isPlausible"] = (backup, _accepted, beganEmpty) => {
@@ -77,8 +80,7 @@ export function ownHistoryOf(archive: Archive, cluster: OwnCluster): History | n
     if (isDisowned(backup, cluster)) return false;
 
     // Either the markers were not copied, or the backup is from before the cluster wrote any.
-    const marked = withId.filter((each) => isRecorded(each, series));
-    return marked.every(({ timeMs }) => !beganEmpty && backup.timeMs < timeMs);
+    return firstMarked === undefined || (!beganEmpty && backup.timeMs < firstMarked.timeMs);
   };
 
   // A stopped member has missed the end of the timeline that was open.

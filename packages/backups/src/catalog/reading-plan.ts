@@ -77,7 +77,7 @@ export function planReadingFrom(catalog: Catalog, file: FileAddress): ReadingPla
 
 /** Narrows a plan to a period, of which the cluster has compacted the revisions up to `compactRevision`. */
 export function planPeriod(plan: ReadingPlan, period: RevisionPeriod, compactRevision: number): ReadingPlan | Refusal {
-  const needed = plan.backups.filter((backup, at) => !isPassedByChain(backup, plan.backups.slice(0, at)));
+  const needed = withoutPassed(plan.backups);
   const covering = coveringOf(needed, period, compactRevision);
   if (needsUnseen(plan, covering, period, compactRevision)) return refusal({ kind: "unseen" }, plan.catalog.unseen);
 
@@ -119,14 +119,15 @@ export function coveringOf<Each extends Position>(
 
 /** Narrows the revisions that may be in a period, by the times of a plan's backups and increments. */
 export function narrowed<Period extends RevisionPeriod>(period: Period, { backups, archive }: ReadingPlan): Period {
-  let { firstRevision, lastRevision } = period;
+  const firstByChain = new Map(backups.toReversed().map((backup) => [backup.link?.chain, backup]));
+  const increments = [...firstByChain.values()].flatMap((backup) =>
+    archive.incrementsAfter(backup).filter(({ revision }) => revision <= backup.sharedRevision),
+  );
 
-  for (const backup of backups) {
-    const increments = archive.incrementsAfter(backup).filter(({ revision }) => revision <= backup.sharedRevision);
-    for (const file of [backup, ...increments]) {
-      if (isBeforePeriod(file, period)) firstRevision = Math.max(firstRevision, file.revision + 1);
-      if (isAfterPeriod(file, period)) lastRevision = Math.min(lastRevision, file.revision);
-    }
+  let { firstRevision, lastRevision } = period;
+  for (const file of [...backups, ...increments]) {
+    if (isBeforePeriod(file, period)) firstRevision = Math.max(firstRevision, file.revision + 1);
+    if (isAfterPeriod(file, period)) lastRevision = Math.min(lastRevision, file.revision);
   }
   return { ...period, firstRevision, lastRevision };
 }
@@ -148,10 +149,14 @@ function singleFile({ place, name }: FileAddress): HistoryBackup {
 }
 
 /** A member without --backup-continuous may have made backups beside a chain, which has more than they do. */
-function isPassedByChain(backup: HistoryBackup, earlier: readonly HistoryBackup[]): boolean {
-  if (backup.link !== undefined) return false;
-
-  return earlier.some(({ link, end }) => link !== undefined && end.revision >= backup.revision);
+function withoutPassed(backups: readonly HistoryBackup[]): HistoryBackup[] {
+  const needed: HistoryBackup[] = [];
+  let chainRevision = -1;
+  for (const backup of backups) {
+    if (backup.link !== undefined) chainRevision = Math.max(chainRevision, backup.end.revision);
+    if (backup.link !== undefined || backup.revision > chainRevision) needed.push(backup);
+  }
+  return needed;
 }
 
 /** True if files that could not be seen may have changes of the period that `covering` lacks. */

@@ -9,7 +9,7 @@ import { type History, type HistoryBackup, headOf } from "./history.ts";
 import { type Choice, chooseHistory, othersThan } from "./history-choice.ts";
 import { type Caveat, type Refusal, type RefusalCause, refusal } from "./outcomes.ts";
 import { isCurrent } from "./own-cluster.ts";
-import type { Unseen } from "./unseen.ts";
+import { type Unseen, unseenOfReplaced } from "./unseen.ts";
 
 export interface RestorePlan {
   readonly kind: "plan";
@@ -35,6 +35,8 @@ export function planRestore(catalog: Catalog, moment: Moment, name?: string): Re
   const choice = { ...chosen, caveats: [...chosen.caveats, ...others] };
 
   const unseen = catalog.unseen.filter(({ kind }) => kind === "unreadable" || concernsCluster(catalog, chosen));
+  if (catalog.cluster !== null) unseen.unshift(...unseenOfReplaced(catalog.cluster, chosen.history, catalog.archive));
+
   const bases = basesFor(chosen.history, moment);
   const isEndUnseen = unseen.some((each) => hidesEnd(each, catalog));
   return { kind: "plan", moment, archive: catalog.archive, choice, bases, unseen, isEndUnseen };
@@ -66,7 +68,7 @@ export function judgeEnd(
   // Older backups on other machines add nothing to the end.
   const caveats: Caveat[] = unseen.filter(({ kind }) => kind !== "elsewhere");
   for (const { name } of orphans) caveats.push({ kind: "orphan", name });
-  if (moment.timeMs !== undefined) caveats.push({ kind: "ends-early", isCertain: caveats.length === 0 });
+  if (moment.timeMs !== undefined) caveats.push({ kind: "ends-early" });
   return caveats;
 }
 
@@ -88,7 +90,7 @@ function concernsCluster({ own, cluster }: Catalog, { history, by, caveats }: Ch
   const mayBeOwn = series === "" && clusterId === cluster?.clusterId;
   if (mayBeOwn) return true;
 
-  return own?.backups.some((backup) => backup.name === name) === true;
+  return own?.byName.has(name) === true;
 }
 
 function hidesEnd({ kind }: Unseen, { cluster, isRedirected, unseen }: Catalog): boolean {

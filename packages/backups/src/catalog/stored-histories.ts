@@ -40,9 +40,16 @@ export function succeeds(later: History, earlier: History): boolean {
   return mayBeUnrecorded && first.revision - earlier.end.revision >= REVISION_JUMP;
 }
 
-/** True if the history has a backup from `moment` or before. */
+/** Returns those of `histories` whose place no other has taken. */
+export function lastSuccessors(histories: readonly History[]): History[] {
+  return histories.filter((history) => !histories.some((other) => succeeds(other, history)));
+}
+
+/** True if the history has a backup from `moment` or before, or had been recovered by then. Its first backups may expire. */
 export function hasBegunBy({ backups }: History, moment: Moment): boolean {
-  return backups.some((backup) => !isAfter(backup, moment));
+  const wasRecovered = ({ origin }: HistoryBackup): boolean =>
+    (origin?.recoveredMs ?? Infinity) <= (moment.timeMs ?? 0);
+  return backups.some((backup) => !isAfter(backup, moment) || wasRecovered(backup));
 }
 
 /** True if two histories fork only after `moment`, so that either gives the same store. */
@@ -60,7 +67,7 @@ function historyOf(archive: Archive, head: StoredBackup): History {
 
 /** A series has one writer, and a reboot of all machines begins another where it has ended. */
 function isPlausible(backup: StoredBackup, accepted: readonly HistoryBackup[], beganEmpty: boolean): boolean {
-  if (accepted.some(({ series }) => series === backup.series)) return true;
+  if (accepted.findLast(({ series }) => series === backup.series) !== undefined) return true;
   if (beganEmpty) return false;
 
   const { end } = backup;

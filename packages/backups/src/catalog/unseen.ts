@@ -1,5 +1,5 @@
 /** Works out what a command could not see, by comparing what it has listed with what the members say. */
-import { type Backup, backupOf } from "../format/backup-names.ts";
+import { type Backup, backupOf, byTime } from "../format/backup-names.ts";
 import {
   type Archive,
   furthestOf,
@@ -75,6 +75,23 @@ export function unseenOf(
   if (mayBeLocal && cluster.silent.length > 0) unseen.push({ kind: "silent", members: cluster.silent });
 
   return unseen;
+}
+
+/** Returns the newest backup of a replaced cluster that a member's directory has beyond `history`, if there is one. */
+export function unseenOfReplaced({ members }: OwnCluster, history: History, archive: Archive): Unseen[] {
+  const held = members.flatMap(({ name: member, report: { place, heldEarlier = [] } }) => {
+    const backups = heldEarlier.flatMap((name) => backupOf(name) ?? []);
+    return backups.map((backup) => ({ ...backup, holder: { member, place } }));
+  });
+
+  const unlisted = held.filter(
+    ({ clusterId, name }) => clusterId === history.clusterId && archive.find(name) === undefined,
+  );
+  const newest = unlisted
+    .filter((backup) => isBeyond(backup, history.backups))
+    .sort(byTime)
+    .at(-1);
+  return newest === undefined ? [] : [{ kind: "newer", revision: newest.revision, holder: newest.holder }];
 }
 
 /** Returns the backups of the cluster that are known to be in a member's destination. */

@@ -35,6 +35,8 @@ export interface Origin {
   readonly ancestors: readonly Ancestor[];
   /** The IDs of the clusters that its cluster has replaced in a restore or rescue, the latest first. */
   readonly replaces: readonly string[];
+  /** The Unix time of the restore or rescue that began its cluster, in ms. Absent if there was none. */
+  readonly recoveredMs?: number;
   /** True if another writer seems to use this timeline too, as a machine does that was cloned with its memory. */
   readonly isContested?: true;
 }

@@ -16,7 +16,7 @@ property("a marker's name is parsed back, and a changed name is parsed or ignore
       { kind: "owner", series: `1f${hex(3)}`, digest: hex(8) },
       { kind: "hold", link: { chain: hex(4), sequence: chance.below(2 ** 30) } },
       { kind: "origin", origin: { timeline: hex(4), ancestors, replaces: chance.list(chance.below(3), () => hex(8)) } },
-      { kind: "origin", origin: { timeline: hex(4), ancestors, replaces: [], isContested: true } },
+      { kind: "origin", origin: { timeline: hex(4), ancestors, replaces: [], recoveredMs: 1e12, isContested: true } },
     ]);
     const backup = backupOf(backupName({ ...BACKUP, clusterId: hex(chance.pick([4, 8])) }, chance.oneIn(2)))!;
 
@@ -33,7 +33,7 @@ test("the longest marker is a valid file name", () => {
   const revision = Number.MAX_SAFE_INTEGER;
   const clusterId = "f".repeat(16);
   const ancestors = Array(32).fill({ id: "aaaaaaaa", revision });
-  const origin = { timeline: "bbbbbbbb", ancestors, replaces: Array(16).fill(clusterId) };
+  const origin = { timeline: "bbbbbbbb", ancestors, replaces: Array(16).fill(clusterId), recoveredMs: 1e14 };
   const name = backupName({ timeMs: 0, revision, clusterId }, true);
   assert.ok(markerName({ name }, { kind: "origin", origin }).length <= 255);
 });

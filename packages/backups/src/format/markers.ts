@@ -10,7 +10,7 @@
  *   origin    .owner-20261224T180000Z-rev4711-cdf818194e3a8c32-t7d01e6b4_a19c3f0aa.4690_r8e9e05c52164694d
  *                                                              timeline  ancestors      replaced clusters
  *
- * A contested timeline begins with "x" instead of "t".
+ * A contested timeline begins with "x" instead of "t". After a recovery, "_m" and its Unix time in ms come last.
  *
  * The markers of an encrypted backup have `.age` after the cluster ID. A release ignores markers that it does not know,
  * except the hold marker: 1.1.0 takes it for a second owner, and so never deletes a backup that increments need.
@@ -35,7 +35,7 @@ const REPLACED_MAX = 2;
 const HOLD_SERIES = "00000000";
 const MARKER = /^\.owner-(\w+-rev\d+-[0-9a-f]+)(\.age)?-(.+)$/;
 const OWNER_OR_HOLD = /^([0-9a-f]{8})-([0-9a-f]{16})$/;
-const ORIGIN = /^([tx])([0-9a-f]{8})((?:_a[0-9a-f]{8}\.\d{1,16})*)((?:_r[0-9a-f]{1,16})*)$/;
+const ORIGIN = /^([tx])([0-9a-f]{8})((?:_a[0-9a-f]{8}\.\d{1,16})*)((?:_r[0-9a-f]{1,16})*)(?:_m(\d{1,15}))?$/;
 
 /** Returns the text with which the names of a backup's markers begin. */
 export function markerPrefixOf({ name }: Pick<Backup, "name">): string {
@@ -91,10 +91,11 @@ export function markerLookup(markers: readonly Marker[]): <Each extends Backup>(
   };
 }
 
-function originText({ timeline, ancestors, replaces, isContested }: Origin): string {
+function originText({ timeline, ancestors, replaces, recoveredMs, isContested }: Origin): string {
   const ancestorTexts = ancestors.slice(0, ANCESTORS_MAX).map(({ id, revision }) => `a${id}.${revision}`);
   const replacedTexts = replaces.slice(0, REPLACED_MAX).map((clusterId) => `r${clusterId}`);
-  return [`${isContested ? "x" : "t"}${timeline}`, ...ancestorTexts, ...replacedTexts].join("_");
+  const timeTexts = recoveredMs === undefined ? [] : [`m${recoveredMs}`];
+  return [`${isContested ? "x" : "t"}${timeline}`, ...ancestorTexts, ...replacedTexts, ...timeTexts].join("_");
 }
 
 function factOf(text: string): MarkerFact | null {
@@ -102,12 +103,12 @@ function factOf(text: string): MarkerFact | null {
   if (series === HOLD_SERIES) return { kind: "hold", link: linkOf(digits)! };
   if (series !== undefined) return { kind: "owner", series, digest: digits };
 
-  const [, letter, timeline, ancestorsText = "", replacedText = ""] = ORIGIN.exec(text) ?? [];
+  const [, letter, timeline, ancestorsText = "", replacedText = "", timeText] = ORIGIN.exec(text) ?? [];
   if (timeline === undefined) return null;
 
   const ancestors = ancestorsText.split("_a").slice(1).map(ancestorOf);
   const replaces = replacedText.split("_r").slice(1);
-  const origin = { timeline, ancestors, replaces };
+  const origin = { timeline, ancestors, replaces, ...(timeText !== undefined && { recoveredMs: Number(timeText) }) };
   return { kind: "origin", origin: letter === "x" ? { ...origin, isContested: true } : origin };
 }
 

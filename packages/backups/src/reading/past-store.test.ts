@@ -184,7 +184,7 @@ test("every revision and every time is restored, from the last backup before it"
     assert.equal((await archive.restore({ timeMs: at(revision) })).revision, revision);
   }
   assert.deepEqual((await archive.restore({})).revision, 20);
-  assert.match((await archive.restore({ timeMs: at(99) })).remarks[0]!, /Nothing later is stored/);
+  assert.match((await archive.restore({ timeMs: at(99) })).remarks[0]!, /have nothing later/);
   await assert.rejects(archive.restore({ revision: 21 }), /no later increment is stored\n.*revision 20 .*--to 20$/);
 });
 
@@ -460,4 +460,10 @@ test("a late backup of a quiet original does not prove that its clone had writte
     .backup(6, { origin: original, seconds: 20 })
     .backup(9, { chain: B, series: T, origin: clone });
   assert.equal((await archive.restore({ timeMs: at(7.5) }, archive.backups[1])).revision, 7);
+});
+
+test("a time before a restart in a quiet moment is restored, although only increments have later writes", async () => {
+  const archive = new Destination().backup(4).chain([4, 9]).backup(9, { chain: B, seconds: 10 });
+  archive.chain([9, 14], { chain: B });
+  assert.equal((await archive.restore({ timeMs: at(9.5) })).revision, 9);
 });

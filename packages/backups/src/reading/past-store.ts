@@ -125,8 +125,14 @@ class Restore {
   /** Returns the first backup after the moment that has more writes than were read. */
   #nextBackup(): HistoryBackup | undefined {
     const { choice, moment } = this.#plan;
-    const further = choice.history.backups.filter(({ revision }) => revision > (this.#best?.revision ?? 0));
-    return further.find((backup) => this.#tooNew.has(backup) || isAfter(backup, moment));
+    const readRevision = this.#best?.revision ?? 0;
+    const later = choice.history.backups.filter((backup) => this.#tooNew.has(backup) || isAfter(backup, moment));
+
+    // After a restart in a quiet moment, only the increments of the next backup have more.
+    return (
+      later.find(({ revision }) => revision > readRevision) ??
+      later.find(({ revision, end }) => revision === readRevision && end.revision > readRevision)
+    );
   }
 
   #atEnd(): PastStore | Refusal {

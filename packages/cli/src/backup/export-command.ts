@@ -2,16 +2,17 @@
 import { lstatSync, renameSync, rmSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { Catalog } from "@quorate/backups/catalog/catalog";
+import type { OwnCluster } from "@quorate/backups/catalog/own-cluster";
 import { throwIfBroken } from "@quorate/platform";
 import { syncDirectory } from "@quorate/server/directory-sync";
 import { CommandError } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
-import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
+import { badArguments, type CtlCommand, failureOf, onlyOperand } from "../ctl/command.ts";
 import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
 import { identitiesOf } from "../history/backup-reader.ts";
 import { Output } from "../history/output-format.ts";
-import { askCluster, errorOfLines, gatherCatalog, noDestinationText } from "./cluster-catalog.ts";
+import { askCluster, errorOfLines, gatherCatalog, noDestinationText, placesOf } from "./cluster-catalog.ts";
 import { selectionOf, sourceOf } from "./source-arguments.ts";
 
 export const exportCommand: CtlCommand = {
@@ -66,12 +67,28 @@ quorate backup export before.db --to 5119 --from s3://backups/quorate`,
   },
 };
 
-/** Lists the destination `place` without asking a cluster, or else the members' destinations. */
+/** Lists the destination `place`, or else the members' destinations. With a `place`, only a cluster that is named is asked. */
 async function catalogFor(session: Session, place: string | undefined, output: Output): Promise<Catalog> {
-  const cluster = place === undefined ? await askCluster(session) : null;
-  if (cluster?.members.length === 0) {
+  const onWait = (text: string): void => output.notice(text);
+  if (place === undefined) {
+    const cluster = await askCluster(session);
+    if (cluster.members.length > 0) return gatherCatalog(session, { cluster, onWait });
+
     throw errorOfLines([`${noDestinationText(cluster)}: --from names a directory or an s3:// URL with backups`]);
   }
 
-  return gatherCatalog(session, { cluster, place, onWait: (text) => output.notice(text) });
+  const namesCluster = ["endpoints", "client-file"].some((name) => session.values.isSet(name));
+  const cluster = namesCluster ? await askIfRunning(session, output) : null;
+  const isOwnPlace = cluster !== null && placesOf(cluster).includes(place);
+  return gatherCatalog(session, { cluster, place: isOwnPlace ? undefined : place, onWait });
+}
+
+async function askIfRunning(session: Session, output: Output): Promise<OwnCluster | null> {
+  try {
+    await session.connect(undefined, 0);
+    return await askCluster(session);
+  } catch (error) {
+    output.notice(printable(`the members could not be asked: ${failureOf(error).message}`));
+    return null;
+  }
 }

@@ -7,6 +7,7 @@ import { planRestore, type RestorePlan } from "@quorate/backups/catalog/restore-
 import { type FileAddress, UnusableFileError } from "@quorate/backups/reading/backup-files";
 import { type PastStore, storeAt } from "@quorate/backups/reading/past-store";
 import { zonedTimeText } from "@quorate/platform/formats";
+import { isSharedByAll } from "@quorate/server/backups";
 import { DestinationFiles, type DestinationFilesOptions } from "@quorate/server/destination-files";
 import { printable } from "../ctl/terminal.ts";
 import type { Output } from "../history/output-format.ts";
@@ -63,7 +64,13 @@ export async function writePointInTime(request: PointInTimeRequest, newPath?: st
     if (store.kind === "refusal") return refused(store, moment);
 
     const path = files.writeSnapshot(store, newPath);
-    return { kind: "written", path, timeMs: store.timeMs, backup: store.backup, lines: planLines(plan, store) };
+    return {
+      kind: "written",
+      path,
+      timeMs: store.timeMs,
+      backup: store.backup,
+      lines: planLines(catalog, plan, store),
+    };
   } catch (error) {
     if (!(error instanceof UnusableFileError)) throw error;
 
@@ -76,12 +83,19 @@ export async function writePointInTime(request: PointInTimeRequest, newPath?: st
   }
 }
 
-function planLines({ choice, unseen }: RestorePlan, store: PastStore): string[] {
+function planLines({ cluster }: Catalog, { choice, moment, unseen }: RestorePlan, store: PastStore): string[] {
   const lines = [`That is revision ${store.revision}, with the last change at ${exactTimeText(store.timeMs)}.`];
 
   const { end } = choice.history;
   if (end.revision > store.revision) {
     lines.push(`The backups go on to ${positionText(end)}. Those later writes are left out.`);
+  }
+
+  const isAtEnd = moment.revision === undefined && end.revision === store.revision;
+  if (isAtEnd && cluster === null && !isSharedByAll(store.backup.place)) {
+    lines.push(
+      "No member was asked. If this directory is a copy, or each machine has its own, later writes may be elsewhere.",
+    );
   }
 
   const newer = unseen.filter((each) => each.kind === "newer" && !store.caveats.includes(each));

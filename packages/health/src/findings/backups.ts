@@ -106,10 +106,13 @@ function emptyStartFindings(backupMembers: readonly BackupMember[]): Finding[] {
   const [fullest] = all.sort((a, b) => b.revision - a.revision);
   if (fullest === undefined) return [];
 
-  const { member, name, revision } = fullest;
-  const title = `This cluster began empty beside backups with its ID: ${member.name} sees them up to revision ${revision} in ${member.place}.`;
+  const { member, name, revision, hasSameId, isOnly } = fullest;
+  const whose = hasSameId ? "with its ID" : "of an earlier cluster";
+  const title = `This cluster began empty beside backups ${whose}: ${member.name} sees them up to revision ${revision} in ${member.place}.`;
   const identity = name.endsWith(".age") ? " --identity=FILE" : "";
-  const clusterCommand = `restore ${shellQuote(`${member.place}/${name}`)} --to latest${identity}`;
+  // Without a name, the command restores nothing, and lists the histories to choose from.
+  const source = isOnly ? shellQuote(`${member.place}/${name}`) : "--dry-run";
+  const clusterCommand = `restore ${source} --to latest${identity}`;
   return [finding("began-empty", title, { clusterCommand })];
 }
 
@@ -218,7 +221,7 @@ function unownedBackupFindings(destination: string, backupMembers: readonly Back
 
   const title = `${destination} has ${amount} with this cluster's id that --backup-keep does not delete.`;
   const effect =
-    "The members cannot tell that only this cluster owns them: they are from an earlier release, from another cluster with the same id, or from before a copy or a reboot.";
+    "The members cannot tell that only this cluster owns them: they are from an earlier release, from another cluster with the same id, or from before a copy, a reboot or a rollback, and may have writes that it lacks.";
   return [finding("backups-kept", title, { effect, ownCommands: LIST })];
 }
 

@@ -214,7 +214,7 @@ function backups(random: FuzzRandom): BackupsReport {
       last: { name: "last.db", timeMs: 0, revision: 1, ageMs: random.pick([1000, DAY_MS]) },
       failure: { cause: random.pick(["access denied", "not enough memory"]), ageMs: 5000 },
       isOnOwnDisk: true,
-      abandoned: { name: "earlier.db", revision: 22 },
+      abandoned: { name: "earlier.db", revision: 22, hasSameId: random.oneIn(2), isOnly: random.oneIn(2) },
       sharesWithOriginal: true as const,
       removalProblem: "access denied",
       withoutCa: { name: "last.db", cause: "ENOENT" },

@@ -313,6 +313,7 @@ export class BackupController {
       ...(this.#isOnOwnDisk ? { isOnOwnDisk: true } : {}),
       ...(this.#continuous === null ? {} : { continuous: this.#continuous.report(obstacle !== null) }),
       series: this.#ledger.records,
+      earlierSeries: this.#ledger.earlierSeries,
       timelines: this.#timelines?.records,
       replaces: this.#lineage?.replaces,
       ...seen?.facts,
@@ -407,13 +408,14 @@ export class BackupController {
     const facts = listingFactsOf(listed, {
       position: this.#position(),
       records: this.#ledger.records,
+      earlierSeries: this.#ledger.earlierSeries,
       abandoned: abandoned === "unchecked" ? null : abandoned,
       recoveredMs: hasOldDestination ? lineage.atMs : null,
     });
     this.#lastListing = { listed, kept: this.#review(listed).kept, facts, atMs };
   }
 
-  /** Once after an empty start, finds the backups that an earlier cluster with this ID has left among `listed`. */
+  /** Once after an empty start, finds the backups that an earlier cluster has left among `listed`. */
   async #checkEmptyStart(listed: readonly Backup[]): Promise<void> {
     const timelines = this.#timelines!;
     if (timelines.abandoned !== "unchecked") return;
@@ -424,7 +426,7 @@ export class BackupController {
     const find = (callWorker: CallWorker): Promise<AbandonedHistory | null> =>
       callWorker(SHORT_TIMEOUT_MS, "findAbandoned", destination, clusterId, records);
 
-    const hasForeign = listed.some((backup) => backup.clusterId === clusterId && !this.#isOwn(backup));
+    const hasForeign = listed.some((backup) => !this.#isOwn(backup));
     timelines.abandoned = hasForeign ? await this.#withWorker(WORKER_BYTES, find) : null;
     this.#setListing(listed, this.#nowMs());
     if (!this.#stopping.signal.aborted) await timelines.save();

@@ -6,7 +6,7 @@ import { openSync, readSync, rmSync, writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { catalogOf } from "@quorate/backups/catalog/catalog";
-import { abandonedHistory } from "@quorate/backups/catalog/newer-states";
+import { abandonedHistory } from "@quorate/backups/catalog/empty-start";
 import { isRecorded } from "@quorate/backups/catalog/ownership";
 import type { ServerSideEncryption } from "../config/backups.ts";
 import { isSharedByAll } from "../config/destination-kinds.ts";

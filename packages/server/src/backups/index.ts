@@ -3,7 +3,7 @@ export { readDestination } from "../config/backup-destination.ts";
 export { isSharedByAll, kindOf } from "../config/destination-kinds.ts";
 export type { BackupDestination } from "./destinations/destination.ts";
 export { openDestination, openForReading } from "./destinations/open-destination.ts";
-export { readLedger } from "./ledger.ts";
+export { earlierSeriesOf, readLedger } from "./ledger.ts";
 export { listWithMarkers } from "./owner-markers.ts";
 export { savedDestination } from "./settings-file.ts";
 export { listSource } from "./source-listing.ts";

@@ -29,6 +29,8 @@ export interface StoredLedger {
   readonly clusterId: string;
   readonly location: Partial<Location>;
   readonly records: readonly BackupSeries[];
+  /** The series of the clusters that had this directory before a recovery. They give no right to delete. */
+  readonly earlierSeries: readonly string[];
 }
 
 export interface LedgerOptions {
@@ -39,7 +41,10 @@ export interface LedgerOptions {
   readonly isForked: boolean;
 }
 
+const EARLIER_SERIES_MAX = 64;
+
 export class Ledger {
+  readonly earlierSeries: readonly string[];
   readonly #options: LedgerOptions;
   #records: readonly BackupSeries[];
   readonly #file: StateFile<StoredLedger>;
@@ -51,7 +56,10 @@ export class Ledger {
   constructor(options: LedgerOptions) {
     this.#options = options;
     this.#file = new StateFile(pathIn(options.dataDirectory));
-    this.#records = recordsAtStart(readLedger(options.dataDirectory), options);
+
+    const stored = readLedger(options.dataDirectory);
+    this.#records = recordsAtStart(stored, options);
+    this.earlierSeries = earlierSeriesOf(stored, options.clusterId);
   }
 
   get records(): readonly BackupSeries[] {
@@ -97,13 +105,21 @@ export class Ledger {
   /** Atomically and durably replaces the ledger file, unless it is up to date. Rejects with file system errors. */
   save(): Promise<void> {
     const { clusterId, location } = this.#options;
-    return this.#file.save({ clusterId, location, records: this.#records });
+    return this.#file.save({ clusterId, location, records: this.#records, earlierSeries: this.earlierSeries });
   }
 
   /** Resolves when no write of the ledger file is in progress. */
   settled(): Promise<void> {
     return this.#file.settled();
   }
+}
+
+/** Returns the series in a ledger that are from before the cluster `clusterId`. */
+export function earlierSeriesOf(stored: StoredLedger | null, clusterId: string): readonly string[] {
+  if (stored === null) return [];
+
+  const replaced = stored.clusterId === clusterId ? [] : stored.records.map(({ id }) => id);
+  return [...stored.earlierSeries, ...replaced].slice(-EARLIER_SERIES_MAX);
 }
 
 function recordsAtStart(stored: StoredLedger | null, options: LedgerOptions): readonly BackupSeries[] {
@@ -119,8 +135,15 @@ function recordsAtStart(stored: StoredLedger | null, options: LedgerOptions): re
  * unreadable. Without records nothing is deleted, and the catalog says that it only assumes whose backups it takes.
  */
 export function readLedger(dataDirectory: string): StoredLedger | null {
-  const { clusterId, location, records } = nullOnError(() => JSON.parse(textOrEmpty(pathIn(dataDirectory)))) ?? {};
-  return typeof clusterId === "string" ? { clusterId, location: location ?? {}, records: recordsIn(records) } : null;
+  const stored = nullOnError(() => JSON.parse(textOrEmpty(pathIn(dataDirectory))));
+  if (typeof stored?.clusterId !== "string") return null;
+
+  return {
+    clusterId: stored.clusterId,
+    location: stored.location ?? {},
+    records: recordsIn(stored.records),
+    earlierSeries: Array.isArray(stored.earlierSeries) ? stored.earlierSeries : [],
+  };
 }
 
 function pathIn(dataDirectory: string): string {

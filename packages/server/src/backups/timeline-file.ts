@@ -72,11 +72,12 @@ export class TimelineFile {
   /** Resolves with the origin of a backup that is about to be stored, once that is saved. Rejects like {@link save}. */
   async originOfBackup(): Promise<Origin> {
     const { state } = this.#member;
-    const replaces = lineageOf(state)?.replaces ?? [];
+    const lineage = lineageOf(state);
+    const replaces = lineage?.replaces ?? [];
     const origin = this.#timelines.originAt(state.store.revision, replaces, () => randomBytes(4).toString("hex"));
 
     await this.save();
-    return origin;
+    return lineage === null ? origin : { ...origin, recoveredMs: Math.floor(lineage.atMs) };
   }
 
   /** Durably records what the member has applied by now. Rejects with file system errors. */

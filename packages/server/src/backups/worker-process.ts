@@ -27,7 +27,7 @@ export interface WorkerCommands {
    * release.
    */
   prepare(destination: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
-  /** For a cluster that has just begun empty and has these records: finds the backups of an earlier one with its ID. */
+  /** For a cluster that has just begun empty and has these records: finds the backups of an earlier one. */
   findAbandoned(destination: string, clusterId: string, records: MemberRecords): Promise<AbandonedHistory | null>;
   /** Turns the database at `path` into a snapshot file, and verifies it with a test restore. */
   try(path: string, expected: KeysHash, link?: ChainLink | null): Promise<Verdict>;

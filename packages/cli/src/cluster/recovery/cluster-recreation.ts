@@ -17,6 +17,8 @@ const SERVING_WITHIN_MS = 10 * 60_000;
 const ROTATABLE_WITHIN_MS = 30_000;
 const POLL_INTERVAL_MS = 200;
 const SPLIT_BRAIN = "An old member that returns could use it to run a second cluster (split brain).";
+const NO_REHEARSAL =
+  "Once started, this member replaces the old cluster on the other machines too. For a rehearsal, do not start it: restore into an empty --data-dir instead.";
 const UNKNOWN_SETTINGS =
   "No copy records the old members' other settings, such as --quota-backend-bytes or --audit-log. Add them: new members get them from this one.";
 
@@ -202,12 +204,16 @@ function printOwner({ recoveryTarget: { owner }, cachedMembers }: RecoveryContex
 function startLines(
   action: string,
   { recoveryTarget, values, local, cachedMembers }: RecoveryContext,
-  { backups, reporters }: Recreation,
+  { backups, reporters, along, left }: Recreation,
 ): string[] {
   const ready = `The data is ready. ${action}:`;
   if (local !== null) return [`${ready}  ${ownCommand()} cluster up${directoryFlag(local.directory)}`];
-  if (recoveryTarget.hasMember || cachedMembers !== null)
-    return [...copyWarnings(backups), `${ready}  the command by which the member here is always started`];
+  if (recoveryTarget.hasMember || cachedMembers !== null) {
+    const hasPeers = along.length + left.length > 0;
+    const warnings = hasPeers ? [NO_REHEARSAL] : copyWarnings(backups);
+    return [...warnings, `${ready}  the command by which the member here is always started`];
+  }
+
   const peerUrl = textOf(values, "peer-url");
   const flags = {
     address: textOf(values, "address"),

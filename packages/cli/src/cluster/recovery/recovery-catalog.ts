@@ -8,7 +8,7 @@ import { isEncryptedName } from "@quorate/backups/format/backup-names";
 import { memberName } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { idText } from "@quorate/membership";
 import { nullOnError } from "@quorate/platform";
-import { listSource, readLedger, readTimelines } from "@quorate/server/backups";
+import { earlierSeriesOf, listSource, readLedger, readTimelines } from "@quorate/server/backups";
 import type { CachedMemberList, RunningPeer } from "@quorate/server/recovery";
 import { clusterOf, placesOf } from "../../backup/cluster-catalog.ts";
 import { seriesWarnings } from "../../backup/series-warnings.ts";
@@ -142,8 +142,11 @@ function ownClusterOf(
 /** Unreadable records must not stop a recovery. Without them, its plan says that it only assumes whose backups it takes. */
 function recordsIn(dataDirectory: string, clusterId: string): MemberRecords {
   const ledger = readLedger(dataDirectory);
+  const { timelines, abandoned = null } = nullOnError(() => readTimelines(dataDirectory, clusterId)) ?? {};
   return {
     series: ledger?.clusterId === clusterId ? ledger.records : [],
-    timelines: nullOnError(() => readTimelines(dataDirectory, clusterId))?.timelines,
+    earlierSeries: earlierSeriesOf(ledger, clusterId),
+    timelines,
+    abandoned: abandoned === null || abandoned === "unchecked" ? undefined : abandoned,
   };
 }
