@@ -48,7 +48,7 @@ import {
   writeClusterConfig,
 } from "./cluster-config.ts";
 import { type ControlHandler, type Outcome, serveControl } from "./control-api.ts";
-import { MemberLogFilter } from "./member-log-filter.ts";
+import { isAboutUnstoredChanges, MemberLogFilter } from "./member-log-filter.ts";
 import { listedAt, quarantine, slotsOf, withMember, withVacancy } from "./member-slots.ts";
 
 export interface ClusterSupervisorOptions {
@@ -465,11 +465,14 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
       member.print(line);
       return;
     }
-    if (this.#isAboutAbsence(member, line)) return;
+
+    const mustShow = isAboutUnstoredChanges(line);
+    if (!mustShow && this.#isAboutAbsence(member, line)) return;
+
     const filtered = member.lines.read(line, performance.now());
     // Hide warnings about unreachable peers while the cluster shuts down, and the warnings of a removed member.
-    if (filtered !== null && this.#state !== "stopping" && !member.isRemoved)
-      member.print(printable(this.#withNames(filtered)));
+    const isLeaving = this.#state === "stopping" || member.isRemoved;
+    if (filtered !== null && (mustShow || !isLeaving)) member.print(printable(this.#withNames(filtered)));
   }
 
   /** True for a warning about a member whose exit is reported anyway, or by one that is stopped on purpose. */

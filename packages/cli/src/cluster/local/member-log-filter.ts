@@ -12,6 +12,7 @@ import { parseLogLine, ReadableWarnings } from "@quorate/server/readable-log";
  * out of the way itself, and prints its own message.
  */
 const REMOVED = /^(this member was removed from its cluster|data-dir used by this member must be removed)/;
+const UNSTORED_CHANGES = /^the last changes (are not|may not be) backed up/;
 const LEADER_CHANGE =
   /^raft\.node: ([0-9a-f]+) (?:elected leader|changed leader from [0-9a-f]+ to) ([0-9a-f]+)(?: at term (\d+))?/;
 const LEADER_LOSS = /^raft\.node: [0-9a-f]+ lost leader [0-9a-f]+(?: at term (\d+))?/;
@@ -38,6 +39,11 @@ export class MemberLogFilter {
     if (level === "info" || level === "debug") return eventOf(msg);
     return REMOVED.test(msg) ? null : this.#warnings.textOf(entry, nowMs);
   }
+}
+
+/** True for a stopping member's warning that its data directory may have the only copy of some changes. */
+export function isAboutUnstoredChanges(line: string): boolean {
+  return UNSTORED_CHANGES.test(parseLogLine(line)?.msg ?? "");
 }
 
 function eventOf(message: string): string | null {
