@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
+import { ClusterUpProcess, freshDirectory } from "./harness/cluster-up.ts";
 import { startMinio } from "./harness/minio.ts";
 import { allocateMembers, runQuorate, ServerProcess, type StartOptions, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
@@ -69,11 +70,11 @@ async function site(t: TestContext, kind: "directory" | "bucket" = "directory") 
     );
     return Number(/That is revision (\d+)/.exec(plan)?.[1]);
   };
-  return { root, place, minio, members, startWriter, quorate, restoreElsewhere };
+  return { root, place, minio, members, start, startWriter, quorate, restoreElsewhere };
 }
 
 /** Returns the revision of the put. */
-async function put(member: ServerProcess, key: string): Promise<number> {
+async function put(member: Pick<ServerProcess, "endpoint">, key: string): Promise<number> {
   const body = JSON.stringify({ key: btoa(key) });
   const response = await fetch(`http://${member.endpoint}/v3/kv/put`, { method: "POST", body });
   assert.ok(response.ok);
@@ -159,7 +160,42 @@ test("a member that writes no chain warns only if no other member is left to sto
   await writer.end("SIGKILL");
   await last!.end("SIGTERM");
   const [warning] = last!.logged("the last changes may not be backed up");
-  assert.match(String(warning?.changes), /^revisions \d+ to 12$/, last!.log);
+  assert.equal(warning?.changes, "revisions up to 12", last!.log);
+});
+
+test("a sole member that stops right after its start stores its writes", async (t) => {
+  const { start, restoreElsewhere } = await site(t);
+  const member = await start();
+  await Promise.all(["a", "b", "c", "d", "e"].map((key) => put(member, key)));
+
+  await member.end("SIGTERM");
+  assert.doesNotMatch(member.log, WARNING);
+  assert.equal(await restoreElsewhere(), 6);
+});
+
+test("the writes after the writer's stop are stored by the member whose stop ends the quorum", async (t) => {
+  const { members, startWriter, restoreElsewhere } = await site(t);
+  const writer = await startWriter(3);
+  const [second, last] = members.filter((member) => member !== writer);
+  await writer.end("SIGTERM");
+  await putFive(second!);
+
+  await second!.end("SIGTERM");
+  await last!.end("SIGTERM");
+  assert.doesNotMatch(second!.log, WARNING);
+  assert.equal(await restoreElsewhere(), 7);
+});
+
+test("cluster up shows the warning of a member that it stops", async (t) => {
+  const directory = freshDirectory(t);
+  writeFileSync(`${directory}-file`, "");
+  const flags = [`--backup-to=${directory}-file/backups`, "--backup-continuous=5m"];
+  const up = new ClusterUpProcess(directory, ["--members=1", "--base-port=0", "--", ...flags]);
+  await up.untilReady();
+  await put({ endpoint: `127.0.0.1:${up.firstPort}` }, "key");
+
+  await up.stop("SIGINT");
+  assert.match(up.output, WARNING);
 });
 
 test("the writes that a restore in place discards are stored first", async (t) => {

@@ -10,14 +10,21 @@ import { CHAIN_LIMITS } from "./chain-writer.ts";
 import { BaseMissingError, ContinuousBackup, type ContinuousDeps } from "./continuous-backup.ts";
 import type { PeerReport } from "./drain.ts";
 
+const NO_QUORUM = { holdsNow: false, outlastsStop: false };
+const LAST_QUORUM = { holdsNow: true, outlastsStop: false };
+const LASTING_QUORUM = { holdsNow: true, outlastsStop: true };
+
 /** Returns a member whose first full backup is stored, or else will be with `storeBase`. Its increments hold about one revision each. */
-function writer(isStored = true) {
+function writer(isStored = true, earlierPutCount = 0) {
   const time = new ManualTime();
   const backend = new Backend({ storage: new MemoryStorage() });
   const store = Store.open({ backend, leases: noLeases, log: silentLog });
+  const put = (): unknown => store.put({ ...PutRequest.zero(), key: Buffer.from("a") }, false);
+  for (let i = 0; i < earlierPutCount; i++) put();
   const applied = { store, backend, membership: { clusterId: 1n }, rowListener: null };
   const state = { ...applied, state: applied, unpin: (revision: number) => store.unpin(revision) };
   const uploads: ((error: Error | null) => void)[] = [];
+  const finalBackups: (() => void)[] = [];
   const losses: string[] = [];
   const warn: Log["warn"] = (message, fields) => {
     if (fields !== undefined && "changes" in fields) losses.push(`${message}: ${fields.changes}`);
@@ -47,20 +54,20 @@ function writer(isStored = true) {
       time.pass(1000);
     }
   };
-  const put = (): unknown => store.put({ ...PutRequest.zero(), key: Buffer.from("a") }, false);
   const grantLease = (): void => {
     const { rowListener } = applied as unknown as ContinuousDeps["member"]["state"]["state"];
     rowListener!(1, 0, false, [{ table: "lease", key: Buffer.from("id"), value: Buffer.from("ttl") }]);
   };
   /** Begins a graceful stop. The test may change `others` during it. */
-  const drain = (others: PeerReport[] = [], obstacle: string | null = null) => {
+  const drain = (others: PeerReport[] = [], quorum = NO_QUORUM, obstacle: string | null = null) => {
     const stop = { hasEnded: false, losses };
     continuous.prepareStop({
       obstacle: () => obstacle,
       isBackingUp: () => !isStored,
+      backUp: (done) => finalBackups.push(done),
       askOthers: (onReport, done) => {
         for (const report of others) onReport(report);
-        done();
+        done(quorum);
       },
     });
     continuous.drain(() => {
@@ -68,7 +75,7 @@ function writer(isStored = true) {
     });
     return stop;
   };
-  return { continuous, store, uploads, pass, put, storeBase, grantLease, drain };
+  return { continuous, store, uploads, pass, put, storeBase, grantLease, drain, finalBackups };
 }
 
 test("a member whose uploads stall leaves the next backup to the others, and resumes if none has taken over", () => {
@@ -199,26 +206,67 @@ test("a stop waits for the first full backup, and warns if that takes too long",
   slow.put();
   const { losses } = slow.drain();
   slow.pass(5);
-  assert.deepEqual(losses, ["the last changes may not be backed up: revisions 2 to 2"]);
+  assert.deepEqual(losses, ["the last changes may not be backed up: revisions up to 2"]);
 });
 
 test("a corrupt member stores nothing when it stops", () => {
   const { uploads, pass, put, drain } = writer();
   put();
-  const { losses } = drain([], "its database is corrupt");
+  const { losses } = drain([], LAST_QUORUM, "its database is corrupt");
   pass(1);
   assert.equal(uploads.length, 0);
   assert.equal(losses.length, 1);
 });
 
 test("a member without a chain warns only if no running member will store its changes", () => {
-  assert.deepEqual(nonWriter().drain([{ continuous: IDLE }]), CLEAN_STOP);
+  assert.deepEqual(nonWriter().drain([{ continuous: IDLE }], LASTING_QUORUM), CLEAN_STOP);
+  assert.deepEqual(nonWriter().drain([{ continuous: { ...IDLE, isWriting: true } }], LAST_QUORUM), CLEAN_STOP);
 
   const useless: PeerReport[] = [
     { continuous: IDLE, failure: { cause: "access denied", ageMs: 0 } },
     { continuous: { ...IDLE, stopping: "waiting" } },
   ];
-  assert.deepEqual(nonWriter().drain(useless).losses, ["the last changes may not be backed up: revisions 2 to 2"]);
+  assert.equal(nonWriter().drain(useless, LASTING_QUORUM).hasEnded, false);
+  assert.deepEqual(nonWriter().drain(useless).losses, ["the last changes may not be backed up: revisions up to 2"]);
+});
+
+test("a member whose stop ends the quorum makes a full backup if nobody writes a chain", () => {
+  const { continuous, pass, drain, finalBackups } = nonWriter();
+  const stop = drain([{ continuous: IDLE }], LAST_QUORUM);
+  pass(1);
+  assert.equal(continuous.needsChain, true);
+  assert.equal(continuous.report(false).stopping, "storing");
+
+  continuous.attempted({ name: "final", timeMs: 0, revision: 2, link: continuous.link() });
+  finalBackups.shift()!();
+  pass(1);
+  assert.deepEqual(stop, CLEAN_STOP);
+});
+
+test("a stop does not repeat a full backup that has failed", () => {
+  const { pass, drain, finalBackups } = nonWriter();
+  const { losses } = drain([], LAST_QUORUM);
+  finalBackups.shift()!();
+  pass(1);
+  assert.deepEqual(losses, ["the last changes may not be backed up: revisions up to 2"]);
+  assert.equal(finalBackups.length, 0);
+});
+
+test("a stop makes no full backup if nothing has changed since the start", () => {
+  const { drain, finalBackups } = writer(false, 5);
+  assert.equal(drain([], LAST_QUORUM).hasEnded, true);
+  assert.equal(finalBackups.length, 0);
+});
+
+test("a writer with nothing to store stays until the other stopping members know that", () => {
+  const { pass, drain } = writer();
+  const others: PeerReport[] = [{ continuous: { ...IDLE, stopping: "waiting" } }];
+  const stop = drain(others);
+  assert.equal(stop.hasEnded, false);
+
+  others.pop();
+  pass(1);
+  assert.deepEqual(stop, CLEAN_STOP);
 });
 
 test("members that stop together wait for each other", () => {

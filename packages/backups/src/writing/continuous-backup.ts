@@ -35,6 +35,8 @@ export interface StopDeps {
   obstacle(): string | null;
   /** True while this member makes a full backup. */
   isBackingUp(): boolean;
+  /** Makes a full backup out of turn, if a quorum confirms it. Calls `done` whatever the outcome. */
+  backUp(done: () => void): void;
 }
 
 /** The revision of a store that nobody has written to. */
@@ -68,6 +70,8 @@ export class ContinuousBackup {
   /** Null until the member begins to stop. */
   #stopping: StopDeps | null = null;
   #drain: Drain | null = null;
+  /** A stop has one attempt at a full backup. */
+  #finalBackup: "untried" | "running" | "tried" = "untried";
 
   constructor(deps: ContinuousDeps) {
     this.#deps = deps;
@@ -89,6 +93,7 @@ export class ContinuousBackup {
   /** True if nobody writes a chain. One unanswered poll is not enough, because a new chain costs a full backup. */
   get needsChain(): boolean {
     if (this.#chain !== null) return false;
+    if (this.#finalBackup === "running") return true;
 
     const silenceMsMax = 1.5 * this.#watchMs + Math.min(POLL_MS, 2 * this.#deps.everyMs);
     return this.#nowMs - this.#coveredMs > silenceMsMax;
@@ -170,14 +175,14 @@ export class ContinuousBackup {
     else this.#abandon(chain, reason);
   }
 
-  /** Call when a graceful stop begins. The member then begins no full backup, and no other member relies on it. */
+  /** Call when a graceful stop begins. The member then begins no scheduled backup, and no other member relies on it. */
   prepareStop(deps: StopDeps): void {
     this.#stopping = deps;
   }
 
   /**
    * Waits a few seconds at most until all that is applied is stored, warns if it is not, and ends the chain. Call it once,
-   * when the member acknowledges no more writes. With nothing to store, `done` is called synchronously.
+   * when the member acknowledges no more writes. `done` may be called synchronously.
    */
   drain(done: () => void): void {
     const stopping = this.#stopping;
@@ -196,13 +201,22 @@ export class ContinuousBackup {
       };
       stopping.askOthers(learnFrom, asked);
     };
+    const beginBackup = (): boolean => {
+      if (this.#finalBackup !== "untried" || !this.#hasNewChanges || stopping.obstacle() !== null) return false;
+
+      this.#finalBackup = "running";
+      stopping.backUp(() => {
+        this.#finalBackup = "tried";
+      });
+      return true;
+    };
     const ended = (problem: string | null): void => {
       if (problem !== null) this.#warnIfUnstored(revision, stopping.obstacle() ?? problem);
       if (this.#chain !== null) this.#end(this.#chain, "the member is stopping");
       done();
     };
 
-    this.#drain = new Drain({ timers: this.#deps.member.options.timers, advance, askOthers, ended });
+    this.#drain = new Drain({ timers: this.#deps.member.options.timers, advance, askOthers, beginBackup, ended });
     this.#drain.start();
   }
 
@@ -227,11 +241,11 @@ export class ContinuousBackup {
     if (this.#isStoredUpTo(revision)) return;
 
     // Only the writer knows where the increments end.
-    const message = this.#chain?.hasBase
-      ? "the last changes are not backed up"
-      : "the last changes may not be backed up";
+    const isWriter = this.#chain?.hasBase ?? false;
+    const message = isWriter ? "the last changes are not backed up" : "the last changes may not be backed up";
     const first = this.#storedRevision + 1;
-    const changes = first <= revision ? `revisions ${first} to ${revision}` : "leases, users or roles";
+    const revisions = isWriter ? `revisions ${first} to ${revision}` : `revisions up to ${revision}`;
+    const changes = first <= revision ? revisions : "leases, users or roles";
     const advice = "keep the data directory until a member has made the next backup";
 
     const fields: Record<string, string> = { changes, reason, advice };
@@ -322,11 +336,13 @@ export class ContinuousBackup {
 
   /** True if a stopping member has a chain to store its changes in, or a first backup that is worth waiting for. */
   get #canStore(): boolean {
-    const chain = this.#chain;
-    if (chain?.hasBase) return true;
+    if (this.#chain?.hasBase || this.#finalBackup === "running") return true;
+    return this.#hasNewChanges && this.#stopping?.isBackingUp() === true;
+  }
 
-    const hasNewChanges = this.#revision > this.#startRevision || chain?.hasUnstoredChanges === true;
-    return hasNewChanges && this.#stopping?.isBackingUp() === true;
+  /** False if nothing has changed since the member started. Its stop then waits for no full backup. */
+  get #hasNewChanges(): boolean {
+    return this.#revision > this.#startRevision || this.#chain?.hasUnstoredChanges === true;
   }
 
   get #revision(): number {

@@ -2,9 +2,9 @@
  * Decides how long a stopping member waits for its last changes to be stored. ContinuousBackup begins a drain when the
  * member has acknowledged its last write.
  *
- * - A member with nothing to store exits at once.
  * - A member that writes a chain, or is making the first backup of one, stores the changes itself.
- * - Any other member asks the others, and exits as soon as one that keeps running will store them.
+ * - Any other member exits as soon as it knows that they are stored, or that one that keeps running will store them.
+ * - If none will, it makes a full backup while it still has a quorum.
  *
  * When a whole cluster stops, the others may acknowledge writes for longer than the writer does. So they wait until it
  * reports those as stored, and it goes on storing until they have exited.
@@ -18,8 +18,15 @@ const STEP_MS = 25;
 
 export type PeerReport = Pick<BackupsReport, "continuous" | "failure" | "obstacle">;
 
+/** Whether the members that have responded are a quorum, which a full backup needs. */
+export interface PolledQuorum {
+  readonly holdsNow: boolean;
+  /** True if they are a quorum without those that are stopping. */
+  readonly outlastsStop: boolean;
+}
+
 /** Asks the other members with --backup-continuous. Calls `onReport` for each that responds in time, and then `done`. */
-export type AskOthers = (onReport: (report: PeerReport) => void, done: () => void) => void;
+export type AskOthers = (onReport: (report: PeerReport) => void, done: (quorum: PolledQuorum) => void) => void;
 
 export interface DrainProgress {
   /** True if everything that the member has acknowledged is known to be stored. */
@@ -33,6 +40,8 @@ export interface DrainDeps {
   readonly askOthers: AskOthers;
   /** Starts the next upload, if there is one. */
   advance(): DrainProgress;
+  /** Begins a full backup, which makes the member a writer. Returns false if it is not worth trying. */
+  beginBackup(): boolean;
   /** Called once, with why the drain was given up, or with null if the changes are stored or left to a running member. */
   ended(problem: string | null): void;
 }
@@ -47,6 +56,7 @@ export class Drain {
   /** The responses to the latest complete poll; null until there is one. */
   #reports: readonly PeerReport[] | null = null;
   #hasSuccessor = false;
+  #hasQuorum = false;
 
   constructor(deps: DrainDeps) {
     this.#deps = deps;
@@ -54,8 +64,6 @@ export class Drain {
 
   /** May end synchronously. */
   start(): void {
-    if (this.#deps.advance().isStored) return this.end(null);
-
     const problem = `they were not stored within ${formatDuration(DRAIN_MS_MAX)}`;
     this.#deadline = this.#deps.timers.after(DRAIN_MS_MAX, () => this.end(problem));
     this.#step();
@@ -87,7 +95,8 @@ export class Drain {
     } else if (isStored || this.#hasSuccessor) {
       this.end(null);
     } else if (!this.#mayAnotherBe("storing")) {
-      this.end("this member stores no increments, and no other member has confirmed that it does");
+      const hasBegun = this.#hasQuorum ? this.#deps.beginBackup() : false;
+      if (!hasBegun) this.end("this member stores no increments, and no other member has confirmed that it does");
     }
   }
 
@@ -106,21 +115,21 @@ export class Drain {
     };
     const onReport = (report: PeerReport): void => {
       reports.push(report);
-      if (isSuccessor(report)) this.#hasSuccessor = true;
+      if (report.continuous?.isWriting) this.#hasSuccessor = true;
       decide();
     };
-    this.#deps.askOthers(onReport, () => {
+    this.#deps.askOthers(onReport, (quorum) => {
       this.#isAsking = false;
       this.#reports = reports;
+      this.#hasQuorum = quorum.holdsNow;
+      if (quorum.outlastsStop && reports.some(canBeginChain)) this.#hasSuccessor = true;
       decide();
     });
   }
 }
 
-/** True if the member keeps running, and writes a chain or will begin one. */
-function isSuccessor({ continuous, failure, obstacle }: PeerReport): boolean {
+/** True if the member keeps running, and will begin a chain if it has a quorum. */
+function canBeginChain({ continuous, failure, obstacle }: PeerReport): boolean {
   if (continuous === undefined || continuous.stopping !== undefined) return false;
-
-  const canBeginChain = failure === undefined && obstacle === undefined;
-  return continuous.isWriting || canBeginChain;
+  return failure === undefined && obstacle === undefined;
 }

@@ -5,7 +5,7 @@
  * (backup-attempt.ts).
  *
  * Invariants:
- * - the member's process never accesses the destination, and shutdown waits for it only to store the last increment;
+ * - the member's process never accesses the destination, and shutdown waits for it only to store the last changes;
  * - a member creates or deletes a backup only right after a quorum has confirmed its state;
  * - only a backup that the ledger records counts as the cluster's latest, or is deleted;
  * - every file with a backup's name has been verified, has matched the member's hash, and was complete when it got
@@ -28,7 +28,7 @@ import { isRecorded } from "@quorate/backups/catalog/ownership";
 import { type ClusterPosition, latestOf } from "@quorate/backups/catalog/retention";
 import { type Backup, isEncryptedName } from "@quorate/backups/format/backup-names";
 import { ContinuousBackup } from "@quorate/backups/writing/continuous-backup";
-import type { PeerReport } from "@quorate/backups/writing/drain";
+import type { PeerReport, PolledQuorum } from "@quorate/backups/writing/drain";
 import {
   backoffMsAfter,
   type Candidate,
@@ -47,7 +47,7 @@ import {
 import { type Lineage, lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { type BackupListing, fanOut, type MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { assert, formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/platform";
+import { assert, formatDuration, Intervals, type Log, sleep, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import type { BackupConfig } from "../config/backups.ts";
 import { kindOf } from "../config/destination-kinds.ts";
@@ -69,6 +69,7 @@ import {
   WORKER_BYTES,
   withKillMarker,
 } from "./memory-guard.ts";
+import { polledQuorum } from "./polled-quorum.ts";
 import { saveSettings } from "./settings-file.ts";
 import { capture, isUpToDate, truncate, type UnlinkedTarget } from "./snapshot-capture.ts";
 import { TimelineFile } from "./timeline-file.ts";
@@ -95,6 +96,7 @@ const POLL_INTERVAL_MS_MAX = 2000;
 const VOLUME_CHECK_INTERVAL_MS = 60_000;
 const REPORT_TIMEOUT_MS = 2000;
 const STOP_REPORT_TIMEOUT_MS = 1000;
+const STOP_RETRY_MS = 25;
 /** Error messages are truncated to this length, because they are included in every status report. */
 const CAUSE_LENGTH_MAX = 400;
 const INCREMENT_TICK_MS = 500;
@@ -244,6 +246,7 @@ export class BackupController {
       askOthers: (onReport, done) => void this.#askWhileStopping(onReport).then(done),
       obstacle: () => this.#dataObstacle(),
       isBackingUp: () => this.#isConfirmed && this.#dataObstacle() === null,
+      backUp: (done) => void this.#backUpWhileStopping().then(done),
     });
   }
 
@@ -269,13 +272,15 @@ export class BackupController {
   }
 
   /** Passes each report on as it arrives, so that a dead member does not delay the stop. */
-  async #askWhileStopping(onReport: (report: PeerReport) => void): Promise<void> {
+  async #askWhileStopping(onReport: (report: PeerReport) => void): Promise<PolledQuorum> {
     const { config, member, client } = this.#options;
     const { membership } = member.state;
     const others = membership.members().filter(({ id }) => id !== member.id);
 
+    const answers = new Map<bigint, ReportOutcome>();
     const requests = others.map(async (other) => {
       const answer = await client.report(other, membership.clusterId, STOP_REPORT_TIMEOUT_MS);
+      answers.set(other.id, answer);
       if (answer.kind !== "reported") return;
 
       const { id, backups } = answer.report;
@@ -283,6 +288,20 @@ export class BackupController {
       if (config.encryption === null || encrypts({ id, backups })) onReport(backups);
     });
     await Promise.all(requests);
+    return polledQuorum(membership, member.id, answers);
+  }
+
+  /** Waits for the initial listing, and for the change of leader that a stop may cause. The drain limits the time. */
+  async #backUpWhileStopping(): Promise<void> {
+    const { member } = this.#options;
+    if (member.isLearner) return;
+
+    while (!this.#stopping.signal.aborted && !member.isStopping) {
+      const hasQuorum = await isUpToDate(member);
+      const isIdle = this.#workingSinceMs === null && !this.#isFetchingReports;
+      if (hasQuorum && isIdle) return this.#poll({ isFinal: true });
+      await sleep(member.options.timers, STOP_RETRY_MS);
+    }
   }
 
   report(): BackupsReport {
@@ -357,7 +376,8 @@ export class BackupController {
     void this.#listing.then(done);
   };
 
-  async #poll(): Promise<void> {
+  /** The final poll of a stopping member waits neither for its turn nor for the end of a backoff. */
+  async #poll({ isFinal } = { isFinal: false }): Promise<void> {
     const { config, member } = this.#options;
     const continuous = this.#continuous;
     const isDue = this.#last === null || this.#nowMs() - this.#last.atMs >= config.everyMs || continuous?.wantsReports;
@@ -375,7 +395,9 @@ export class BackupController {
     if (config.encryption === null) this.#notePlaintextObstacle(others);
     const id = idText(member.id);
     const next = nextBackupMember([...equals, { id, backups: this.report() }], continuous?.needsChain);
-    if (this.#stopping.signal.aborted || next !== id) return;
+    const isAble = this.#dataObstacle() === null && this.#nowMs() >= this.#kills.pauseUntilMs;
+    const shouldBackUp = isFinal ? isAble && continuous?.needsChain : next === id;
+    if (this.#stopping.signal.aborted || !shouldBackUp) return;
     await this.#work(() => this.#backUp());
   }
 

@@ -15,7 +15,7 @@ import { visitRevisions } from "@quorate/backups/reading/past-revisions";
 import { storeAt } from "@quorate/backups/reading/past-store";
 import { listingOf } from "@quorate/backups/testing/listing";
 import { ContinuousBackup, type Uploader } from "@quorate/backups/writing/continuous-backup";
-import type { PeerReport } from "@quorate/backups/writing/drain";
+import type { PeerReport, PolledQuorum } from "@quorate/backups/writing/drain";
 import { Timelines } from "@quorate/backups/writing/timelines";
 import type { TimelineRecord } from "@quorate/health";
 import {
@@ -109,25 +109,34 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
     const { state } = node.member;
     const { revision } = state.store;
     let mayRelyOnAnother = false;
-    const respond = (onReport: (report: PeerReport) => void): void => {
+    const respond = (onReport: (report: PeerReport) => void): PolledQuorum => {
+      let respondingCount = 0;
+      let runningCount = 0;
       for (const [other, each] of this.#members) {
         if (other === node || other.process.isSuspended || other.member.isStopping) continue;
 
         const report = each.report(false);
         const isWriter = continuous.report(false).stopping === "storing";
         if (report.stopping === undefined && !isWriter) mayRelyOnAnother = true;
+        respondingCount++;
+        if (report.stopping === undefined) runningCount++;
         onReport({ continuous: report });
       }
+
+      const half = state.membership.members().length / 2;
+      return { holdsNow: respondingCount + 1 > half, outlastsStop: runningCount > half };
     };
 
     continuous.prepareStop({
       obstacle: () => state.corruption.text,
       isBackingUp: () => this.#working.has(node),
+      backUp: (attempted) => {
+        const hasCaughtUp = this.#timelines.has(node);
+        if (hasCaughtUp) this.#backUp(node, continuous, attempted);
+        else attempted();
+      },
       askOthers: (onReport, asked) => {
-        node.process.after(this.#rng.between(0, 20), () => {
-          respond(onReport);
-          asked();
-        });
+        node.process.after(this.#rng.between(0, 20), () => asked(respond(onReport)));
       },
     });
 
@@ -231,7 +240,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
   }
 
   #poll(node: SimNode, continuous: ContinuousBackup, backupEveryMs: number): void {
-    const { time, config } = this.sim;
+    const { time } = this.sim;
     const last = this.#backups.at(-1);
     if (node.machine.isReady) this.#exchangeTimelines(node);
     if (continuous.wantsReports) {
@@ -246,6 +255,11 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
     const isDue = continuous.needsChain || time.nowMs - (last?.atMs ?? 0) >= backupEveryMs;
     const isBusy = this.#working.has(node) || (this.#working.size > 0 && !this.#rng.oneIn(10));
     if (!isDue || isBusy || !continuous.isReady || time.nowMs < this.#awayUntilMs || !node.machine.isReady) return;
+    this.#backUp(node, continuous);
+  }
+
+  #backUp(node: SimNode, continuous: ContinuousBackup, done?: () => void): void {
+    const { time, config } = this.sim;
     this.#working.add(node);
     const link = continuous.link();
     const { state, options } = node.member;
@@ -255,6 +269,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
       isOver = true;
       this.#working.delete(node);
       continuous.attempted(backup);
+      done?.();
     };
     node.process.after(CAPTURE_ELECTIONS_MAX * config.electionMs, () => end(null));
     state.whenFlushed(() => {
