@@ -1,7 +1,7 @@
 /** What a command knows of the cluster that it works on, and the history that follows from that. */
 import type { BackupSeries, BackupsReport, LastBackup, TimelineRecord } from "@quorate/health";
 import { type Backup, EMPTY_STORE } from "../format/backup-names.ts";
-import { mergedTimelines, timelinesIn } from "../writing/timelines.ts";
+import { ancestorOf, mergedTimelines, timelinesIn } from "../writing/timelines.ts";
 import type { Archive, StoredBackup } from "./archive.ts";
 import { type Evidence, type History, traceHistory } from "./history.ts";
 import { isRecorded, merged, recordsIn } from "./ownership.ts";
@@ -84,7 +84,7 @@ export function ownHistoryOf(archive: Archive, cluster: OwnCluster): History | n
   };
 
   // A stopped member has missed the end of the timeline that was open.
-  const shared = timelines.map((each) => ({ id: each.id, revision: each.isOpen ? Infinity : each.revision }));
+  const shared = timelines.map(ancestorOf);
   return traceHistory(archive, { clusterId, timelines: shared, candidates, isPlausible });
 }
 

@@ -41,7 +41,7 @@ export interface Origin {
   readonly isContested?: true;
 }
 
-/** The writes of the timeline `id`, up to `revision`. */
+/** The writes of the timeline `id`, up to `revision`. That is Infinity for one that another member began at the same time. */
 export interface Ancestor {
   readonly id: string;
   readonly revision: number;

@@ -11,7 +11,10 @@ const MARKER_OF_1_2_0 = /^\.owner-(.+)-([0-9a-f]{8})-([0-9a-f]{16})$/;
 property("a marker's name is parsed back, and a changed name is parsed or ignored", (round) => {
   for (const chance of round.cases(300)) {
     const hex = (byteCount: number) => chance.bytes(byteCount).toString("hex");
-    const ancestors = chance.list(chance.below(4), () => ({ id: hex(4), revision: 1 + chance.below(2 ** 30) }));
+    const ancestors = chance.list(chance.below(4), () => ({
+      id: hex(4),
+      revision: chance.oneIn(4) ? Infinity : 1 + chance.below(2 ** 30),
+    }));
     const fact = chance.pick<MarkerFact>([
       { kind: "owner", series: `1f${hex(3)}`, digest: hex(8) },
       { kind: "hold", link: { chain: hex(4), sequence: chance.below(2 ** 30) } },

@@ -35,7 +35,7 @@ const REPLACED_MAX = 2;
 const HOLD_SERIES = "00000000";
 const MARKER = /^\.owner-(\w+-rev\d+-[0-9a-f]+)(\.age)?-(.+)$/;
 const OWNER_OR_HOLD = /^([0-9a-f]{8})-([0-9a-f]{16})$/;
-const ORIGIN = /^([tx])([0-9a-f]{8})((?:_a[0-9a-f]{8}\.\d{1,16})*)((?:_r[0-9a-f]{1,16})*)(?:_m(\d{1,15}))?$/;
+const ORIGIN = /^([tx])([0-9a-f]{8})((?:_a[0-9a-f]{8}(?:\.\d{1,16})?)*)((?:_r[0-9a-f]{1,16})*)(?:_m(\d{1,15}))?$/;
 
 /** Returns the text with which the names of a backup's markers begin. */
 export function markerPrefixOf({ name }: Pick<Backup, "name">): string {
@@ -92,7 +92,9 @@ export function markerLookup(markers: readonly Marker[]): <Each extends Backup>(
 }
 
 function originText({ timeline, ancestors, replaces, recoveredMs, isContested }: Origin): string {
-  const ancestorTexts = ancestors.slice(0, ANCESTORS_MAX).map(({ id, revision }) => `a${id}.${revision}`);
+  const ancestorTexts = ancestors
+    .slice(0, ANCESTORS_MAX)
+    .map(({ id, revision }) => (revision === Infinity ? `a${id}` : `a${id}.${revision}`));
   const replacedTexts = replaces.slice(0, REPLACED_MAX).map((clusterId) => `r${clusterId}`);
   const timeTexts = recoveredMs === undefined ? [] : [`m${recoveredMs}`];
   return [`${isContested ? "x" : "t"}${timeline}`, ...ancestorTexts, ...replacedTexts, ...timeTexts].join("_");
@@ -114,5 +116,5 @@ function factOf(text: string): MarkerFact | null {
 
 function ancestorOf(text: string): Ancestor {
   const [id = "", revision] = text.split(".");
-  return { id, revision: Number(revision) };
+  return { id, revision: Number(revision ?? Infinity) };
 }

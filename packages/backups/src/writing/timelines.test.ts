@@ -30,6 +30,7 @@ test("two members that begin a timeline at once go on with the same one", () => 
   one.learn(other.recordsAt(30));
   other.learn(one.recordsAt(30));
   assert.deepEqual(originOf(one), originOf(other));
+  assert.deepEqual(originOf(one).ancestors[0], { id: "cccccccc", revision: Infinity });
 });
 
 test("an empty start forgets the records that were left in the directory", () => {

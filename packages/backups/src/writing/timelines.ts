@@ -15,7 +15,7 @@
  */
 import type { TimelineRecord } from "@quorate/health";
 import { assert } from "@quorate/platform";
-import { EMPTY_STORE, type Origin } from "../format/backup-names.ts";
+import { type Ancestor, EMPTY_STORE, type Origin } from "../format/backup-names.ts";
 
 /** Every status report has the records. The markers of earlier backups name the timelines that are forgotten. */
 const RECORDS_MAX = 32;
@@ -63,9 +63,14 @@ export class Timelines {
     const [current, ...others] = this.recordsAt(revision);
     assert(current?.isOpen === true, "a backup is of an open timeline");
 
-    const ancestors = others.map((each) => ({ id: each.id, revision: each.revision }));
+    const ancestors = others.map(ancestorOf);
     return { timeline: current.id, ancestors, replaces };
   }
+}
+
+/** Returns which writes of a timeline a history has. Of one that is open, it gets all later ones too. */
+export function ancestorOf({ id, revision, isOpen }: TimelineRecord): Ancestor {
+  return { id, revision: isOpen ? Infinity : revision };
 }
 
 /** Combines the records of two members of one cluster. The newest timeline comes first. */
