@@ -6,6 +6,7 @@
 
 import { type Catalog, catalogOf } from "@quorate/backups/catalog/catalog";
 import { refusalLines } from "@quorate/backups/catalog/explanations";
+import type { OwnCluster } from "@quorate/backups/catalog/own-cluster";
 import { planReading } from "@quorate/backups/catalog/reading-plan";
 import { planRestore } from "@quorate/backups/catalog/restore-plan";
 import { type Backup, backupName } from "@quorate/backups/format/backup-names";
@@ -187,7 +188,7 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
       this.#backups,
       [...increments.keys()].map((name) => ({ name })),
     );
-    const catalog = catalogOf({ sources: [listing], cluster: null });
+    const catalog = catalogOf({ sources: [listing], cluster: this.#ownCluster() });
     const files: BackupFiles = {
       open: async ({ name }) => sourceOf(this.#backups.find((each) => each.name === name)!.file),
       async *load(wanted) {
@@ -214,6 +215,13 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
           `${revision}: ${describeEvents(own)}, expected ${describeEvents(expected)}`,
         );
     }
+  }
+
+  /** After a crash of all members, only their records may tell that the writer's last increments were not undone. */
+  #ownCluster(): OwnCluster {
+    const { clusterId } = this.#backups[0]!;
+    const saved = [...this.#saved.values()].map((timelines) => ({ timelines }));
+    return { clusterId, replaces: [], members: [], silent: [], saved, isSharedByAll: () => true };
   }
 
   async #restore(catalog: Catalog, files: BackupFiles, revision: number): Promise<void> {
