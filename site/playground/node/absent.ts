@@ -4,15 +4,9 @@ function absent(): never {
 }
 
 export {
-  absent as backupOf,
-  absent as inventoryOfDestination,
-  absent as inventoryOfMembers,
-  absent as isEncryptedName,
-  absent as latestHistoryIn,
-  absent as listArchive,
-  absent as openDestination,
+  absent as errorOfLines,
+  absent as gatherCatalog,
   absent as openUnlinked,
-  absent as ownAmong,
   absent as sourceOf,
   absent as tmpdir,
   // The commands import these when they need them.
@@ -20,6 +14,14 @@ export {
   absent as readIdentities,
   absent as undeleteObjects,
 };
+
+export async function askCluster(): Promise<{ members: []; silent: [] }> {
+  return { members: [], silent: [] };
+}
+
+export function noDestinationText(): string {
+  return "the playground has no backups";
+}
 
 export function refuseBeingDeleted<Plan>(_session: unknown, _reader: unknown, plan: Plan): Plan {
   return plan;
