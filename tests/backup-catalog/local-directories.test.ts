@@ -53,6 +53,25 @@ test("commands on the former writer name the machine that has the rest", { skip 
   });
 });
 
+test("while the machine with the rest is down, undelete holds a stale value back and diff fails", {
+  skip,
+}, async (t) => {
+  const { machines, former, writer } = await changeWriter(t);
+  await writer.deleteAndCompact("app/a");
+  await writer.stop();
+  const namesWriter = new RegExp(`${writer.name} could not be asked`);
+  const undelete = `quorate undelete app/ --since 1h --yes ${former.connection}`;
+
+  assert.match(await former.type(`quorate diff app/ --since 3 ${former.connection}`, { code: 1 }), namesWriter);
+  assert.match(await former.type(undelete, { code: 1 }), /Left alone: 1 key whose last value may be/);
+  assert.deepEqual(await former.data(), { other: "kept" });
+
+  // The full backup of the later writer has all earlier changes, so it needs no other machine.
+  await writer.start([CONTINUOUS], machines);
+  await writer.type(undelete);
+  assert.deepEqual(await former.data(), { "app/a": "new", other: "kept" });
+});
+
 test("a restore names the members that are stopped, and a copy of all directories has everything", {
   skip,
 }, async (t) => {
@@ -72,7 +91,7 @@ test("a restore names the members that are stopped, and a copy of all directorie
   }
 
   await former.stop("SIGKILL");
-  const plan = await former.restore("--to latest --dry-run");
+  const plan = await former.restore("--to latest --dry-run", { code: 1 });
   assert.match(plan, namesWriter);
   assert.doesNotMatch(plan, /have nothing later/);
 

@@ -32,6 +32,18 @@ test("in a directory, history, diff and undelete say that it cannot be listed", 
   await expectUndeleted(machine);
 });
 
+test("undelete says that a full backup which was copied alone lacks its increments", async (t) => {
+  const storage = newDirectory();
+  const machine = await Machine.backingUp(t, storage);
+  await loseKey(machine);
+  const name = (await namesIn(storage, "quorate-")).at(-1);
+  await machine.type(`cp ${storage.place}/${name} copy.db`);
+
+  const line = `quorate undelete app/ --since 3 --dry-run --from copy.db ${machine.connection}`;
+  assert.match(await machine.type(line), /Note: .* without the increments/);
+  assert.match(await machine.type(`${line} -w json`), /"omissions":\[".* without the increments/);
+});
+
 testInBucket("a restore waits while the server asks it to slow down", async (t, storage) => {
   const machine = await Machine.backingUp(t, storage);
   for (const key of ["a", "b", "c"]) await machine.store(key, "stored");
@@ -95,6 +107,7 @@ async function expectUnreadable(machine: Machine, explanation: RegExp, environme
     await machine.type(`quorate history app/a ${machine.connection}`, { code: 1, environment }),
     await machine.type(`quorate diff app/ --since 3 ${machine.connection}`, { code: 1, environment }),
     await machine.type(`quorate undelete app/ --since 3 --yes ${machine.connection}`, { code: 1, environment }),
+    await machine.type(`quorate undelete app/ --since 3 --dry-run -w json ${machine.connection}`, { environment }),
   ];
   for (const output of outputs) {
     assert.match(output, explanation);

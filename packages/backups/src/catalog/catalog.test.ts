@@ -14,7 +14,7 @@ import { caveatsOfUsing, chooseHistory } from "./history-choice.ts";
 import { newerThan } from "./newer-states.ts";
 import type { OwnCluster } from "./own-cluster.ts";
 import { checkedOrigin } from "./ownership.ts";
-import { planPeriod, planReading } from "./reading-plan.ts";
+import { caveatsOfReading, mayBeUnseen, planPeriod, planReading, planReadingFrom } from "./reading-plan.ts";
 import { judgeEnd, planRestore } from "./restore-plan.ts";
 
 const A = "aaaaaaaa";
@@ -213,6 +213,32 @@ test("the limit of 12 backups for a period counts only those without increments"
   };
   assert.equal(planOf(undefined), "too-many");
   assert.equal(planOf({ chain: C, sequence: 0 }), 13);
+});
+
+test("a named file of a continuous backup does not pass for all, if its destination cannot be listed", () => {
+  const unlisted = catalogOf({ sources: [DENIED], cluster: null });
+  const plan = planReadingFrom(unlisted, { place: DENIED.place, name: PRODUCTION.name });
+  assert.ok(plan.kind === "plan");
+  assert.deepEqual([mayBeUnseen(plan, true), mayBeUnseen(plan, false)], [true, false]);
+});
+
+test("a gap in increments may be filled on the machine of a member that is down", () => {
+  const last = { ...PRODUCTION, link: { chain: C, sequence: 0 } };
+  const mayBeElsewhere = (silent: string[]) => {
+    const whole = planReading(catalog([last], { ...running(last), silent }));
+    assert.ok(whole.kind === "plan");
+    const plan = planPeriod(whole, { since: {}, until: {}, firstRevision: 3, lastRevision: 9 }, 9);
+    return plan.kind === "plan" && mayBeUnseen(plan, true);
+  };
+  assert.deepEqual([mayBeElsewhere(["m2"]), mayBeElsewhere([])], [true, false]);
+});
+
+test("an incomplete reading names the backups that it has left out for lack of markers", () => {
+  const last = at(5, A, { origin: originOf(A, { [EMPTY_STORE.id]: 1 }) });
+  const plan = planReading(catalog([at(2, ""), last], running(last)));
+  assert.ok(plan.kind === "plan");
+  const kinds = (hasGaps: boolean) => caveatsOfReading(plan, plan.backups[0]!, hasGaps).map(({ kind }) => kind);
+  assert.deepEqual([kinds(true), kinds(false)], [["others"], []]);
 });
 
 test("a fork whose common backups have expired is not taken for a wipe", () => {

@@ -29,8 +29,8 @@ export function refusalLines({ cause, caveats }: Refusal): string[] {
 /** Returns sentences, and indented lists after some of them. */
 export function caveatLines(caveats: readonly Caveat[]): string[] {
   const hasUnreadable = caveats.some(({ kind }) => kind === "unreadable");
-  const newerHolder = caveats.find((caveat) => caveat.kind === "newer")?.holder;
-  const isRepetition = (caveat: Caveat): boolean => caveat.kind === "elsewhere" && caveat.holder === newerHolder;
+  const newerHolders = caveats.flatMap((caveat) => (caveat.kind === "newer" ? caveat.holder : []));
+  const isRepetition = (caveat: Caveat): boolean => caveat.kind === "elsewhere" && newerHolders.includes(caveat.holder);
 
   return caveats.filter((caveat) => !isRepetition(caveat)).flatMap((caveat) => linesOf(caveat, hasUnreadable));
 }
@@ -93,7 +93,7 @@ function linesOf(caveat: Caveat, hasUnreadable: boolean): string[] {
       return [`The cluster has begun a backup of revision ${caveat.revision}, which was not seen. It may have failed.`];
     case "assumed":
       return [
-        `Only its time and revision connect ${caveat.backup.name} with this history: it is of an earlier release, or markers are missing. ` +
+        `Only its time and revision connect ${caveat.backup.name} with this history: it is of an earlier release, or markers or the members' records are missing. ` +
           "If the cluster was cloned or its disks were rolled back, the result may have the wrong writes.",
       ];
     case "maybe-copy":

@@ -31,6 +31,8 @@ export interface ReadingPlan {
   readonly isNamed: boolean;
   /** True if increments may follow any of the backups. */
   readonly isContinuous: boolean;
+  /** True if files that could not be seen may fill a gap in the period. Only the reading shows whether there is one. */
+  readonly mayLackFiles: boolean;
   /** The newest stored write. Its revision is 2^53 - 1 if the file's name does not tell. */
   readonly end: Position;
 }
@@ -79,14 +81,26 @@ export function planReadingFrom(catalog: Catalog, file: FileAddress): ReadingPla
 export function planPeriod(plan: ReadingPlan, period: RevisionPeriod, compactRevision: number): ReadingPlan | Refusal {
   const needed = withoutPassed(plan.backups);
   const covering = coveringOf(needed, period, compactRevision);
-  if (needsUnseen(plan, covering, period, compactRevision)) return refusal({ kind: "unseen" }, plan.catalog.unseen);
+  const mayLackFiles = mayNeedUnseen(plan, covering, period, compactRevision);
 
   const fullOnly = covering.filter(({ link }) => link === undefined);
   if (fullOnly.length > FULL_BACKUPS_MAX) return refusal({ kind: "too-many", backups: covering });
-  if (fullOnly.length === covering.length) return withBackups(plan, covering);
+  if (fullOnly.length === covering.length) return { ...withBackups(plan, covering), mayLackFiles };
 
   // Increments go on beyond the compaction, which may advance while they are read. Any backup may bridge a corrupt one.
-  return withBackups(plan, plan.backups.slice(plan.backups.indexOf(covering[0]!)));
+  const fromFirst = plan.backups.slice(plan.backups.indexOf(covering[0]!));
+  return { ...withBackups(plan, fromFirst), mayLackFiles };
+}
+
+/**
+ * True if the changes that the reading of a period lacks may be in files that could not be seen. The reading must then
+ * not pass for all that is stored. `hasChain` is true if the trailer of a backup that was read names a chain.
+ */
+export function mayBeUnseen({ catalog, choice, mayLackFiles }: ReadingPlan, hasChain: boolean): boolean {
+  if (choice !== null) return mayLackFiles;
+
+  // A file may be readable although the increments beside it cannot be listed.
+  return hasChain && catalog.unseen.some(({ kind }) => kind === "unreadable");
 }
 
 /**
@@ -98,7 +112,7 @@ export function caveatsOfReading({ catalog, choice }: ReadingPlan, first: Histor
   if (choice === null) return caveats;
 
   caveats.push(...caveatsOfUsing(choice, first));
-  if (choice.by === "records") return caveats;
+  if (choice.by === "records" && !hasGaps) return caveats;
 
   const histories = othersThan(choice.history, catalog);
   return histories.length === 0 ? caveats : [...caveats, { kind: "others", histories }];
@@ -139,7 +153,7 @@ function withBackups(
   const { revision, timeMs } = furthestOf(backups.map(({ end }) => end));
   const end = { revision: revision || Number.MAX_SAFE_INTEGER, timeMs };
   const isContinuous = backups.some(({ link }) => link !== undefined);
-  return { ...plan, kind: "plan", backups, isContinuous, end };
+  return { ...plan, kind: "plan", backups, isContinuous, mayLackFiles: false, end };
 }
 
 function singleFile({ place, name }: FileAddress): HistoryBackup {
@@ -160,8 +174,8 @@ function withoutPassed(backups: readonly HistoryBackup[]): HistoryBackup[] {
 }
 
 /** True if files that could not be seen may have changes of the period that `covering` lacks. */
-function needsUnseen(
-  { catalog, isNamed }: ReadingPlan,
+function mayNeedUnseen(
+  { catalog, isNamed, isContinuous }: ReadingPlan,
   covering: readonly HistoryBackup[],
   period: RevisionPeriod,
   compactRevision: number,
@@ -172,6 +186,10 @@ function needsUnseen(
   const hasOneChainForAll = isBeforePeriod(first, period) && isBeyond(first.end, period, compactRevision);
   if (hasOneChainForAll) return false;
   if (catalog.unseen.some(({ kind }) => kind === "unreadable")) return true;
+
+  // Nobody can say which increments a machine has while its member is down.
+  const hasUnknownFiles = catalog.unseen.some(({ kind }) => kind === "silent" || kind === "newer");
+  if (isContinuous && hasUnknownFiles) return true;
 
   const remote: Position[] = catalog.unseen.flatMap((each) => (each.kind === "elsewhere" ? each.backups : []));
   const all = [...covering, ...remote].sort((a, b) => a.revision - b.revision || a.timeMs - b.timeMs);

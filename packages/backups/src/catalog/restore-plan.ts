@@ -5,7 +5,7 @@
  */
 import { type Archive, isAfter, type Moment, type Position } from "./archive.ts";
 import type { Catalog } from "./catalog.ts";
-import { type History, type HistoryBackup, headOf } from "./history.ts";
+import { type History, type HistoryBackup, hasAllOf, headOf } from "./history.ts";
 import { type Choice, chooseHistory, othersThan } from "./history-choice.ts";
 import { type Caveat, type Refusal, type RefusalCause, refusal } from "./outcomes.ts";
 import { isCurrent } from "./own-cluster.ts";
@@ -30,7 +30,8 @@ export function planRestore(catalog: Catalog, moment: Moment, name?: string): Re
   const chosen = chooseHistory(catalog, moment, name);
   if (chosen.kind === "refusal") return chosen;
 
-  const histories = othersThan(chosen.history, catalog);
+  // A history is offered by its newest backup, which must not be one of this plan's.
+  const histories = othersThan(chosen.history, catalog).filter((other) => !hasAllOf(chosen.history, headOf(other)));
   const others: Caveat[] = histories.length === 0 ? [] : [{ kind: "others", histories }];
   const choice = { ...chosen, caveats: [...chosen.caveats, ...others] };
 

@@ -39,6 +39,8 @@ export interface RevisionsRead {
   readonly gaps: readonly Gap[];
   /** The full backups that were read. */
   readonly files: readonly HistoryBackup[];
+  /** True if the trailer of the last of them names a chain, whether or not its increments were found. */
+  readonly hasChain: boolean;
 }
 
 /** Two files that were assumed to be of one history have different writes at one revision. */
@@ -104,9 +106,11 @@ class RevisionReader {
 
   async run(): Promise<RevisionsRead> {
     let backup = this.#plan.backups[0];
+    let hasChain = false;
     while (backup !== undefined) {
       const base = await openBase(backup, this.#files);
       const wantsMore = await this.#read(base);
+      hasChain = base.link !== undefined;
       backup = wantsMore ? this.#backupAfter(base) : undefined;
     }
 
@@ -114,7 +118,13 @@ class RevisionReader {
       const until = Math.min(this.#lastRevision, this.#opened.at(-1)!.end.revision);
       this.#gaps.push({ after: this.#revision, until: Math.max(until, this.#revision), why: this.#problem });
     }
-    return { compactRevision: this.#compactRevision, revision: this.#revision, gaps: this.#gaps, files: this.#opened };
+    return {
+      compactRevision: this.#compactRevision,
+      revision: this.#revision,
+      gaps: this.#gaps,
+      files: this.#opened,
+      hasChain,
+    };
   }
 
   /** Visits what a base and its increments add. Resolves with false if no later backup can add a wanted revision. */
@@ -126,7 +136,7 @@ class RevisionReader {
 
     const isFirstBackup = this.#opened.length === 0;
     const hasGap = !isFirstBackup && compactRevision > this.#revision;
-    const why = this.#problem ?? `no increment has them, and ${backup.name} is compacted`;
+    const why = this.#problem ?? `no increment was found for them, and ${backup.name} is compacted`;
     const gap = { after: this.#revision, until: compactRevision, why };
     this.#opened.push(backup);
     this.#problem = null;

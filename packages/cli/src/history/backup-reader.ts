@@ -49,6 +49,8 @@ export interface BackupsResult {
   readonly revision: number;
   /** The gap at which the reading has ended early, if any. */
   readonly end: Gap | undefined;
+  /** True if increments may follow the last backup, whether or not they were found. */
+  readonly hasChain: boolean;
 }
 
 /**
@@ -111,15 +113,24 @@ export function beginningText({ backups, isNamed }: ReadingPlan): string {
   return `this cluster has no backup before ${name}, which is too new; ${FROM_ADVICE}`;
 }
 
-/** Says where the backups end. `revision` is the last that was read. */
-export function endText({ backups, choice, end }: ReadingPlan, revision: number): string {
+/** Says why a reading has gone no further. */
+export function endText({ backups, choice, end }: ReadingPlan, result: BackupsResult): string {
+  if (result.end !== undefined) return result.end.why;
+
+  const { revision, hasChain } = result;
   const { name, place } = backups.at(-1)!;
   const isDated = end.timeMs > 0 && revision >= end.revision;
-  const when = isDated ? ` (${zonedTimeText(end.timeMs)})` : "";
-  return `${choice === null ? name : printable(place)} ends at revision ${revision}${when}`;
+  const ending = `ends at revision ${revision}${isDated ? ` (${zonedTimeText(end.timeMs)})` : ""}`;
+  if (choice !== null) return `${printable(place)} ${ending}`;
+  if (!hasChain) return `${name} ${ending}`;
+
+  return `${name} ${ending}, and was read without the increments of its continuous backup: name their whole destination with --from`;
 }
 
-function resultOf({ archive }: ReadingPlan, { files: backups, revision, gaps }: RevisionsRead): BackupsResult {
+function resultOf(
+  { archive }: ReadingPlan,
+  { files: backups, revision, gaps, hasChain }: RevisionsRead,
+): BackupsResult {
   const files = backups.map((each) => ({ name: each.name, timeMs: each.timeMs, revision: each.revision || revision }));
 
   // The last backup may have ended the reading, after the increments of an earlier one.
@@ -129,7 +140,7 @@ function resultOf({ archive }: ReadingPlan, { files: backups, revision, gaps }: 
     files.push({ name: INCREMENTS, timeMs: last.timeMs, revision: Math.min(revision, last.revision) });
   }
 
-  return { files, revision, end: gaps.find(({ after }) => after >= revision) };
+  return { files, revision, hasChain, end: gaps.find(({ after }) => after >= revision) };
 }
 
 function failure(text: string): CommandError {

@@ -43,13 +43,17 @@ export const SOURCE_FLAGS: readonly Flag[] = [
   flag("identity", "strings", "files with the age private keys that decrypt encrypted backups"),
 ];
 
+/** Ends a message about a reading whose gaps may be in backups that a notice has named. */
+export const UNSEEN_TEXT =
+  "the backups cannot all be read from here, as explained above. To make do with a part, name a local copy or directory with --from";
+
 /** No backups are read. */
 export interface Unread {
   /**
-   * "none": there are none, or they are not wanted. "unseen": some may have the answer. "encrypted": they need a key, which
-   * the user has not given.
+   * "none": there are none, or they are not wanted. "unseen": some may have the answer. "skipped": the user has not asked
+   * for them, and they need a key or may not exist, which is worth a notice but no failure.
    */
-  readonly kind: "none" | "unseen" | "encrypted";
+  readonly kind: "none" | "unseen" | "skipped";
   /** A printable clause, which further sentences may follow. It has no final period. */
   readonly why: string;
 }
@@ -74,6 +78,8 @@ export async function selectBackups(
   if (source.kind === "name") return planOfName(session, source.name, output);
 
   const cluster = reader === null ? null : await askCluster(session);
+  if (cluster !== null) noticeEmptyStart(cluster, output);
+
   const catalog = await gatherCatalog(session, { ...requestOf(reader, output), cluster, place: source.place });
   const plan = planReading(catalog);
   if (plan.kind === "plan") return plan;
@@ -132,11 +138,27 @@ export function noticeCaveats(plan: ReadingPlan, first: HistoryBackup, hasGaps: 
   for (const line of caveatLines(caveatsOfReading(plan, first, hasGaps))) output.notice(printable(line));
 }
 
+/** Says that --from, if it was given, is not needed because the member's history covers the period. Rejects with StoreError. */
+export async function noticeUnusedSource(session: Session, output: Output): Promise<void> {
+  if (!session.values.isSet("from")) return;
+
+  output.notice("the history reaches back far enough: no backup is read");
+  if (session.values.text("from") !== "none") noticeEmptyStart(await askCluster(session), output);
+}
+
+/** The history of a cluster that has lost its data is whole, and shows no deletion. */
+function noticeEmptyStart({ members }: OwnCluster, output: Output): void {
+  const abandoned = members.find(({ report }) => report.abandoned !== undefined)?.report.abandoned;
+  if (abandoned === undefined) return;
+
+  const advice = `history and diff read them with --from ${abandoned.name}, and "quorate cluster status" says how to restore them`;
+  output.notice(printable(`this cluster began empty, and its history lacks the writes of earlier backups: ${advice}`));
+}
+
 /** Without increments, no destination is even listed, because it may be slow or out of reach. */
 async function selectContinuous(session: Session, reader: HistoryReader, output: Output): Promise<Selection> {
-  const none: Unread = { kind: "none", why: "no member has --backup-continuous" };
   const cluster = await askCluster(session);
-  if (!mayHaveIncrements(cluster)) return none;
+  if (!mayHaveIncrements(cluster)) return withoutIncrements(cluster);
 
   const selected = await selectOfMembers(session, reader, cluster, output);
   if (selected.kind !== "plan") return selected;
@@ -145,7 +167,14 @@ async function selectContinuous(session: Session, reader: HistoryReader, output:
   if (!isLocked) return selected;
 
   const why = "the continuous backup has older changes, and is encrypted: --identity names the file with its key";
-  return { kind: "encrypted", why };
+  return { kind: "skipped", why };
+}
+
+function withoutIncrements({ silent }: OwnCluster): Unread {
+  if (silent.length === 0) return { kind: "none", why: "no member has --backup-continuous" };
+
+  const why = `${silent.join(" and ")} could not be asked for a continuous backup with older changes; ${FROM_ADVICE}`;
+  return { kind: "skipped", why: printable(why) };
 }
 
 async function selectOfMembers(
@@ -175,6 +204,11 @@ async function planOfName(session: Session, name: string, output: Output): Promi
   const catalog = await gatherCatalog(session, { ...requestOf(null, output), cluster: await askCluster(session) });
   const backup = catalog.archive.find(name);
   if (backup !== undefined) return orThrow(planReadingFrom(catalog, backup));
+
+  // The permission to read a file does not depend on the permission to list.
+  const unlisted = catalog.unseen.find((each) => each.kind === "unreadable");
+  const isOnlyPlace = unlisted !== undefined && catalog.places.length === 1;
+  if (isOnlyPlace) return orThrow(planReadingFrom(catalog, { place: unlisted.place, name }));
 
   const where =
     catalog.unseen.length === 0 ? "no member lists it" : "it is not among the backups that can be read from here";

@@ -8,7 +8,17 @@ import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
 
 /** The flags of `get` that select keys, or what is printed of them. */
-const SELECTING_FLAGS = ["prefix", "from-key", "keys-only", "print-value-only"];
+const SELECTING_SWITCHES = ["prefix", "from-key", "keys-only", "print-value-only", "count-only", "hex"];
+const SELECTING_FLAGS = [
+  "limit",
+  "order",
+  "sort-by",
+  "min-create-rev",
+  "max-create-rev",
+  "min-mod-rev",
+  "max-mod-rev",
+  "write-out",
+];
 
 /**
  * Resolves with the lines to add to the error, or with null if no continuous backup is known. `typed` are the flags
@@ -30,7 +40,10 @@ export async function compactedAdvice(
   const file = `revision-${revision}.db`;
   const isEncrypted = cluster.members.some(({ report }) => report.settings?.encryptTo !== undefined);
   const identity = isEncrypted ? ["--identity=FILE"] : [];
-  const selection = SELECTING_FLAGS.filter((name) => typed.isTrue(name)).map((name) => `--${name}`);
+  const selection = [
+    ...SELECTING_SWITCHES.filter((name) => typed.isTrue(name)).map((name) => `--${name}`),
+    ...SELECTING_FLAGS.filter((name) => typed.isSet(name)).map((name) => shellQuote(`--${name}=${typed.text(name)}`)),
+  ];
 
   const exporting = [
     ownCommand(),

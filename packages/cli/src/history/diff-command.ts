@@ -11,7 +11,7 @@ import { type CtlCommand, onlyOperand } from "../ctl/command.ts";
 import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
-import { type Selection, SOURCE_FLAGS, selectPeriod, withReaderToShow } from "./backup-selection.ts";
+import { type Selection, SOURCE_FLAGS, selectPeriod, UNSEEN_TEXT, withReaderToShow } from "./backup-selection.ts";
 import { changesOf, type RevisionRange } from "./change-stream.ts";
 import { byKeyAndRevision, ExternalSorter, foldedByKey, type Row, type Version } from "./external-sort.ts";
 import type { HistoryReader } from "./history-reader.ts";
@@ -79,8 +79,8 @@ type Place = "inside" | "outside";
 interface Comparison extends RevisionRange {
   /** Every key that was written in the revision range, in key order and in batches. */
   readonly batches: AsyncIterable<Difference[]> | Iterable<Difference[]>;
-  /** Present if the beginning of the period is in backups that could not be read: the message that says so. */
-  readonly failure?: string;
+  /** Present if a part of the period may be in backups that could not be read: the message that says so. */
+  readonly failure?: string | undefined;
 }
 
 interface Difference {
@@ -125,7 +125,7 @@ async function compare(
     return { ...(await compareHistory(reader, retained, rows, output)), failure };
   }
 
-  if (source.kind === "encrypted") output.notice(source.why);
+  if (source.kind === "skipped") output.notice(source.why);
   if (isAllCompacted) {
     const cause = new Error("quorate undelete finds deleted keys in backups");
     throw new CommandError(EXIT.error, `${compacted}, and with it all changes ${periodText(period)}`, { cause });
@@ -210,16 +210,23 @@ async function comparePast(
   rows: ExternalSorter<Place>,
   output: Output,
 ): Promise<Comparison> {
-  let [first, last] = [Infinity, 0];
+  let first = Infinity;
+  let last = 0;
   const visit: VisitPast = (record, stamp, isInPeriod) => {
     rows.add(record, isInPeriod ? "inside" : "outside", 0, stamp);
-    if (isInPeriod) [first, last] = [Math.min(first, record.modRevision), Math.max(last, record.modRevision)];
+    if (!isInPeriod) return;
+
+    first = Math.min(first, record.modRevision);
+    last = Math.max(last, record.modRevision);
   };
   const past = await visitPast(session, { ...request, endsWithPeriod: true }, visit, output);
   for (const text of past.uncovered) output.notice(text);
-  const { period, baseRevision, revision } = past;
+
+  const { period, baseRevision, revision, lacksUnseen } = past;
+  const failure = lacksUnseen ? `changes may be missing or misplaced: ${UNSEEN_TEXT}` : undefined;
   if (period.lastRevision <= baseRevision && past.gaps.length > 0)
-    throw new CommandError(EXIT.error, `nothing is kept of the changes ${periodText(period)}`);
+    throw new CommandError(EXIT.error, failure ?? `nothing is kept of the changes ${periodText(period)}`);
+
   type Ends = { before?: Row; after?: Row };
   const ends = foldedByKey<Place, Ends>(rows, (known = {}, row) => {
     if (row.tag === "inside") return { ...known, after: row };
@@ -236,7 +243,7 @@ async function comparePast(
   // Only the changes themselves tell which revisions the times of a compacted period stand for.
   const lastRevision = Math.min(revision, period.until.timeMs === undefined || last === 0 ? period.lastRevision : last);
   const firstRevision = Math.max(baseRevision + 1, period.since.timeMs === undefined ? period.firstRevision : first);
-  return { firstRevision, lastRevision, batches: batchesOf(differences()) };
+  return { firstRevision, lastRevision, batches: batchesOf(differences()), failure };
 }
 
 function changeOf(before: Version | undefined, after: Version | undefined): Difference["change"] {

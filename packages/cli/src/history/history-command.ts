@@ -189,9 +189,10 @@ async function showStored(
     try {
       const take = (record: Version, stamp: Stamp | undefined): void => rows.add(record, "", 0, stamp);
       const request = { ...access, range, lastRevision, gap };
-      const { revision, end } = await readBackups({ ...source, backups: backups.slice(at) }, request, take, output);
+      const result = await readBackups({ ...source, backups: backups.slice(at) }, request, take, output);
 
-      const why = end?.why ?? endText(source, revision);
+      const { revision } = result;
+      const why = endText(source, result);
       if (lastRevision === Number.POSITIVE_INFINITY) output.notice(`later changes are unknown: ${why}`);
       else if (revision < lastRevision) gap({ after: revision, until: lastRevision, why });
 

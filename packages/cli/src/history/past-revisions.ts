@@ -10,7 +10,7 @@
  * Memory grows with the number of keys that exist at one time, and not with their values or versions.
  */
 import type { KeyValue, Stamp } from "@quorate/api/messages";
-import { narrowed } from "@quorate/backups/catalog/reading-plan";
+import { mayBeUnseen, narrowed } from "@quorate/backups/catalog/reading-plan";
 import { CompactedError } from "@quorate/client";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { KeyRange } from "../ctl/input-parsing.ts";
@@ -25,7 +25,7 @@ import {
   readBackups,
   type StoredFile,
 } from "./backup-reader.ts";
-import { noticeCaveats, type Selection, selectBackups, selectPeriod } from "./backup-selection.ts";
+import { noticeCaveats, noticeUnusedSource, type Selection, selectBackups, selectPeriod } from "./backup-selection.ts";
 import { changesOf } from "./change-stream.ts";
 import type { HistoryBounds, HistoryReader } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
@@ -63,6 +63,10 @@ export interface Past {
   readonly gaps: readonly Gap[];
   /** One sentence for each way in which the changes of the period are incomplete or inexact. The caller prints them. */
   readonly uncovered: readonly string[];
+  /** True if the backups are of a continuous backup, so that a gap is not normal. */
+  readonly hasChain: boolean;
+  /** True if what is missing may be in backups that could not be seen. A notice has named those. */
+  readonly lacksUnseen: boolean;
 }
 
 /** The maximum number of passes. Each compaction that overtakes the reading costs up to two. */
@@ -115,8 +119,7 @@ export async function visitPast(
   const result = past.result();
   if (result.source?.kind === "plan")
     noticeCaveats(result.source, result.source.backups[0]!, result.gaps.length > 0, output);
-  if (result.source === null && session.values.isSet("from"))
-    output.notice("the history reaches back far enough: no backup is read");
+  if (result.source === null) await noticeUnusedSource(session, output);
   return result;
 }
 
@@ -139,6 +142,7 @@ class PastReader {
   /** Everything up to this revision has been visited. */
   #revision = 0;
   #unsureCount = 0;
+  #hasChain = false;
   /** Why nothing after `#revision` is known, if the member's history does not begin there. */
   #endReason = "";
   /** While all keys at the end of a gap are visited: those that existed before it, and were not among them so far. */
@@ -191,11 +195,13 @@ class PastReader {
     if (this.#revision >= lastRevision) return;
 
     const request = { ...access, range, lastRevision, gap };
-    const { files, revision, end } = await readBackups(source, request, this.#take.bind(this), this.#output);
+    const result = await readBackups(source, request, this.#take.bind(this), this.#output);
+    const { files, revision, hasChain } = result;
     this.#files.push(...files.filter((file) => !this.#files.some(({ name }) => name === file.name)));
     this.#endKeys();
     this.#revision = Math.max(this.#revision, revision);
-    this.#endReason = end?.why ?? endText(source, this.#revision);
+    this.#endReason = endText(source, { ...result, revision: this.#revision });
+    this.#hasChain = source.isContinuous || hasChain;
   }
 
   /** Rejects with CompactedError. A later call continues where this one has stopped. */
@@ -303,9 +309,14 @@ class PastReader {
       uncovered.push(`${counted(this.#unsureCount, "change")} without a recorded time may be outside the period`);
     const { timeMs = Infinity, revision: lastRevision = Infinity } = period.until;
     const hasEnded = this.#files.some((file) => file.timeMs > timeMs) && revision >= this.#possible.lastRevision;
-    if (this.#request.reader === null && lastRevision > revision && !hasEnded)
-      uncovered.push(`the changes after revision ${revision} are unknown: ${this.#endReason}`);
-    return { period, baseRevision: this.#baseRevision, revision, source, files: this.#files, gaps, uncovered };
+    const endsEarly = this.#request.reader === null && lastRevision > revision && !hasEnded;
+    if (endsEarly) uncovered.push(`the changes after revision ${revision} are unknown: ${this.#endReason}`);
+
+    const hasChain = this.#hasChain;
+    const isIncomplete = gaps.length > 0 || endsEarly;
+    const lacksUnseen = isIncomplete && source?.kind === "plan" && mayBeUnseen(source, hasChain);
+    const read = { baseRevision: this.#baseRevision, revision, files: this.#files, hasChain };
+    return { ...read, period, source, gaps, uncovered, lacksUnseen };
   }
 }
 

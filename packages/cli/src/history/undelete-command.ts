@@ -13,13 +13,13 @@ import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
 import { unambiguousTimeText } from "../time/time-arguments.ts";
-import { SOURCE_FLAGS } from "./backup-selection.ts";
+import { noticeUnusedSource, SOURCE_FLAGS } from "./backup-selection.ts";
 import type { Row } from "./external-sort.ts";
 import { type HistoryReader, withHistoryReader } from "./history-reader.ts";
 import { counted, displayText, type Output } from "./output-format.ts";
 import { boundariesOf, PERIOD_FLAGS } from "./time-range.ts";
 import { LEASED, type Plan, planOf, Tallies, type UndeleteOptions } from "./undelete-plan.ts";
-import { listKeys, objectAdvice, reportJson, showPlan, showSkipped } from "./undelete-report.ts";
+import { listKeys, noticeOmissions, objectAdvice, reportJson, showPlan, showSkipped } from "./undelete-report.ts";
 import { restoreKeys } from "./undelete-writer.ts";
 
 export const undelete: CtlCommand = {
@@ -77,11 +77,11 @@ quorate undelete /registry/ --namespace shop --since 2h -w yaml | kubectl apply 
           const { refuseBeingDeleted } = await import("../kubernetes/being-deleted.ts");
           plan = await refuseBeingDeleted(session, reader, plan, output);
         }
-        if (plan.backups === null && session.values.isSet("from"))
-          output.notice("the history reaches back far enough: no backup is read");
+        if (plan.backups === null) await noticeUnusedSource(session, output);
         const subject = `${prefix.length === 0 ? "in the store" : `under ${displayText(prefix)}`}${options.by === null ? "" : ` by ${displayText(options.by)}`}`;
         if (session.values.isTrue("list")) listKeys(plan, output);
-        if (!output.isJson) await showPlan(reader, plan, subject, output);
+        if (output.isJson) noticeOmissions(plan, output);
+        else await showPlan(reader, plan, subject, output);
         if (plan.tallies.has("being-deleted")) output.notice(objectAdvice(typed, operands[0] ?? "", plan));
         if (reader !== null) return await finish(session, reader, plan, output);
         if (output.isJson) output.json([reportJson(plan, null)]);

@@ -14,8 +14,8 @@ import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { methods } from "@quorate/client/cluster";
 import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
-import type { StoredFile } from "./backup-reader.ts";
-import { selectBackups, selectPeriod } from "./backup-selection.ts";
+import type { Gap, StoredFile } from "./backup-reader.ts";
+import { selectBackups, selectPeriod, UNSEEN_TEXT } from "./backup-selection.ts";
 import { changesOf } from "./change-stream.ts";
 import { Deletions } from "./deletion-summary.ts";
 import { byKeyAndRevision, ExternalSorter, foldedByKey, type Row } from "./external-sort.ts";
@@ -47,6 +47,7 @@ export type KeyOutcome =
   | "leased"
   | "lock"
   | "being-deleted"
+  | "maybe-stale"
   | "too-large";
 
 /** The number of deleted keys that have the same outcome. */
@@ -81,8 +82,13 @@ export interface BackupsRead {
    * --by, `lacksAuthors` means that the backups reach back, but do not record who made each of those deletions.
    */
   readonly uncovered: { readonly revision: number; readonly why: string; readonly lacksAuthors?: true } | null;
-  /** What the backups and increments lack of the period, as sentences. Null if a member runs and has no increments. */
+  /** What the backups and increments lack of the period, as sentences. Null where gaps are normal: between full backups. */
   readonly omissions: readonly string[] | null;
+  /**
+   * The gaps that backups which could not be seen may fill. A key that has vanished in one is not put back, because a stale
+   * value would keep a later `undelete` from writing the right one.
+   */
+  readonly unseenGaps: readonly Gap[];
 }
 
 export interface Plan {
@@ -109,8 +115,11 @@ export interface Plan {
   readonly sums: { sizeBytes: number; leased: number; unleased: number; young: number };
 }
 
-/** The kind of a row: a deletion that is selected for undoing, a deletion that is not, or a version with its value. */
-type Found = "chosen" | "passed" | "version";
+/**
+ * The kind of a row: a deletion that is selected for undoing, a deletion that is not, a version with its value, or a
+ * version that a backup which could not be seen may have replaced.
+ */
+type Found = "chosen" | "passed" | "version" | "maybe-stale";
 
 /** The part of a plan that says what was deleted. */
 type Findings = Pick<Plan, "period" | "bounds" | "backups">;
@@ -177,7 +186,9 @@ async function findInHistory(
     const selected = await selectBackups(session, reader, output);
     const source = selectPeriod(session.values, selected, period, bounds.compactRevision);
     if (source.kind === "plan") return findInPast(session, { reader, period, source }, options, lists, output);
-    backups = { read: [], uncovered: { revision: bounds.compactRevision, why: source.why }, omissions: null };
+
+    const uncovered = { revision: bounds.compactRevision, why: source.why };
+    backups = { read: [], uncovered, omissions: null, unseenGaps: [] };
   }
   // If a concurrent compaction removes part of the period, this read fails, and the next planning attempt reads backups.
   const firstRevision = Math.max(period.firstRevision, bounds.compactRevision + 1);
@@ -230,13 +241,18 @@ async function findInPast(
   // Gaps between full backups are normal, and so is a named backup that does not reach back.
   const gap = isContinuous ? gaps.at(-1) : gaps.find(({ after }) => after === 0 && !isNamed);
   let uncovered: BackupsRead["uncovered"] = gap === undefined ? null : { revision: gap.until, why: gap.why };
+
+  const unseenGaps = past.lacksUnseen ? gaps : [];
+  if (unseenGaps.length > 0) uncovered = { revision: unseenGaps.at(-1)!.until, why: UNSEEN_TEXT };
+
   if (by !== null && (lacksAuthors || gaps.length > 0)) {
     const why = "the backups do not record who made each of those deletions";
     uncovered ??= { revision: Math.min(bounds.compactRevision, period.lastRevision), why, lacksAuthors: true };
   }
   const read = past.files.map((file) => ({ ...file, keyCount: 0 }));
-  const omissions = isContinuous || member === null ? past.uncovered : null;
-  return { period, bounds, backups: { read, uncovered, omissions } };
+  const namesGaps = past.hasChain || past.lacksUnseen || member === null;
+  const omissions = namesGaps ? past.uncovered : null;
+  return { period, bounds, backups: { read, uncovered, omissions, unseenGaps } };
 }
 
 /**
@@ -249,7 +265,13 @@ function* candidatesOf({ found, files }: Lists, { backups }: Plan): Generator<Ro
   const traces = foldedByKey<Found, Trace>(found, (trace = {}, row) => {
     if (row.tag === "version") return { ...trace, version: row };
     if (row.tag === "passed") return { ...trace, candidate: row };
+
     const version = trace.version ?? row;
+    const isInUnseenGap = backups?.unseenGaps.some(
+      ({ after, until }) => after < row.modRevision && row.modRevision <= until,
+    );
+    if (isInUnseenGap) return { candidate: { ...version, tag: "maybe-stale" }, isChosen: true };
+
     // The member's history has the value that it deleted, even if a backup has delivered the same version first.
     return {
       candidate: { ...version, source: row.source === 0 ? 0 : (sources[version.source - 1] ?? 0) },
@@ -286,6 +308,7 @@ async function decide(
       // deleted.
       else if (before.createRevision === 0 || now?.createRevision === before.createRevision) continue;
       else if (now !== undefined) skip(outcomeOfExistingKey(now, before), now);
+      else if (row.tag === "maybe-stale") skip("maybe-stale", before);
       else {
         const isAlive = leases.get(before.lease) === true;
         const outcome = outcomeOfMissingKey(before, isAlive, options.leased);

@@ -5,6 +5,7 @@ import { ownCommand, shellQuote, typedConnectionFlags } from "../cluster/suggest
 import type { FlagValues } from "../command-line/flags.ts";
 import { printable } from "../ctl/terminal.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
+import { gapText } from "./backup-reader.ts";
 import type { DeletionRun, Deletions } from "./deletion-summary.ts";
 import type { HistoryReader } from "./history-reader.ts";
 import { bytesJson, Columns, counted, displayText, type Output, STAMP_HEADINGS, stampJson } from "./output-format.ts";
@@ -20,6 +21,7 @@ const REASONS: Readonly<Record<Exclude<KeyOutcome, "put-back">, string>> = {
   leased: "whose lease is still alive (--leased living puts such keys back)",
   lock: "of locks or elections, which their programs acquire again automatically",
   "being-deleted": "of Kubernetes objects that were being deleted",
+  "maybe-stale": "whose last value may be in the backups that could not be read",
   "too-large": "too large for the members' --max-request-bytes with the condition that guards the put",
 };
 
@@ -154,15 +156,25 @@ export function listKeys({ keys, backups }: Plan, output: Output): void {
     const backup = backups?.read[source - 1]?.name;
     const from = backup === undefined ? "" : `  from ${displayText(backup)}`;
     const json = { ...bytesJson("key", key), fate: tag, backup };
-    if (
-      lines.push(output.isJson ? JSON.stringify(json) : `${tag.padEnd(13)}  ${displayText(key)}${from}`) <
-      LISTED_AT_ONCE
-    )
-      continue;
+    lines.push(output.isJson ? JSON.stringify(json) : `${tag.padEnd(13)}  ${displayText(key)}${from}`);
+    if (lines.length < LISTED_AT_ONCE) continue;
+
     output.lines(lines);
     lines = [];
   }
   output.lines(lines);
+}
+
+/** Prints what the plan could not cover on stderr, for `-w json`. */
+export function noticeOmissions({ backups }: Plan, output: Output): void {
+  for (const omission of omissionsOf(backups)) output.notice(omission);
+}
+
+function omissionsOf(backups: Plan["backups"]): readonly string[] {
+  const { omissions, uncovered } = backups ?? {};
+  if (omissions?.length) return omissions;
+
+  return uncovered ? [gapText({ after: 0, until: uncovered.revision, why: uncovered.why })] : [];
 }
 
 /** Returns the report for `-w json`. `done` is null if the plan was not applied. */
@@ -171,6 +183,7 @@ export function reportJson({ chosen, unsure, backups, bounds, tallies }: Plan, d
     return { firstRevision, lastRevision, ...stampJson(stamp), keys: keyCount, ...bytesJson("firstKey", firstKey) };
   };
   const counts = (of: Tallies): object => Object.fromEntries([...of].map(([outcome, { count }]) => [outcome, count]));
+  const omissions = omissionsOf(backups);
   return {
     deletions: chosen.largest().map(runJson),
     deletionsWithoutTime: unsure.largest().map(runJson),
@@ -178,6 +191,7 @@ export function reportJson({ chosen, unsure, backups, bounds, tallies }: Plan, d
     backups: (backups?.read ?? []).map(({ name, revision, keyCount }) => ({ name, revision, keys: keyCount })),
     plan: counts(tallies),
     done: done === null ? null : counts(done),
+    ...(omissions.length > 0 && { omissions }),
   };
 }
 

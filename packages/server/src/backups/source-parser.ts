@@ -31,8 +31,9 @@ export function parseSource(
   likely: Likely = "destination",
 ): ParsedSource {
   // A working directory that cannot be searched, as under sudo -u, must not keep a name from working.
-  const isName = backupOf(typed) !== null && !existsSync(typed);
-  if (isName) return { kind: "name", name: typed };
+  const name = bare(typed);
+  const isName = backupOf(name) !== null && !existsSync(name);
+  if (isName) return { kind: "name", name };
 
   const text = readSource(typed, environment);
   const meant = bare(typed).endsWith("/") ? "destination" : likely;

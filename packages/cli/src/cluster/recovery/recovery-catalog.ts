@@ -1,4 +1,5 @@
 /** Asks the backup catalog on behalf of `cluster rescue` and `cluster restore`, which need no running member. */
+import { realpathSync } from "node:fs";
 import { type Catalog, catalogOf } from "@quorate/backups/catalog/catalog";
 import { caveatLines, HISTORIES_SHOWN_MAX, positionText } from "@quorate/backups/catalog/explanations";
 import { headOf } from "@quorate/backups/catalog/history";
@@ -40,7 +41,14 @@ export async function catalogForMoment(context: RecoveryContext, found: OldClust
   const sources = await Promise.all(places.map((each) => listSource(each, process.env, { onWait: printLine })));
 
   if (place === undefined) return catalogOf({ sources: [...sources, ...unreadable], cluster });
-  return catalogOf({ sources, cluster, isRedirected: !ownPlaces.includes(place) });
+
+  const isOwnPlace = ownPlaces.map(withoutLinks).includes(withoutLinks(place));
+  return catalogOf({ sources, cluster, isRedirected: !isOwnPlace });
+}
+
+/** A URL stays as it is, and so does a path that cannot be resolved, whose listing reports why. */
+function withoutLinks(place: string): string {
+  return nullOnError(() => realpathSync(place)) ?? place;
 }
 
 /**
