@@ -17,7 +17,7 @@ function firstNewSeed(): number {
 }
 
 test("the regression seeds pass", async () => {
-  const specs = readFileSync(new URL("../regression-seeds.txt", import.meta.url), "utf8").match(/^[olpw]?\d\S*/gm)!;
+  const specs = readFileSync(new URL("../regression-seeds.txt", import.meta.url), "utf8").match(/^[a-z]?\d\S*/gm)!;
   await expectPassing(specs.map((spec) => parseRunSpec(spec)!));
 });
 
