@@ -82,7 +82,7 @@ export const FINDINGS = {
   /** A data directory holds acknowledged writes that the cluster lacks. */
   "unmerged-writes": [["degraded"], 'Keep that directory, and run "quorate cluster merge" on its machine.'],
   /** A member cannot read its CA key, or its records of unmerged writes or of backups. */
-  "file-unreadable": [["degraded"], "Repair the file, or let the member's user read it. No restart is needed."],
+  "file-unreadable": [["degraded"], "Repair the file, or let the member's user read it; no restart is needed."],
   /** Live keys take 80 % of the quota. */
   "database-nearly-full": [["degraded", "note"], "Delete keys, or raise --quota-backend-bytes."],
   /** History takes 80 % of its limit, and is not compacted automatically. */
