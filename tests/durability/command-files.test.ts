@@ -33,8 +33,9 @@ test("an exported moment is durable before it gets its name, and its name when i
   disk.given({ "backups/quorate-20260101T000000Z-rev1-c1.db": backup });
   const flags: Record<string, string> = { to: "latest", from: disk.path("backups") };
   const values = { isSet: (name: string) => name in flags, text: (name: string) => flags[name] ?? "" };
+  const io = { environment: {}, progress: { columns: null, write() {} }, out() {} };
   const atRename = disk.lostBefore("rename", "past.db");
-  await exportCommand.run({ values, io: { environment: {}, out() {} } } as never, [disk.path("past.db")], null);
+  await exportCommand.run({ values, io } as never, [disk.path("past.db")], null);
   assert.deepEqual(atRename, [[`name of past.db.${process.pid}.part`]]);
   assert.deepEqual(disk.lost(), []);
 });
