@@ -36,6 +36,12 @@ testInDirectoryAndBucket(
     const revision = printed(history, /^\s*(\d+) .*first/m);
     const error = await machine.type(`quorate get 'my key' --rev ${revision} ${machine.connection}`, { code: 1 });
     assert.match(await machine.type(printed(error, /^ {2}(.* && .*)/m)), /\nmy key\nfirst\n$/);
+
+    await machine.type(`rm revision-${revision}.db`);
+    const sorted = `quorate get my --prefix --order DESCEND -w json --rev ${revision} ${machine.connection}`;
+    const advice = await machine.type(sorted, { code: 1 });
+    assert.match(advice, /unsorted and unfiltered/);
+    assert.match(await machine.type(printed(advice, /^ {2}(.* && .*)/m)), /"value":"Zmlyc3Q="/);
   },
 );
 

@@ -175,7 +175,7 @@ export const FINDINGS = {
   /** The cluster began with an empty store, although its destination has earlier backups with writes. */
   "began-empty": [
     ["degraded"],
-    'If the data was lost, restore it on the machine of that member, with its --data-dir. If the empty start was meant, move those backups away and run "quorate backup list".',
+    'If the data was lost, restore it on the machine of that member, with its --data-dir. If the empty start was meant, change --backup-to, or move those backups away if no cluster uses them, and run "quorate backup list".',
   ],
   /** The last backup lacks the built-in CA. */
   "backup-lacks-ca": [["degraded"], 'Check the directory "authority" of the member that made it.'],

@@ -187,9 +187,11 @@ function mayNeedUnseen(
   if (hasOneChainForAll) return false;
   if (catalog.unseen.some(({ kind }) => kind === "unreadable")) return true;
 
-  // Nobody can say which increments a machine has while its member is down.
-  const hasUnknownFiles = catalog.unseen.some(({ kind }) => kind === "silent" || kind === "newer");
-  if (isContinuous && hasUnknownFiles) return true;
+  const endsEarly = !isBeyond(covering.at(-1)!.end, period, compactRevision);
+  if (endsEarly && catalog.unseen.some(({ kind }) => kind === "newer")) return true;
+
+  // Full backups always leave gaps, so a member that is down would keep even a shared directory from being used.
+  if (isContinuous && catalog.unseen.some(({ kind }) => kind === "silent")) return true;
 
   const remote: Position[] = catalog.unseen.flatMap((each) => (each.kind === "elsewhere" ? each.backups : []));
   const all = [...covering, ...remote].sort((a, b) => a.revision - b.revision || a.timeMs - b.timeMs);

@@ -148,11 +148,11 @@ export async function noticeUnusedSource(session: Session, output: Output): Prom
 
 /** The history of a cluster that has lost its data is whole, and shows no deletion. */
 function noticeEmptyStart({ members }: OwnCluster, output: Output): void {
-  const abandoned = members.find(({ report }) => report.abandoned !== undefined)?.report.abandoned;
-  if (abandoned === undefined) return;
+  if (members.every(({ report }) => report.abandoned === undefined)) return;
 
-  const advice = `history and diff read them with --from ${abandoned.name}, and "quorate cluster status" says how to restore them`;
-  output.notice(printable(`this cluster began empty, and its history lacks the writes of earlier backups: ${advice}`));
+  const advice =
+    'history and diff read those from the backup on that --from names, and "quorate cluster status" says how to restore them';
+  output.notice(`this cluster began empty, and its history lacks the writes of earlier backups: ${advice}`);
 }
 
 /** Without increments, no destination is even listed, because it may be slow or out of reach. */

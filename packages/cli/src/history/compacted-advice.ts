@@ -9,16 +9,9 @@ import { printable } from "../ctl/terminal.ts";
 
 /** The flags of `get` that select keys, or what is printed of them. */
 const SELECTING_SWITCHES = ["prefix", "from-key", "keys-only", "print-value-only", "count-only", "hex"];
-const SELECTING_FLAGS = [
-  "limit",
-  "order",
-  "sort-by",
-  "min-create-rev",
-  "max-create-rev",
-  "min-mod-rev",
-  "max-mod-rev",
-  "write-out",
-];
+
+/** The flags of `get` that do not work with --from. */
+const QUERY_FLAGS = ["order", "sort-by", "min-create-rev", "max-create-rev", "min-mod-rev", "max-mod-rev"];
 
 /**
  * Resolves with the lines to add to the error, or with null if no continuous backup is known. `typed` are the flags
@@ -40,9 +33,13 @@ export async function compactedAdvice(
   const file = `revision-${revision}.db`;
   const isEncrypted = cluster.members.some(({ report }) => report.settings?.encryptTo !== undefined);
   const identity = isEncrypted ? ["--identity=FILE"] : [];
+
+  // Without its order or filter, a limit would select other keys.
+  const losesQuery = QUERY_FLAGS.some((name) => typed.isSet(name));
+  const valueFlags = losesQuery ? ["write-out"] : ["write-out", "limit"];
   const selection = [
     ...SELECTING_SWITCHES.filter((name) => typed.isTrue(name)).map((name) => `--${name}`),
-    ...SELECTING_FLAGS.filter((name) => typed.isSet(name)).map((name) => shellQuote(`--${name}=${typed.text(name)}`)),
+    ...valueFlags.filter((name) => typed.isSet(name)).map((name) => shellQuote(`--${name}=${typed.text(name)}`)),
   ];
 
   const exporting = [
@@ -53,5 +50,6 @@ export async function compactedAdvice(
   ];
   const getting = [ownCommand(), `get --from ${file}`, ...selection, "--", ...keys.map(shellQuote)];
   const command = printable(`${exporting.join(" ")} && ${getting.join(" ")}`);
-  return `To read it from the continuous backup, through an unencrypted snapshot in this directory:\n  ${command}`;
+  const how = losesQuery ? ", unsorted and unfiltered," : "";
+  return `To read it${how} from the continuous backup, through an unencrypted snapshot in this directory:\n  ${command}`;
 }

@@ -209,7 +209,7 @@ async function showStored(
 
   const compactRevision = baseRevision > 1 && lastRevision > 1 ? baseRevision : 0;
   const isIncomplete = hasGaps || (wantsMore && compactRevision > 0);
-  noticeCaveats(source, oldestRead, isIncomplete, output);
+  noticeCaveats(source, oldestRead, isIncomplete || source.choice === null, output);
   return { compactRevision, isCertain: !hasGaps && (!isIncomplete || source.catalog.unseen.length === 0) };
 }
 

@@ -14,7 +14,7 @@ import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { methods } from "@quorate/client/cluster";
 import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
-import type { Gap, StoredFile } from "./backup-reader.ts";
+import type { StoredFile } from "./backup-reader.ts";
 import { selectBackups, selectPeriod, UNSEEN_TEXT } from "./backup-selection.ts";
 import { changesOf } from "./change-stream.ts";
 import { Deletions } from "./deletion-summary.ts";
@@ -85,10 +85,10 @@ export interface BackupsRead {
   /** What the backups and increments lack of the period, as sentences. Null where gaps are normal: between full backups. */
   readonly omissions: readonly string[] | null;
   /**
-   * The gaps that backups which could not be seen may fill. A key that has vanished in one is not put back, because a stale
-   * value would keep a later `undelete` from writing the right one.
+   * Backups that could not be seen may have changes up to this revision; 0 if there are none. A key that was deleted by then
+   * is not put back, because a stale value would keep a later `undelete` from writing the right one.
    */
-  readonly unseenGaps: readonly Gap[];
+  readonly unseenRevision: number;
 }
 
 export interface Plan {
@@ -188,7 +188,7 @@ async function findInHistory(
     if (source.kind === "plan") return findInPast(session, { reader, period, source }, options, lists, output);
 
     const uncovered = { revision: bounds.compactRevision, why: source.why };
-    backups = { read: [], uncovered, omissions: null, unseenGaps: [] };
+    backups = { read: [], uncovered, omissions: null, unseenRevision: 0 };
   }
   // If a concurrent compaction removes part of the period, this read fails, and the next planning attempt reads backups.
   const firstRevision = Math.max(period.firstRevision, bounds.compactRevision + 1);
@@ -242,8 +242,8 @@ async function findInPast(
   const gap = isContinuous ? gaps.at(-1) : gaps.find(({ after }) => after === 0 && !isNamed);
   let uncovered: BackupsRead["uncovered"] = gap === undefined ? null : { revision: gap.until, why: gap.why };
 
-  const unseenGaps = past.lacksUnseen ? gaps : [];
-  if (unseenGaps.length > 0) uncovered = { revision: unseenGaps.at(-1)!.until, why: UNSEEN_TEXT };
+  const unseenRevision = past.lacksUnseen ? (gaps.at(-1)?.until ?? 0) : 0;
+  if (unseenRevision > 0) uncovered = { revision: unseenRevision, why: UNSEEN_TEXT };
 
   if (by !== null && (lacksAuthors || gaps.length > 0)) {
     const why = "the backups do not record who made each of those deletions";
@@ -252,7 +252,7 @@ async function findInPast(
   const read = past.files.map((file) => ({ ...file, keyCount: 0 }));
   const namesGaps = past.hasChain || past.lacksUnseen || member === null;
   const omissions = namesGaps ? past.uncovered : null;
-  return { period, bounds, backups: { read, uncovered, omissions, unseenGaps } };
+  return { period, bounds, backups: { read, uncovered, omissions, unseenRevision } };
 }
 
 /**
@@ -267,10 +267,8 @@ function* candidatesOf({ found, files }: Lists, { backups }: Plan): Generator<Ro
     if (row.tag === "passed") return { ...trace, candidate: row };
 
     const version = trace.version ?? row;
-    const isInUnseenGap = backups?.unseenGaps.some(
-      ({ after, until }) => after < row.modRevision && row.modRevision <= until,
-    );
-    if (isInUnseenGap) return { candidate: { ...version, tag: "maybe-stale" }, isChosen: true };
+    const mayBeStale = row.modRevision <= (backups?.unseenRevision ?? 0);
+    if (mayBeStale) return { candidate: { ...version, tag: "maybe-stale" }, isChosen: true };
 
     // The member's history has the value that it deleted, even if a backup has delivered the same version first.
     return {
