@@ -144,8 +144,13 @@ export class DeletionHistory {
       if (key === undefined) continue;
       const object = objectOf(this.#decoded(version));
       key.now = version.createRevision === 0 ? "absent" : isBeingDeleted(object) ? "being-deleted" : "present";
-      if (key.now === "present") [intact, open] = [object?.metadata ?? {}, undefined];
-      else open ??= this.#begin(key, version, intact, object?.metadata);
+      if (key.now === "present") {
+        intact = object?.metadata ?? {};
+        open = undefined;
+      } else {
+        open ??= this.#begin(key, version, intact, object?.metadata);
+      }
+
       // An object that was put back with its deletionTimestamp is removed a second time by the same deletion.
       if (key.now === "absent") {
         open!.lastRevision = version.modRevision;

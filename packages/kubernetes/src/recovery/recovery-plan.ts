@@ -60,7 +60,7 @@ interface Candidate {
   readonly unknownFields: readonly string[];
 }
 
-const SET_BY_SERVER = "uid resourceVersion generation selfLink managedFields creationTimestamp".split(" ");
+const SET_BY_SERVER = ["uid", "resourceVersion", "generation", "selfLink", "managedFields", "creationTimestamp"];
 
 /**
  * `versions` are those of the keys that the selection needs, from before the period until now. They are sorted by key
@@ -217,7 +217,12 @@ class Planner {
       returning: (path) => this.#candidates.get(path)?.object,
       isDeleted: (path) => (this.#history.keys.get(path)?.now ?? "present") !== "present",
       isRuledOut: (path) => this.#ruledOut.has(path),
-      reserve: (address) => !this.#reserved.has(address) && this.#reserved.add(address).has(address),
+      reserve: (address) => {
+        if (this.#reserved.has(address)) return false;
+
+        this.#reserved.add(address);
+        return true;
+      },
       note: (text) => this.#plan.notes.push([place.path, text]),
       lack: (text) => {
         this.#plan.notes.push([place.path, text]);

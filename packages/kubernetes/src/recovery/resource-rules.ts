@@ -41,8 +41,17 @@ interface Rule {
 
 /** Records of the running cluster. They are most of its history, and their writers make them again. */
 export const RECORDS: ReadonlySet<string> = new Set([
-  ..."events leases masterleases peerserverleases ranges ipaddresses minions csinodes".split(" "),
-  ..."volumeattachments csistoragecapacities certificatesigningrequests".split(" "),
+  "events",
+  "leases",
+  "masterleases",
+  "peerserverleases",
+  "ranges",
+  "ipaddresses",
+  "minions",
+  "csinodes",
+  "volumeattachments",
+  "csistoragecapacities",
+  "certificatesigningrequests",
 ]);
 
 export const MADE_AGAIN = "a controller makes them again if it needs them";
