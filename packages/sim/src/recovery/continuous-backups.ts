@@ -196,8 +196,14 @@ export class ContinuousBackups extends Checker<Cluster> implements Actor {
       },
     };
     const first = Math.min(...this.#backups.map(({ revision }) => revision));
-    for (let i = 0; i < RESTORES; i++)
-      await this.#restore(catalog, files, first + this.#rng.below(ledger.revision - first + 1));
+    const ofFilesAlone = catalogOf({ sources: [listing], cluster: null });
+    for (let i = 0; i < RESTORES; i++) {
+      const revision = first + this.#rng.below(ledger.revision - first + 1);
+      const alone = planRestore(ofFilesAlone, { revision });
+      const needsRecords = alone.kind === "refusal" && alone.cause.kind === "ambiguous";
+      await this.#restore(needsRecords ? catalog : ofFilesAlone, files, revision);
+    }
+
     const found = new Map<number, KeyEvent[]>();
     const plan = planReading(catalog);
     if (plan.kind === "refusal")
