@@ -7,7 +7,7 @@ const MOVE_AWAY = "If it is beyond repair, move it away.";
 const ADVICE: Readonly<Record<UnreadableFile["holds"], { readonly effect: string; readonly lastResort?: string }>> = {
   "ca-key": { effect: "The member cannot issue or renew certificates." },
   "unmerged-writes": {
-    effect: "It may name writes that the cluster lacks.",
+    effect: "It may name writes that the cluster lacks, and data that is quarantined meanwhile is only logged.",
     lastResort: "If it is beyond repair, merge any data from before a recovery, and move it away.",
   },
   "dismissed-writes": { effect: "Merged or dismissed writes may be reported again.", lastResort: MOVE_AWAY },
