@@ -72,6 +72,28 @@ test("while the machine with the rest is down, undelete holds a stale value back
   assert.deepEqual(await former.data(), { "app/a": "new", other: "kept" });
 });
 
+test("undelete of an earlier deletion holds a key back that another machine may know as written since", {
+  skip,
+}, async (t) => {
+  const machines = await startThree(t, newDirectory(), { hasOwnDirectory: true });
+  const [former] = machines;
+  const deletion = (await former.put("app/a", "old")) + 1;
+  await former.deleteAndCompact("app/a");
+  await former.stop();
+
+  const writer = await untilWriter(machines);
+  await writer.store("app/a", "new");
+  await former.start([CONTINUOUS], machines);
+  await former.untilStored();
+  await writer.deleteAndCompact("app/a");
+
+  const said = await former.type(`quorate undelete app/ --revision ${deletion} --yes ${former.connection}`, {
+    code: 1,
+  });
+  assert.match(said, /Left alone: 1 key whose last value may be/);
+  assert.deepEqual(await former.data(), { other: "kept" });
+});
+
 test("a restore names the members that are stopped, and a copy of all directories has everything", {
   skip,
 }, async (t) => {

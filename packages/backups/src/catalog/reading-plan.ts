@@ -31,7 +31,7 @@ export interface ReadingPlan {
   readonly isNamed: boolean;
   /** True if increments may follow any of the backups. */
   readonly isContinuous: boolean;
-  /** True if files that could not be seen may fill a gap in the period. Only the reading shows whether there is one. */
+  /** True if files that could not be seen may fill a gap in or after the period. Only the reading shows whether there is one. */
   readonly mayLackFiles: boolean;
   /** The newest stored write. Its revision is 2^53 - 1 if the file's name does not tell. */
   readonly end: Position;
@@ -81,7 +81,15 @@ export function planReadingFrom(catalog: Catalog, file: FileAddress): ReadingPla
 export function planPeriod(plan: ReadingPlan, period: RevisionPeriod, compactRevision: number): ReadingPlan | Refusal {
   const needed = withoutPassed(plan.backups);
   const covering = coveringOf(needed, period, compactRevision);
-  const mayLackFiles = mayNeedUnseen(plan, covering, period, compactRevision);
+
+  // Increments are also read beyond the period, to learn whether a deleted key was written again.
+  const readPeriod = plan.isContinuous ? { ...period, until: {}, lastRevision: compactRevision } : period;
+  const mayLackFiles = mayNeedUnseen(
+    plan,
+    coveringOf(needed, readPeriod, compactRevision),
+    readPeriod,
+    compactRevision,
+  );
 
   const fullOnly = covering.filter(({ link }) => link === undefined);
   if (fullOnly.length > FULL_BACKUPS_MAX) return refusal({ kind: "too-many", backups: covering });

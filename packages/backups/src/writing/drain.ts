@@ -13,7 +13,7 @@ import type { BackupsReport } from "@quorate/health";
 import { formatDuration, type Timer, type Timers } from "@quorate/platform";
 
 /** The longest drain. Docker kills a container 10 s after SIGTERM, and the rest of the stop needs time too. */
-export const DRAIN_MS_MAX = 5000;
+const DRAIN_MS_MAX = 5000;
 const STEP_MS = 25;
 
 export type PeerReport = Pick<BackupsReport, "continuous" | "failure" | "obstacle">;

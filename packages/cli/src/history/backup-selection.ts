@@ -151,7 +151,7 @@ function noticeEmptyStart({ members }: OwnCluster, output: Output): void {
   if (members.every(({ report }) => report.abandoned === undefined)) return;
 
   const advice =
-    'history and diff read those from the backup on that --from names, and "quorate cluster status" says how to restore them';
+    'history and diff read them if --from names the oldest of those backups, and "quorate cluster status" says how to restore them';
   output.notice(`this cluster began empty, and its history lacks the writes of earlier backups: ${advice}`);
 }
 

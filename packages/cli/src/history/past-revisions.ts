@@ -59,7 +59,7 @@ export interface Past {
   readonly source: Selection | null;
   /** The full backups that were read, oldest first, and the increments as one. */
   readonly files: readonly StoredFile[];
-  /** The gaps that may reach into the period, oldest first. */
+  /** The gaps that may reach into the period, and later ones that unseen backups may fill, oldest first. */
   readonly gaps: readonly Gap[];
   /** One sentence for each way in which the changes of the period are incomplete or inexact. The caller prints them. */
   readonly uncovered: readonly string[];
@@ -303,7 +303,14 @@ class PastReader {
     const period = this.#period;
     const source = this.#source;
     const revision = this.#revision;
-    const gaps = this.#gaps.filter((gap) => this.#mayBeInPeriod(gap));
+    const hasChain = this.#hasChain;
+    const mayHaveUnseen = source?.kind === "plan" && mayBeUnseen(source, hasChain);
+
+    // A key that was deleted in the period may have a later value in the backups that could not be seen.
+    const needsLater = mayHaveUnseen && !this.#request.endsWithPeriod;
+    const isLater = ({ after }: Gap): boolean => after >= this.#possible.lastRevision;
+    const gaps = this.#gaps.filter((gap) => this.#mayBeInPeriod(gap) || (needsLater && isLater(gap)));
+
     const uncovered = gaps.map(gapText);
     if (this.#unsureCount > 0)
       uncovered.push(`${counted(this.#unsureCount, "change")} without a recorded time may be outside the period`);
@@ -312,9 +319,8 @@ class PastReader {
     const endsEarly = this.#request.reader === null && lastRevision > revision && !hasEnded;
     if (endsEarly) uncovered.push(`the changes after revision ${revision} are unknown: ${this.#endReason}`);
 
-    const hasChain = this.#hasChain;
     const isIncomplete = gaps.length > 0 || endsEarly;
-    const lacksUnseen = isIncomplete && source?.kind === "plan" && mayBeUnseen(source, hasChain);
+    const lacksUnseen = isIncomplete && mayHaveUnseen;
     const read = { baseRevision: this.#baseRevision, revision, files: this.#files, hasChain };
     return { ...read, period, source, gaps, uncovered, lacksUnseen };
   }
