@@ -233,6 +233,20 @@ test("a gap in increments may be filled on the machine of a member that is down"
   assert.deepEqual([mayBeElsewhere(["m2"]), mayBeElsewhere([])], [true, false]);
 });
 
+test("a chain on another machine after a period is lacked only by a reading that goes on to now", () => {
+  const second = at(5, A, { origin: originOf(A) });
+  const remote = at(9, A, { origin: originOf(A) });
+  const cluster = running(remote, { held: { newest: remote.name, hasIncrements: true } });
+  let plan = planReading(catalog([PRODUCTION, second], cluster));
+
+  // A command narrows its plan once more when it begins to read.
+  for (let pass = 0; pass < 2; pass++) {
+    assert.ok(plan.kind === "plan");
+    plan = planPeriod(plan, { since: {}, until: {}, firstRevision: 3, lastRevision: 4 }, 20);
+    assert.partialDeepStrictEqual(plan, { mayLackFiles: false, mayLackLaterFiles: true });
+  }
+});
+
 test("an incomplete reading names the backups that it has left out for lack of markers", () => {
   const last = at(5, A, { origin: originOf(A, { [EMPTY_STORE.id]: 1 }) });
   const plan = planReading(catalog([at(2, ""), last], running(last)));

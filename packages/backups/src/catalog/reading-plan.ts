@@ -31,8 +31,10 @@ export interface ReadingPlan {
   readonly isNamed: boolean;
   /** True if increments may follow any of the backups. */
   readonly isContinuous: boolean;
-  /** True if files that could not be seen may fill a gap in or after the period. Only the reading shows whether there is one. */
+  /** True if files that could not be seen may fill a gap in the period. Only the reading shows whether there is one. */
   readonly mayLackFiles: boolean;
+  /** The same for increments up to now, which tell whether a key that was deleted in the period was written again. */
+  readonly mayLackLaterFiles: boolean;
   /** The newest stored write. Its revision is 2^53 - 1 if the file's name does not tell. */
   readonly end: Position;
 }
@@ -81,23 +83,18 @@ export function planReadingFrom(catalog: Catalog, file: FileAddress): ReadingPla
 export function planPeriod(plan: ReadingPlan, period: RevisionPeriod, compactRevision: number): ReadingPlan | Refusal {
   const needed = withoutPassed(plan.backups);
   const covering = coveringOf(needed, period, compactRevision);
-
-  // Increments are also read beyond the period, to learn whether a deleted key was written again.
-  const readPeriod = plan.isContinuous ? { ...period, until: {}, lastRevision: compactRevision } : period;
-  const mayLackFiles = mayNeedUnseen(
-    plan,
-    coveringOf(needed, readPeriod, compactRevision),
-    readPeriod,
-    compactRevision,
-  );
+  const doubts = {
+    mayLackFiles: mayNeedUnseen(plan, covering, period, compactRevision),
+    mayLackLaterFiles: plan.mayLackLaterFiles || mayNeedLaterUnseen(plan, needed, period, compactRevision),
+  };
 
   const fullOnly = covering.filter(({ link }) => link === undefined);
   if (fullOnly.length > FULL_BACKUPS_MAX) return refusal({ kind: "too-many", backups: covering });
-  if (fullOnly.length === covering.length) return { ...withBackups(plan, covering), mayLackFiles };
+  if (fullOnly.length === covering.length) return { ...withBackups(plan, covering), ...doubts };
 
   // Increments go on beyond the compaction, which may advance while they are read. Any backup may bridge a corrupt one.
   const fromFirst = plan.backups.slice(plan.backups.indexOf(covering[0]!));
-  return { ...withBackups(plan, fromFirst), mayLackFiles };
+  return { ...withBackups(plan, fromFirst), ...doubts };
 }
 
 /**
@@ -161,7 +158,7 @@ function withBackups(
   const { revision, timeMs } = furthestOf(backups.map(({ end }) => end));
   const end = { revision: revision || Number.MAX_SAFE_INTEGER, timeMs };
   const isContinuous = backups.some(({ link }) => link !== undefined);
-  return { ...plan, kind: "plan", backups, isContinuous, mayLackFiles: false, end };
+  return { ...plan, kind: "plan", backups, isContinuous, mayLackFiles: false, mayLackLaterFiles: false, end };
 }
 
 function singleFile({ place, name }: FileAddress): HistoryBackup {
@@ -204,6 +201,21 @@ function mayNeedUnseen(
   const remote: Position[] = catalog.unseen.flatMap((each) => (each.kind === "elsewhere" ? each.backups : []));
   const all = [...covering, ...remote].sort((a, b) => a.revision - b.revision || a.timeMs - b.timeMs);
   return coveringOf(all, period, compactRevision).some((backup) => remote.includes(backup));
+}
+
+/** Full backups after a period are never read, so they cannot be missed. */
+function mayNeedLaterUnseen(
+  plan: ReadingPlan,
+  backups: readonly HistoryBackup[],
+  period: RevisionPeriod,
+  compactRevision: number,
+): boolean {
+  const { cluster } = plan.catalog;
+  const hasIncrements = plan.isContinuous || (cluster !== null && mayHaveIncrements(cluster));
+  if (!hasIncrements) return false;
+
+  const untilNow = { ...period, until: {}, lastRevision: compactRevision };
+  return mayNeedUnseen(plan, coveringOf(backups, untilNow, compactRevision), untilNow, compactRevision);
 }
 
 function isBeforePeriod({ timeMs, revision }: Position, { since, firstRevision }: RevisionPeriod): boolean {

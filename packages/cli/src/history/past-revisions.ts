@@ -143,6 +143,8 @@ class PastReader {
   #revision = 0;
   #unsureCount = 0;
   #hasChain = false;
+  /** True if the plan of any pass may lack files that this request needs. */
+  #mayHaveUnseen = false;
   /** Why nothing after `#revision` is known, if the member's history does not begin there. */
   #endReason = "";
   /** While all keys at the end of a gap are visited: those that existed before it, and were not among them so far. */
@@ -178,6 +180,9 @@ class PastReader {
       this.#endReason = source.why;
       return;
     }
+
+    const mayLackLater = source.mayLackLaterFiles && !this.#request.endsWithPeriod;
+    if (source.mayLackFiles || mayLackLater) this.#mayHaveUnseen = true;
     if (source.end.revision <= this.#revision) return;
 
     this.#possible = narrowed(this.#possible, source);
@@ -304,7 +309,7 @@ class PastReader {
     const source = this.#source;
     const revision = this.#revision;
     const hasChain = this.#hasChain;
-    const mayHaveUnseen = source?.kind === "plan" && mayBeUnseen(source, hasChain);
+    const mayHaveUnseen = this.#mayHaveUnseen || (source?.kind === "plan" && mayBeUnseen(source, hasChain));
 
     // A key that was deleted in the period may have a later value in the backups that could not be seen.
     const needsLater = mayHaveUnseen && !this.#request.endsWithPeriod;
