@@ -28,6 +28,8 @@ const PREPARE = `
   shopt -s expand_aliases
   set -m
   ip link set lo up && for n in 1 2 3 4; do ip addr add 10.0.0.$n/32 dev lo; done
+  # An outgoing connection could take the default ports of a local cluster's fourth and fifth member.
+  echo 42379-42380,52379-52380 > /proc/sys/net/ipv4/ip_local_reserved_ports
   mount -t tmpfs tmpfs /var/lib
   staying=
   on() {
