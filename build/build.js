@@ -133,15 +133,22 @@ async function buildWorkerArchive(s3, age) {
   return { hash, archive: { path: join(DIST, `workers-${hash}.json.gz`), contents: gzipSync(json) } };
 }
 
-/**
- * Returns the workers under the hashed names that this build uses. The unhashed names are kept for a member of an
- * earlier release that is still running.
- */
+/** Returns the workers under the hashed names that this build uses. */
 function hashedWorkers(outputFiles, hash) {
   return Object.keys(WORKERS).map((name) => ({
     path: join(DIST, `${name}-${hash}.js`),
     contents: outputFiles.find(({ path }) => path === join(DIST, `${name}.js`)).contents,
   }));
+}
+
+/** Replaces the unhashed workers, which a running member of an earlier release may start, with imports of the hashed ones. */
+function withWorkerAliases(outputFiles, hash) {
+  return outputFiles.map((file) => {
+    const name = basename(file.path, ".js");
+    if (!Object.hasOwn(WORKERS, name)) return file;
+
+    return { path: file.path, contents: Buffer.from(`import "./${name}-${hash}.js";\n`) };
+  });
 }
 
 /** The stubs that replace the separately bundled programs in the other bundles. */
@@ -223,7 +230,7 @@ async function compiled() {
     define: { "import.meta.filename": "__filename" },
   });
   const compiledFiles = [
-    ...outputFiles,
+    ...withWorkerAliases(outputFiles, hash),
     ...hashedWorkers(outputFiles, hash),
     ctl,
     server,
