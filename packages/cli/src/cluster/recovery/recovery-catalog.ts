@@ -82,7 +82,10 @@ export function newerDataLines(
   { revision, name, isRescue }: { revision: number; name: string | undefined; isRescue: boolean },
 ): string[] {
   const { states, unseen } = newerThan(catalog, revision, name);
-  const lines = states.slice(0, HISTORIES_SHOWN_MAX).map((state) => stateLine(context, state, isRescue));
+  const lines = states.slice(0, HISTORIES_SHOWN_MAX).flatMap((state) => {
+    const asArgument = isRescue ? argumentLines(catalog, state) : null;
+    return asArgument ?? restoreLine(context, state);
+  });
   if (unseen.length === 0) return lines;
 
   const warning =
@@ -108,14 +111,23 @@ export function provenanceWarnings({ archive, cluster, own }: Catalog, name: str
   ];
 }
 
-function stateLine({ values }: RecoveryContext, { history, isMeant }: NewerState, isRescue: boolean): string {
+/** Offers a state as one more copy for a rescue. Returns null if it needs increments, or is known to be another history. */
+function argumentLines({ cluster, own }: Catalog, { history, isMeant }: NewerState): string[] | null {
+  const head = headOf(history);
+  const isOneFile = head.revision === history.end.revision;
+  if (!isOneFile) return null;
+
+  const path = shellQuote(`${head.place}/${head.name}`);
+  const offer = `A backup has reached revision ${head.revision}. To use it, add this argument:  ${path}`;
+  if (isMeant) return [offer];
+
+  const mayBeOwn = own === null && history.clusterId === cluster?.clusterId;
+  return mayBeOwn ? [offer, "The member here has no record of its cluster's backups, so that may be a clone's."] : null;
+}
+
+function restoreLine({ values }: RecoveryContext, { history, isMeant }: NewerState): string {
   const head = headOf(history);
   const path = shellQuote(`${head.place}/${head.name}`);
-  const isOneFile = head.revision === history.end.revision;
-  if (isRescue && isMeant && isOneFile) {
-    return `A backup has reached revision ${head.revision}. To use it, add this argument:  ${path}`;
-  }
-
   const flags = TARGET_FLAGS.flatMap((flag) =>
     [values[flag] ?? []].flat().map((value) => `--${flag}=${shellQuote(String(value))}`),
   );
