@@ -25,6 +25,7 @@ export { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
 export { canRejoin, clusterAt, splitText, withDisplaced } from "./findings/split-brain.ts";
 export { witnessFindings } from "./findings/witness.ts";
 export { zoneOf } from "./findings/zones.ts";
+export type { DelayCause, FitnessReport, FitnessVerdict, LinkFault } from "./fitness-report.ts";
 export { type SecurityCheck, securityChecksOf } from "./insecure-settings.ts";
 export * from "./membership-plan.ts";
 export type { CallingObserver, ObserverState, SeenObserver, UpstreamReport } from "./observer-reports.ts";

@@ -5,6 +5,7 @@
  */
 
 import type { BackupSettings, BackupsReport } from "./backup-reports.ts";
+import type { FitnessReport } from "./fitness-report.ts";
 import type { CallingObserver, ObserversReport, UpstreamReport } from "./observer-reports.ts";
 import type { CaReport, RegistryProblem, SecurityReport } from "./security-reports.ts";
 import type { SharedSettings } from "./shell-quoting.ts";
@@ -119,6 +120,8 @@ export interface SelfReport {
   readonly leaderPriority?: number;
   /** Present if the cluster has a witness. */
   readonly witness?: WitnessReport;
+  /** Absent for observers and for releases before 1.3.0. */
+  readonly fitness?: FitnessReport;
   readonly greedyClients?: readonly HeavyHitter[];
   /**
    * The peer URLs that the member advertises. Absent if none were configured, or if the member runs an older Quorate
