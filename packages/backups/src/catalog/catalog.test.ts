@@ -247,6 +247,27 @@ test("a chain on another machine after a period is lacked only by a reading that
   }
 });
 
+test("a chain on another machine may cover a period although a full backup here is newer than its start", () => {
+  const local = [5, 21].map((hour) => at(hour, A, { origin: originOf(A) }));
+  for (const hasIncrements of [true, false]) {
+    const whole = planReading(catalog(local, running(local[1]!, { held: { newest: PRODUCTION.name, hasIncrements } })));
+    assert.ok(whole.kind === "plan");
+    const plan = planPeriod(whole, { since: {}, until: {}, firstRevision: 8, lastRevision: 10 }, 20);
+    assert.partialDeepStrictEqual(plan, { mayLackFiles: hasIncrements });
+  }
+});
+
+test("a plan that is narrowed to full backups still knows that a silent member may have increments", () => {
+  const chain = at(9, A, { origin: originOf(A), link: { chain: C, sequence: 0 } });
+  const backups = [PRODUCTION, at(5, A, { origin: originOf(A) }), chain];
+  let plan = planReading(catalog(backups, { ...running(chain), silent: ["m2"] }));
+  for (let pass = 0; pass < 2; pass++) {
+    assert.ok(plan.kind === "plan");
+    plan = planPeriod(plan, { since: {}, until: {}, firstRevision: 3, lastRevision: 4 }, 20);
+    assert.partialDeepStrictEqual(plan, { mayLackFiles: true });
+  }
+});
+
 test("an incomplete reading names the backups that it has left out for lack of markers", () => {
   const last = at(5, A, { origin: originOf(A, { [EMPTY_STORE.id]: 1 }) });
   const plan = planReading(catalog([at(2, ""), last], running(last)));

@@ -17,6 +17,7 @@ import type { HistoryBackup } from "./history.ts";
 import { type Choice, caveatsOfUsing, chooseHistory, chooseOwn, othersThan } from "./history-choice.ts";
 import { type Caveat, type Refusal, refusal } from "./outcomes.ts";
 import type { OwnCluster } from "./own-cluster.ts";
+import type { Holder } from "./unseen.ts";
 
 export interface ReadingPlan {
   readonly kind: "plan";
@@ -84,7 +85,7 @@ export function planPeriod(plan: ReadingPlan, period: RevisionPeriod, compactRev
   const needed = withoutPassed(plan.backups);
   const covering = coveringOf(needed, period, compactRevision);
   const doubts = {
-    mayLackFiles: mayNeedUnseen(plan, covering, period, compactRevision),
+    mayLackFiles: plan.mayLackFiles || mayNeedUnseen(plan, covering, period, compactRevision),
     mayLackLaterFiles: plan.mayLackLaterFiles || mayNeedLaterUnseen(plan, needed, period, compactRevision),
   };
 
@@ -198,9 +199,18 @@ function mayNeedUnseen(
   // Full backups always leave gaps, so a member that is down would keep even a shared directory from being used.
   if (isContinuous && catalog.unseen.some(({ kind }) => kind === "silent")) return true;
 
+  // A chain on another machine may go on past a full backup here, which therefore rules none of its increments out.
+  const mayHaveChain = catalog.unseen.some((each) => each.kind === "elsewhere" && hasIncrements(catalog, each.holder));
+  const mayBePassed = mayHaveChain && first.link === undefined && isBeforePeriod(first, period);
+  const local = mayBePassed ? covering.slice(1) : covering;
+
   const remote: Position[] = catalog.unseen.flatMap((each) => (each.kind === "elsewhere" ? each.backups : []));
-  const all = [...covering, ...remote].sort((a, b) => a.revision - b.revision || a.timeMs - b.timeMs);
+  const all = [...local, ...remote].sort((a, b) => a.revision - b.revision || a.timeMs - b.timeMs);
   return coveringOf(all, period, compactRevision).some((backup) => remote.includes(backup));
+}
+
+function hasIncrements({ cluster }: Catalog, holder: Holder): boolean {
+  return cluster?.members.find(({ name }) => name === holder.member)?.report.held?.hasIncrements === true;
 }
 
 /** Full backups after a period are never read, so they cannot be missed. */
@@ -211,8 +221,8 @@ function mayNeedLaterUnseen(
   compactRevision: number,
 ): boolean {
   const { cluster } = plan.catalog;
-  const hasIncrements = plan.isContinuous || (cluster !== null && mayHaveIncrements(cluster));
-  if (!hasIncrements) return false;
+  const mayHaveAny = plan.isContinuous || (cluster !== null && mayHaveIncrements(cluster));
+  if (!mayHaveAny) return false;
 
   const untilNow = { ...period, until: {}, lastRevision: compactRevision };
   return mayNeedUnseen(plan, coveringOf(backups, untilNow, compactRevision), untilNow, compactRevision);

@@ -175,8 +175,11 @@ class PastReader {
     bounds: HistoryBounds,
     access: Pick<BackupsRequest, "environment" | "identities">,
   ): Promise<void> {
-    if (this.#source?.kind !== "plan") this.#source = source;
+    const hasReadBackups = this.#source?.kind === "plan";
+    if (!hasReadBackups) this.#source = source;
     if (source.kind !== "plan") {
+      // A compaction has overtaken the reading, and the backups that have those revisions can no longer be seen.
+      if (hasReadBackups && source.kind === "unseen") this.#mayHaveUnseen = true;
       this.#endReason = source.why;
       return;
     }
