@@ -16,4 +16,5 @@ export { decodeV2Request, v2AttributesRequest, v3FormOf, withV2Request } from ".
 export * from "./key-ranges.ts";
 export * from "./methods.ts";
 export * from "./staleness-bounds.ts";
+export * from "./unfit-member.ts";
 export * from "./validate.ts";

@@ -58,6 +58,8 @@ export interface MemberSettings {
    * backlog at which other writes are rejected.
    */
   readonly prioritisesRevocations: boolean;
+  /** True if this member sends its clients away while it is unfit, and helps to depose a slow leader (decision 0021). */
+  readonly grayFailover: boolean;
   readonly flushIntervalMs: number;
   readonly flushOperations: number;
   /** Each time this many entries have been flushed to the database, the WAL records a snapshot and is truncated. */

@@ -10,8 +10,10 @@ import type { PeerNetwork } from "./consensus/peer-network.ts";
 import type { RequestIds } from "./consensus/request-ids.ts";
 import type { WalWriter } from "./consensus/wal-writer.ts";
 import type { MemberCounters } from "./counters/member-counters.ts";
+import type { Fitness } from "./fitness/fitness.ts";
 import type { LeaderWaits } from "./interceptors/leader-waits.ts";
 import type { PermissionRecheck } from "./interceptors/permission-recheck.ts";
+import type { PendingLeaderRequest, Redirection } from "./interceptors/redirection.ts";
 import type { StalenessTracker } from "./interceptors/staleness-tracker.ts";
 import type { LeaderLease } from "./leader/leader-lease.ts";
 import type { Leadership } from "./leader/leadership-transfer.ts";
@@ -109,6 +111,12 @@ export interface MemberView {
   readonly staleness: Pick<StalenessTracker, "ageMs" | "ageWithin" | "keep" | "wait">;
   /** Lets calls that require a leader wait for an election to finish. */
   readonly leaderWaits: Pick<LeaderWaits, "hold" | "whenDecided">;
+  /** Judges how well this member serves. An observer is always fit. */
+  readonly fitness: Pick<Fitness, "isRedirecting" | "report">;
+  /** Sends clients to other members while this one is unfit. */
+  readonly redirection: Pick<Redirection, "admits">;
+  /** The requests that wait for a response from the leader's peer port, oldest first. */
+  readonly leaderRequests: Set<PendingLeaderRequest>;
   /** Confirms that this member is still the leader. */
   readonly leaderLease: Pick<LeaderLease, "confirm" | "mayRenew" | "confirmWithQuorum">;
   /** Transfers leadership. */

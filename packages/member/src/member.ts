@@ -9,6 +9,7 @@
  *   LeaderLease, LeaderTasks                  leadership confirmation; the leader's background tasks
  *   Leadership, FastFailover                  leader changes and transfers; electing the next leader quickly
  *   PreferredLeader                           moves leadership to the voter with the highest priority
+ *   Fitness, Redirection                      judging this member and its leader; sending clients elsewhere
  *   SnapshotInstallation, OutgoingSnapshots   snapshots from the leader and to followers
  *   ReplicationSender, Upstream               the member's and the observer's side of the replication streams
  *   VolumeMonitor, DiskSpaceGuard             the free disk space of this member, and on the leader that of all voters
@@ -36,8 +37,10 @@ import type { PeerNetwork, PeerNetworkCallbacks } from "./consensus/peer-network
 import type { RequestIds } from "./consensus/request-ids.ts";
 import { WalWriter } from "./consensus/wal-writer.ts";
 import { MemberCounters } from "./counters/member-counters.ts";
+import { Fitness, type FitnessCallbacks } from "./fitness/fitness.ts";
 import { LeaderWaits } from "./interceptors/leader-waits.ts";
 import { PermissionRecheck } from "./interceptors/permission-recheck.ts";
+import { type PendingLeaderRequest, Redirection } from "./interceptors/redirection.ts";
 import { StalenessTracker } from "./interceptors/staleness-tracker.ts";
 import { AutoCompactor } from "./leader/auto-compactor.ts";
 import { DiskSpaceGuard } from "./leader/disk-space-guard.ts";
@@ -139,6 +142,9 @@ export class Member implements MemberView {
   readonly leaderWaits: LeaderWaits;
   readonly leaderLease: LeaderLease;
   readonly leadership: Leadership;
+  readonly fitness: Fitness;
+  readonly redirection: Redirection;
+  readonly leaderRequests: Set<PendingLeaderRequest> = new Set();
   readonly longReads: LongReads;
   readonly sharedRecords: SharedRecords;
   readonly requestScheduler: RequestScheduler;
@@ -283,7 +289,17 @@ export class Member implements MemberView {
     this.leadership = own(new Leadership(consensus, options));
     this.leaderLease = new LeaderLease(consensus, options);
     const peering = { memberId, state, consensus, leadership: this.leadership, network: this.network };
-    this.#preferred = new PreferredLeader({ ...peering, volumes }, options);
+    const fitness = new Fitness({ ...peering, walWriter, counters }, options, this.#fitnessCallbacks());
+    this.fitness = fitness;
+    this.redirection = new Redirection({
+      fitness,
+      consensus,
+      counters,
+      leaderRequests: this.leaderRequests,
+      clock,
+      flush,
+    });
+    this.#preferred = new PreferredLeader({ ...peering, volumes, fitness }, options);
     this.#failover = own(new FastFailover({ ...peering, preferred: this.#preferred }, options));
 
     // Proposals from clients and from this member itself.
@@ -470,9 +486,21 @@ export class Member implements MemberView {
     return new AutoCompactor(autoCompaction, { state, consensus, proposals }, options);
   }
 
+  #fitnessCallbacks(): FitnessCallbacks {
+    return {
+      oldestRequestMs: () => {
+        const [forwarded] = this.leaderRequests;
+        return Math.min(this.proposals.oldestStartMs, forwarded?.startedMs ?? Number.POSITIVE_INFINITY);
+      },
+      replaceLeader: (id) => this.#failover.memberGone(id, "is too slow for a quorum of its followers"),
+    };
+  }
+
   #peerCallbacks(): PeerManagerCallbacks {
     const { electionTicks, heartbeatMs } = this.options;
     return {
+      admits: (message) => this.fitness.admits(message),
+      exchangeVitals: (id, vitals) => this.fitness.exchangeVitals(id, vitals),
       gone: (id, why) => this.#failover.memberGone(id, why),
       heartbeatResponse: (message) => this.#preferred.onHeartbeatResponse(message),
       unreachable: (id) => {
@@ -578,6 +606,7 @@ export class Member implements MemberView {
     this.leadership.changed(leader, role === Role.Leader);
     this.leaderWaits.leaderChanged();
     this.#spaceGuard.leaderChanged();
+    this.fitness.leaderChanged(leader);
     this.#preferred.leaderChanged(leader);
     this.replicationSender.broadcastStatus();
     if (role === Role.Leader) return;
@@ -666,6 +695,8 @@ export class Member implements MemberView {
     const isLate = consensus.lastTickMs - lastTickMs > 2 * this.options.heartbeatMs;
     if (isLate && consensus.isLeader) this.counters.heartbeatsLate += this.state.membership.members().length - 1;
     this.leadership.tick();
+    if (this.upstream === null) this.fitness.tick(this.#isReady);
+    this.redirection.tick();
     if (this.#isReady) this.#preferred.tick();
     this.replicationSender.tick();
     this.upstream?.tick();

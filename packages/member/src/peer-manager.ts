@@ -52,7 +52,9 @@ interface PeerManagerDeps {
 
 type PeerManagerOptions = Pick<MemberOptions, "log" | "timers">;
 
-export interface PeerManagerCallbacks {
+export interface PeerManagerCallbacks extends Pick<PeerNetworkCallbacks, "exchangeVitals"> {
+  /** Called with each message. Returns false if the message must be dropped. */
+  admits(message: Message): boolean;
   /** Called when a peer's process has exited, or the peer was removed from the cluster. */
   gone(id: NodeId, why: "has exited" | "was removed"): void;
   /** Called with each heartbeat response, before Raft gets it. */
@@ -210,7 +212,7 @@ export class PeerManager {
     const { state, consensus, outgoing, installation } = this.#deps;
     return {
       step: (message) => {
-        if (state.membership.isRemoved(message.from)) return;
+        if (state.membership.isRemoved(message.from) || !this.#callbacks.admits(message)) return;
         if (isVoteRequest(message) && showsLostLog(message, consensus.lastEntry.term))
           return this.#withholdVote(message.from);
         checkForwarded(message);
@@ -227,6 +229,7 @@ export class PeerManager {
       receiveSnapshot: (message, path, done, checkpoint) => installation.receive(message, path, done, checkpoint),
       peerGone: (id) => this.#callbacks.gone(id, "has exited"),
       peerConnected: () => consensus.sendHeartbeats(),
+      exchangeVitals: (id, vitals) => this.#callbacks.exchangeVitals(id, vitals),
       reportUnreachable: (id) => {
         consensus.reportUnreachable(id);
         this.#callbacks.unreachable(id);

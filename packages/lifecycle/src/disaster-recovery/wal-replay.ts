@@ -148,5 +148,6 @@ const NO_NETWORK: PeerNetwork = {
   addRemote: nothing,
   removePeer: nothing,
   activeSinceMs: () => null,
+  probe: () => {},
   stop: nothing,
 };

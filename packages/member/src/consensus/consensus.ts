@@ -281,7 +281,7 @@ export class Consensus {
    * The progress of the ReadIndex rounds that serve linearizable reads: how many rounds have started, and which round
    * completed last.
    */
-  get readRounds(): Readonly<Pick<ReadIndexBatcher, "confirmed" | "count">> {
+  get readRounds(): Readonly<Pick<ReadIndexBatcher, "confirmed" | "count" | "pendingSinceMs">> {
     return this.#reads;
   }
 

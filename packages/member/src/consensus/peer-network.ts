@@ -18,6 +18,7 @@ import type { SnapshotForm } from "@quorate/mvcc";
 import type { Clock, Timers } from "@quorate/platform";
 import { type Message, MessageType, type NodeId } from "@quorate/raft";
 import { ENTRY_BYTES_MAX } from "@quorate/wal";
+import type { Probe, ProbeOutcome, Vitals } from "../fitness/vitals.ts";
 
 /**
  * The maximum data size of a proposed entry. It leaves space for the overhead of the Raft message, which must fit the
@@ -45,6 +46,11 @@ export interface PeerNetwork {
    * Returns the monotonic time since which this peer has been continuously connected, or null if it is not connected.
    */
   activeSinceMs(id: NodeId): number | null;
+  /**
+   * Sends a peer a request outside Raft's streams. Calls back once, within a few seconds, unless the peer is removed first.
+   * The caller waits for that before it probes the same peer again.
+   */
+  probe(id: NodeId, probe: Probe, done: (outcome: ProbeOutcome) => void): void;
   /** Closes all connections. No callback is invoked afterwards. */
   stop(): void;
 }
@@ -70,6 +76,8 @@ export interface PeerNetworkCallbacks {
   peerGone(id: NodeId): void;
   /** Called when a peer has opened a connection to receive messages, as it does at startup. */
   peerConnected(id: NodeId): void;
+  /** Handles the vitals in a peer's probe, and returns this member's for the response. */
+  exchangeVitals(id: NodeId, vitals: Vitals): Vitals;
   /** Called when messages recently sent to this peer may have been lost. */
   reportUnreachable(id: NodeId): void;
   /**

@@ -85,6 +85,11 @@ export class ReadIndexBatcher {
     return this.#round === null && this.#waiting.length > 0;
   }
 
+  /** The monotonic start time of the round in progress, or null. */
+  get pendingSinceMs(): number | null {
+    return this.#round?.startedMs ?? null;
+  }
+
   wait(waiter: ReadWaiter): void {
     this.#waiting.push(waiter);
     this.#waitingSinceMs.push(this.#options.clock.monotonicMs());

@@ -17,6 +17,10 @@ import { RecentWriteLatencies } from "./recent-write-latencies.ts";
 
 export class MemberCounters {
   leaderChanges = 0;
+  /** The slow leaders that this member has helped to replace. */
+  leadersDeposed = 0;
+  /** The calls that this member has refused or ended because it was unfit. */
+  requestsRedirected = 0;
   proposalsFailed = 0;
   /**
    * The number of heartbeats that the leader sent late: more than two intervals after the previous heartbeat. Each

@@ -12,16 +12,25 @@
  * 5. while auth is on, the caller must be authorized for the method (auth-interceptor.ts);
  * 6. a read or watch with a staleness bound waits until the member's data is within the bound (bounded-staleness.ts).
  *
- * Before all that, a member whose files are gone rejects every call that saving a snapshot does not need.
+ * Before all that, a member whose files are gone rejects every call that saving a snapshot does not need, and an
+ * unfit member sends clients to the others (redirection.ts).
  *
  * The order and the error messages are etcd's. On a leader, the first three cost one comparison and one counter
  * increment.
  */
 
-import { METHODS_BY_PATH, RangeView } from "@quorate/api";
+import {
+  DEPTH_IN_ENTRY,
+  decodeTxnRequest,
+  METHODS_BY_PATH,
+  RangeView,
+  RequestRejection,
+  txnPartsMax,
+} from "@quorate/api";
 import { FILES_GONE } from "@quorate/health";
+import { isReadOnlyTxn, isSerializableTxn } from "@quorate/mvcc";
 import { NO_BYTES, nullOnError } from "@quorate/platform";
-import { MalformedMessage } from "@quorate/protobuf";
+import { MalformedMessage, TooManyValues } from "@quorate/protobuf";
 import { NO_NODE } from "@quorate/raft";
 import { type Method, type ServerCall, StatusCode, type StreamHandler } from "@quorate/rpc";
 import type { Counter } from "../counters/instruments.ts";
@@ -30,14 +39,17 @@ import { abortWith, failWith } from "../responses/respond.ts";
 import { AuthInterceptor, REJECTED_STREAM } from "./auth-interceptor.ts";
 import { Authenticator } from "./authenticator.ts";
 import { BoundedReads } from "./bounded-staleness.ts";
+import { requiresLeader } from "./leader-waits.ts";
 import { PromotionWaits } from "./promotion-waits.ts";
+import { CLIENT_API_VERSION, redirectRuleOf } from "./redirection.ts";
 import type { Handler } from "./unary-method.ts";
 import { scheduled } from "./unary-method.ts";
 
 const STATUS = "/etcdserverpb.Maintenance/Status";
 const AUTHENTICATE = "/etcdserverpb.Auth/Authenticate";
 const RANGE = "/etcdserverpb.KV/Range";
-const REQUIRE_LEADER = "hasleader";
+const RANGE_STREAM = "/etcdserverpb.KV/RangeStream";
+const TXN = "/etcdserverpb.KV/Txn";
 /**
  * The methods that are always expensive. They always go through the request scheduler, which limits the time spent on
  * them per event-loop turn. For key reads, kv-reads.ts decides per request.
@@ -69,6 +81,11 @@ export interface AdmissionOptions {
    * in-process on behalf of a client's call. Default false.
    */
   readonly ignoresBounds?: boolean;
+  /**
+   * If true, an unfit member serves the wrapped methods too. Required for in-process calls, because an earlier one for the
+   * same client's call may have been proposed. Default false.
+   */
+  readonly ignoresFitness?: boolean;
 }
 
 /** Wraps the interceptors around all methods. */
@@ -93,16 +110,20 @@ class Admission {
   readonly #clients: ClientVersions;
   readonly #range = new RangeView();
   readonly #isForLearners: boolean;
+  readonly #ignoresFitness: boolean;
 
-  constructor(member: MemberView, { clientRequests, isForLearners = false }: AdmissionOptions) {
+  constructor(member: MemberView, { clientRequests, isForLearners = false, ignoresFitness = false }: AdmissionOptions) {
     this.#member = member;
     this.#isForLearners = isForLearners;
+    this.#ignoresFitness = ignoresFitness;
     this.#clients = new ClientVersions(clientRequests);
     this.#monitor = new LeaderMonitor(member);
     this.#promotionWaits = new PromotionWaits(member);
   }
 
   guard(path: string, method: Method): Method {
+    const { fitness, redirection } = this.#member;
+    const rule = this.#ignoresFitness ? "serve" : redirectRuleOf(path);
     if (method.kind === "stream") {
       const open = (call: ServerCall): StreamHandler => {
         if (!this.#admitsStream(call)) return REJECTED_STREAM;
@@ -112,6 +133,7 @@ class Admission {
         kind: "stream",
         open: (call) => {
           if (this.#member.areFilesGone && this.#rejectsWithoutFiles(path, call)) return REJECTED_STREAM;
+          if (!redirection.admits(rule, call)) return REJECTED_STREAM;
           return this.#needsPromotion(path) ? openLater(this.#promotionWaits, call, open) : open(call);
         },
       };
@@ -127,7 +149,11 @@ class Admission {
       kind: method.kind,
       handle: (call, buffer, start, end) => {
         if (this.#member.areFilesGone && this.#rejectsWithoutFiles(path, call)) return;
-        if (this.#needsPromotion(path) && !(path === RANGE && this.#isSerializable(buffer, start, end))) {
+
+        const staysHere = fitness.isRedirecting && this.#isSerializable(path, buffer, start, end);
+        if (!staysHere && !redirection.admits(rule, call)) return;
+
+        if (this.#needsPromotion(path) && !(path === RANGE && this.#isSerializable(path, buffer, start, end))) {
           handleLater(this.#promotionWaits, call, buffer.subarray(start, end), handle);
         } else handle(call, buffer, start, end);
       },
@@ -168,13 +194,21 @@ class Admission {
     return this.#member.consensus.leader === NO_NODE && requiresLeader(call);
   }
 
-  /** True for a serializable range, and for a malformed request, which the method itself rejects. */
-  #isSerializable(buffer: Uint8Array, start: number, end: number): boolean {
+  /** True for a serializable read, and for a malformed range or transaction, which the method itself rejects. */
+  #isSerializable(path: string, buffer: Uint8Array, start: number, end: number): boolean {
     try {
+      if (path === TXN) {
+        const partsMax = txnPartsMax(this.#member.options.maxTxnOps);
+        const { txn } = decodeTxnRequest(buffer, start, end, DEPTH_IN_ENTRY, partsMax);
+        return isReadOnlyTxn(txn) && isSerializableTxn(txn);
+      }
+      if (path !== RANGE && path !== RANGE_STREAM) return false;
+
       this.#range.decode(buffer, start, end);
       return this.#range.serializable;
     } catch (error) {
-      if (error instanceof MalformedMessage) return true;
+      if (error instanceof MalformedMessage || error instanceof TooManyValues || error instanceof RequestRejection)
+        return true;
       throw error;
     }
   }
@@ -205,16 +239,11 @@ function isServedByLearners(path: string): boolean {
   return METHODS_BY_PATH.get(path)!.learner === "served";
 }
 
-function requiresLeader(call: ServerCall): boolean {
-  return call.metadata(REQUIRE_LEADER) === "true";
-}
-
 export type CallType = "unary" | "stream";
 
 /** Creates the counter of one time series. Called once per label combination. */
 type ClientRequestCounter = (type: CallType, clientApiVersion: string) => Counter;
 
-const CLIENT_API_VERSION = "client-api-version";
 const UNKNOWN = "unknown";
 const OTHER = "other";
 /**

@@ -37,6 +37,7 @@ import { abortWith, failWith } from "../responses/respond.ts";
 import { checkRead, checkReadTxn, checkWatch } from "../state-machine/key-permissions.ts";
 import { type AuthInterceptor, REJECTED_STREAM } from "./auth-interceptor.ts";
 import { type BufferedCall, RequestBuffer } from "./request-buffer.ts";
+import { hasBound } from "./staleness-tracker.ts";
 import type { Handler } from "./unary-method.ts";
 
 /** The properties of a read request that matter for checking the client's limit on data staleness. */
@@ -160,10 +161,6 @@ export class BoundedReads {
     const refusal = checkWatch(this.#member.state.auth, call, watchedKeyOf(create.key), create.rangeEnd);
     return { isSerializable: true, refusal };
   };
-}
-
-function hasBound(call: ServerCall): boolean {
-  return call.metadata(MAX_AGE) !== undefined || call.metadata(MIN_REVISION) !== undefined;
 }
 
 /**

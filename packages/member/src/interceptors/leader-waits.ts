@@ -40,6 +40,11 @@ interface Wait {
 
 export type LeaderWaitsOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs">;
 
+/** True if the client wants the call to fail while there is no leader. */
+export function requiresLeader(call: ServerCall): boolean {
+  return call.metadata("hasleader") === "true";
+}
+
 export class LeaderWaits {
   readonly #consensus: Pick<Consensus, "leader">;
   readonly #options: LeaderWaitsOptions;

@@ -16,7 +16,7 @@
  * before it rejects calls.
  */
 
-import { ageText, BEHIND, type Bound, StatusCode } from "@quorate/api";
+import { ageText, BEHIND, type Bound, MAX_AGE, MIN_REVISION, StatusCode } from "@quorate/api";
 import { formatDuration } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
 import type { Consensus } from "../consensus/consensus.ts";
@@ -288,4 +288,9 @@ function tooStaleText(ageMs: number, maxAgeMs: number): string {
 function failLagging(call: ServerCall, why: string): void {
   call.fail(StatusCode.Unavailable, `${BEHIND}: ${why}`);
   call.owner?.cancelled(call, "cancelled");
+}
+
+/** True if the client has limited how stale the data may be. */
+export function hasBound(call: ServerCall): boolean {
+  return call.metadata(MAX_AGE) !== undefined || call.metadata(MIN_REVISION) !== undefined;
 }

@@ -221,7 +221,7 @@ export class FastFailover {
   }
 
   /**
-   * Starts an early election if the peer `id` was the leader. Call when a peer has exited or was removed. This member
+   * Starts an early election if the peer `id` was the leader. Call when a peer has exited, was removed or is deposed. This member
    * forgets the leader, waits for its own time slot and campaigns. The campaign is skipped if this member has voted or
    * seen a new term by then, because campaigning would depose a new leader that has not sent a heartbeat yet.
    *
@@ -229,7 +229,7 @@ export class FastFailover {
    * heartbeat makes this member follow again. If pre-vote is disabled, this method does nothing, because the campaign
    * could depose a healthy leader.
    */
-  memberGone(id: NodeId, why: "has exited" | "was removed"): void {
+  memberGone(id: NodeId, why: "has exited" | "was removed" | "is too slow for a quorum of its followers"): void {
     const { memberId, state, consensus } = this.#deps;
     const { preVote, timers, random, log } = this.#options;
     if (id !== consensus.leader || consensus.role === Role.Leader || !preVote || this.#isStopped) return;

@@ -18,6 +18,8 @@ import { idText } from "@quorate/membership";
 import { index, type Message, MessageType, NO_NODE, type NodeId, term } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { PeerNetwork } from "../consensus/peer-network.ts";
+import type { Fitness } from "../fitness/fitness.ts";
+import { LagTimer } from "../fitness/wait-meters.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import type { VolumeMonitor } from "../volumes/volume-monitor.ts";
@@ -29,6 +31,7 @@ interface PreferredLeaderDeps {
   readonly consensus: Consensus;
   readonly leadership: Pick<Leadership, "transfer">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
+  readonly fitness: Pick<Fitness, "distrusts" | "isFitToLead">;
   readonly volumes: Pick<VolumeMonitor, "hasEnoughSpace">;
 }
 
@@ -63,7 +66,6 @@ export class PreferredLeader {
   /** Empty unless this member is the leader. */
   readonly #contenders = new Map<NodeId, Contender>();
   readonly #failures = new Map<NodeId, { readonly count: number; readonly lastMs: number }>();
-  readonly #applying = new LagTimer();
   #lastLeader: NodeId = NO_NODE;
   #abstainsUntilMs = 0;
   /** The number of other members that this member is connected to, as of the last tick that needed it. */
@@ -159,17 +161,15 @@ export class PreferredLeader {
 
   /** Checks the conditions for leading that only this member can see. */
   #checkFitness(): boolean {
-    const { memberId, state, consensus, network, volumes } = this.#deps;
+    const { memberId, state, fitness, network, volumes } = this.#deps;
     const nowMs = this.#options.clock.monotonicMs();
-    this.#applying.update({ reached: consensus.appliedIndex, latest: consensus.commitIndex }, nowMs);
     // A witness does not count: while the leader needs it, it is engaged, and votes for no transferee.
     const voters = state.membership.voters();
     const connected = voters.filter(({ id }) => id === memberId || network.activeSinceMs(id) !== null);
     return (
       nowMs >= this.#abstainsUntilMs &&
       connected.length > voters.length / 2 &&
-      this.#applying.lagMs < this.#electionMs &&
-      nowMs - (consensus.savingSinceMs ?? nowMs) < this.#electionMs &&
+      fitness.isFitToLead &&
       volumes.hasEnoughSpace &&
       state.corruption.text === null &&
       state.alarms.list(AlarmType.CORRUPT).every((alarm) => alarm.memberId !== memberId)
@@ -193,7 +193,9 @@ export class PreferredLeader {
   }
 
   /** True if the voter is likely to catch up well within the election timeout that Raft allows for a transfer. */
-  #canTakeOver({ heardMs, replication }: Contender): boolean {
+  #canTakeOver({ id, heardMs, replication }: Contender): boolean {
+    if (this.#deps.fitness.distrusts(id)) return false;
+
     return Math.max(this.#options.clock.monotonicMs() - heardMs, replication.lagMs) < this.#electionMs / 2;
   }
 
@@ -242,25 +244,5 @@ export class PreferredLeader {
 
   #isVoter(id: NodeId): boolean {
     return this.#deps.state.membership.member(id)?.isLearner === false;
-  }
-}
-
-/**
- * Measures how long one Raft index takes to reach an earlier value of another. Comparing their current values would
- * not work, because under load a healthy member always trails by some entries.
- */
-class LagTimer {
-  /** How long the target has been outstanding. It is infinite until the first target is reached. */
-  lagMs: number = Number.POSITIVE_INFINITY;
-  #target: number | null = null;
-  #reachedMs: number = Number.NEGATIVE_INFINITY;
-
-  update({ reached, latest }: { readonly reached: number; readonly latest: number }, nowMs: number): void {
-    this.#target ??= latest;
-    if (reached >= this.#target) {
-      this.#target = latest;
-      this.#reachedMs = nowMs;
-    }
-    this.lagMs = nowMs - this.#reachedMs;
   }
 }

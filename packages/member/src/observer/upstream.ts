@@ -273,6 +273,9 @@ export class Upstream implements PeerNetwork {
   /** No-op: no member dials an observer, so it never has to respond to an unknown peer. */
   addRemote(): void {}
 
+  /** No-op: an observer's fitness is not judged. Its replication streams have heartbeats of their own. */
+  probe(): void {}
+
   removePeer(id: NodeId): void {
     this.#members.get(id)?.close();
     if (!this.#members.delete(id)) return;

@@ -11,7 +11,9 @@ import type { Member } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
 import type { Timer } from "@quorate/platform";
 import { NO_NODE, type NodeId } from "@quorate/raft";
+import type { ServerCall } from "@quorate/rpc";
 import type { OutgoingSnapshot } from "../consensus/peer-network.ts";
+import type { PendingLeaderRequest } from "../interceptors/redirection.ts";
 import type { MemberView } from "../member-view.ts";
 import type { ReplicationSender } from "../observer/replication-sender.ts";
 
@@ -214,6 +216,8 @@ export interface LeaderLink {
 interface LeaderRequestHandler<Outcome> {
   /** False once no caller is waiting for the response. */
   readonly isWaiting: boolean;
+  /** The keep-alive stream that waits for the response, if any. An unfit member may end it (redirection.ts). */
+  readonly keepAlive?: ServerCall;
   ask(peerUrls: readonly string[], done: (outcome: Outcome) => void): void;
   /** True if the outcome is final. Otherwise the request is retried. */
   isAnswer(outcome: Outcome): boolean;
@@ -229,7 +233,10 @@ interface LeaderRequestHandler<Outcome> {
  */
 const RETRY_MS = 50;
 
-type RequestingMember = Pick<MemberView, "consensus" | "flush" | "options" | "requestTimeoutMs" | "state">;
+type RequestingMember = Pick<
+  MemberView,
+  "consensus" | "flush" | "leaderRequests" | "options" | "requestTimeoutMs" | "state"
+>;
 
 /**
  * Retries a follower's request to the leader until the leader responds. It is used for keep-alives, lease TTLs and
@@ -241,7 +248,9 @@ type RequestingMember = Pick<MemberView, "consensus" | "flush" | "options" | "re
  *
  * If this member becomes the leader meanwhile, the retries stop and the service responds from its own state.
  */
-export class LeaderRequest<Outcome> {
+export class LeaderRequest<Outcome> implements PendingLeaderRequest {
+  readonly startedMs: number;
+  readonly keepAlive: ServerCall | undefined;
   readonly #member: RequestingMember;
   readonly #handler: LeaderRequestHandler<Outcome>;
   readonly #limit: Timer;
@@ -250,6 +259,8 @@ export class LeaderRequest<Outcome> {
   #isOver = false;
 
   constructor(member: RequestingMember, handler: LeaderRequestHandler<Outcome>) {
+    this.startedMs = member.options.clock.monotonicMs();
+    this.keepAlive = handler.keepAlive;
     this.#member = member;
     this.#handler = handler;
     this.#limit = member.options.timers.after(member.requestTimeoutMs, () => {
@@ -259,12 +270,14 @@ export class LeaderRequest<Outcome> {
   }
 
   begin(): void {
+    this.#member.leaderRequests.add(this);
     this.#try();
   }
 
   /** Cancels the request. A response that still arrives is ignored. */
   abandon(): void {
     this.#isOver = true;
+    this.#member.leaderRequests.delete(this);
     this.#limit.cancel();
     this.#retry?.cancel();
   }

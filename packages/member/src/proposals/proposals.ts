@@ -106,6 +106,14 @@ export class Proposals {
     return this.#pending.count;
   }
 
+  /** The monotonic start time of the oldest operation whose entry is not yet applied, or Infinity. */
+  get oldestStartMs(): number {
+    if (this.#pending.count === 0) return Number.POSITIVE_INFINITY;
+
+    const [oldest] = this.#pending.all();
+    return oldest!.startedMs;
+  }
+
   /** The total size of the proposed entries that are not yet applied, in bytes. */
   get pendingBytes(): number {
     return this.#pending.sizeBytes;

@@ -32,9 +32,9 @@ export function failWith(call: ServerCall, kind: ErrorKind, message: string = ER
 }
 
 /** Like {@link failWith}, from outside the call's service, which is notified as if the client had cancelled. */
-export function abortWith(call: ServerCall, kind: ErrorKind): void {
+export function abortWith(call: ServerCall, kind: ErrorKind, message?: string): void {
   if (!call.isOpen) return;
-  failWith(call, kind);
+  failWith(call, kind, message);
   call.owner?.cancelled(call, "cancelled");
 }
 

@@ -103,5 +103,5 @@ export function localAuthMethods(member: MemberView): LocalMethods {
 }
 
 const NO_COUNTER: Counter = { value: 0, add: () => {} };
-const UNCOUNTED: AdmissionOptions = { clientRequests: () => NO_COUNTER };
+const UNCOUNTED: AdmissionOptions = { clientRequests: () => NO_COUNTER, ignoresFitness: true };
 const INNER: AdmissionOptions = { ...UNCOUNTED, ignoresBounds: true };

@@ -81,6 +81,7 @@ class JoiningMember {
       addRemote: () => {},
       removePeer: () => {},
       activeSinceMs: () => null,
+      probe: () => {},
       stop: () => {},
     };
   }

@@ -4,6 +4,7 @@
  */
 
 export type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "../consensus/peer-network.ts";
+export type { Probe, ProbeOutcome, Vitals } from "../fitness/vitals.ts";
 export type { Member } from "../member.ts";
 export type { ReplicationStreamLimits, WatchLimits } from "../member-options.ts";
 export type {

@@ -69,6 +69,8 @@ export class SimulatedCluster {
   readingMs = 0;
   /** Selects the Raft messages to drop. Their sender is notified, as when a connection breaks. */
   isLost: (message: Message) => boolean = () => false;
+  /** Returns a fixed one-way latency between two members, which replaces {@link latencyMs} unless it is 0. */
+  linkDelayMs: (from: bigint, to: bigint) => number = () => 0;
   /** The storage of each witness, by its ID. */
   readonly witnesses: Map<bigint, MemoryWitness> = new Map();
   /** The locations at which a member has asked for a retired witness's record to be deleted. */
@@ -363,7 +365,9 @@ export class SimulatedCluster {
     return {
       send: (message) => {
         const arrive = (): void => this.#deliver(machine, message);
-        if (this.latencyMs === 0) this.platform.nextTurn(arrive);
+        const delayMs = this.linkDelayMs(machine.id, message.to);
+        if (delayMs > 0) this.platform.after(delayMs, arrive);
+        else if (this.latencyMs === 0) this.platform.nextTurn(arrive);
         else this.platform.after(1 + this.#latency.below(this.latencyMs), arrive);
       },
       flush: () => {},
@@ -373,6 +377,18 @@ export class SimulatedCluster {
       activeSinceMs: (id) => {
         const other = this.#reached(machine, id);
         return other === null ? null : Math.max(machine.connectedSinceMs, other.connectedSinceMs);
+      },
+      probe: (id, { vitals }, done) => {
+        const roundTripMs = this.linkDelayMs(machine.id, id) + this.linkDelayMs(id, machine.id);
+        this.platform.after(roundTripMs, () => {
+          if (machine.member.isStopping) return;
+
+          const other = this.#reached(machine, id);
+          if (other === null) done({ kind: "unconnected" });
+          else if (other.member.isStopping) done({ kind: "refused" });
+          else
+            done({ kind: "answered", roundTripMs, vitals: other.networkCallbacks!.exchangeVitals(machine.id, vitals) });
+        });
       },
       stop: () => {},
     };

@@ -347,6 +347,7 @@ const NO_PEERS: PeerDeps = {
     addRemote: () => {},
     removePeer: () => {},
     activeSinceMs: () => null,
+    probe: () => {},
     stop: () => {},
   }),
   fetchVersions: () => {},
@@ -381,6 +382,7 @@ export const DEFAULT_SETTINGS: MachineSettings = {
   autoDisarmNoSpace: true,
   maxTxnOps: 128,
   maxRequestBytes: 1.5 * 1024 * 1024,
+  grayFailover: true,
   prioritisesRevocations: false,
   // Shorter than the default, so that a short run covers many database commits.
   flushIntervalMs: 100,

@@ -245,6 +245,7 @@ export function configOf(
     reusePort: values.boolean("socket-reuse-port") && portProblem === null,
     peerLocalAddress: gates.SetMemberLocalAddr ? localAddressIn(addresses.advertisePeerUrls) : null,
     stopsServingOnDefrag: gates.StopGRPCServiceOnDefrag,
+    grayFailover: gates.GrayFailover,
     prioritisesRevocations: gates.PriorityRequest,
     notices: noticesOf(values, gates, addresses, portProblem),
   };

@@ -6,6 +6,8 @@ const GATES = {
   // From etcd 3.8. Quorate always serves requests during a defragmentation.
   NonBlockingDefrag: { stage: "beta", isOnByDefault: true, isFixed: true },
   FastLeaseKeepAlive: { stage: "beta", isOnByDefault: true, isFixed: false },
+  // Quorate's own: an unfit member sends its clients away, and followers depose a slow leader.
+  GrayFailover: { stage: "beta", isOnByDefault: true, isFixed: false },
   StopGRPCServiceOnDefrag: { stage: "alpha", isOnByDefault: false, isFixed: false },
   InitialCorruptCheck: { stage: "alpha", isOnByDefault: false, isFixed: false },
   CompactHashCheck: { stage: "alpha", isOnByDefault: false, isFixed: false },

@@ -10,7 +10,6 @@ import { after, test } from "node:test";
 import { turns } from "@quorate/platform/testing";
 import { encodeMessage, type Index, Message, MessageType, type Term } from "@quorate/raft";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
-import { PROBE_INTERVAL_MS } from "../peers/limits.ts";
 import { encodeFrame } from "../peers/message-frames.ts";
 import { ROUTES } from "../peers/routes.ts";
 import { CLUSTER_ID, PeerNode, type PeerNodeOptions } from "../testing/peer-node.ts";
@@ -188,9 +187,8 @@ test("every probe measures the round-trip time to a peer", async (t) => {
   t.after(() => peer.close().closeAllConnections());
   await once(peer.listen(0, "127.0.0.1"), "listening");
   a.meet({ id: 0xbn, url: `http://127.0.0.1:${(peer.address() as AddressInfo).port}` });
-  const startMs = a.time.nowMs;
   for (const probeCount of [1, 2]) {
-    a.time.pass(startMs + probeCount * PROBE_INTERVAL_MS - a.time.nowMs);
+    await a.probe(0xbn);
     await reaches(a, 'etcd_network_peer_round_trip_time_seconds_count{To="b"}', (count) => count === probeCount);
   }
   assert.equal(a.metric('etcd_network_peer_round_trip_time_seconds_sum{To="b"}'), 0.5);

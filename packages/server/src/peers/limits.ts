@@ -74,7 +74,7 @@ export const PIPELINE_RESPONSE_TIMEOUT_MS = 10_000;
 /** The maximum number of concurrent renewal requests to the leader, each on a keep-alive connection. */
 export const RENEWAL_CONNECTIONS = 16;
 /**
- * The idle timeout of pooled connections to a peer. It is longer than {@link PROBE_INTERVAL_MS}, and shorter than the
+ * The idle timeout of pooled connections to a peer. It is longer than the 4 s between two probes, and shorter than the
  * 5 s after which etcd closes idle connections, because a request that races with etcd's close is lost.
  */
 export const IDLE_CONNECTION_MS = 4_500;
@@ -138,10 +138,6 @@ export const CHECKPOINT_IDLE_TIMEOUT_MS = 5_000;
  */
 export const REMOTES = 128;
 
-/** etcd sends two probes in this interval. One is enough to measure the round trip and the clock skew. */
-export const PROBE_INTERVAL_MS = 4_000;
-/** One in this many probes, about one a minute, uses a new connection. */
-export const PROBES_PER_HANDSHAKE = 15;
 /** The minimum interval between warnings about an unhealthy peer. */
 export const PROBE_WARN_MS = 5_000;
 /** A warning is logged if the clocks of two members differ by more than this. */

@@ -30,6 +30,7 @@ import type { PeerCall, RouteHandlers } from "./router.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { responseFor, type StreamKind, type TransportDeps } from "./transport-deps.ts";
+import { vitalsHeaders, vitalsIn } from "./vitals-header.ts";
 
 export class PeerHandler {
   readonly #deps: TransportDeps;
@@ -52,7 +53,7 @@ export class PeerHandler {
       message: (call) => this.#message(call),
       stream: (call) => this.#stream(call),
       snapshot: (call) => this.#snapshot(call),
-      probe: ({ respond }) => respond(this.#probe()),
+      probe: (call) => call.respond(this.#probe(call)),
       version: ({ respond }) => respond(json(200, requests.versionBody())),
       members: ({ respond }) => respond(membersJson(requests.members())),
       promote: (call) => this.#promote(call),
@@ -175,11 +176,20 @@ export class PeerHandler {
       this.#deps.events.addRemote(from, urls.split(","));
   }
 
-  #probe(): HttpResponse {
-    const now = new Date(this.#deps.clock.wallMs()).toISOString();
+  #probe({ request }: PeerCall): HttpResponse {
+    const { clock, events, local } = this.#deps;
+    const headers = { "content-type": "text/plain; charset=utf-8" };
+
+    const received = vitalsIn(request.headers, local.clusterId);
+    if (received !== null) {
+      const own = events.exchangeVitals(received.from, received.vitals);
+      Object.assign(headers, vitalsHeaders(local, own, received.isPadded));
+    }
+
+    const now = new Date(clock.wallMs()).toISOString();
     return {
       status: 200,
-      headers: { "content-type": "text/plain; charset=utf-8" },
+      headers,
       body: `{"OK":true,"Now":"${now}"}\n`,
     };
   }

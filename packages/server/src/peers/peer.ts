@@ -9,17 +9,12 @@
  * (stream-reader.ts).
  */
 
-import type { ClientRequest } from "node:http";
 import type { Link } from "@quorate/health";
 import { idText, type ServiceUrl } from "@quorate/membership";
-import { ioTimeout, type Timer } from "@quorate/platform";
 import { type Message, MessageType } from "@quorate/raft";
-import { whenAnswered, whenConnected } from "./dialer.ts";
-import { CLOCK_DRIFT_MS, PROBE_INTERVAL_MS, PROBE_WARN_MS, PROBES_PER_HANDSHAKE } from "./limits.ts";
 import { AppendEncoder, type EncodedEntries, MessageEncoder } from "./message-frames.ts";
 import { Pipeline } from "./pipeline.ts";
-import { ProbeResults } from "./probe-results.ts";
-import { ROUTES } from "./routes.ts";
+import { Prober } from "./prober.ts";
 import { StreamReader } from "./stream-reader.ts";
 import { StreamWriter } from "./stream-writer.ts";
 import type { PeerLink } from "./transport-deps.ts";
@@ -28,9 +23,9 @@ export class Peer {
   readonly link: PeerLink;
   readonly appendWriter: StreamWriter;
   readonly messageWriter: StreamWriter;
+  readonly prober: Prober;
   readonly #pipeline: Pipeline;
   readonly #readers: readonly StreamReader[];
-  readonly #prober: Prober;
 
   constructor(link: PeerLink, encoded: EncodedEntries) {
     this.link = link;
@@ -38,12 +33,12 @@ export class Peer {
     this.appendWriter = new StreamWriter("stream MsgApp v2", link, () => new AppendEncoder(encoded));
     this.messageWriter = new StreamWriter("stream Message", link, () => new MessageEncoder());
     this.#readers = [new StreamReader("stream MsgApp v2", link), new StreamReader("stream Message", link)];
-    this.#prober = new Prober(link);
+    this.prober = new Prober(link);
   }
 
   /** The status of the connection to this peer, according to the latest probes. */
   get status(): Link {
-    return this.#prober.results.link(idText(this.link.id), this.link.activeSinceMs !== null);
+    return this.prober.results.link(idText(this.link.id), this.link.activeSinceMs !== null);
   }
 
   /**
@@ -95,99 +90,10 @@ export class Peer {
   }
 
   stop(): void {
-    this.#prober.stop();
+    this.prober.stop();
     for (const reader of this.#readers) reader.stop();
     this.appendWriter.close();
     this.messageWriter.close();
     this.#pipeline.stop();
   }
-}
-
-/**
- * Probes a peer every few seconds for liveness and clock skew. The results only feed the log, the metrics and the
- * member's status report. The round-trip time is measured from when the connection is established.
- */
-class Prober {
-  readonly results: ProbeResults = new ProbeResults();
-  readonly #link: PeerLink;
-  #request: ClientRequest | null = null;
-  #next: Timer;
-  #count = 0;
-  #warnedMs = Number.NEGATIVE_INFINITY;
-  /** Why the previous probe failed, or null. Only the second failure in a row is logged. */
-  #failure: string | null = null;
-
-  constructor(link: PeerLink) {
-    this.#link = link;
-    this.#next = link.deps.timers.after(PROBE_INTERVAL_MS, () => this.#probe());
-  }
-
-  stop(): void {
-    this.#next.cancel();
-    const request = this.#request;
-    this.#request = null;
-    request?.destroy();
-  }
-
-  #probe(): void {
-    const { clock, dialer, timeouts, timers } = this.#link.deps;
-    this.#next = timers.after(PROBE_INTERVAL_MS, () => this.#probe());
-    if (this.#request !== null) return;
-    let startedMs = clock.monotonicMs();
-    const url = this.#link.pick();
-    // Only a new connection tells whether the streams could be dialed, which a bad certificate would prevent.
-    const isInDoubt = this.#link.activeSinceMs === null || this.#failure !== null;
-    const pool = ++this.#count % PROBES_PER_HANDSHAKE !== 0 && !isInDoubt && { agent: dialer.sharedPool(url) };
-    const request = dialer.request(url, { method: "GET", path: ROUTES.probe.path, headers: {}, ...pool });
-    this.#request = request;
-    const limit = (): Timer => ioTimeout(timers, timeouts.readMs, () => request.destroy(new Error("i/o timeout")));
-    let timer = limit();
-    whenConnected(request, () => {
-      timer.cancel();
-      [startedMs, timer] = [clock.monotonicMs(), limit()];
-    });
-    whenAnswered(request, timeouts.readMs, (response, text) => {
-      timer.cancel();
-      if (this.#request !== request) return;
-      this.#request = null;
-      const roundTripMs = clock.monotonicMs() - startedMs;
-      if (response instanceof Error) return this.#finished(response.message, Number.NaN, roundTripMs);
-      const failure = response.statusCode === 200 ? null : `unexpected http status ${response.statusCode}`;
-      this.#finished(failure, timeIn(text), roundTripMs);
-    });
-    request.end();
-  }
-
-  #finished(failure: string | null, theirMs: number, roundTripMs: number): void {
-    const { clock, log } = this.#link.deps;
-    const fields = {
-      "round-tripper-name": "ROUND_TRIPPER_RAFT_MESSAGE",
-      "remote-peer-id": idText(this.#link.id),
-      rtt: `${roundTripMs.toFixed(3)}ms`,
-    };
-    const nowMs = clock.monotonicMs();
-    const mayWarn = nowMs - this.#warnedMs >= PROBE_WARN_MS;
-    if (failure !== null) {
-      this.results.failed();
-      if (this.#failure !== null && mayWarn) {
-        this.#warnedMs = nowMs;
-        log.warn("prober detected unhealthy status", { ...fields, error: failure });
-      }
-    } else {
-      this.#link.series.roundTripSeconds.observe(roundTripMs / 1000);
-      const aheadMs = theirMs - (clock.wallMs() - roundTripMs / 2);
-      this.results.answered(roundTripMs, aheadMs);
-      const driftMs = Math.abs(aheadMs);
-      if (driftMs > CLOCK_DRIFT_MS && mayWarn) {
-        this.#warnedMs = nowMs;
-        log.warn("prober found high clock drift", { ...fields, "clock-drift": `${(driftMs / 1000).toFixed(3)}s` });
-      }
-    }
-    this.#failure = failure;
-  }
-}
-
-/** Parses the peer's wall-clock time from a probe response. Returns NaN if the response has none. */
-function timeIn(body: string): number {
-  return Date.parse(/"Now":"([^"]*)"/.exec(body)?.[1] ?? "");
 }

@@ -1,4 +1,4 @@
-/** Derives a peer's reachability, round-trip time and clock skew from the latest probes (peer.ts). */
+/** Derives a peer's reachability, round-trip time and clock skew from the latest probes (prober.ts). */
 import type { Link } from "@quorate/health";
 
 const ROUND_TRIPS_KEPT = 3;

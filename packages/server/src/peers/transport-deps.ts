@@ -55,7 +55,7 @@ export type Received = "stepped" | "removed sender" | "mismatched" | "refused";
  */
 export interface PeerEvents
   extends Pick<PeerNetwork, "addRemote">,
-    Pick<PeerNetworkCallbacks, "isRemoved" | "openSnapshot" | "receiveSnapshot"> {
+    Pick<PeerNetworkCallbacks, "exchangeVitals" | "isRemoved" | "openSnapshot" | "receiveSnapshot"> {
   hasPeer(id: NodeId): boolean;
   /** Starts streaming messages for the peer into the response, whose headers have already been sent. */
   attach(id: NodeId, kind: StreamKind, response: ServerResponse): void;

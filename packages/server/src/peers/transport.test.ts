@@ -21,7 +21,7 @@ import {
 } from "@quorate/raft";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { ESTABLISHED, type LogLine, PeerNode, type PeerNodeOptions } from "../testing/peer-node.ts";
-import { DIAL_INTERVAL_MS, PROBE_INTERVAL_MS, STREAM_BACKLOG_BYTES, STREAM_QUEUE_BYTES } from "./limits.ts";
+import { DIAL_INTERVAL_MS, STREAM_BACKLOG_BYTES, STREAM_QUEUE_BYTES } from "./limits.ts";
 import { encodeFrame, MessageEncoder } from "./message-frames.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
 
@@ -760,19 +760,24 @@ test("a stalled snapshot is aborted, leaves no file, and frees its slot", async 
 test("a peer whose probes fail is logged", async () => {
   const a = await start({ id: 1n });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
-  await a.time.passUntil("a warning", () => a.logged("prober detected unhealthy status").length > 0, PROBE_INTERVAL_MS);
+  for (let i = 0; i < 2; i++) assert.deepEqual(await a.probe(2n), { kind: "refused" });
   assert.equal(a.logged("prober detected unhealthy status")[0]!.fields["remote-peer-id"], "2");
 });
 
 test("a peer that accepts probes and never answers them is logged", async (t) => {
   const a = await start({ id: 1n });
-  const silent = createHttpServer(
-    (request, response) => request.url === ROUTES.probe.path || response.writeHead(404).end(),
+  const silent = createHttpServer((request, response): unknown =>
+    request.url === ROUTES.probe.path ? silent.emit("probed") : response.writeHead(404).end(),
   );
   t.after(() => silent.close().closeAllConnections());
   await once(silent.listen(0, "127.0.0.1"), "listening");
   a.meet({ id: 2n, url: `http://127.0.0.1:${(silent.address() as AddressInfo).port}` });
-  await a.time.passUntil("a warning", () => a.logged("prober detected unhealthy status").length > 0, PROBE_INTERVAL_MS);
+  for (let i = 0; i < 2; i++) {
+    const outcome = a.probe(2n);
+    await once(silent, "probed");
+    a.time.pass(5000);
+    assert.deepEqual(await outcome, { kind: "unanswered" });
+  }
   assert.match(String(a.logged("prober detected unhealthy status")[0]!.fields.error), /i\/o timeout/);
 });
 
@@ -801,16 +806,24 @@ test("connected peers are probed over one connection", async (t) => {
   };
   subscribe("http.server.request.start", seen);
   t.after(() => unsubscribe("http.server.request.start", seen));
-  const b = nodes.at(-1)!;
-  const probeCount = () => a.metric('etcd_network_peer_round_trip_time_seconds_count{To="2"}');
-  for (let second = 1; second <= 3 * (PROBE_INTERVAL_MS / 1000); second++) {
-    b.send(heartbeat(2n, 1n), append(2n, 1n, second, []));
-    await a.until("the messages have arrived", () => a.stepped.length === 2 * second);
-    a.time.pass(1000);
-    await a.until(
-      "the probe is answered",
-      () => (probeCount() ?? 0) === Math.floor((1000 * second) / PROBE_INTERVAL_MS),
-    );
-  }
+  for (let i = 0; i < 3; i++) await a.probe(2n);
   assert.equal(sockets.size, 1);
+
+  await a.probe(2n, { isOnNewConnection: true });
+  assert.equal(sockets.size, 2);
+});
+
+test("a probe and its response each carry their sender's vitals", async () => {
+  const [a, b] = await pair();
+  b.vitals = { ...b.vitals, lastIndex: 7, wantsNewLeader: true };
+  assert.partialDeepStrictEqual(await a.probe(2n, { isPadded: true }), { kind: "answered", vitals: b.vitals });
+  assert.deepEqual(b.vitalsHeard, [{ id: 1n, vitals: a.vitals }]);
+});
+
+test("a member of another cluster at a peer's address gives and gets no vitals", async () => {
+  const a = await start({ id: 1n });
+  const stranger = await start({ id: 2n, clusterId: 99n });
+  a.meet(stranger);
+  assert.partialDeepStrictEqual(await a.probe(2n), { kind: "answered", vitals: null });
+  assert.deepEqual(stranger.vitalsHeard, []);
 });

@@ -17,7 +17,15 @@
 import type { ServerResponse } from "node:http";
 import type { Link } from "@quorate/health";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
-import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks, PeerRequests } from "@quorate/member";
+import type {
+  OutgoingSnapshot,
+  PeerNetwork,
+  PeerNetworkCallbacks,
+  PeerRequests,
+  Probe,
+  ProbeOutcome,
+  Vitals,
+} from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
 import { Intervals, type LogFields } from "@quorate/platform";
@@ -216,6 +224,12 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     return this.#peerList.map(({ status }) => status);
   }
 
+  probe(id: NodeId, probe: Probe, done: (outcome: ProbeOutcome) => void): void {
+    const peer = this.#peers.get(id);
+    if (peer === undefined) this.#later(() => done({ kind: "failed" }));
+    else peer.prober.probe(probe, done);
+  }
+
   activeSinceMs(id: NodeId): number | null {
     return this.#peers.get(id)?.link.activeSinceMs ?? null;
   }
@@ -369,6 +383,11 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   #fieldsOf(id: NodeId, urls: readonly string[]): LogFields {
     const localId = idText(this.#deps.local.memberId);
     return { "local-member-id": localId, "remote-peer-id": idText(id), "remote-peer-urls": urls };
+  }
+
+  /** @internal */
+  exchangeVitals(id: NodeId, vitals: Vitals): Vitals {
+    return this.#owner.exchangeVitals(id, vitals);
   }
 
   /** @internal */

@@ -6,6 +6,7 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { Probe, ProbeOutcome, Vitals } from "@quorate/member";
 import type { SnapshotForm } from "@quorate/mvcc";
 import type { Clock, Log, LogFields, LogLevel, Timers } from "@quorate/platform";
 import { ManualTime, until } from "@quorate/platform/testing";
@@ -50,6 +51,16 @@ export interface LogLine {
 }
 
 export class PeerNode {
+  vitals: Vitals = {
+    term: 1,
+    lastIndex: 1,
+    isServing: true,
+    isImpaired: false,
+    isWaiting: false,
+    isSendingSnapshot: false,
+    wantsNewLeader: false,
+  };
+  readonly vitalsHeard: { id: bigint; vitals: Vitals }[] = [];
   readonly id: NodeId;
   readonly url: string;
   readonly transport: PeerTransport;
@@ -76,6 +87,12 @@ export class PeerNode {
   /** The registry of this node's peer metrics. */
   readonly metrics: MetricsRegistry = new MetricsRegistry();
   readonly #listener: Listener;
+
+  /** Probes a peer with {@link vitals}. By default the probe is small, and may use a kept connection. */
+  probe(id: bigint, options: Partial<Probe> = {}): Promise<ProbeOutcome> {
+    const probe = { vitals: this.vitals, isOnNewConnection: false, isPadded: false, ...options };
+    return new Promise((resolve) => this.transport.probe(id, probe, resolve));
+  }
 
   static async start(options: PeerNodeOptions): Promise<PeerNode> {
     const node = new PeerNode(options);
@@ -107,6 +124,10 @@ export class PeerNode {
           this.snapshotsReceived.push({ message, path });
           this.onSnapshot();
           done(this.snapshotProblem);
+        },
+        exchangeVitals: (peer, vitals) => {
+          this.vitalsHeard.push({ id: peer, vitals });
+          return this.vitals;
         },
         peerGone: () => {},
         peerConnected: (peer) => void this.greeted.push(peer),

@@ -124,6 +124,8 @@ export class SimEndpoint implements PeerNetwork {
     return sinceMs !== null && this.#isConnected(id) ? sinceMs : null;
   }
 
+  probe(): void {}
+
   stop(): void {
     this.isStopped = true;
     this.#outbox = [];

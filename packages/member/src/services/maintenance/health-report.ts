@@ -63,6 +63,7 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
     ...(options.zone === undefined ? {} : { zone: options.zone }),
     ...(options.leaderPriority === undefined ? {} : { leaderPriority: options.leaderPriority }),
     ...(witness === null ? {} : { witness }),
+    ...(member.isObserver ? {} : { fitness: member.fitness.report }),
     greedyClients: options.traffic?.heavyHitters ?? [],
     ...observerReportOf(member),
     ...ofProcess,

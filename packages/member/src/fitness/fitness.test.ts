@@ -1,0 +1,212 @@
+/** Members that judge themselves and their leader, and what their clients get. The election timeout is one second. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { UNFIT_REFUSAL } from "@quorate/api";
+import {
+  AuthenticateRequest,
+  LeaseGrantRequest,
+  LeaseKeepAliveRequest,
+  LockRequest,
+  PutRequest,
+  RangeRequest,
+  StatusRequest,
+  TxnRequest,
+} from "@quorate/api/messages";
+import { MessageType } from "@quorate/raft";
+import { FakeCall } from "../testing/fake-call.ts";
+import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
+
+const PUT = "/etcdserverpb.KV/Put";
+const RANGE = "/etcdserverpb.KV/Range";
+const WATCH = "/etcdserverpb.Watch/Watch";
+const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
+const REFUSED = { code: 14, message: UNFIT_REFUSAL };
+const key = Buffer.from("k");
+
+function put(machine: ClusterMachine, metadata = {}): FakeCall {
+  return machine.send(PUT, PutRequest, { key }, new FakeCall(PUT, metadata));
+}
+
+/** Writes at every member five times a second, and returns the calls. */
+function load(cluster: SimulatedCluster, seconds: number): FakeCall[] {
+  const calls: FakeCall[] = [];
+  for (let i = 0; i < 5 * seconds; i++) {
+    calls.push(...cluster.machines.map((machine) => put(machine)));
+    cluster.advance(200);
+  }
+  return calls;
+}
+
+function slowLinksOf(cluster: SimulatedCluster, { id }: ClusterMachine, oneWayMs: number): void {
+  cluster.linkDelayMs = (from, to) => (from === id || to === id ? oneWayMs : 0);
+}
+
+/** Returns a cluster, and a follower of it that has a leader and is unfit. */
+async function withUnfit(): Promise<[SimulatedCluster, ClusterMachine]> {
+  const cluster = await SimulatedCluster.serving(3);
+  const sick = cluster.followers[0]!;
+  slowLinksOf(cluster, sick, 700);
+  load(cluster, 8);
+  assert.partialDeepStrictEqual(sick.member.fitness.report, { verdict: "unfit", cause: "replication" });
+  return [cluster, sick];
+}
+
+test("a member that is cut off refuses writes without proposing them, ends its watches, and serves again once healed", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const sick = cluster.followers[0]!;
+  const watch = sick.openStream(WATCH).call;
+  cluster.partition(sick);
+  cluster.advance(3500);
+  assert.ok(watch.isOpen);
+
+  cluster.advance(1000);
+  assert.deepEqual([watch.status, put(sick).status, sick.member.proposals.count], [REFUSED, REFUSED, 0]);
+  assert.equal(put(sick, { hasleader: "true", "client-api-version": "3.7" }).status?.message, "etcdserver: no leader");
+
+  cluster.reconnect(sick);
+  cluster.advance(1500);
+  const again = put(sick);
+  cluster.settle();
+  assert.equal(again.status?.code, 0);
+});
+
+test("a follower that gets heartbeats but no entries ends its watches, although no request waits there", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const sick = cluster.followers[0]!;
+  const watch = sick.openStream(WATCH).call;
+  cluster.isLost = ({ to, type }) => to === sick.id && type === MessageType.App;
+  put(cluster.leader);
+  cluster.advance(9000);
+  assert.deepEqual(watch.status, REFUSED);
+});
+
+test("an unfit member still serves serializable reads and its status", async () => {
+  const [cluster, sick] = await withUnfit();
+  const codesOf = (serializable: boolean) => [
+    sick.send(RANGE, RangeRequest, { key, serializable }).status?.code,
+    sick.send("/etcdserverpb.KV/Txn", TxnRequest, { success: [{ requestRange: { key, serializable } }] }).status?.code,
+  ];
+  assert.deepEqual([...codesOf(true), ...codesOf(false)], [0, 0, 14, 14]);
+
+  const status = sick.send("/etcdserverpb.Maintenance/Status", StatusRequest, {});
+  cluster.settle();
+  assert.equal(status.status?.code, 0);
+});
+
+test("each client gets the refusal after which it repeats a write elsewhere", async () => {
+  const [, sick] = await withUnfit();
+  assert.deepEqual(put(sick, { hasleader: "true", "client-api-version": "3.7" }).status, REFUSED);
+  assert.deepEqual(put(sick, { hasleader: "true", "quorate-failover": "true" }).status, REFUSED);
+  assert.equal(put(sick, { hasleader: "true" }).status?.message, "etcdserver: no leader");
+});
+
+test("a lock that has written its key is not refused when its member becomes unfit", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const sick = cluster.followers[0]!;
+  const [, waiting] = [12, 60].map((TTL) => {
+    cluster.leader.send("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: BigInt(TTL), TTL });
+    cluster.settle();
+    const call = sick.send("/v3lockpb.Lock/Lock", LockRequest, { name: key, lease: BigInt(TTL) });
+    cluster.settle();
+    return call;
+  });
+  slowLinksOf(cluster, sick, 700);
+  load(cluster, 20);
+  assert.deepEqual([sick.member.fitness.isRedirecting, waiting!.status?.code], [true, 0]);
+});
+
+test("an unfit member forwards keep-alives, and ends a stream whose renewal hangs until its client insists", async () => {
+  const [cluster, sick] = await withUnfit();
+  const { connection } = new FakeCall(KEEP_ALIVE);
+  const renew = () => {
+    const stream = sick.openStream(KEEP_ALIVE, Object.assign(new FakeCall(KEEP_ALIVE), { connection }));
+    stream.send(LeaseKeepAliveRequest, { ID: 1n });
+    cluster.advance(600);
+    return stream.call;
+  };
+  const answered = renew();
+  assert.deepEqual([answered.isOpen, answered.messages.length], [true, 1]);
+
+  cluster.leader.requests!.leaseKeepAlive = () => {};
+  assert.deepEqual(
+    Array.from({ length: 5 }, () => renew().status),
+    [REFUSED, REFUSED, REFUSED, REFUSED, null],
+  );
+  assert.equal(sick.member.leaderRequests.size, 1);
+});
+
+test("a client that insists may log in at an unfit member", async () => {
+  const [, sick] = await withUnfit();
+  const path = "/etcdserverpb.Auth/Authenticate";
+  const { connection } = new FakeCall(path);
+  const isRefused = () => {
+    const call = sick.send(path, AuthenticateRequest, { name: "u" }, Object.assign(new FakeCall(path), { connection }));
+    return call.status?.message === UNFIT_REFUSAL;
+  };
+  assert.deepEqual(Array.from({ length: 6 }, isRefused), [true, true, true, true, false, true]);
+});
+
+test("the followers depose a slow leader in one election, and apply each write that was not refused once", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const { leader: slow, followers } = cluster;
+  const { term } = slow.member.consensus;
+  const { revision } = slow.member.state.store;
+  slowLinksOf(cluster, slow, 400);
+  const calls = load(cluster, 8);
+  cluster.advance(3000);
+
+  assert.notEqual(cluster.leader.id, slow.id);
+  for (const { member } of followers) {
+    assert.deepEqual([member.consensus.term, member.counters.leadersDeposed], [term + 1, 1]);
+    assert.equal(member.counters.requestsRedirected, 0);
+    assert.equal(member.state.store.revision - revision, calls.filter(({ status }) => status?.code === 0).length);
+  }
+});
+
+test("a second slow leader is only suspected, and a deposed one with a priority does not return at once", async () => {
+  const cluster = await SimulatedCluster.serving([{ leaderPriority: 1 }, {}, {}]);
+  cluster.advance(15_000);
+  slowLinksOf(cluster, cluster.leader, 400);
+  load(cluster, 8);
+  cluster.linkDelayMs = () => 0;
+  cluster.advance(30_000);
+  const second = cluster.leader;
+  assert.notEqual(second.id, cluster.machines[0]!.id);
+
+  slowLinksOf(cluster, second, 400);
+  load(cluster, 10);
+  assert.equal(cluster.leader.id, second.id);
+  assert.ok(cluster.followers.every(({ member }) => member.fitness.report.suspectsLeader));
+});
+
+const HARMLESS: Record<string, (cluster: SimulatedCluster) => void> = {
+  "every link is slow": (cluster) => Object.assign(cluster, { linkDelayMs: () => 400 }),
+  "the leader is 150 ms away": (cluster) => slowLinksOf(cluster, cluster.leader, 150),
+  "a follower is 300 ms away": (cluster) => slowLinksOf(cluster, cluster.followers[0]!, 300),
+};
+
+for (const [situation, arrange] of Object.entries(HARMLESS)) {
+  test(`nobody is refused or deposed when ${situation}`, async () => {
+    const cluster = await SimulatedCluster.serving(3);
+    const { term } = cluster.leader.member.consensus;
+    arrange(cluster);
+    const calls = load(cluster, 15);
+    cluster.advance(3000);
+    assert.ok(calls.every(({ status }) => status?.code === 0));
+    assert.equal(cluster.leader.member.consensus.term, term);
+  });
+}
+
+test("with the feature gate off, members report their judgment and do not act on it", async () => {
+  const cluster = await SimulatedCluster.serving(3, { grayFailover: false });
+  const { leader, followers } = cluster;
+  slowLinksOf(cluster, leader, 400);
+  load(cluster, 8);
+  assert.equal(cluster.leader.id, leader.id);
+  assert.ok(followers[0]!.member.fitness.report.suspectsLeader);
+
+  slowLinksOf(cluster, followers[0]!, 700);
+  load(cluster, 10);
+  assert.partialDeepStrictEqual(followers[0]!.member.fitness.report, { verdict: "unfit", isRedirecting: false });
+  assert.ok(put(followers[0]!).isOpen);
+});

@@ -1,0 +1,178 @@
+/**
+ * Sends the clients of an unfit member to the other members (decision 0021). etcd's Go client repeats even a write at its
+ * next endpoint after {@link UNFIT_REFUSAL}, so **a request that may have been proposed must never get that error**.
+ * It is given only before a method runs, and to streams that change nothing or are safe to repeat.
+ *
+ *   writes, linearizable reads, leases, locks    refused
+ *   watches                                      refused, and open ones are ended
+ *   logins                                       refused, unless the client insists
+ *   keep-alives                                  forwarded. The stream ends if a renewal hangs, unless the client insists
+ *   everything else                              served, so that an operator can look at the member and repair it
+ *
+ * A client that comes back again and again has no other endpoint, and would lose its leases if it were never served.
+ */
+import { KNOWS_UNFIT, UNFIT_REFUSAL } from "@quorate/api";
+import type { Clock } from "@quorate/platform";
+import { NO_NODE } from "@quorate/raft";
+import type { ServerCall } from "@quorate/rpc";
+import type { Consensus } from "../consensus/consensus.ts";
+import type { MemberCounters } from "../counters/member-counters.ts";
+import type { Fitness } from "../fitness/fitness.ts";
+import { abortWith } from "../responses/respond.ts";
+import { requiresLeader } from "./leader-waits.ts";
+import { hasBound } from "./staleness-tracker.ts";
+
+interface RedirectionDeps {
+  readonly fitness: Pick<Fitness, "isRedirecting" | "report" | "timeoutMs">;
+  readonly consensus: Pick<Consensus, "leader">;
+  readonly counters: Pick<MemberCounters, "requestsRedirected">;
+  readonly leaderRequests: ReadonlySet<PendingLeaderRequest>;
+  readonly clock: Clock;
+  readonly flush: () => void;
+}
+
+/** A request that a follower has forwarded to the leader's peer port. */
+export interface PendingLeaderRequest {
+  /** The monotonic time of its first attempt. */
+  readonly startedMs: number;
+  /** The keep-alive stream that waits for it, if any. */
+  readonly keepAlive: ServerCall | undefined;
+}
+
+/** How an unfit member treats a method. */
+export type RedirectRule = "serve" | "refuse" | "watch" | "login";
+
+/** The metadata that etcd's Go client sends with every call. */
+export const CLIENT_API_VERSION = "client-api-version";
+
+const REFUSED_SERVICES = /^\/(etcdserverpb\.(KV|Lease)|v3lockpb\.Lock|v3electionpb\.Election)\//;
+
+export function redirectRuleOf(path: string): RedirectRule {
+  if (path === "/etcdserverpb.Lease/LeaseKeepAlive") return "serve";
+  if (path === "/etcdserverpb.Watch/Watch" || path === "/v3electionpb.Election/Observe") return "watch";
+  if (path === "/etcdserverpb.Auth/Authenticate") return "login";
+  // Quorate's client chooses its member by this call, which goes through Raft.
+  if (path === "/etcdserverpb.Auth/AuthStatus") return "refuse";
+  return REFUSED_SERVICES.test(path) ? "refuse" : "serve";
+}
+
+/** A renewal hangs after this share of the election timeout. Go's client needs another 500 ms to try the next member. */
+const RENEWAL_SHARE = 0.1;
+
+export class Redirection {
+  readonly #deps: RedirectionDeps;
+  readonly #watches = new Set<ServerCall>();
+  readonly #logins: Insistence;
+  readonly #keepAlives: Insistence;
+  /** The keep-alive streams whose clients have insisted. */
+  readonly #tolerated = new WeakSet<ServerCall>();
+  #prunedMs = 0;
+
+  constructor(deps: RedirectionDeps) {
+    this.#deps = deps;
+    this.#logins = new Insistence(deps.clock, 2 * deps.fitness.timeoutMs);
+    this.#keepAlives = new Insistence(deps.clock, 2 * deps.fitness.timeoutMs);
+  }
+
+  /** Call before a method runs, except for a serializable read. Returns false if the call was refused. Hot path. */
+  admits(rule: RedirectRule, call: ServerCall): boolean {
+    // A watch with a staleness bound has said for itself how long it wants to stay.
+    if (rule === "serve" || (rule === "watch" && hasBound(call))) return true;
+
+    if (!this.#deps.fitness.isRedirecting) {
+      if (rule === "watch") this.#watches.add(call);
+      return true;
+    }
+
+    if (rule === "login" && this.#hasLeader && !this.#isDiskSlow) {
+      const insists = this.#logins.count(call);
+      if (insists) return true;
+    }
+    this.#refuse(call);
+    return false;
+  }
+
+  /** Call once per heartbeat interval, after the member's fitness was judged. */
+  tick(): void {
+    const { clock, fitness, flush } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    if (!fitness.isRedirecting) return this.#forgetEndedWatches(nowMs);
+
+    for (const call of this.#watches) this.#refuse(call);
+    this.#watches.clear();
+    this.#endHangingKeepAlives(nowMs);
+    flush();
+  }
+
+  #endHangingKeepAlives(nowMs: number): void {
+    const { fitness, leaderRequests } = this.#deps;
+    // Forwarding needs no disk.
+    if (this.#hasLeader && this.#isDiskSlow) return;
+
+    for (const { startedMs, keepAlive } of leaderRequests) {
+      if (keepAlive === undefined || nowMs - startedMs < RENEWAL_SHARE * fitness.timeoutMs) continue;
+      if (this.#hasLeader && this.#tolerated.has(keepAlive)) continue;
+
+      const insists = this.#keepAlives.count(keepAlive);
+      if (insists && this.#hasLeader) this.#tolerated.add(keepAlive);
+      else this.#refuse(keepAlive);
+    }
+  }
+
+  #forgetEndedWatches(nowMs: number): void {
+    if (nowMs - this.#prunedMs < this.#deps.fitness.timeoutMs) return;
+
+    this.#prunedMs = nowMs;
+    for (const call of this.#watches) {
+      if (!call.isOpen) this.#watches.delete(call);
+    }
+  }
+
+  #refuse(call: ServerCall): void {
+    if (!call.isOpen) return;
+
+    // A call that requires a leader has asked to be told when there is none. That error is also the only one after which
+    // Quorate's client up to 1.2.0 repeats a write elsewhere.
+    const knowsRefusal = call.metadata(CLIENT_API_VERSION) !== undefined || call.metadata(KNOWS_UNFIT) !== undefined;
+    const expectsNoLeader = requiresLeader(call) && !(this.#hasLeader && knowsRefusal);
+
+    this.#deps.counters.requestsRedirected++;
+    if (expectsNoLeader) abortWith(call, "NoLeader");
+    else abortWith(call, "NoLeader", UNFIT_REFUSAL);
+  }
+
+  get #hasLeader(): boolean {
+    return this.#deps.consensus.leader !== NO_NODE;
+  }
+
+  get #isDiskSlow(): boolean {
+    return this.#deps.fitness.report.cause === "disk";
+  }
+}
+
+/** A client with three endpoints comes back to the same one this often in a row with a chance of 1 in 81. */
+const REFUSALS_MAX = 4;
+
+/** Counts the refusals in a row on each connection. */
+class Insistence {
+  readonly #clock: Clock;
+  readonly #memoryMs: number;
+  readonly #refusals = new WeakMap<ServerCall["connection"], { readonly count: number; readonly lastMs: number }>();
+
+  /** Refusals are in a row if they are at most `memoryMs` apart. */
+  constructor(clock: Clock, memoryMs: number) {
+    this.#clock = clock;
+    this.#memoryMs = memoryMs;
+  }
+
+  /** Counts a call that is about to be refused. Returns true, and starts anew, if it should be served instead. */
+  count({ connection }: ServerCall): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    const last = this.#refusals.get(connection);
+    const earlierCount = last !== undefined && nowMs - last.lastMs <= this.#memoryMs ? last.count : 0;
+
+    const insists = earlierCount >= REFUSALS_MAX;
+    this.#refusals.set(connection, { count: insists ? 0 : earlierCount + 1, lastMs: nowMs });
+    return insists;
+  }
+}
