@@ -289,7 +289,7 @@ export class Member implements MemberView {
     this.leadership = own(new Leadership(consensus, options));
     this.leaderLease = new LeaderLease(consensus, options);
     const peering = { memberId, state, consensus, leadership: this.leadership, network: this.network };
-    const fitness = new Fitness({ ...peering, walWriter, counters }, options, this.#fitnessCallbacks());
+    const fitness = own(new Fitness({ ...peering, walWriter, counters }, options, this.#fitnessCallbacks()));
     this.fitness = fitness;
     this.redirection = new Redirection({
       fitness,

@@ -576,6 +576,11 @@ export class Consensus {
     return this.#appends.savingSinceMs;
   }
 
+  /** See {@link AppendBatcher.isHolding}. */
+  get isHoldingAppends(): boolean {
+    return this.#appends.isHolding;
+  }
+
   #schedule(): void {
     if (this.#isTurnScheduled || this.#isInTurn) return;
     this.#isTurnScheduled = true;

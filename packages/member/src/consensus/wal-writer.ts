@@ -156,6 +156,11 @@ export class AppendBatcher {
     return isStalled;
   }
 
+  /** True while entries wait for free disk space, or for the database's flushes. */
+  get isHolding(): boolean {
+    return this.#waiting.length > 0 && this.#mustHold();
+  }
+
   /** Adds a message to the next write. */
   add(message: Message): void {
     this.#waiting.push(message);

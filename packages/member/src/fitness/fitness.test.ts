@@ -197,6 +197,47 @@ for (const [situation, arrange] of Object.entries(HARMLESS)) {
   });
 }
 
+test("a member that stops work while it is unfit no longer refuses logins", async () => {
+  const [, sick] = await withUnfit();
+  sick.member.stopWork();
+  const login = sick.send("/etcdserverpb.Auth/Authenticate", AuthenticateRequest, { name: "u" });
+  assert.notEqual(login.status?.message, UNFIT_REFUSAL);
+});
+
+test("a follower with a full volume blames its disk", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  for (const { member } of cluster.followers)
+    Object.defineProperty(member.volumes, "walFreeBytes", { get: () => 0, set() {} });
+  load(cluster, 5);
+  assert.partialDeepStrictEqual(cluster.followers[0]!.member.fitness.report, { cause: "disk", suspectsLeader: false });
+});
+
+test("one failed probe does not make a leader suspected", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const { network, fitness } = cluster.followers[0]!.member;
+  const { probe } = network;
+  network.probe = (id, request, done) => {
+    if (id !== cluster.leader.id) return probe(id, request, done);
+    network.probe = probe;
+    cluster.platform.nextTurn(() => done({ kind: "failed" }));
+  };
+  cluster.advance(9000);
+  assert.deepEqual([network.probe, fitness.report.suspectsLeader], [probe, false]);
+});
+
+test("a distant follower stops testing itself after a stall", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const far = cluster.followers[0]!;
+  slowLinksOf(cluster, far, 300);
+  cluster.partition(far);
+  cluster.advance(1500);
+  cluster.reconnect(far);
+  cluster.advance(15_000);
+  const { count } = far.member.consensus.readRounds;
+  cluster.advance(5000);
+  assert.deepEqual([count > 0, far.member.consensus.readRounds.count], [true, count]);
+});
+
 test("with the feature gate off, members report their judgment and do not act on it", async () => {
   const cluster = await SimulatedCluster.serving(3, { grayFailover: false });
   const { leader, followers } = cluster;

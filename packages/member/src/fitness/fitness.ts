@@ -5,7 +5,7 @@
  *   LinkProbes ──── the peers' vitals ───┴─▶ SlowLeader ─▶ an election without the leader
  *
  * While nothing waits, the only messages are the probes that etcd's members exchange too. A noticeable wait at any member
- * puts all on alert: they probe more often, and a follower that has waited tests itself with linearizable reads.
+ * puts all on alert: they probe more often, and a follower that has waited long tests itself with linearizable reads.
  *
  * Safety never depends on this directory. Its effects are refused requests, dropped messages and early elections.
  */
@@ -65,6 +65,8 @@ export class Fitness {
   /** When a noticeable wait was last seen at this member, and at any member. */
   #ownWaitMs = Number.NEGATIVE_INFINITY;
   #anyWaitMs = Number.NEGATIVE_INFINITY;
+  /** When this member was last impaired, or anything had waited for a whole election timeout. */
+  #longWaitMs = Number.NEGATIVE_INFINITY;
   #wantedNewLeader = false;
   #isReady = false;
   #isReading = false;
@@ -146,10 +148,17 @@ export class Fitness {
 
     const isAlert = nowMs - this.#anyWaitMs < WINDOW_TIMEOUTS * this.timeoutMs;
     for (const [id, link] of this.#links) {
-      const isDue = link.tick(isAlert, nowMs);
+      // The time until the next response counts against the leader, so it must get the chance to give one.
+      const isLeaderInDoubt = id === this.#deps.consensus.leader && link.hasFailed;
+      const isDue = link.tick(isAlert || isLeaderInDoubt, nowMs);
       if (isDue) this.#probe(id, link, nowMs);
     }
     this.#testRead(nowMs);
+  }
+
+  /** A member whose files are gone lives on without ticks, and must let an operator log in to save a snapshot. */
+  stop(): void {
+    this.isRedirecting = false;
   }
 
   #followMembership(nowMs: number): void {
@@ -166,7 +175,9 @@ export class Fitness {
     this.#delay.update(this.#leaderVitals()?.lastIndex ?? 0, nowMs);
 
     const longestMs = Math.max(this.#delay.currentMs, nowMs - this.#callbacks.oldestRequestMs());
-    if (longestMs < this.timeoutMs / 2 && this.#judgment.verdict === "fit") return;
+    const isImpaired = this.#judgment.verdict !== "fit";
+    if (longestMs >= this.timeoutMs || isImpaired) this.#longWaitMs = nowMs;
+    if (longestMs < this.timeoutMs / 2 && !isImpaired) return;
 
     this.#ownWaitMs = nowMs;
     this.#anyWaitMs = nowMs;
@@ -181,7 +192,10 @@ export class Fitness {
     }));
     const dropsLargePackets = before === "unfit" && this.#links.get(consensus.leader)?.fault === "large-packets";
     const voteCount = state.confState.voters.length;
-    this.#judgment.update({ delayMs: this.#delay.currentMs, dropsLargePackets, voters, voteCount }, nowMs);
+    this.#judgment.update(
+      { delayMs: this.#delay.currentMs, dropsLargePackets, isLeader: consensus.isLeader, voters, voteCount },
+      nowMs,
+    );
 
     const { verdict } = this.#judgment;
     this.isRedirecting = verdict === "unfit" && this.#options.grayFailover;
@@ -272,11 +286,11 @@ export class Fitness {
     };
   }
 
-  /** Starts a read on a follower that has had a wait. Once its clients have left, nothing else shows whether it serves. */
+  /** Starts a read on a follower that has had a long wait. Once its clients have left, nothing else shows whether it serves. */
   #testRead(nowMs: number): void {
     const { consensus } = this.#deps;
     const isFollower = consensus.leader !== NO_NODE && !consensus.isLeader;
-    const hasWaited = nowMs - this.#ownWaitMs < WINDOW_TIMEOUTS * this.timeoutMs;
+    const hasWaited = nowMs - this.#longWaitMs < WINDOW_TIMEOUTS * this.timeoutMs;
     if (!isFollower || !hasWaited || this.#isReading) return;
 
     this.#isReading = true;

@@ -14,15 +14,16 @@ const PEERS: Record<string, VoterEvidence> = {
 class Judged {
   peers = "serving serving";
   dropsLargePackets = false;
+  isLeader = false;
   readonly #judgment = new Judgment(1000);
   #nowMs = 0;
 
   tick(delayMs: number, afterMs = 100) {
     const names = this.peers.split(" ").filter((name) => name !== "");
     const voters = names.flatMap((name) => PEERS[name] ?? []);
-    const { dropsLargePackets } = this;
+    const { dropsLargePackets, isLeader } = this;
     this.#nowMs += afterMs;
-    this.#judgment.update({ delayMs, dropsLargePackets, voters, voteCount: 1 + names.length }, this.#nowMs);
+    this.#judgment.update({ delayMs, dropsLargePackets, isLeader, voters, voteCount: 1 + names.length }, this.#nowMs);
     return this.#judgment.verdict;
   }
 
@@ -60,7 +61,8 @@ for (const [peers, verdict] of [
   ["", "impaired"],
   ["serving", "impaired"],
   ["serving witness", "unfit"],
-  ["silent witness", "impaired"],
+  ["silent witness", "unfit"],
+  ["exited witness", "impaired"],
   ["serving silent", "unfit"],
   ["silent silent", "unfit"],
   ["serving slow", "impaired"],
@@ -87,6 +89,24 @@ test("an unfit member takes clients again when a second member is impaired, but 
   assert.equal(member.tick(5200), "impaired");
 });
 
+test("a member that takes over with the witness serves at once, although its peer stays silent", () => {
+  const member = new Judged();
+  member.peers = "silent witness";
+  member.stall(5000);
+  member.isLeader = true;
+  assert.equal(member.tick(0), "impaired");
+});
+
+test("hiccups that would not make a distant member unfit do not keep it so", () => {
+  const member = new Judged();
+  member.stall(5000);
+  for (let round = 0; round < 2; round++) {
+    member.stall(1200);
+    for (let i = 0; i < 68; i++) member.tick(300);
+  }
+  assert.equal(member.tick(300), "fit");
+});
+
 test("the last member to recover from a common outage does not become unfit", () => {
   const member = new Judged();
   member.peers = "impaired impaired";
@@ -106,7 +126,7 @@ test("the probation doubles with each relapse up to a limit, and is short again 
 test("a distant member recovers too, but not one that still drops large packets", () => {
   const member = new Judged();
   member.stall(4000);
-  assert.equal(member.recover(300), 9);
+  assert.equal(member.recover(300), 7);
   member.stall(4000);
   member.dropsLargePackets = true;
   assert.equal(member.recover(), 100);

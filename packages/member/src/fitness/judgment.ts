@@ -26,6 +26,7 @@ export interface Evidence {
   readonly delayMs: number;
   /** True if the next large write would hang, although nothing waits now. */
   readonly dropsLargePackets: boolean;
+  readonly isLeader: boolean;
   /** The other members that vote. Empty if this member does not vote. */
   readonly voters: readonly VoterEvidence[];
   /** The number of votes in the cluster, with a witness's. */
@@ -34,6 +35,7 @@ export interface Evidence {
 
 /** An election, or a stall of three election timeouts, stays below this. A client with one endpoint rather waits for those. */
 const IMPAIRED_TIMEOUTS = WINDOW_TIMEOUTS / 2;
+const IMPROVED_TIMEOUTS = IMPAIRED_TIMEOUTS / 2;
 /** The probation doubles with each relapse, from one election timeout up to this many. */
 const PROBATION_TIMEOUTS_MAX = 32;
 /** An impairment that begins within this many election timeouts after the last one is a relapse. */
@@ -48,7 +50,7 @@ export class Judgment {
   #probationMs: number;
   #recoveredMs = Number.NEGATIVE_INFINITY;
   #promptSinceMs = 0;
-  #longWaitMs = 0;
+  #improvedSinceMs = 0;
 
   /** `timeoutMs` is the election timeout. */
   constructor(timeoutMs: number) {
@@ -62,7 +64,7 @@ export class Judgment {
     const { delayMs } = evidence;
     const isWaitingLong = delayMs >= this.#timeoutMs;
     this.#longWaits.update(delayMs, nowMs);
-    if (isWaitingLong) this.#longWaitMs = nowMs;
+    if (this.#longWaits.totalMs >= IMPROVED_TIMEOUTS * this.#timeoutMs) this.#improvedSinceMs = nowMs;
     if (delayMs >= PROMPT_SHARE * this.#timeoutMs) this.#promptSinceMs = nowMs;
 
     if (this.verdict === "fit") {
@@ -92,18 +94,20 @@ export class Judgment {
     if (nowMs - this.#promptSinceMs >= this.#probationMs) return true;
 
     // A distant member, or one with a slow disk, is never prompt.
-    return nowMs - this.#longWaitMs >= this.#probationMs + WINDOW_TIMEOUTS * this.#timeoutMs;
+    return nowMs - this.#improvedSinceMs >= this.#probationMs;
   }
 }
 
 /** True if the clients of an impaired member would do better elsewhere. A peer's brief delay does not change that again. */
-function isOutlier({ voters, voteCount }: Evidence, wasUnfit: boolean): boolean {
+function isOutlier({ isLeader, voters, voteCount }: Evidence, wasUnfit: boolean): boolean {
   const reported = voters.flatMap(({ vitals }) => vitals ?? []);
   const servingCount = reported.filter(({ isImpaired, isServing }) => (wasUnfit ? !isImpaired : isServing)).length;
   const troubledCount = 1 + reported.length - servingCount;
   if (troubledCount >= voteCount / 2) return false;
+  if (servingCount > 0) return true;
 
-  // A member that is cut off hears nothing. It cannot serve, whereas the silent voters may have a quorum.
+  // A member that is cut off hears nothing. Unless it leads, the silent voters may have a quorum, also with a witness.
+  const witnessCount = voteCount - 1 - voters.length;
   const silentCount = voters.filter(({ vitals, isSilent }) => vitals === null && isSilent).length;
-  return servingCount > 0 || silentCount > voteCount / 2;
+  return !isLeader && silentCount > 0 && silentCount + witnessCount > voteCount / 2;
 }

@@ -69,6 +69,10 @@ export class LinkProbes {
     return this.#lastOutcome !== "refused" && this.waitMs(nowMs) >= this.#timeoutMs;
   }
 
+  get hasFailed(): boolean {
+    return this.#lastOutcome !== "answered";
+  }
+
   get fault(): LinkFault | null {
     if (this.#lastOutcome === "refused") return "no-connection";
 
@@ -106,7 +110,7 @@ export class LinkProbes {
     this.#sentMs = nowMs;
     this.#waitingSinceMs ??= nowMs;
 
-    const hasFailed = this.#lastOutcome !== "answered";
+    const { hasFailed } = this;
     const testsPort = this.#count % PROBES_PER_CONNECTION === (this.#isAlert ? 2 : 0);
     const testsSize = this.#hasLostLarge || (this.#isAlert && this.#count % PROBES_PER_PADDING === 0);
     this.#pending = { vitals, isOnNewConnection: hasFailed || testsPort, isPadded: testsSize && !hasFailed };

@@ -15,7 +15,14 @@ import { LagTimer, LongWaits, WINDOW_TIMEOUTS } from "./wait-meters.ts";
 export interface ServiceDelayDeps {
   readonly consensus: Pick<
     Consensus,
-    "appliedIndex" | "commitIndex" | "isLeader" | "lastEntry" | "leader" | "readRounds" | "savingSinceMs"
+    | "appliedIndex"
+    | "commitIndex"
+    | "isHoldingAppends"
+    | "isLeader"
+    | "lastEntry"
+    | "leader"
+    | "readRounds"
+    | "savingSinceMs"
   >;
   readonly state: Pick<StateMachine, "isStorageLagging">;
 }
@@ -111,7 +118,8 @@ export class ServiceDelay {
     const isFrequent = ({ totalMs }: LongWaits): boolean => totalMs >= (WINDOW_TIMEOUTS * timeoutMs) / 4;
 
     if (isChief(pauseMs) || isFrequent(this.#pauses)) return "cpu";
-    if (isChief(walMs) || isFrequent(this.#walWrites) || state.isStorageLagging) return "disk";
+    if (isChief(walMs) || isFrequent(this.#walWrites)) return "disk";
+    if (consensus.isHoldingAppends || state.isStorageLagging) return "disk";
     if (consensus.leader === NO_NODE || silenceMs >= timeoutMs) return "no-leader";
     return isChief(this.#applying.lagMs) ? "cpu" : "replication";
   }
