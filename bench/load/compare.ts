@@ -19,7 +19,7 @@ import { KINDS, type ServerKind } from "./servers.ts";
 import { ROUNDS } from "./settings.ts";
 
 /** The names of the rows that an interrupted run has measured already. bench/run.ts sets this variable. */
-const MEASURED: readonly string[] = JSON.parse(process.env.QUORATE_BENCH_MEASURED ?? "[]");
+export const MEASURED: readonly string[] = JSON.parse(process.env.QUORATE_BENCH_MEASURED ?? "[]");
 
 /** Measures and reports one row. A failure is printed and sets the exit code, so that the next row is still measured. */
 export async function compare(
@@ -116,7 +116,7 @@ export function withEach<Subject, T>(
 }
 
 /** Every second round is reversed, so that no server always follows another's cleanup. */
-function orderOf(round: number): readonly ServerKind[] {
+export function orderOf(round: number): readonly ServerKind[] {
   return round % 2 === 0 ? KINDS : KINDS.toReversed();
 }
 

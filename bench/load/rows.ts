@@ -27,11 +27,14 @@ export interface Measurement {
   readonly p99Ms?: number;
   readonly longestMs?: number;
   readonly cpuMicrosPerCall?: number;
-  readonly [extra: string]: number | string | undefined;
+  /** Further figures for the cell, by the text that follows each. A median of zero is left out. */
+  readonly details?: Readonly<Record<string, number>>;
+  readonly [extra: string]: unknown;
 }
 
 /** The values that one result row extracts from a measurement shared with other rows. */
-export type Figures = Pick<Measurement, "value" | "p50Ms" | "p99Ms" | "longestMs" | "cpuMicrosPerCall">;
+export type Figures = Pick<Measurement, "value" | "p50Ms" | "p99Ms" | "longestMs" | "cpuMicrosPerCall" | "details">;
+type Field = Exclude<keyof Figures, "details">;
 
 /** One element for each round; none for a server that was not measured. */
 export type ByServer<Seen> = Readonly<Record<ServerKind, readonly Seen[]>>;
@@ -87,14 +90,14 @@ export function median(values: readonly number[]): number {
 }
 
 /** The median of one field over the rounds; NaN where it was not measured. */
-export function medianOf(measurements: readonly Measurement[], field: keyof Figures): number {
+export function medianOf(measurements: readonly Measurement[], field: Field): number {
   return median(measurements.map((each) => each[field] ?? Number.NaN));
 }
 
 /** Formats the medians of one server's rounds as a table cell. */
 export function cellOf(kind: ServerKind, { benchmark, seen }: Row): string {
-  const of = (field: keyof Figures): string => figure(medianOf(seen[kind], field));
-  const { unit, p50Ms, longestMs, cpuMicrosPerCall } = seen[kind][0]!;
+  const of = (field: Field): string => figure(medianOf(seen[kind], field));
+  const { unit, p50Ms, longestMs, cpuMicrosPerCall, details = {} } = seen[kind][0]!;
   const parts = [`${of("value")}${unit}`];
   if (benchmark.isForEveryRound === true) {
     const worstOf = benchmark.better === "higher" ? Math.min : Math.max;
@@ -103,6 +106,10 @@ export function cellOf(kind: ServerKind, { benchmark, seen }: Row): string {
   if (p50Ms !== undefined) parts.push(`p50 ${of("p50Ms")} ms, p99 ${of("p99Ms")} ms`);
   if (longestMs !== undefined) parts.push(`longest ${of("longestMs")} ms`);
   if (cpuMicrosPerCall !== undefined) parts.push(`${of("cpuMicrosPerCall")} us CPU`);
+  for (const label of Object.keys(details)) {
+    const value = median(seen[kind].map((each) => each.details![label]!));
+    if (value !== 0) parts.push(`${value} ${label}`);
+  }
   return parts.join("; ");
 }
 

@@ -10,7 +10,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { MemberAddRequest, MemberListResponse, MemberRemoveRequest, StatusResponse } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { initialClusterOf, type MemberLocation, memberFlags } from "@quorate/local-cluster/member-flags";
@@ -38,9 +38,9 @@ export interface ServerOptions {
 }
 
 usePinnedTools();
-const ETCD = process.env.ETCD ?? "etcd";
+export const ETCD: string = process.env.ETCD ?? "etcd";
 export const QUORATE: string = process.env.QUORATE ?? join(import.meta.dirname, "../../dist/quorate.js");
-export const BEFORE: string = process.env.BEFORE ?? "";
+export const BEFORE: string = process.env.BEFORE ? mainFileOf(process.env.BEFORE) : "";
 
 /** The servers measured in this run, in the order in which they are interleaved. */
 export const KINDS: readonly ServerKind[] = [
@@ -364,6 +364,12 @@ export class MeasuredCluster {
       }
     }
   }
+}
+
+/** `build` is a main file, or a checkout that has been built. */
+function mainFileOf(build: string): string {
+  const inCheckout = resolve(build, "dist/quorate.js");
+  return existsSync(inCheckout) ? inCheckout : resolve(build);
 }
 
 function tlsFlags(directory: string, httpUrl: string): string[] {

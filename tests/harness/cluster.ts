@@ -10,6 +10,7 @@ import {
   mkdirSync,
   mkdtempSync,
   openSync,
+  readFileSync,
   renameSync,
   rmSync,
   statfsSync,
@@ -85,6 +86,9 @@ const CALL_TIMEOUT_MS = 5000;
 const NOT_YET =
   /not enough started members|not leader|not supported for learner|raft proposal dropped|timed out|deadline exceeded/;
 
+/** Where a member with TLS serves its health checks and metrics in plain HTTP, as under kubeadm. */
+const METRICS_PORT = 2381;
+
 /** How much of each member's log the message of a failure shows. */
 const LOG_CHARACTERS_SHOWN = 4000;
 const LOG_CHARACTERS_KEPT = 200_000;
@@ -99,6 +103,16 @@ export interface ClusterOptions {
   readonly program?: Program;
   /** The environment variables that every member gets besides this process's. */
   readonly environment?: Readonly<Record<string, string>>;
+  /** True to run with the program's own timeouts, Raft log and fsync, instead of the tests'. Default: false. */
+  readonly hasProductionDefaults?: boolean;
+  /** For TLS on the client and peer ports. Each host must have an address of its own. Default: no TLS. */
+  readonly certificate?: SelfSignedCertificate | undefined;
+}
+
+/** A certificate for the addresses of all members, which is also their CA. */
+export interface SelfSignedCertificate {
+  readonly certificateFile: string;
+  readonly keyFile: string;
 }
 
 /**
@@ -169,6 +183,7 @@ export class Cluster {
   readonly #root: string;
   readonly #flags: readonly string[];
   readonly #program: Program;
+  readonly #certificate: SelfSignedCertificate | undefined;
   readonly #environment: Readonly<Record<string, string>>;
   /** All members and observers ever created, including removed ones. */
   readonly #all: ClusterMember[] = [];
@@ -178,12 +193,14 @@ export class Cluster {
     for (const member of this.#all) void member.end("SIGKILL");
   };
 
-  private constructor({ size, network, flags, program, environment = {} }: ClusterOptions) {
+  private constructor(options: ClusterOptions) {
+    const { size, network, flags = [], program, environment = {}, hasProductionDefaults = false } = options;
+    this.#certificate = options.certificate;
     this.#environment = environment;
     this.#program = program ?? THIS_PROGRAM;
     this.size = size;
     this.network = network ?? new LoopbackNetwork();
-    this.#flags = [...FLAGS, ...(flags ?? [])];
+    this.#flags = hasProductionDefaults ? flags : [...FLAGS, ...flags];
     // Avoid the temporary directory, which may be a tmpfs and so would not test a real disk.
     const disk = join(import.meta.dirname, "../../node_modules/.cache");
     mkdirSync(disk, { recursive: true });
@@ -203,7 +220,13 @@ export class Cluster {
   async #newMember(prefix = "m", moreFlags: readonly string[] = []): Promise<ClusterMember> {
     const name = `${prefix}${this.#all.length + 1}`;
     const flags = [...this.#flags, ...moreFlags];
-    const member = new ClusterMember(name, await this.network.addHost(), join(this.#root, name), flags);
+    const member = new ClusterMember(
+      name,
+      await this.network.addHost(),
+      join(this.#root, name),
+      flags,
+      this.#certificate,
+    );
     member.program = this.#program;
     member.environment = this.#environment;
     this.#all.push(member);
@@ -398,25 +421,38 @@ export class ClusterMember extends MemberProcess {
   /** The additional environment variables from the next start on. */
   environment: Readonly<Record<string, string>> = {};
   readonly #flags: readonly string[];
+  readonly #scheme: "http" | "https";
   #initialCluster = "";
   #clusterState: "new" | "existing" = "new";
   #id: bigint | null = null;
   #isDiskLimited = false;
 
-  constructor(name: string, host: Host, directory: string, flags: readonly string[]) {
+  constructor(
+    name: string,
+    host: Host,
+    directory: string,
+    flags: readonly string[],
+    certificate?: SelfSignedCertificate,
+  ) {
     super(name, { keptLogCharacters: LOG_CHARACTERS_KEPT });
     this.host = host;
     this.directory = directory;
-    this.#flags = flags;
-    this.calls = new Calls(host.ports.client, host.address);
+    this.#scheme = certificate === undefined ? "http" : "https";
+    this.#flags = certificate === undefined ? flags : [...tlsFlags(certificate, this.metricsUrl), ...flags];
+    const tls = certificate && { ca: readFileSync(certificate.certificateFile) };
+    this.calls = new Calls(host.ports.client, host.address, {}, tls);
     mkdirSync(directory);
   }
 
   get peerUrl(): string {
-    return `http://${this.host.address}:${this.host.ports.peer}`;
+    return `${this.#scheme}://${this.host.address}:${this.host.ports.peer}`;
   }
   get clientUrl(): string {
-    return `http://${this.host.address}:${this.host.ports.client}`;
+    return `${this.#scheme}://${this.host.address}:${this.host.ports.client}`;
+  }
+  /** Serves the health checks and metrics without TLS. */
+  get metricsUrl(): string {
+    return this.#scheme === "http" ? this.clientUrl : `http://${this.host.address}:${METRICS_PORT}`;
   }
 
   /** Sets the initial cluster and cluster state for the member's first start. */
@@ -429,7 +465,7 @@ export class ClusterMember extends MemberProcess {
   /** Starts or restarts the member, without waiting for readiness. `flags` apply to this start only. */
   async start(flags: readonly string[] = []): Promise<void> {
     const { name, directory, clientUrl, peerUrl, host } = this;
-    const peerListenUrl = `http://${host.address}:${host.ports.peerListen}`;
+    const peerListenUrl = `${this.#scheme}://${host.address}:${host.ports.peerListen}`;
     const place = { name, dataDirectory: join(directory, "data"), clientUrl, peerUrl, peerListenUrl };
     const own = memberFlags(place, this.#initialCluster, this.#clusterState);
     const [given, ...before] = this.program;
@@ -481,7 +517,7 @@ export class ClusterMember extends MemberProcess {
   }
 
   isHealthy(): Promise<boolean> {
-    return isServing(this.clientUrl);
+    return isServing(this.metricsUrl);
   }
 
   async untilHealthy(): Promise<void> {
@@ -529,6 +565,17 @@ export function withoutMounts(): string | false {
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
+}
+
+function tlsFlags({ certificateFile, keyFile }: SelfSignedCertificate, metricsUrl: string): string[] {
+  return [
+    `--cert-file=${certificateFile}`,
+    `--key-file=${keyFile}`,
+    `--peer-cert-file=${certificateFile}`,
+    `--peer-key-file=${keyFile}`,
+    `--peer-trusted-ca-file=${certificateFile}`,
+    `--listen-metrics-urls=${metricsUrl}`,
+  ];
 }
 
 function mayPassLater(error: Error): boolean {

@@ -33,7 +33,10 @@ export function goProgram(name: string, sources: string): string {
   if (existsSync(program)) return program;
   mkdirSync(dirname(program), { recursive: true });
   const unfinished = `${program}.${process.pid}`;
-  execFileSync("go", ["build", "-o", unfinished, "."], { cwd: sources, stdio: ["ignore", "ignore", "pipe"] });
+  execFileSync("go", ["build", "-buildvcs=false", "-o", unfinished, "."], {
+    cwd: sources,
+    stdio: ["ignore", "ignore", "pipe"],
+  });
   renameSync(unfinished, program);
   return program;
 }

@@ -280,7 +280,7 @@ export class NamespacedNetwork implements Network {
   }
 }
 
-class NamespacedHost implements Host {
+export class NamespacedHost implements Host {
   readonly namespace: string;
   readonly address: string;
   readonly ports: Host["ports"] = { client: 2379, peer: 2380, peerListen: 2380 };
@@ -318,7 +318,7 @@ function namespaceOf(host: Host): string {
   return host.namespace;
 }
 
-function ip(...args: readonly string[]): void {
+export function ip(...args: readonly string[]): void {
   run("ip", args);
 }
 

@@ -8,9 +8,9 @@ import { Load } from "../faults/load.ts";
 import { sameHash, verify } from "../faults/verify.ts";
 import { type ClusterMember, LONG_RAFT_LOG, STABLE_LEADER } from "../harness/cluster.ts";
 import { throughElections } from "../harness/rpc.ts";
+import { withoutVolumes } from "../harness/volume.ts";
 import { Ledger } from "./ledger.ts";
 import { at, dataOf, logFromNow, onceDurable, optional, withSite } from "./site.ts";
-import { withoutVolumes } from "./volume.ts";
 
 type Three = [ClusterMember, ClusterMember, ClusterMember];
 

@@ -9,6 +9,7 @@ import { describe, it } from "node:test";
 import { type ClusterMember, STABLE_LEADER } from "../harness/cluster.ts";
 import { until } from "../harness/processes.ts";
 import { pathOf, without } from "../harness/programs.ts";
+import { withoutVolumes } from "../harness/volume.ts";
 import { Ledger } from "./ledger.ts";
 import {
   at,
@@ -21,7 +22,6 @@ import {
   snapshotSave,
   withSite,
 } from "./site.ts";
-import { withoutVolumes } from "./volume.ts";
 
 type Three = [ClusterMember, ClusterMember, ClusterMember];
 

@@ -22,8 +22,8 @@ import { dirname, join } from "node:path";
 import { sweep } from "@quorate/platform/testing";
 import { Cluster, type ClusterMember, type Program } from "../harness/cluster.ts";
 import { MAIN, NODE, RunningCommand, until, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
+import { Volume } from "../harness/volume.ts";
 import { killTree, signal } from "../runner/process-tree.ts";
-import { Volume } from "./volume.ts";
 
 /** A process that outlived a killed test would keep the test's mounts. */
 export const DIES_WITH_TEST: Program = ["setpriv", "--pdeathsig=KILL"];

@@ -6,6 +6,7 @@ import { describe, it } from "node:test";
 import { directoryStorage } from "../faults/witness-storage.ts";
 import { type ClusterMember, STABLE_LEADER } from "../harness/cluster.ts";
 import { until } from "../harness/processes.ts";
+import { withoutVolumes } from "../harness/volume.ts";
 import { Ledger } from "./ledger.ts";
 import {
   at,
@@ -18,7 +19,6 @@ import {
   snapshotSave,
   withSite,
 } from "./site.ts";
-import { withoutVolumes } from "./volume.ts";
 
 describe("a power cut", { skip: withoutVolumes() }, () => {
   it("during a scheduled backup leaves only complete backups, among them each that was reported", () =>

@@ -1,5 +1,6 @@
 /**
- * A file system that can lose power: ext4 on a loop device, which is shut down without a flush and mounted again.
+ * A file system that can stall or lose power: ext4 on a loop device, which is frozen, or shut down without a flush and
+ * mounted again.
  *
  * A killed test leaves nothing behind. The mounts exist only in the test's own mount namespace, the image is in a tmpfs
  * below the ext4 mount, and `mount -o loop` detaches the device when it is no longer used. Only the main thread and the
@@ -21,8 +22,8 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { until } from "../harness/processes.ts";
-import { unless } from "../harness/programs.ts";
+import { RunningCommand, until } from "./processes.ts";
+import { unless } from "./programs.ts";
 
 /** The image is sparse. Snapshots and backups need 256 MiB of free space. */
 const IMAGE_BYTES = 1024 ** 3;
@@ -42,6 +43,7 @@ export class Volume {
   /** The image and its copy are hidden while ext4 is mounted. */
   readonly #image: string;
   readonly #saved: string;
+  #freezer: RunningCommand | null = null;
 
   /** Mounts an empty file system on an existing directory. */
   constructor(path: string) {
@@ -71,6 +73,26 @@ export class Volume {
     rmSync(canary, { force: true });
   }
 
+  /** Blocks every write to the volume. Resolves with the function that ends the stall, and asserts that a write waited. */
+  async stall(): Promise<() => Promise<void>> {
+    closeSync(this.#openRoot());
+
+    // Not even SIGKILL ends a process that waits for a frozen file system. So a shell in a session of its own thaws it
+    // when its input closes, which also happens if this process is killed.
+    const script = "trap '' PIPE INT TERM; fsfreeze --freeze . || exit; echo frozen; read _; fsfreeze --unfreeze .";
+    const freezer = new RunningCommand("sh", ["-c", script], { cwd: this.path, detached: true });
+    this.#freezer = freezer;
+    await freezer.line();
+    const canary = new RunningCommand("touch", ["."], { cwd: this.path });
+
+    return async () => {
+      const hasWaited = canary.child.exitCode === null;
+      freezer.child.stdin!.end();
+      await Promise.all([freezer.end(), canary.end()]);
+      assert.ok(hasWaited, "the stall blocks writes");
+    };
+  }
+
   /** Keeps the volume's state for {@link revert}. No process may use the volume. */
   save(): Promise<void> {
     return this.#remount(() => run("cp", "--sparse=always", this.#image, this.#saved));
@@ -81,15 +103,21 @@ export class Volume {
   }
 
   dispose(): void {
+    this.#freezer?.child.stdin?.destroy();
     // The first call removes ext4, and the second the tmpfs.
     for (let i = 0; i < 2; i++) spawnSync("umount", ["--lazy", this.path]);
   }
 
-  #shutDown(): void {
+  /** Throws unless the volume is mounted. To freeze or shut down any other file system would take down the machine. */
+  #openRoot(): number {
     const descriptor = openSync(this.path, "r");
+    assert.equal(backingFileOf(descriptor), this.#image, "only the volume's own image gets a fault");
+    return descriptor;
+  }
+
+  #shutDown(): void {
+    const descriptor = this.#openRoot();
     try {
-      // On any other file system, this ioctl would take down the machine that runs the tests.
-      assert.equal(backingFileOf(descriptor), this.#image, "only the volume's own image is shut down");
       const ioctl = system!.libc.func("int ioctl(int, unsigned long, const uint32_t *)");
       assert.equal(ioctl(descriptor, EXT4_IOC_SHUTDOWN, Uint32Array.of(EXT4_GOING_FLAGS_NOLOGFLUSH)), 0);
     } finally {
@@ -111,8 +139,8 @@ export class Volume {
 
 /** For the option `skip`: false if a volume can be made here, else why not. */
 export function withoutVolumes(): string | false {
-  if (process.platform !== "linux" || process.getuid!() !== 0) return "power cuts need root on Linux";
-  if (system === null) return "power cuts need koffi's native module";
+  if (process.platform !== "linux" || process.getuid!() !== 0) return "volumes need root on Linux";
+  if (system === null) return "volumes need koffi's native module";
   const directory = mkdtempSync(join(tmpdir(), "quorate-volume-"));
   try {
     return unless(() => new Volume(directory).dispose(), "ext4 cannot be made on a loop device here");

@@ -1,0 +1,126 @@
+/** The gray failures of a testbed's members. Each proves that it took effect, so that no test passes for lack of a fault. */
+import assert from "node:assert/strict";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import type { ClusterMember } from "../cluster.ts";
+import { RunningCommand, sleep } from "../processes.ts";
+import type { PacketRule } from "./peer-links.ts";
+import type { Testbed } from "./testbed.ts";
+
+/** Resolves once the fault has begun. */
+export type Fault = (testbed: Testbed, victim: ClusterMember) => Promise<Heal>;
+
+/** Ends a fault, and resolves with the evidence of its effect. Rejects if it had none. */
+export type Heal = () => Promise<string>;
+
+/** The exit code of `timeout` for a command that it had to end. */
+const TIMED_OUT = 124;
+
+export const stalledDisk: Fault = async (testbed, victim) => {
+  const thaw = await testbed.volumeOf(victim).stall();
+  return async () => {
+    await thaw();
+    return "a write waited throughout";
+  };
+};
+
+/** Needs a testbed that intercepts syncs. */
+export function slowSyncs(delayMs: number): Fault {
+  return async (testbed, victim) => {
+    const control = testbed.syncControlOf(victim);
+    const setting = `${delayMs}\n`;
+    writeFileSync(control, setting);
+
+    return async () => {
+      const count = readFileSync(control).length - setting.length;
+      rmSync(control);
+      return evidence(count, "syncs delayed");
+    };
+  };
+}
+
+export const cutFromPeers: Fault = peerLink({ lossShare: 1 });
+export const lossyLink: Fault = peerLink({ lossShare: 0.2 });
+/** As on a path whose MTU is too small, and which sends no ICMP. */
+export const largePacketsDropped: Fault = peerLink({ aboveBytes: 1200, lossShare: 1 });
+export const thinLink: Fault = peerLink({ bitsPerSecond: 400_000 });
+
+/** The member's packets reach its peers, and theirs do not reach it. */
+export const deaf: Fault = (testbed, { host }) => applyRules(testbed, [{ to: host.address, lossShare: 1 }]);
+
+export const cutFromLeader: Fault = async (testbed, { host }) => {
+  const leader = (await testbed.cluster.leader()).host;
+  return applyRules(testbed, [
+    { from: host.address, to: leader.address, lossShare: 1 },
+    { from: leader.address, to: host.address, lossShare: 1 },
+  ]);
+};
+
+/** Applies the rule to each direction of the member's peer link. */
+export function peerLink(rule: PacketRule): Fault {
+  return (testbed, { host }) =>
+    applyRules(testbed, [
+      { ...rule, from: host.address },
+      { ...rule, to: host.address },
+    ]);
+}
+
+/** Drops packets to the member's peer port. The connections that the member itself opens keep working. */
+export function firewalledPeerPort(dropped: "all packets" | "new connections"): Fault {
+  return async (testbed, victim) => {
+    const { address, ports } = victim.host;
+    const isSynOnly = dropped === "new connections";
+    const heal = await applyRules(testbed, [{ to: address, port: ports.peer, isSynOnly, lossShare: 1 }]);
+
+    // The peers may need no new connection during the fault.
+    const { host } = testbed.cluster.members.find((member) => member !== victim)!;
+    const connect = ["bash", "-c", `: < /dev/tcp/${address}/${ports.peer}`];
+    const canary = new RunningCommand(...host.command("timeout", ["1", ...connect]));
+
+    return async () => {
+      assert.equal((await canary.end()).code, TIMED_OUT, "a connection to the peer port times out");
+      return heal();
+    };
+  };
+}
+
+/** Lets the member's process run for only a tenth of each period. */
+export function starved(periodMs: number): Fault {
+  return async (_, victim) => {
+    let isHealed = false;
+    let stopCount = 0;
+
+    const throttle = async (): Promise<void> => {
+      while (!isHealed && victim.state === "running") {
+        victim.pause();
+        await sleep(0.9 * periodMs);
+        if (victim.hasExited) return;
+        if (isStopped(victim.pid!)) stopCount++;
+        victim.resume();
+        await sleep(0.1 * periodMs);
+      }
+    };
+    const throttling = throttle();
+
+    return async () => {
+      isHealed = true;
+      await throttling;
+      return evidence(stopCount, "stops of the process");
+    };
+  };
+}
+
+/** True if the kernel reports that a signal has stopped the process. */
+export function isStopped(pid: number): boolean {
+  return /^State:\s+T/m.test(readFileSync(`/proc/${pid}/status`, "utf8"));
+}
+
+/** Returns the result of a {@link Heal}, such as "12 syncs delayed". Throws unless the count is positive. */
+export function evidence(count: number, effects: string): string {
+  assert.ok(count > 0, `the fault had no effect: ${count} ${effects}`);
+  return `${count} ${effects}`;
+}
+
+async function applyRules({ links }: Testbed, rules: readonly PacketRule[]): Promise<Heal> {
+  await links.setRules(rules);
+  return async () => evidence(await links.setRules([]), "packets dropped or delayed");
+}
