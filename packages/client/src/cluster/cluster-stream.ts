@@ -24,10 +24,12 @@ export interface StreamOptions {
    */
   readonly age?: StreamAge | undefined;
   /**
-   * If true, the stream closes without an error when the client switches to a member with lower latency. Default:
-   * false.
+   * If true, the stream closes without an error when the client switches to another member. Without `age`, the client
+   * also checks that the member stays current. Default: false.
    */
   readonly follows?: boolean | undefined;
+  /** If true, the stream uses an unfit member for as long as the client has found no other. Default: false. */
+  readonly acceptsUnfit?: boolean | undefined;
 }
 
 /** HTTP/2 keepalive pings detect a paused member within this time. */
@@ -66,7 +68,10 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     this.#credentials = credentials;
     this.#method = method;
     this.#handler = handler;
-    members.need(this);
+
+    const fallback = options.acceptsUnfit === true ? members.unfitFallback() : null;
+    if (fallback === null) members.need(this);
+    else this.memberFound(fallback);
   }
 
   /** The member's URL; "" until a member is found. */
@@ -120,7 +125,18 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
    */
   abandon(): void {
     this.cancel();
+    this.leaveMember();
+  }
+
+  /** Like `abandon`, but the stream stays open for responses that are merely late. */
+  leaveMember(): void {
     if (this.#member !== null) this.#members.leave(this.#member);
+  }
+
+  /** True if the client has switched to another member since this stream was opened. */
+  get isOnPreviousMember(): boolean {
+    const { current } = this.#members;
+    return current !== null && this.#member !== null && !current.isSameAs(this.#member);
   }
 
   /** Records a revision that the member reported in a message. */
@@ -149,6 +165,7 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     member.liveness.streamCount++;
     if (this.#isUrgent) member.liveness.urgentCount++;
     if (follows === true) this.#members.followers.add(this);
+    if (this.#isMonitored) this.#members.monitor.watchOpened();
     const metadata = age === undefined ? this.#metadata : withMaxAge(this.#metadata, age.maxAgeMs);
     this.#call = member.rpc.stream(this.#method.path, { metadata }, this);
     if (this.#isPaused) this.#call.pause();
@@ -163,10 +180,14 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     this.#handler.ended(error);
   }
 
-  memberChanged(member: Member): void {
-    if (this.#isEnded || member === this.#member) return;
+  memberChanged(): void {
+    if (this.#isEnded || !this.isOnPreviousMember) return;
     this.cancel();
     this.#handler.ended(null);
+  }
+
+  get #isMonitored(): boolean {
+    return this.#options.follows === true && this.#options.age === undefined;
   }
 
   get #isUrgent(): boolean {
@@ -216,6 +237,7 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     this.#member!.liveness.streamCount--;
     if (this.#isUrgent) this.#member!.liveness.urgentCount--;
     this.#members.followers.delete(this);
+    if (this.#isMonitored) this.#members.monitor.watchClosed();
     this.#stalenessChecks?.stop();
     if (this.#isEnded) return;
     this.#isEnded = true;

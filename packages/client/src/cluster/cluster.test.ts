@@ -180,12 +180,14 @@ test("a readiness probe that was lost with the old leader is resent", async () =
 test("the client fails over from a member that loses its leader, without closing its streams", async () => {
   const setup = setUp();
   const member = await serving(setup);
-  member.answers.set("Put", "NoLeader").set("Range", "nothing");
-  const slow = call(setup, range);
+  member.answers.set("Put", "NoLeader").set("Range", "nothing").set("LeaseLeases", "nothing");
+  const slow = call(setup, leaseLeases);
+  const read = call(setup, range);
   await setup.platform.settles();
   const outcome = call(setup);
   await setup.platform.passes(2000);
   assert.ok(outcome.value !== undefined);
+  assert.ok(read.value !== undefined, "a pending read of keys moves with the client");
   assert.equal(member.connectionCount, 1);
   assert.deepEqual(slow, {});
   await setup.platform.passes(9000);

@@ -2,7 +2,15 @@
  * Maps RPC and connection failures to this package's errors, and decides whether to retry the call and whether to fail
  * over. Connection errors include advice on how to fix them.
  */
-import { BEHIND, CERTIFICATE_REFUSED, ERROR_KINDS, ERRORS, type ErrorKind } from "@quorate/api";
+import {
+  BEHIND,
+  CERTIFICATE_REFUSED,
+  ERROR_KINDS,
+  ERRORS,
+  type ErrorKind,
+  UNFIT_EXPLANATION,
+  UNFIT_REFUSAL,
+} from "@quorate/api";
 import type { MessageType } from "@quorate/api/messages";
 import { InexactInteger, MalformedMessage } from "@quorate/protobuf";
 import { RpcError, StatusCode } from "@quorate/rpc";
@@ -59,6 +67,21 @@ export function isNoLeaderOrLearner(error: RpcError): boolean {
 /** True if a member rejected a call, or closed a stream, because the member's data is older than the caller allows. */
 export function isBehind(error: unknown): boolean {
   return error instanceof RpcError && error.message.startsWith(BEHIND);
+}
+
+/** True if an unfit member refused a call before proposing it, or closed a stream. */
+export function isUnfit(error: unknown): boolean {
+  return error instanceof RpcError && error.code === StatusCode.Unavailable && error.message === UNFIT_REFUSAL;
+}
+
+/** True if a member cannot serve a call in its present state, although it still serves serializable reads. */
+export function isUnableToServe(error: unknown): boolean {
+  return error instanceof RpcError && (isNoLeaderOrLearner(error) || isBehind(error) || isUnfit(error));
+}
+
+/** Returns an error's message for people. An unfit member's own text would mislead them. */
+export function messageOf(error: Error): string {
+  return isUnfit(error) ? UNFIT_EXPLANATION : error.message;
 }
 
 type Kinds = ReadonlySet<ErrorKind | undefined>;
@@ -138,6 +161,8 @@ export function retryDecisionFor(error: RpcError): RetryDecision {
 
 /** True if the error proves that the call was not applied. */
 function isRejection(error: RpcError, kind: ErrorKind | undefined): boolean {
+  // With another code, the text is that of an inner call of the Lock service, which may have written before.
+  if (error.message === UNFIT_REFUSAL) return isUnfit(error);
   if (kind !== undefined) return !OUTCOME_UNKNOWN.has(kind) && kind !== "NoSpace";
   return (
     !OUTCOME_UNKNOWN_CODES.has(error.code) || error.message.startsWith(TOO_LARGE) || error.message === NOT_RECEIVED
@@ -151,7 +176,7 @@ function isRejection(error: RpcError, kind: ErrorKind | undefined): boolean {
 export function toStoreError(error: RpcError, endpoint: string, isWrite: boolean): StoreError {
   const kind = kindOf(error);
   const code = STATUS_NAMES[error.code] ?? "UNKNOWN";
-  const message = code === "DEADLINE_EXCEEDED" ? "the member did not respond in time" : error.message;
+  const message = code === "DEADLINE_EXCEEDED" ? "the member did not respond in time" : messageOf(error);
   // Report a write that may have been applied as having an unknown outcome. The exception is NoSpace, which always
   // becomes NoSpaceError, although etcd does apply the write that fills its database.
   if (isWrite && !error.isUnseen && !isRejection(error, kind) && kind !== "NoSpace") {
@@ -249,7 +274,7 @@ export function connectionProblem(endpoint: Endpoint, socketError: Error | null,
   if (socketError !== null) return socketProblem(endpoint, socketError);
   if (error.code === StatusCode.DeadlineExceeded) return new ConnectionProblem("does not answer", error, false);
   if (error.code !== StatusCode.Unavailable || kindOf(error) !== undefined) return error;
-  if (error.message.startsWith(CERTIFICATE_REFUSED)) return error;
+  if (error.message.startsWith(CERTIFICATE_REFUSED) || isUnfit(error)) return error;
   // Members that run on Node close the connection without a TLS alert when they reject a client certificate.
   const advice = endpoint.isSecure
     ? "; if it checks clients' certificates, it does not accept the one in tls.cert"

@@ -9,7 +9,7 @@ export { Cluster } from "./cluster.ts";
 export type { ClusterStream, StreamHandler } from "./cluster-stream.ts";
 export type { IssuedToken, User } from "./credentials.ts";
 export { type Endpoint, InvalidEndpoint, readEndpoints } from "./endpoints.ts";
-export { isBehind, isNoLeaderOrLearner, kindOf } from "./error-mapping.ts";
+export { isBehind, isNoLeaderOrLearner, isUnableToServe, isUnfit, kindOf, messageOf } from "./error-mapping.ts";
 export type { Method } from "./rpc-methods.ts";
 export * as methods from "./rpc-methods.ts";
 export type { StreamAge } from "./staleness-bounds.ts";

@@ -4,11 +4,12 @@
  * writes to a member that would lose them.
  */
 import { Duplex } from "node:stream";
+import { KNOWS_UNFIT } from "@quorate/api";
 import type { Init, ResponseHeader } from "@quorate/api/messages";
 import { ioTimeout, NO_BYTES, type Timer } from "@quorate/platform";
 import { type CallOptions, type ClientCall, type Metadata, RpcClient, RpcError, StatusCode } from "@quorate/rpc";
 import type { ClientPlatform } from "./client-platform.ts";
-import type { Endpoint } from "./endpoints.ts";
+import { type Endpoint, idOf } from "./endpoints.ts";
 import { connectionProblem, decodeResponse, kindOf, retryDecisionFor } from "./error-mapping.ts";
 import { authStatus, type Method, status } from "./rpc-methods.ts";
 
@@ -116,6 +117,19 @@ export class Member {
     this.memberId = header?.memberId ?? 0n;
   }
 
+  /** Resolves with whether the member gets a request through the Raft log within {@link READINESS_TIMEOUT_MS}. */
+  commits(): Promise<boolean> {
+    return new ReadinessProbe(this.rpc, this.#platform, false).answer.then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /** True if `other` is a connection to the same member at the same address. */
+  isSameAs(other: Member): boolean {
+    return other.memberId === this.memberId && idOf(other.endpoint) === idOf(this.endpoint);
+  }
+
   /** Makes one attempt of a unary call on this member. Rejects with RpcError. */
   ask<Request extends object, Response extends object>(
     method: Method<Request, Response>,
@@ -144,8 +158,11 @@ function brokenSocket(): Duplex {
   return socket.destroy(new Error("the member has closed the connection"));
 }
 
-/** With this header, a member that stays without a leader rejects a call instead of letting it time out. */
-export const HAS_LEADER: Metadata = [["hasleader", "true"]];
+/** With these headers, a member that stays without a leader rejects a call instead of letting it time out. */
+export const HAS_LEADER: Metadata = [
+  ["hasleader", "true"],
+  [KNOWS_UNFIT, "true"],
+];
 
 /** The timeout of the first call to a member, including DNS and the TLS handshake. */
 export const READINESS_TIMEOUT_MS = 5_000;
@@ -243,6 +260,8 @@ export const HEALTH: string = "/grpc.health.v1.Health/Check";
  * - If only writes are pending: a request that goes through the Raft log. etcd forwards writes to the leader, and if
  *   they are lost with that leader, it reports a timeout only after 7 s. Once a later request has succeeded, the
  *   earlier writes will get no response.
+ *
+ * Whether a live member serves is judged in service-monitor.ts.
  */
 class LivenessMonitor {
   /** Set to true whenever data arrives from the member. */

@@ -2,7 +2,8 @@
  * Selects the member that serves this client, and fails over. All calls go to one member until its connection is lost,
  * it loses its leader, or it rejects the client's token. During the failover or token renewal that follows, calls wait,
  * each until its own deadline. Serializable reads do not wait: they use the previous member if it still responds. With
- * latency-aware routing, the client also moves between healthy members (latency-routing.ts).
+ * latency-aware routing, the client also moves between healthy members (latency-routing.ts). It leaves a sick member
+ * when that refuses a call as unfit, or when another one serves clearly better (service-monitor.ts).
  *
  *               a call needs a member              ready                   token rejected
  *     idle ────────────────────────────▶ searching ─────▶ serving ─────────────────────────▶ renewing
@@ -21,11 +22,12 @@ import type { ClientPlatform } from "./client-platform.ts";
 import { type Credentials, isLoginRefused } from "./credentials.ts";
 import { EndpointDirectory, MarkerLease } from "./endpoint-directory.ts";
 import { type Endpoint, readEndpoints } from "./endpoints.ts";
-import { isBehind, isNoLeaderOrLearner, socketProblem, toStoreError } from "./error-mapping.ts";
-import { LatencyRouter, type LatencyRouterCallbacks } from "./latency-routing.ts";
+import { isBehind, isUnableToServe, isUnfit, messageOf, socketProblem, toStoreError } from "./error-mapping.ts";
+import { LatencyRouter } from "./latency-routing.ts";
 import type { Member } from "./member-connection.ts";
 import { MemberSearch, type MemberSearchCallbacks } from "./member-search.ts";
 import { memberList } from "./rpc-methods.ts";
+import { ServiceMonitor, type ServiceMonitorCallbacks } from "./service-monitor.ts";
 import type { Seen } from "./staleness-bounds.ts";
 
 /**
@@ -84,7 +86,7 @@ export interface MembersOptions {
   readonly answerBytesMax?: number | undefined;
 }
 
-export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, Seen {
+export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, Seen {
   readonly platform: ClientPlatform;
   readonly waitMs: number;
   readonly refusedMs: number;
@@ -103,11 +105,9 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   current: Member | null = null;
   isClosed = false;
   seenRevision = 0;
-  /**
-   * The streams to notify when the client switches to another member. Used only when the client routes to the member
-   * with the lowest latency.
-   */
+  /** The watch streams and pending reads, which move with the client to another member. */
   readonly followers: Set<{ memberChanged(member: Member): void }> = new Set();
+  readonly monitor: ServiceMonitor;
   readonly #latencyRouter: LatencyRouter | null;
   readonly #directory: EndpointDirectory;
   readonly #discovers: boolean;
@@ -122,10 +122,11 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   /** The member from which the client is requesting a new auth token; null if it is not requesting one. */
   #renewing: Member | null = null;
   /**
-   * The previous member, if the client left it because it was lagging or had no leader. Its connection stays open for
-   * serializable reads until a healthy member is found.
+   * The previous member, if the client left it because it was lagging, unfit or leaderless. Its connection stays open
+   * for serializable reads until a healthy member is found.
    */
   #fallback: Member | null = null;
+  #isFallbackUnfit = false;
   #foundMs = 0;
   #wasFound = false;
   /** The number of consecutive members that failed soon after they were selected. */
@@ -148,6 +149,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     this.#markerLease = new MarkerLease(platform, credentials);
     this.#discovers = discovers;
     this.#directory = new EndpointDirectory(endpoints, platform.random);
+    this.monitor = new ServiceMonitor(this, credentials);
     this.#latencyRouter = options.prefersNear === true ? new LatencyRouter(this) : null;
   }
 
@@ -180,6 +182,11 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     return this.#fallback;
   }
 
+  /** Like {@link fallback}, but only for a member that was left as unfit. Such a member still forwards keep-alives. */
+  unfitFallback(): Member | null {
+    return this.#isFallbackUnfit ? this.fallback() : null;
+  }
+
   /**
    * Fails over from `member`; `rejection` is its error, if it responded. Calls in flight continue, and new calls go
    * elsewhere.
@@ -192,9 +199,11 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     this.#flapCount = isFlapping ? this.#flapCount + 1 : 0;
     this.#directory.left(member.endpoint);
     this.#listing?.cancel();
+    this.monitor.stop();
     if (!member.isLost) {
-      if (rejection !== undefined && (isBehind(rejection) || isNoLeaderOrLearner(rejection))) this.#fallback = member;
+      if (isUnableToServe(rejection)) this.#fallback = member;
       else this.#retire(member);
+      this.#isFallbackUnfit = isUnfit(rejection);
     }
     // Reconnect even if no call is waiting. Without a connection, the member list goes stale, and the lease that
     // verifies discovered endpoints (`MarkerLease`) expires. The client could then use only the configured endpoints.
@@ -225,12 +234,15 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   }
 
   /** Returns the error for a call that timed out waiting for a member, with the reason for each endpoint. */
-  problem(cause: Error | null, retryable: boolean = true): UnavailableError {
+  problem(lastError: Error | null, retryable: boolean = true): UnavailableError {
+    const cause = lastError ?? this.#search?.unfitRefusal ?? null;
+    const said = cause === null ? undefined : messageOf(cause);
     const problems = this.#search?.problems ?? "";
-    // If a member rejected the call because it lags, include that error in the message: it explains more than the
-    // per-endpoint connection errors.
-    const behind = problems !== "" && isBehind(cause) ? `${cause!.message}; ` : "";
-    const why = behind + problems || cause?.message;
+
+    // That a member lags or is unfit explains more than the per-endpoint connection errors.
+    const explainsMore = (isBehind(cause) || isUnfit(cause)) && !problems.includes(said!);
+    const prefix = problems !== "" && explainsMore ? `${said}; ` : "";
+    const why = prefix + problems || said;
     const text = `no member can serve${why === undefined ? " just now" : `: ${why}`}`;
     return new UnavailableError(text, { code: "UNAVAILABLE", retryable, cause: cause ?? undefined });
   }
@@ -240,6 +252,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     this.isClosed = true;
     this.#search?.stop();
     this.#latencyRouter?.stop();
+    this.monitor.stop();
     this.#listing?.cancel();
     for (const timer of this.#retired.values()) timer?.cancel();
     const members = [this.current, this.#renewing, this.#fallback, ...this.#retired.keys()];
@@ -254,7 +267,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   // Callbacks for MemberSearch, which connects to the endpoints to find an available member.
 
   get isNeeded(): boolean {
-    return this.#waiters.size > 0;
+    return this.#waiters.size > 0 || (this.followers.size > 0 && this.hasAlternative);
   }
 
   async resolve(endpoint: Endpoint): Promise<readonly Endpoint[]> {
@@ -315,13 +328,24 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     }
   }
 
-  // Callbacks for LatencyRouter, which moves the client to the member with the lowest latency.
+  // Callbacks for LatencyRouter and ServiceMonitor, which move the client to a better member.
+
+  get hasAlternative(): boolean {
+    return this.addressCount > 1 || this.#directory.hasLearned;
+  }
 
   get endpoints(): readonly Endpoint[] {
     return this.#directory.candidates();
   }
 
+  failOverTo(rival: Member): void {
+    this.#directory.left(this.current!.endpoint);
+    this.#latencyRouter?.found();
+    this.moveTo(rival);
+  }
+
   moveTo(member: Member): void {
+    this.monitor.stop();
     this.#listing?.cancel();
     this.#retire(this.current!);
     this.#take(member);
@@ -329,7 +353,8 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
 
   #serves(member: Member): void {
     this.current = member;
-    if (this.#latencyRouter !== null) for (const follower of [...this.followers]) follower.memberChanged(member);
+    this.monitor.start();
+    for (const follower of [...this.followers]) follower.memberChanged(member);
     const waiters = [...this.#waiters];
     this.#waiters.clear();
     for (const waiter of waiters) waiter.memberFound(member);
@@ -387,6 +412,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
       if (!this.#isServing(member)) return;
       const learned = this.#directory.filterAdvertised(told, member);
       this.#directory.learn(learned, random);
+      this.monitor.start();
       if (learned.length > 0) await markerLease.keep(member);
     } catch {
       // Refreshing the member list failed. Retry after a backoff, and keep any endpoints discovered so far. (Connecting

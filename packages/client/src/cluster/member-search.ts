@@ -9,7 +9,7 @@ import type { Timer } from "@quorate/platform";
 import { jitteredBackoffMs } from "./abortable-wait.ts";
 import type { ClientPlatform } from "./client-platform.ts";
 import type { Endpoint } from "./endpoints.ts";
-import { ConnectionProblem, unreachedText } from "./error-mapping.ts";
+import { ConnectionProblem, isUnfit, messageOf, unreachedText } from "./error-mapping.ts";
 import { Member } from "./member-connection.ts";
 
 const NEXT_ATTEMPT_MS = 250;
@@ -60,6 +60,11 @@ export class MemberSearch {
     return byUrl(this.#attempts.slice(0, this.#begunCount))
       .map((attempts) => `${attempts[0]!.endpoint.url}: ${problemOf(attempts)}`)
       .join("; ");
+  }
+
+  /** The refusal of an unfit member, if that was the last failure at any address. */
+  get unfitRefusal(): Error | null {
+    return this.#attempts.find(({ reason }) => isUnfit(reason))?.reason ?? null;
   }
 
   /** The addresses that may lead to a member: all except those at which no connection came about. */
@@ -200,7 +205,8 @@ function problemOf(attempts: readonly Attempt[]): string {
   const reached = attempts.filter((attempt) => attempt.member?.notReadyReason != null || !isUnreached(attempt));
   const { endpoint, reason } = attempts[0]!;
   if (reached.length === 0) return attempts.length === 1 ? reason!.message : unreachedText(endpoint, reason!);
-  const texts = reached.map(({ member, reason }) => (member?.notReadyReason ?? reason)?.message ?? "no answer yet");
+  const reasons = reached.map(({ member, reason }) => member?.notReadyReason ?? reason);
+  const texts = reasons.map((each) => (each === null ? "no answer yet" : messageOf(each)));
   return [...new Set(texts)].join(", or ");
 }
 

@@ -20,7 +20,7 @@ import {
 } from "./error-mapping.ts";
 import type { Member } from "./member-connection.ts";
 import type { Members, Waiter } from "./member-failover.ts";
-import type { Method } from "./rpc-methods.ts";
+import { type Method, range } from "./rpc-methods.ts";
 import type { BoundedRead } from "./staleness-bounds.ts";
 
 export interface CallLimits extends WaitLimits {
@@ -63,6 +63,8 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
   #tokensRefused = 0;
   /** The number of members that rejected the call because they have no leader or are learners. */
   #aloneCount = 0;
+  /** True if the call has followed the client to another member. It does so once, so that a long read can finish. */
+  #hasMoved = false;
   #isOver = false;
   #lastError: RpcError | null = null;
 
@@ -122,7 +124,22 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
       deadlineMs: this.#deadlineMs,
     };
     if (this.#method.isPrompt) member.liveness.promptCount++;
+
+    const isRange = this.#method.path === range.path;
+    if (!isAlone && (isRange || this.#method.isPrompt)) this.#members.monitor.requestSent(this);
+    if (!isAlone && isRange && !this.#hasMoved) this.#members.followers.add(this);
     this.#attempt = member.rpc.unary(this.#method.path, message, options, this.#answered);
+  }
+
+  /** Sends a pending read to the client's new member, unless its response is already arriving. Writes never move. */
+  memberChanged(member: Member): void {
+    const attempt = this.#attempt;
+    if (attempt === null || attempt.headers !== null || member.isSameAs(this.#member!)) return;
+
+    this.#hasMoved = true;
+    this.#attempt = null;
+    attempt.cancel();
+    this.memberFound(member);
   }
 
   memberRefused(error: StoreError): void {
@@ -131,6 +148,8 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
 
   readonly #answered = (error: RpcError | null, response: Uint8Array | null): void => {
     if (this.#method.isPrompt) this.#member!.liveness.promptEnded();
+    else this.#members.followers.delete(this);
+    this.#members.monitor.requestEnded(this, error?.code === StatusCode.DeadlineExceeded);
     if (this.#attempt === null) return;
     const { headers } = this.#attempt;
     this.#attempt = null;

@@ -1,12 +1,13 @@
 /**
  * Sends the keepalives of all of a client's leases on one stream. If the stream closes or a renewal times out, a new
- * stream is opened on the current member.
+ * stream is opened on the current member. The stream that timed out stays open until its renewals are answered on
+ * either stream: under a slow leader, its late responses are the first to arrive.
  */
 import { CERTIFICATE_REFUSED } from "@quorate/api";
 import { LeaseKeepAliveResponse } from "@quorate/api/messages";
 import { Backoff, type Timer } from "@quorate/platform";
 import type { Cluster } from "../cluster/cluster.ts";
-import type { ClusterStream } from "../cluster/cluster-stream.ts";
+import type { ClusterStream, StreamHandler } from "../cluster/cluster-stream.ts";
 import { leaseKeepAlive } from "../cluster/rpc-methods.ts";
 import { ClosedError, type StoreError } from "../errors.ts";
 
@@ -33,6 +34,14 @@ const REOPEN_BACKOFF = new Backoff({ minMs: 50, maxMs: 1_000 });
  */
 const IN_FLIGHT_MAX = 64;
 
+type KeepAliveStream = ClusterStream<{ readonly ID: bigint }>;
+
+/** A replaced stream, with the send times of the renewals that it may still answer. */
+interface PreviousStream {
+  readonly stream: KeepAliveStream;
+  readonly requestedMs: Map<bigint, number>;
+}
+
 export class LeaseKeepAlive {
   readonly #cluster: Cluster;
   readonly #leases: Map<bigint, RenewableLease> = new Map();
@@ -40,7 +49,13 @@ export class LeaseKeepAlive {
   readonly #waiting: Set<bigint> = new Set();
   /** The send time of each in-flight renewal, in the order in which the member responds. */
   readonly #requestedMs: Map<bigint, number> = new Map();
-  #stream: ClusterStream<{ readonly ID: bigint }> | null = null;
+  #stream: KeepAliveStream | null = null;
+  #previous: PreviousStream | null = null;
+  /**
+   * How long renewals take on any member, in milliseconds. It is set when a replaced stream answers first, which shows
+   * that failing over did not help, and falls with each faster renewal. Renewals may take twice as long.
+   */
+  #slowLatencyMs = 0;
   #reopening: Timer | null = null;
   #failureCount = 0;
 
@@ -56,6 +71,7 @@ export class LeaseKeepAlive {
     this.#leases.delete(lease.id);
     this.#waiting.delete(lease.id);
     this.#requestedMs.delete(lease.id);
+    this.#stopAwaitingPrevious(lease.id);
     if (this.#leases.size === 0) this.#rest();
     else this.#askNext();
   }
@@ -72,6 +88,8 @@ export class LeaseKeepAlive {
    * an unresponsive member.
    */
   renew(lease: RenewableLease): void {
+    if (this.#stream?.isOnPreviousMember) this.#replaceStream();
+
     const requestedMs = this.#requestedMs.get(lease.id);
     if (requestedMs === undefined) {
       this.#waiting.add(lease.id);
@@ -80,10 +98,30 @@ export class LeaseKeepAlive {
     }
     // A renewal cannot time out while its stream is still waiting for a member to connect to.
     const isSilent = this.#stream !== null && this.#stream.endpoint !== "";
-    if (isSilent && this.#cluster.platform.clock.monotonicMs() - requestedMs >= lease.renewalTimeoutMs) {
-      this.#stream!.abandon();
-      this.#askAgain();
+    const timeoutMs = Math.max(lease.renewalTimeoutMs, 2 * this.#slowLatencyMs);
+    if (isSilent && this.#cluster.platform.clock.monotonicMs() - requestedMs >= timeoutMs) {
+      this.#stream!.leaveMember();
+      this.#replaceStream();
     }
+  }
+
+  /** Continues on the current member. Of the replaced streams, the oldest with unanswered renewals stays open. */
+  #replaceStream(): void {
+    const stream = this.#stream!;
+    const staysOpen = this.#previous === null && this.#requestedMs.size > 0;
+    if (staysOpen) this.#previous = { stream, requestedMs: new Map(this.#requestedMs) };
+    else stream.cancel();
+
+    this.#askAgain();
+  }
+
+  #stopAwaitingPrevious(id: bigint): void {
+    if (this.#previous === null) return;
+    this.#previous.requestedMs.delete(id);
+    if (this.#previous.requestedMs.size > 0) return;
+
+    this.#previous.stream.cancel();
+    this.#previous = null;
   }
 
   #askNext(): void {
@@ -112,18 +150,33 @@ export class LeaseKeepAlive {
     this.#askNext();
   }
 
-  #open(): ClusterStream<{ readonly ID: bigint }> {
-    return this.#cluster.stream(leaseKeepAlive, {
-      message: (buffer, start, end) => {
-        const { ID, TTL } = LeaseKeepAliveResponse.decode(buffer, start, end);
-        this.#failureCount = 0;
-        const requestedMs = this.#requestedMs.get(ID);
-        this.#requestedMs.delete(ID);
-        if (requestedMs !== undefined) this.#leases.get(ID)?.renewed(TTL, requestedMs);
-        if (this.#leases.size > 0) this.#askNext();
+  #open(): KeepAliveStream {
+    const handler: StreamHandler = {
+      message: (buffer, start, end) => this.#answered(stream, LeaseKeepAliveResponse.decode(buffer, start, end)),
+      ended: (error) => {
+        if (stream === this.#previous?.stream) this.#previous = null;
+        else this.#ended(error);
       },
-      ended: (error) => this.#ended(error),
-    });
+    };
+    const stream: KeepAliveStream = this.#cluster.stream(leaseKeepAlive, handler, { acceptsUnfit: true });
+    return stream;
+  }
+
+  #answered(stream: KeepAliveStream, { ID, TTL }: LeaseKeepAliveResponse): void {
+    // A TTL counts from the request on the stream that answers, never from a later copy of that request.
+    const isPrevious = stream === this.#previous?.stream;
+    const requests = isPrevious ? this.#previous!.requestedMs : this.#requestedMs;
+    const requestedMs = requests.get(ID);
+    requests.delete(ID);
+    this.#stopAwaitingPrevious(ID);
+    this.#failureCount = 0;
+
+    if (requestedMs !== undefined) {
+      const latencyMs = this.#cluster.platform.clock.monotonicMs() - requestedMs;
+      this.#slowLatencyMs = isPrevious ? latencyMs : Math.min(this.#slowLatencyMs, latencyMs);
+      this.#leases.get(ID)?.renewed(TTL, requestedMs);
+    }
+    if (this.#leases.size > 0) this.#askNext();
   }
 
   #ended(error: StoreError | null): void {

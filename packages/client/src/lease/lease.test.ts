@@ -13,7 +13,7 @@ class FakeStream {
   readonly sent: bigint[] = [];
   readonly handler: StreamHandler;
   endpoint = "http://a:2379";
-  end: "cancelled" | "abandoned" | null = null;
+  end: "cancelled" | "abandoned" | "left" | null = null;
 
   constructor(handler: StreamHandler) {
     this.handler = handler;
@@ -29,6 +29,10 @@ class FakeStream {
 
   abandon(): void {
     this.end ??= "abandoned";
+  }
+
+  leaveMember(): void {
+    this.end ??= "left";
   }
 
   answer(ID: bigint, TTL: number): void {
@@ -109,10 +113,20 @@ test("the client fails over from a member that does not respond to a renewal", a
   assert.deepEqual(
     client.streams.map(({ sent, end }) => [sent, end]),
     [
-      [[lease.id], "abandoned"],
+      [[lease.id], "left"],
       [[lease.id], null],
     ],
   );
+});
+
+test("a late response on the replaced stream counts from its own request", async () => {
+  const client = new Fixture();
+  const lease = await client.lease("9s");
+  client.platform.pass(5_000);
+  client.streams[0]!.answer(lease.id, 9);
+  assert.equal(lease.remainingMs, 7_000);
+  client.streams[1]!.answer(lease.id, 9);
+  assert.equal(lease.remainingMs, 8_500);
 });
 
 test("in-flight renewals are limited, and each TTL counts from its request", async () => {

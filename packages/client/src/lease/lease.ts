@@ -211,8 +211,9 @@ export class Lease implements RenewableLease {
   #due(): void {
     const nowMs = this.#nowMs();
     if (nowMs >= this.#renewMs && nowMs < this.#expiresMs) {
-      this.#renewMs = nowMs + this.renewalTimeoutMs;
       this.#core.leases.renew(this);
+      // Count from after the request, and round up. A check just before the timeout would double the wait.
+      this.#renewMs = Math.ceil(this.#nowMs() + this.renewalTimeoutMs);
     }
     this.#plan();
   }

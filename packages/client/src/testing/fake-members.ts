@@ -3,7 +3,8 @@
  */
 
 import type { Duplex } from "node:stream";
-import { ERRORS, type ErrorKind } from "@quorate/api";
+import { ERRORS, type ErrorKind, StatusCode, UNFIT_REFUSAL } from "@quorate/api";
+import { LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchRequest, WatchResponse } from "@quorate/api/messages";
 import type { Timer, Timers } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { type Method as RpcMethod, RpcServer, type ServerCall } from "@quorate/rpc";
@@ -110,6 +111,13 @@ export class FakeMember {
   isPaused = false;
   /** The round-trip time to this member. */
   tripMs = 0;
+  /**
+   * How long requests that need the cluster take; Infinity for a stall. Pings, health checks and the creation of watchers
+   * stay prompt.
+   */
+  serviceMs: number | (() => number) = 0;
+  readonly #watches: Set<ServerCall> = new Set();
+  #isUnfit = false;
   clusterId = 7n;
   memberId: bigint;
   /** The leases of this member's store. Assign a separate set to simulate a different store. */
@@ -131,6 +139,8 @@ export class FakeMember {
       method.path,
       { kind: "unary", handle: (call, buffer, start, end) => this.#answer(call, method, buffer.subarray(start, end)) },
     ]);
+    served.push([methods.watch.path, this.#streaming((call, message) => this.#watch(call, message))]);
+    served.push([methods.leaseKeepAlive.path, this.#streaming((call, message) => this.#renew(call, message))]);
     this.#server = new RpcServer({ methods: new Map(served), clock: platform, timers: platform.memberTimers });
   }
 
@@ -153,6 +163,53 @@ export class FakeMember {
     this.#server.drain(5_000, () => {});
   }
 
+  /** An unfit member ends its watches, and refuses what needs the cluster, except renewals that do not hang. */
+  setUnfit(isUnfit: boolean): void {
+    this.#isUnfit = isUnfit;
+    if (isUnfit) for (const call of this.#watches) call.fail(StatusCode.Unavailable, UNFIT_REFUSAL);
+  }
+
+  /** The number of open watch streams. */
+  get watchCount(): number {
+    return [...this.#watches].filter(({ isOpen }) => isOpen).length;
+  }
+
+  #streaming(received: (call: ServerCall, message: Uint8Array) => void): RpcMethod {
+    return {
+      kind: "stream",
+      open: () => ({
+        message: (call, buffer, start, end) => received(call, buffer.subarray(start, end)),
+        halfClosed: (call) => this.#serve(call, () => call.end()),
+      }),
+    };
+  }
+
+  #watch(call: ServerCall, message: Uint8Array): void {
+    if (this.#isUnfit) return call.fail(StatusCode.Unavailable, UNFIT_REFUSAL);
+    this.#watches.add(call);
+
+    const { createRequest } = WatchRequest.decode(message);
+    const header = { clusterId: this.clusterId, memberId: this.memberId };
+    const created = createRequest !== undefined;
+    const bytes = WatchResponse.encode({ header, created, watchId: createRequest?.watchId ?? -1n });
+    call.send(bytes, 0, bytes.length);
+  }
+
+  #renew(call: ServerCall, message: Uint8Array): void {
+    this.calls.push("LeaseKeepAlive");
+    const response = this.#aboutLease("LeaseKeepAlive", LeaseKeepAliveRequest.decode(message));
+    const bytes = LeaseKeepAliveResponse.encode(response);
+    this.#serve(call, () => call.send(bytes, 0, bytes.length));
+  }
+
+  #serve(call: ServerCall, respond: () => void): void {
+    const delayMs = typeof this.serviceMs === "number" ? this.serviceMs : this.serviceMs();
+    const isForwarded = call.path === methods.leaseKeepAlive.path && Number.isFinite(delayMs);
+    if (this.#isUnfit && !isForwarded) call.fail(StatusCode.Unavailable, UNFIT_REFUSAL);
+    else if (delayMs === 0) respond();
+    else if (Number.isFinite(delayMs)) this.#platform.memberTimers.after(delayMs, respond);
+  }
+
   #aboutLease(method: string, { ID, TTL }: { readonly ID?: bigint; readonly TTL?: number }): object {
     if (method === "LeaseGrant") this.leases.add(ID!);
     return method.startsWith("Lease") ? { ID, TTL: this.leases.has(ID!) ? (TTL ?? 60) : -1 } : {};
@@ -163,7 +220,7 @@ export class FakeMember {
     return this.#sockets.size;
   }
 
-  #answer(call: ServerCall, { request, response }: methods.Method<object, object>, message: Uint8Array): void {
+  #answer(call: ServerCall, { request, response, isLocal }: methods.Method<object, object>, message: Uint8Array): void {
     const name = call.path.slice(call.path.lastIndexOf("/") + 1);
     this.calls.push(name);
     const given = this.answers.get(name) ?? this.#aboutLease(name, request.decode(message));
@@ -178,7 +235,10 @@ export class FakeMember {
     } else {
       const header = { clusterId: this.clusterId, memberId: this.memberId };
       const bytes = answer instanceof Uint8Array ? answer : response.encode({ header, ...answer });
-      call.respond(bytes, 0, bytes.length);
+      const { serializable, linearizable } = request.decode(message) as Record<string, unknown>;
+      const isAlone = isLocal === true || serializable === true || linearizable === false;
+      if (isAlone) call.respond(bytes, 0, bytes.length);
+      else this.#serve(call, () => call.respond(bytes, 0, bytes.length));
     }
   }
 }
