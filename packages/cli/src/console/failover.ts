@@ -62,9 +62,12 @@ export class Failover {
     this.#options = options;
   }
 
-  /** Checks the members, and resolves with the one that requests go to. Rejects with {@link Unavailable}. */
-  select(): Promise<MemberClient> {
-    this.#selecting ??= this.#findMember()
+  /**
+   * Checks the members, and resolves with the one that requests go to. `unfit` has just refused a request, and counts as
+   * unhealthy without a check. Rejects with {@link Unavailable}.
+   */
+  select(unfit: MemberClient | null = null): Promise<MemberClient> {
+    this.#selecting ??= this.#findMember(unfit)
       .then(
         (member) => {
           this.#switchTo(member, `connected to ${member.endpoint}`);
@@ -95,7 +98,7 @@ export class Failover {
         if (!(error instanceof RequestFailure)) throw error;
         const isLast = signal.aborted || attempt === ATTEMPTS_MAX || MEMBER_SPECIFIC.test(request.target);
         if (isLast || (error.mayBeExecuted && !isRead(request))) throw unavailableAt(member, request, error);
-        member = await this.select();
+        member = await this.select(error.isUnfit ? member : null);
       }
     }
   }
@@ -119,13 +122,13 @@ export class Failover {
   }
 
   /** Returns the selected member if it is healthy, otherwise the first healthy one, otherwise one that responds. */
-  async #findMember(): Promise<MemberClient> {
+  async #findMember(unfit: MemberClient | null): Promise<MemberClient> {
     const { checkTimeoutMs = 5000 } = this.#options;
     const responding: MemberClient[] = [];
     const problems = new Map<MemberClient, string>();
     const ifHealthy = async (member: MemberClient): Promise<MemberClient> => {
       try {
-        if (await member.checkHealth(checkTimeoutMs)) return member;
+        if (member !== unfit && (await member.checkHealth(checkTimeoutMs))) return member;
         responding.push(member);
       } catch (error) {
         problems.set(member, (error as Error).message);
@@ -205,6 +208,8 @@ function isRead({ method, target }: MemberRequest): boolean {
 }
 
 function unavailableAt({ endpoint }: MemberClient, request: MemberRequest, failure: RequestFailure): Unavailable {
+  if (failure.isUnfit) return new Unavailable(`${endpoint}: ${failure.message}`, { cause: failure });
+
   const outcome = failure.mayBeExecuted && !isRead(request) ? ", so the request may or may not have taken effect" : "";
   return new Unavailable(`${endpoint} did not respond (${failure.message})${outcome}`, { cause: failure });
 }

@@ -1,7 +1,7 @@
 /** An HTTP/1.1 client for one member's client port. Its errors say whether the member may have executed the request. */
 import { Agent, type IncomingMessage, type OutgoingHttpHeaders, request as startRequest } from "node:http";
 import { connect, type Socket } from "node:net";
-import { CERTIFICATE_REFUSED, CONSOLE_PROTOCOL } from "@quorate/api";
+import { CERTIFICATE_REFUSED, CONSOLE_PROTOCOL, UNFIT_EXPLANATION, UNFIT_REFUSAL } from "@quorate/api";
 import { UnusableClientFile } from "@quorate/client/client-file";
 import type { TlsDialer } from "@quorate/client/machine";
 import { type Address, addressText, problemOf } from "../cluster/connection/endpoint-client.ts";
@@ -25,6 +25,10 @@ export class RequestFailure extends Error {
     // The message may quote the member or its certificate, and is printed in a terminal.
     super(message.replace(/[\p{Cc}\p{Cf}]+/gu, " ").trim(), options);
     this.mayBeExecuted = mayBeExecuted;
+  }
+
+  get isUnfit(): boolean {
+    return this.message === UNFIT_EXPLANATION;
   }
 }
 
@@ -100,16 +104,17 @@ export class MemberClient {
       const own = { host: this.endpoint, "user-agent": "quorate console", "sec-fetch-site": "same-origin" };
       const length = body.length === 0 ? {} : { "content-length": body.length };
       const request = startRequest({ agent, method, path: target, headers: { ...headers, ...own, ...length }, signal });
+      const isHealthCheck = agent !== this.#pool && agent !== this.#userPool;
       request.on("error", (error) => {
         const mayBeExecuted = request.socket !== null && this.#established.has(request.socket);
         // A TLS port closes a plaintext connection without a response.
-        const isHealthCheck = agent !== this.#pool && agent !== this.#userPool;
         const mayNeedTls = !this.#address.isTls && mayBeExecuted && isHealthCheck && !signal.aborted;
         const hint = mayNeedTls ? "; if the port requires TLS, use https://" : "";
         reject(new RequestFailure(`${clauseOf(error)}${hint}`, mayBeExecuted, { cause: error }));
       });
       request.on("response", (response) => {
-        if (!isCertificateRejection(response)) resolve(response);
+        if (response.statusCode === 503 && !isHealthCheck) resolve(unlessUnfit(response));
+        else if (!isCertificateRejection(response)) resolve(response);
         else void reasonIn(response).then((reason) => reject(new RequestFailure(reason, false)));
       });
       request.end(body);
@@ -149,6 +154,23 @@ export class MemberClient {
  */
 function isCertificateRejection({ statusCode, headers }: IncomingMessage): boolean {
   return statusCode === 403 && headers.connection === "close" && /^text\/plain/.test(headers["content-type"] ?? "");
+}
+
+/** Rejects with {@link RequestFailure} if `response` is an unfit member's refusal. Otherwise its body stays unread. */
+async function unlessUnfit(response: IncomingMessage): Promise<IncomingMessage> {
+  await new Promise((resolve) => response.once("readable", resolve).once("close", resolve));
+  const start: Buffer | null = response.read();
+  if (start === null) return response;
+
+  // The JSON API passes the refusal on, and /kv/ explains it.
+  const isRefusal = start.includes(`"${UNFIT_REFUSAL}"`) || start.includes(UNFIT_EXPLANATION);
+  if (isRefusal) {
+    response.resume();
+    throw new RequestFailure(UNFIT_EXPLANATION, false);
+  }
+
+  response.unshift(start);
+  return response;
 }
 
 async function reasonIn(response: IncomingMessage): Promise<string> {

@@ -5,6 +5,7 @@ import { createServer, type IncomingHttpHeaders, type IncomingMessage, request, 
 import { type AddressInfo, connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
+import { UNFIT_EXPLANATION, UNFIT_REFUSAL } from "@quorate/api";
 import { Failover } from "./failover.ts";
 import { BODY_BYTES_MAX, CONNECTIONS_MAX, ProxyServer } from "./proxy-server.ts";
 
@@ -145,6 +146,26 @@ test("a write goes to another member if the first one refuses the connection", a
     ["once"],
   );
   assert.equal(reports.at(-1), `connected to ${second.endpoint}`);
+});
+
+test("a write that an unfit member refuses goes to another, and without one the refusal is explained", async (context) => {
+  const { first, second, post } = await scene(context);
+  first.respond = (response) => response.writeHead(503).end(JSON.stringify({ code: 14, message: UNFIT_REFUSAL }));
+  assert.equal((await post("/v3/kv/txn")).body, second.endpoint);
+
+  second.respond = first.respond;
+  first.stop();
+  assert.equal((await post("/v3/kv/txn")).body, `${second.endpoint}: ${UNFIT_EXPLANATION}\n`);
+});
+
+test("any other response with status 503 is passed on whole, and its write is not repeated", async (context) => {
+  const { first, second, post } = await scene(context);
+  for (const sent of ["", "etcdserver: request timed out", "x".repeat(200_000)]) {
+    first.respond = (response) => response.writeHead(503).end(sent);
+    const { status, body } = await post("/v3/kv/txn");
+    assert.deepEqual([status, body], [503, sent]);
+  }
+  assert.deepEqual(second.requests, []);
 });
 
 test("a write that a member may have received is not repeated, but a read is", async (context) => {

@@ -2,9 +2,9 @@
  * Shared code for the commands of `quorate ctl`. It gives each command a session (its flags, connection and output),
  * and words the command's errors like etcdctl's.
  */
-import type { ErrorKind } from "@quorate/api";
+import { type ErrorKind, UNFIT_EXPLANATION } from "@quorate/api";
 import { StoreError, TimeoutError, UnavailableError } from "@quorate/client";
-import { isBehind, kindOf } from "@quorate/client/cluster";
+import { type Cluster, isBehind, isUnfit, kindOf } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
 import { type Command, CommandError, type CommandGroup, EXIT } from "../command-line/command-tree.ts";
 import { type CommandIo, Session } from "./session.ts";
@@ -88,6 +88,8 @@ export function exitCodeOf(error: unknown): number {
  */
 export function textOf(error: StoreError, needsLeader = false): string {
   const { cause } = error;
+  if (isUnfit(cause)) return UNFIT_EXPLANATION;
+
   const kind = errorKindOf(error);
   if (kind !== undefined && (needsLeader || kind !== "NoLeader")) return (cause as RpcError).message;
   // If the member's data is staler than the user allows (--max-age or --min-revision), keep Quorate's own message.
@@ -109,6 +111,17 @@ function statusText({ code }: StoreError, cause: RpcError): string {
   const name =
     code === "CANCELLED" ? "Canceled" : code.toLowerCase().replace(/(?:^|_)(.)/g, (_, c: string) => c.toUpperCase());
   return `rpc error: code = ${name} desc = ${cause.message}`;
+}
+
+/** Runs a streaming `call`, and again after each refusal by an unfit member, until every address has had its turn. */
+export async function atFitMember<Result>(cluster: Cluster, call: () => Promise<Result>): Promise<Result> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await call();
+    } catch (error) {
+      if (!isUnfit((error as Error).cause) || attempt >= cluster.addressCount) throw error;
+    }
+  }
 }
 
 /** Returns the only operand. Throws CommandError with `errorMessage` unless there is exactly one. */

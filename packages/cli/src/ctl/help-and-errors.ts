@@ -4,7 +4,9 @@
  * In a terminal, an error is followed by a hint on what to do. Scripts get etcdctl's error text. If that text hides the
  * cause, as "context deadline exceeded" does, an extra line states the cause.
  */
+
 import type { ErrorKind } from "@quorate/api";
+import { isUnfit } from "@quorate/client/cluster";
 import {
   type Command,
   CommandError,
@@ -156,6 +158,8 @@ export function hintFor(error: unknown, path: string, flags: readonly Flag[]): s
   }
   // A system call error needs no hint, because the error message already describes it.
   if (!(reason instanceof Error) || "syscall" in reason) return "";
+  // For an unfit member, the error message is the hint.
+  if (isUnfit(reason.cause)) return "";
   const kind = errorKindOf(reason);
   const hints = flags.some(({ name }) => name === "rev") ? { ...HINTS, ...REVISION_HINTS } : HINTS;
   const hint = kind === undefined ? withFlagNames(reason.message) : (hints[kind] ?? "");

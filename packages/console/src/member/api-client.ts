@@ -122,7 +122,7 @@ export class Member {
   ): Promise<void> {
     await readLines(await this.ask(path, request, signal), (line) => {
       const { result, error } = JSON.parse(line) as { result: Answer; error?: { code: number; message: string } };
-      if (error !== undefined) throw new CallError(200, error.code, error.message);
+      if (error !== undefined) throw new CallError(200, error.code, reworded(error.message));
       received(result);
       return true;
     });
@@ -144,7 +144,7 @@ export class Member {
     if (response.ok) return response;
     const answer = (await response.json().catch(() => ({}))) as { code?: number; message?: string; error?: string };
     const said = answer.message ?? answer.error ?? `the member answered with status ${response.status}`;
-    const refusal = new CallError(response.status, answer.code ?? 2, FROM_LEARNER.test(said) ? NOT_HERE : said);
+    const refusal = new CallError(response.status, answer.code ?? 2, reworded(said));
     // The response to an older call may arrive after a new login, and must not invalidate that login.
     const isOurs = session?.token === this.logIns.value.session?.token;
     if (hasLoginExpired(refusal) && isOurs) this.#change({ session: null, isAsked: true });
@@ -256,6 +256,15 @@ const OLD_TOKEN = "etcdserver: revision of auth store is old";
  */
 const FROM_LEARNER = /rpc not supported for learner|this member is a learner/;
 const NOT_HERE = "this member is a learner: ask another one";
+/** The error with which an unfit member refuses a request of the JSON API. */
+const FROM_UNFIT = "there is no connection available";
+const UNFIT = 'this member is unfit and refuses requests: use another one ("quorate cluster status" shows the cause)';
+
+/** Replaces the errors whose own text does not tell the user to go to another member. */
+function reworded(said: string): string {
+  if (said === FROM_UNFIT) return UNFIT;
+  return FROM_LEARNER.test(said) ? NOT_HERE : said;
+}
 
 const DEADLINE_EXCEEDED = 4;
 const PERMISSION_DENIED = 7;

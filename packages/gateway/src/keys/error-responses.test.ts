@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ERRORS, type ErrorKind } from "@quorate/api";
+import { ERRORS, type ErrorKind, StatusCode, UNFIT_REFUSAL } from "@quorate/api";
 import { FakeExchange } from "../testing/fake-exchange.ts";
 import { isOutcomeUnknown, problemOf, respondWithFailure, respondWithProblem } from "./error-responses.ts";
 import { KeyRequest } from "./key-request.ts";
@@ -20,6 +20,15 @@ test("a timeout is retryable, and for a write it warns that the write may have b
     assert.deepEqual([exchange.status, exchange.headers["retry-after"]], [503, "1"]);
     assert.match(exchange.text, /may have been made nevertheless/);
   }
+});
+
+test("a write that an unfit member refuses is explained, and is reported as not applied", () => {
+  const refusal = { code: StatusCode.Unavailable, message: UNFIT_REFUSAL };
+  const exchange = new FakeExchange("PUT", "/kv/a");
+  respondWithFailure(new KeyRequest(exchange), refusal);
+  assert.equal(exchange.status, 503);
+  assert.match(exchange.text, /is unfit .* nothing was changed/);
+  assert.equal(isOutcomeUnknown(refusal), false);
 });
 
 test("a write that was dropped is retryable, and is reported as not applied", () => {

@@ -2,7 +2,7 @@
  * Error responses under /kv/. Each has a message that says what is wrong and, optionally, a hint that says what to do.
  * Clients that accept JSON get an object, and all others get one line of text.
  */
-import { BEHIND, ERROR_KINDS, type ErrorKind } from "@quorate/api";
+import { BEHIND, ERROR_KINDS, type ErrorKind, UNFIT_EXPLANATION, UNFIT_REFUSAL } from "@quorate/api";
 import { Rejection, type Timer, type Timers } from "@quorate/platform";
 import type { HeaderFields, HttpExchange, HttpRequest } from "@quorate/rpc";
 import { type CallFailure, httpStatusOf } from "../context.ts";
@@ -91,6 +91,8 @@ export function abortWithError(timers: Timers, request: KeyRequest, failure: Cal
  * Converts a failed service call to an HTTP error. If `request` is given, the message can name the user and the key.
  */
 export function problemOf({ code, message }: CallFailure, request?: KeyRequest): Problem {
+  if (message === UNFIT_REFUSAL) return { ...unavailable(UNFIT_EXPLANATION), hint: "nothing was changed" };
+
   const kind = ERROR_KINDS.get(message);
   if (kind === "PermissionDenied" && request !== undefined) return deniedTo(request);
   const name = request?.user ?? null;
@@ -118,6 +120,8 @@ export function problemOf({ code, message }: CallFailure, request?: KeyRequest):
 
 /** True if a write that failed with this status may have been applied, or may still be applied. */
 export function isOutcomeUnknown({ code, message }: CallFailure): boolean {
+  if (message === UNFIT_REFUSAL) return false;
+
   const kind = ERROR_KINDS.get(message);
   return (kind === undefined || KNOWN[kind] === undefined) && isOutOfTime(httpStatusOf(code));
 }

@@ -7,7 +7,7 @@ import { connect, isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { CERTIFICATE_REFUSED } from "@quorate/api";
 import type { Init } from "@quorate/api/messages";
-import { type Method, methods } from "@quorate/client/cluster";
+import { isUnfit, type Method, messageOf, methods } from "@quorate/client/cluster";
 import { nodePlatform } from "@quorate/client/machine";
 import { CLIENT_PORT_CLOSED } from "@quorate/health";
 import { afterRunning, type Clock, type Timers } from "@quorate/platform";
@@ -263,7 +263,7 @@ export class Endpoint {
         if (error !== null) {
           const text = isTimeout(error)
             ? `no answer within ${timeoutMs / 1000} s`
-            : (this.#connectProblem ?? error.message);
+            : (this.#connectProblem ?? messageOf(error));
           reject(new Error(text, { cause: error }));
           return;
         }
@@ -279,7 +279,8 @@ export class Endpoint {
 
 /** True if a login has timed out, or the member has failed it for another reason than the user or the password. */
 function isInconclusive(error: Error): boolean {
-  return isTimeout(error) || (error.message.startsWith("etcdserver: ") && adviceFor(error.message) === undefined);
+  if (isTimeout(error) || isUnfit(error.cause)) return true;
+  return error.message.startsWith("etcdserver: ") && adviceFor(error.message) === undefined;
 }
 
 /** True if `error`, from the RPC client or wrapped by {@link Endpoint.call}, is a timeout. */

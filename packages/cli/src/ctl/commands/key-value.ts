@@ -17,7 +17,7 @@ import { type Flag, type FlagValues, flag } from "../../command-line/flags.ts";
 import { parseInt64, quoted, saturated } from "../../command-line/go-formatting.ts";
 import { messageResult, type Result } from "../../command-line/result-printer.ts";
 import { ENCRYPTION_FLAG } from "../../kubernetes/object-flags.ts";
-import { badArguments, type CtlCommand, errorKindOf, failureOf, onlyOperand } from "../command.ts";
+import { atFitMember, badArguments, type CtlCommand, errorKindOf, failureOf, onlyOperand } from "../command.ts";
 import { bytesOf, type KeyRange, rangeOfPrefix, type Word } from "../input-parsing.ts";
 import type { Session } from "../session.ts";
 import { leaseIdOf } from "./lease.ts";
@@ -94,12 +94,13 @@ async function rangeOfCluster(session: Session, request: ReturnType<typeof getRe
   if (bound !== undefined && !values.isSet("consistency")) request.serializable = true;
   const isPinned = bound !== undefined && values.isTrue("stream");
   const within = isPinned ? await revisionWithin(session, bound, request.key!) : 0;
-  return values.isTrue("stream")
-    ? streamed(await session.connect(), {
-        ...request,
-        revision: request.revision || (request.serializable ? within : 0),
-      })
-    : session.call(methods.range, request, { isSerializable: request.serializable, bound });
+  if (!values.isTrue("stream")) {
+    return session.call(methods.range, request, { isSerializable: request.serializable, bound });
+  }
+
+  const cluster = await session.connect();
+  const revision = request.revision || (request.serializable ? within : 0);
+  return atFitMember(cluster, () => streamed(cluster, { ...request, revision }));
 }
 
 function rangeOfFile(session: Session, request: Init<RangeRequest>): Promise<RangeResponse> {

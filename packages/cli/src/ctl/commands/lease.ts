@@ -2,13 +2,13 @@
 
 import { LeaseKeepAliveResponse, ResponseHeader } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
-import { type Cluster, methods } from "@quorate/client/cluster";
+import { type Cluster, methods, type StreamHandler } from "@quorate/client/cluster";
 import { parseDurationMs, sleep } from "@quorate/platform";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { flag } from "../../command-line/flags.ts";
 import { parseInt64, quoted, saturated, valueJson } from "../../command-line/go-formatting.ts";
 import type { Printer, Result } from "../../command-line/result-printer.ts";
-import { badArguments, type CtlGroup, explained, failureOf, onlyOperand } from "../command.ts";
+import { atFitMember, badArguments, type CtlGroup, explained, failureOf, onlyOperand } from "../command.ts";
 
 /** The fraction of a lease's TTL after which the lease is renewed. */
 const RENEWED_AFTER = 1 / 3;
@@ -104,7 +104,7 @@ export const lease: CtlGroup = {
         const ID = operandId(operands, "lease keep-alive command needs lease ID as argument");
         const cluster = await session.connect();
         if (session.values.isTrue("once")) {
-          const answer = await renewed(cluster, ID).catch(keepAliveFailed);
+          const answer = await atFitMember(cluster, () => renewed(cluster, ID)).catch(keepAliveFailed);
           if (answer.TTL <= 0) throw new CommandError(EXIT.badConnection, "etcdserver: requested lease not found");
           return session.print(keepAliveResult(answer));
         }
@@ -141,6 +141,7 @@ async function renewedBefore(expiresMs: number, cluster: Cluster, ID: bigint): P
 
 /**
  * Sends one keep-alive request. Rejects with StoreError, or with CommandError if no response arrives within `withinMs`.
+ * With that limit, it also rejects when the client leaves a sick member, so that the caller retries on the next.
  */
 function renewed(cluster: Cluster, ID: bigint, withinMs?: number): Promise<LeaseKeepAliveResponse> {
   return new Promise((resolve, reject) => {
@@ -148,7 +149,7 @@ function renewed(cluster: Cluster, ID: bigint, withinMs?: number): Promise<Lease
       timer?.cancel();
       stream.cancel();
     };
-    const stream = cluster.stream(methods.leaseKeepAlive, {
+    const handler: StreamHandler = {
       message(buffer, from, to) {
         end();
         resolve(LeaseKeepAliveResponse.decode(buffer, from, to));
@@ -157,7 +158,8 @@ function renewed(cluster: Cluster, ID: bigint, withinMs?: number): Promise<Lease
         end();
         reject(error ?? new CommandError(EXIT.badConnection, "EOF"));
       },
-    });
+    };
+    const stream = cluster.stream(methods.leaseKeepAlive, handler, { follows: withinMs !== undefined });
     const late = (): void => {
       end();
       reject(new CommandError(EXIT.badConnection, "context deadline exceeded"));

@@ -6,7 +6,7 @@
  *        ▲           │            │
  *        └───────────┴────────────┘  the stream failed: each watch resumes after its last received revision
  *
- * The watches do not resume if all members have been tried, and each one has no leader, is a learner or is lagging.
+ * The watches do not resume if all members have been tried, and each is leaderless, a learner, lagging or unfit.
  * They fail instead, because the user must learn that no events will arrive.
  *
  * Watches are created one at a time. The response to a rejected create request has no watch ID, so it could not be
@@ -15,15 +15,7 @@
 import type { Init, WatchCreateRequest, WatchRequest } from "@quorate/api/messages";
 import { WatchResponse } from "@quorate/api/messages";
 import { type StoreError, UnavailableError } from "@quorate/client";
-import {
-  type Cluster,
-  type ClusterStream,
-  isBehind,
-  isNoLeaderOrLearner,
-  methods,
-  type StreamAge,
-} from "@quorate/client/cluster";
-import { RpcError } from "@quorate/rpc";
+import { type Cluster, type ClusterStream, isUnableToServe, methods, type StreamAge } from "@quorate/client/cluster";
 
 /** The delay before reconnecting after a stream has failed. */
 const PAUSE_MS = 200;
@@ -107,7 +99,7 @@ export class WatchStream {
           message: (buffer, start, end) => this.#received(WatchResponse.decode(buffer, start, end)),
           ended: (error) => this.#lost(error),
         },
-        { age: this.#age },
+        { age: this.#age, follows: true },
       );
       if (this.#isPaused) this.#stream.pause();
     }
@@ -165,7 +157,7 @@ export class WatchStream {
     this.#created = new Map();
     this.#creating = null;
     this.#waiting = [];
-    const isUnable = error?.cause instanceof RpcError && (isNoLeaderOrLearner(error.cause) || isBehind(error.cause));
+    const isUnable = isUnableToServe(error?.cause);
     this.#unableCount = isUnable ? this.#unableCount + 1 : 0;
     const isPermanent = error !== null && !(error instanceof UnavailableError) && !error.retryable;
     if (isPermanent || (isUnable && this.#unableCount >= this.#cluster.addressCount)) {
