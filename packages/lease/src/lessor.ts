@@ -17,10 +17,11 @@
  * Invariants:
  * - a lease never expires early: its TTL is measured on a monotonic clock, from its grant, the promotion or its last
  *   renewal;
+ * - a lease is not overdue while it is held for a waiting renewal, and an overdue lease cannot be held;
  * - on the leader, every lease with a running timer is in the expiry heap, with a deadline no later than its expiry;
  * - `expired` keeps returning a lease until it is revoked. Otherwise a lost revoke proposal would leave its keys
  *   forever;
- * - on followers both heaps are empty and there are no waiters, so that followers do not accumulate unused state;
+ * - on followers both heaps are empty and there are no waiters or holds, so that no unused state accumulates;
  * - the table holds exactly what a restart needs: the ID, the TTL, and the remaining TTL of persisted checkpoints.
  *
  * The applier and the Lease service call the lessor on one thread. Its only synchronous callbacks are to waiters. A key
@@ -137,6 +138,8 @@ export class Lessor {
   readonly #leases = new ShardedMap<bigint, Lease>();
   readonly #expiries = new DeadlineHeap<Lease>();
   readonly #checkpoints = new DeadlineHeap<CheckpointEntry>();
+  /** The leases whose renewal is waiting, each with the last round that it waits for. */
+  readonly #holds = new Map<Lease, number>();
   #isPrimary = false;
   #ownCheckpointCount = 0;
   #keyBytes = 0;
@@ -206,6 +209,7 @@ export class Lessor {
     this.#leases.delete(id);
     this.#table.put(encodeLeaseKey(id), null);
     this.#expiries.remove(lease);
+    this.#holds.delete(lease);
     if (lease.checkpoint !== null) this.#checkpoints.remove(lease.checkpoint);
     const keys = lease.keys.sorted();
     for (const key of keys) this.#keyBytes -= KEY_BYTES + key.length;
@@ -276,9 +280,9 @@ export class Lessor {
     return this.#largestRevokeBytes;
   }
 
-  /** The number of scheduled expiries and checkpoints; 0 on a follower. */
+  /** The number of scheduled expiries, checkpoints and holds; 0 on a follower. */
   get scheduledCount(): number {
-    return this.#expiries.size + this.#checkpoints.size;
+    return this.#expiries.size + this.#checkpoints.size + this.#holds.size;
   }
 
   /** Returns the number of keys attached to a lease; 0 for an unknown lease. */
@@ -386,6 +390,7 @@ export class Lessor {
     this.#promotion = null;
     this.#expiries.clear();
     this.#checkpoints.clear();
+    this.#holds.clear();
     for (const lease of this.#leases.values()) {
       lease.expiryMs = Number.POSITIVE_INFINITY;
       lease.checkpoint = null;
@@ -397,10 +402,10 @@ export class Lessor {
   }
 
   /**
-   * Restarts the lease's timer. Returns the granted TTL in seconds, or a {@link Renewal} code. The caller must first
-   * confirm that this member is still the leader. Otherwise a deposed leader could promise time that the new leader
-   * does not honor. The confirmation must come before this call, so that a lease revoked during the confirmation is
-   * reported as missing.
+   * Restarts the lease's timer. Returns the granted TTL in seconds, or a {@link Renewal} code. Before it
+   * acknowledges the renewal, the caller must confirm that this member is still the leader. Otherwise a deposed leader
+   * could promise time that the new leader does not honor. The confirmation must come before this call, so that a
+   * lease revoked during the confirmation is reported as missing.
    *
    * Hot path: called for every keep-alive. It takes one lookup and two memory writes; deadline-heap.ts explains why the
    * heap is not updated.
@@ -410,7 +415,7 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) return Renewal.NotFound;
     const nowMs = this.#clock.monotonicMs();
-    if (lease.expiryMs <= nowMs) return Renewal.Overdue;
+    if (this.#isOverdue(lease, nowMs)) return Renewal.Overdue;
     // Extend the lease by its full TTL, which the keep-alive response promises. Three details:
     // - The full TTL applies even if an earlier leader left a checkpoint (a record of the remaining TTL). etcd grants
     //   only the checkpointed remainder in that case.
@@ -422,6 +427,27 @@ export class Lessor {
     if (this.#checkpointIntervalMs === null) return lease.ttlSeconds;
     if (lease.remainingTtlSeconds === 0 && lease.ownCheckpoint === 0) return lease.ttlSeconds;
     return Renewal.CheckpointFirst;
+  }
+
+  /**
+   * Keeps a lease alive for a renewal that waits for the leadership to be confirmed by round number `round`. The
+   * lease's timer restarts, and the lease does not expire before {@link releaseHolds} has passed that round. This
+   * needs no confirmation, because it promises nothing to a client. An unknown or overdue lease is ignored.
+   */
+  hold(id: bigint, round: number): void {
+    const result = this.renew(id);
+    const isAlive = result > 0 || result === Renewal.CheckpointFirst;
+    if (isAlive) this.#holds.set(this.#leases.get(id)!, round);
+  }
+
+  /**
+   * Releases the holds of all rounds before `pendingRound`. A hold belongs to a round and not to a request, so a
+   * request that fails or is cancelled has nothing to release.
+   */
+  releaseHolds(pendingRound: number): void {
+    for (const [lease, round] of this.#holds) {
+      if (round < pendingRound) this.#holds.delete(lease);
+    }
   }
 
   /**
@@ -475,6 +501,11 @@ export class Lessor {
         this.#expiries.schedule(lease, lease.expiryMs);
         continue;
       }
+      if (this.#holds.has(lease)) {
+        // The next call looks at this lease again.
+        this.#expiries.schedule(lease, nowMs + 1);
+        continue;
+      }
       ids.push(lease.id);
       this.#expiries.schedule(lease, nowMs + this.#expiryRetryMs);
     }
@@ -484,7 +515,7 @@ export class Lessor {
   /** True if the lease exists and has expired according to this leader's clock. */
   isOverdue(id: bigint): boolean {
     const lease = this.#leases.get(id);
-    return lease !== undefined && lease.expiryMs <= this.#clock.monotonicMs();
+    return lease !== undefined && this.#isOverdue(lease, this.#clock.monotonicMs());
   }
 
   /** Returns up to 1000 checkpoints that the leader should propose now, with the remaining TTLs rounded up. */
@@ -505,6 +536,10 @@ export class Lessor {
       due.push({ id: lease.id, remainingTtlSeconds });
     }
     return due;
+  }
+
+  #isOverdue(lease: Lease, nowMs: number): boolean {
+    return lease.expiryMs <= nowMs && !this.#holds.has(lease);
   }
 
   #persist(lease: Lease): void {

@@ -48,7 +48,6 @@ export {
   type PeerRequests,
   type PromoteOutcome,
   RENEWALS_PER_REQUEST_MAX,
-  renewInOrder,
   type TimeToLiveOutcome,
   type Unreachable,
 } from "./peers/peer-requests.ts";

@@ -118,7 +118,7 @@ export interface MemberView {
   /** The requests that wait for a response from the leader's peer port, oldest first. */
   readonly leaderRequests: Set<PendingLeaderRequest>;
   /** Confirms that this member is still the leader. */
-  readonly leaderLease: Pick<LeaderLease, "confirm" | "mayRenew" | "confirmWithQuorum">;
+  readonly leaderLease: Pick<LeaderLease, "confirm" | "mayRenew" | "confirmWithQuorum" | "confirmed" | "nextRound">;
   /** Transfers leadership. */
   readonly leadership: Pick<Leadership, "transfer">;
   /** Runs reads that take more than one event-loop turn. */

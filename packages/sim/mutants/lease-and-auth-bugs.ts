@@ -13,7 +13,7 @@ const MEMBER = "member/src/member.ts";
 const AUTH_STORE = "auth/src/auth-store.ts";
 
 const ROUND_BEFORE_RENEWAL = "member.state.lessor.exists(this.#id) && member.leaderLease.mayRenew()";
-const ROUND_AGE = "Math.max(nowMs - this.#confirmedMs, Math.abs(clock.wallMs() - this.#confirmedWallMs))";
+const ROUND_AGE = "Math.max(nowMs - startedMs, Math.abs(clock.wallMs() - startedWallMs))";
 const DENIES_WITHOUT_ROUND: Edit = {
   file: KEEP_ALIVE,
   find: ROUND_BEFORE_RENEWAL,
@@ -185,7 +185,7 @@ const RENEWALS: readonly KnownBug[] = [
         find: "this.#awaiting = lessor;",
         put: "this.#awaiting = lessor; this.ttl = lessor.timeToLive(this.#id).grantedTtlSeconds;",
       },
-      { file: KEEP_ALIVE, find: "this.#owner.renewed(0));", put: "this.#owner.renewed(this.ttl));" },
+      { file: KEEP_ALIVE, find: "this.#owner.renewed(0, 0));", put: "this.#owner.renewed(this.ttl, 0));" },
     ],
   },
   {
@@ -249,7 +249,7 @@ const RENEWALS: readonly KnownBug[] = [
     fault:
       "A leader whose monotonic clock stopped during a suspend treats the quorum confirmation from before the suspend as recent.",
     losesData: true,
-    edits: [{ file: LEADER_LEASE, find: ROUND_AGE, put: "nowMs - this.#confirmedMs" }],
+    edits: [{ file: LEADER_LEASE, find: ROUND_AGE, put: "nowMs - startedMs" }],
   },
   {
     id: "checkpoint-under-way",

@@ -344,6 +344,11 @@ export class Consensus {
     }
   }
 
+  /** The rounds of {@link confirmLeadership}. A sole voter needs none. */
+  get leadershipRounds(): Readonly<Pick<ReadIndexBatcher, "count" | "confirmed">> {
+    return this.#leadershipChecks;
+  }
+
   /**
    * Proposes a configuration change. If no leader is known, the change waits, and is then proposed only if `isWanted`
    * still returns true. That check is needed because an operator might have canceled the call and reconfigured the

@@ -14,6 +14,7 @@ class Leader {
   role: Role = Role.Leader;
   /** The rounds in progress. */
   readonly rounds: ReadWaiter[] = [];
+  readonly leadershipRounds = { count: 0, confirmed: { number: 0, startedMs: 0, startedWallMs: 0 } };
   readonly leaderLease: LeaderLease;
 
   constructor() {
@@ -22,7 +23,13 @@ class Leader {
   }
 
   confirmLeadership(waiter: ReadWaiter): void {
-    this.rounds.push(waiter);
+    const number = ++this.leadershipRounds.count;
+    const start = { number, startedMs: this.nowMs, startedWallMs: this.nowMs + this.wallAheadMs };
+    const readReady = (): void => {
+      this.leadershipRounds.confirmed = start;
+      waiter.readReady();
+    };
+    this.rounds.push({ ...waiter, readReady });
   }
 
   /** Ticks in the same order as Member: the leader lease first, then Raft. */

@@ -18,12 +18,20 @@
  * it. The round's age is also measured by the wall clock, which keeps running while a suspended machine's monotonic
  * clock stops. A wall clock adjustment only costs an extra round.
  *
+ * A slow round is too old for that by the time it ends. It still answers every renewal that arrived before it began,
+ * because a new leader starts its lease timers after those were sent. So a renewal notes {@link LeaderLease.nextRound}
+ * on arrival, and is answered once that round or a later one is confirmed. services/lease/renewal-delay.ts covers
+ * clients that count the TTL from the response.
+ *
  * Keep-alives and LeaderTasks check here before they rely on the remaining TTL of a lease.
  */
 
 import { Role } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
+import type { RoundStart } from "../consensus/read-index-batcher.ts";
 import type { MemberOptions } from "../member-options.ts";
+
+type LeaderConsensus = Pick<Consensus, "role" | "lastTickMs" | "confirmLeadership" | "leadershipRounds">;
 
 export type LeaderLeaseOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs">;
 
@@ -34,21 +42,34 @@ export type LeaderLeaseOptions = Pick<MemberOptions, "clock" | "electionTicks" |
 const TRUSTED_TICKS = 3;
 
 export class LeaderLease {
-  readonly #consensus: Pick<Consensus, "role" | "lastTickMs" | "confirmLeadership">;
+  readonly #consensus: LeaderConsensus;
   readonly #options: LeaderLeaseOptions;
   #isUnconfirmed = false;
   #isRequestPending = false;
-  /**
-   * The start time of the latest ReadIndex round that confirmed this member as leader, by the monotonic clock and the
-   * wall clock.
-   */
-  #confirmedMs: number = Number.NEGATIVE_INFINITY;
-  #confirmedWallMs: number = Number.NEGATIVE_INFINITY;
+  #confirmed: RoundStart = { number: 0, startedMs: Number.NEGATIVE_INFINITY, startedWallMs: Number.NEGATIVE_INFINITY };
   #confirmingCount = 0;
 
-  constructor(consensus: Pick<Consensus, "role" | "lastTickMs" | "confirmLeadership">, options: LeaderLeaseOptions) {
+  constructor(consensus: LeaderConsensus, options: LeaderLeaseOptions) {
     this.#consensus = consensus;
     this.#options = options;
+  }
+
+  /** The latest round that confirmed this member as leader. No later leader had been elected when it began. */
+  get confirmed(): RoundStart {
+    return this.#confirmed;
+  }
+
+  /** The number of the first round that begins after now. */
+  get nextRound(): number {
+    return this.#consensus.leadershipRounds.count + 1;
+  }
+
+  /**
+   * All rounds before this one have ended; Infinity if nobody waits for a round. A round ends within the request
+   * timeout.
+   */
+  get pendingRound(): number {
+    return this.#confirmingCount === 0 ? Number.POSITIVE_INFINITY : this.#consensus.leadershipRounds.count;
   }
 
   /**
@@ -81,7 +102,8 @@ export class LeaderLease {
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#consensus.lastTickMs > TRUSTED_TICKS * heartbeatMs) return false;
     const trustedMs = (electionTicks * heartbeatMs) / 2;
-    const ageMs = Math.max(nowMs - this.#confirmedMs, Math.abs(clock.wallMs() - this.#confirmedWallMs));
+    const { startedMs, startedWallMs } = this.#confirmed;
+    const ageMs = Math.max(nowMs - startedMs, Math.abs(clock.wallMs() - startedWallMs));
     if (ageMs > trustedMs) return false;
     if (ageMs > trustedMs / 2 && this.#confirmingCount === 0) this.confirmWithQuorum(() => {});
     return true;
@@ -90,15 +112,10 @@ export class LeaderLease {
   /** Calls back with whether this member is the leader, after a ReadIndex round that starts after this call. */
   confirmWithQuorum(done: (isLeader: boolean) => void): void {
     if (!this.#isLeader) return done(false);
-    const { clock } = this.#options;
-    const beganMs = clock.monotonicMs();
-    const beganWallMs = clock.wallMs();
+    const { nextRound } = this;
     const ended = (isLeader: boolean): void => {
       this.#confirmingCount--;
-      if (isLeader) {
-        this.#confirmedMs = beganMs;
-        this.#confirmedWallMs = beganWallMs;
-      }
+      if (isLeader) this.#confirmed = this.#confirmationOf(nextRound);
       done(isLeader);
     };
     this.#confirmingCount++;
@@ -128,6 +145,16 @@ export class LeaderLease {
 
   get #isLeader(): boolean {
     return this.#consensus.role === Role.Leader;
+  }
+
+  /** Returns the confirmation that has just answered a request for round number `round`. */
+  #confirmationOf(round: number): RoundStart {
+    const { confirmed } = this.#consensus.leadershipRounds;
+    if (confirmed.number >= round) return confirmed;
+
+    // A sole voter confirms itself synchronously, without a round.
+    const { clock } = this.#options;
+    return { number: confirmed.number, startedMs: clock.monotonicMs(), startedWallMs: clock.wallMs() };
   }
 
   #confirmationEnded(isUnconfirmed: boolean): void {

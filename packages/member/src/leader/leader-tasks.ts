@@ -34,7 +34,7 @@ import type { LeaderLease } from "./leader-lease.ts";
 interface LeaderTasksDeps {
   readonly state: Pick<StateMachine, "alarms" | "backend" | "lessor" | "membership">;
   readonly consensus: Pick<Consensus, "leadsInRaft" | "mustWait" | "role" | "term">;
-  readonly leaderLease: Pick<LeaderLease, "confirm">;
+  readonly leaderLease: Pick<LeaderLease, "confirm" | "pendingRound">;
   readonly proposals: Pick<Proposals, "proposeOwn">;
   readonly counters: MemberCounters;
   readonly longReads: Pick<LongReads, "resume">;
@@ -105,10 +105,12 @@ export class LeaderTasks {
     }
   }
 
-  /** Revokes expired leases, except those that were renewed while leadership was being confirmed. */
+  /** Revokes expired leases, except those whose renewal is waiting for a quorum. */
   expireLeases(): void {
     const { state, leaderLease, consensus, counters } = this.#deps;
+    state.lessor.releaseHolds(leaderLease.pendingRound);
     if (consensus.mustWait) return;
+
     this.#checkpointLeases();
     const expired = state.lessor.expired();
     if (expired.length === 0) return;

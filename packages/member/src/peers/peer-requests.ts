@@ -31,10 +31,10 @@ export interface PeerRequests {
   /** Hashes all keys up to a revision. Revision 0 means the current revision. */
   hashKv(revision: number, done: (outcome: HashKvOutcome) => void): void;
   /**
-   * Renews a lease; only the leader can. It first waits until all committed entries are applied, and fails with "timed
-   * out" after a second.
+   * Renews a batch of leases in order; only the leader can. `ids` must not be empty. It first waits until all committed
+   * entries are applied, and fails with "timed out" after a second.
    */
-  leaseKeepAlive(id: bigint, done: (outcome: KeepAliveOutcome) => void): void;
+  leaseKeepAlive(ids: readonly bigint[], done: (outcome: KeepAliveOutcome) => void): void;
   /**
    * Reports a lease's remaining TTL. Like {@link leaseKeepAlive}, it needs the leader and waits for committed entries.
    */
@@ -112,7 +112,7 @@ export type HashKvOutcome =
 export type KeepAliveOutcome =
   /**
    * The lease was renewed. For a batch of leases, `furtherTtlsSeconds` has the TTLs of the following leases that the
-   * leader also renewed, in order. Default: none.
+   * leader also renewed, in order. Default: none. In a batch, a TTL of 0 means that the lease does not exist.
    */
   | { readonly kind: "renewed"; readonly ttlSeconds: number; readonly furtherTtlsSeconds?: readonly number[] }
   | { readonly kind: "not found" }
@@ -122,28 +122,6 @@ export type KeepAliveOutcome =
 
 /** The maximum number of leases in one renewal request to the leader. */
 export const RENEWALS_PER_REQUEST_MAX = 512;
-
-/**
- * Renews a batch of leases in order. Only the first renewal is allowed to complete asynchronously. The batch stops at
- * the first later renewal that does not succeed immediately. Waiting for that renewal would delay the response, and the
- * TTLs in the response would then be longer than the time that those leases really have left.
- */
-export function renewInOrder(
-  leader: Pick<PeerRequests, "leaseKeepAlive">,
-  ids: readonly bigint[],
-  done: (outcome: KeepAliveOutcome) => void,
-): void {
-  leader.leaseKeepAlive(ids[0]!, (first) => {
-    if (first.kind !== "renewed") return done(first);
-    const ttls: number[] = [];
-    for (let i = 1; i < ids.length && ttls.length === i - 1; i++) {
-      leader.leaseKeepAlive(ids[i]!, (outcome) => {
-        if (outcome.kind === "renewed") ttls.push(outcome.ttlSeconds);
-      });
-    }
-    done({ ...first, furtherTtlsSeconds: [...ttls] });
-  });
-}
 
 export type TimeToLiveOutcome =
   | {
@@ -196,6 +174,8 @@ export interface LeaderLink {
    * the following leases.
    */
   leaseKeepAlive(peerUrls: readonly string[], ids: readonly bigint[], done: (outcome: KeepAliveOutcome) => void): void;
+  /** True if so many renewals are in flight to this leader that hedged ones would delay others. Default: false. */
+  isBusy?(peerUrls: readonly string[]): boolean;
   leaseTimeToLive(
     peerUrls: readonly string[],
     id: bigint,

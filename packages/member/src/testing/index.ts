@@ -13,7 +13,7 @@ export type {
   ReplicationStreamListener,
   UpstreamLink,
 } from "../observer/replication-stream.ts";
-export { type LeaderLink, type PeerRequests, renewInOrder } from "../peers/peer-requests.ts";
+export type { LeaderLink, PeerRequests } from "../peers/peer-requests.ts";
 export { peerRequestsOf } from "../services/cluster/peer-request-handlers.ts";
 export type { Bootstrap } from "../startup/bootstrap.ts";
 export type { MemberResources, RaftLimits } from "../startup/open-member.ts";

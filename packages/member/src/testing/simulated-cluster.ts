@@ -17,7 +17,7 @@ import type { FetchHash } from "../corruption/hashes.ts";
 import type { PeerDeps } from "../member.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { UpstreamLink } from "../observer/replication-stream.ts";
-import { type LeaderLink, type PeerRequests, renewInOrder } from "../peers/peer-requests.ts";
+import type { LeaderLink, PeerRequests } from "../peers/peer-requests.ts";
 import { peerRequestsOf } from "../services/cluster/peer-request-handlers.ts";
 import type { Bootstrap } from "../startup/bootstrap.ts";
 import { MemoryReplicationStream, throttled } from "./memory-replication-stream.ts";
@@ -426,7 +426,7 @@ export class SimulatedCluster {
         else question(reached.requests!);
       });
     return {
-      leaseKeepAlive: (urls, ids, done) => ask(urls, done, (leader) => renewInOrder(leader, ids, done)),
+      leaseKeepAlive: (urls, ids, done) => ask(urls, done, (leader) => leader.leaseKeepAlive(ids, done)),
       leaseTimeToLive: (urls, id, withKeys, done) =>
         ask(urls, done, (leader) => leader.leaseTimeToLive(id, withKeys, done)),
       promote: (urls, id, token, done) => ask(urls, done, (leader) => leader.promote(id, token, done)),

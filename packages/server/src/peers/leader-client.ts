@@ -55,6 +55,10 @@ export class LeaderClient implements LeaderLink {
     this.#renewals.renew(urls, ids, done);
   }
 
+  isBusy(urls: readonly string[]): boolean {
+    return this.#renewals.isBusy(urls);
+  }
+
   leaseTimeToLive(
     urls: readonly string[],
     id: bigint,

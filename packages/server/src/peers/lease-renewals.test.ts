@@ -70,3 +70,16 @@ test("renewals queued for a dead leader time out, and do not delay renewals at t
   }
   assert.deepEqual(kinds, ["renewed", ...Array(20).fill("failed")]);
 });
+
+test("the first request carries a whole batch, and a leader counts as busy from eight requests in flight", () => {
+  const sizes: number[] = [];
+  const hang = (_urls: readonly string[], ids: readonly bigint[]): Promise<KeepAliveOutcome> => {
+    sizes.push(ids.length);
+    return new Promise(() => {});
+  };
+  const renewals = new LeaseRenewals(hang, new ManualPlatform(), LIMIT_MS);
+
+  while (!renewals.isBusy(["a"])) renewals.renew(["a"], Array(100).fill(1n), () => {});
+  assert.deepEqual(sizes, Array(8).fill(100));
+  assert.equal(renewals.isBusy(["b"]), false);
+});

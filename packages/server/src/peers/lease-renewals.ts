@@ -1,7 +1,7 @@
 /**
  * Forwards lease renewals to the leader in batches. etcd's `POST /leases` renews one lease, so a member 50 ms away from
  * the leader could renew only 20 leases per second on each connection. Additional lease IDs are sent in a field that
- * etcd and earlier releases ignore. The leader renews as many of them as it can without waiting (`renewInOrder`).
+ * etcd and earlier releases ignore. The leader renews them in order, up to the first that needs a wait of its own.
  *
  *   renewals ─▶ one queue per leader ─▶ at most 16 requests ─▶ lease is in the response: its caller's callback runs
  *                        ▲───────────────────────────────────── lease is not in it: back to the front of the queue
@@ -72,7 +72,8 @@ export class LeaseRenewals {
    * dead leader thus do not delay requests to the new leader.
    */
   readonly #queues = new Map<string, Queue>();
-  #idsMax: number = GROWTH;
+  /** Starts at the maximum, because growing takes round trips, and a slow leader holds only the leases that it is sent. */
+  #idsMax: number = RENEWALS_PER_REQUEST_MAX;
 
   constructor(send: Send, timers: Timers, timeoutMs: number) {
     this.#send = send;
@@ -89,6 +90,12 @@ export class LeaseRenewals {
     const renewals: Renewals = { ids, done, limit: this.#timers.after(this.#timeoutMs, late) };
     queue.waiting.push(renewals);
     this.#drain(queue);
+  }
+
+  /** Implements `LeaderLink.isBusy`. Hedged requests leave half of the connections to first attempts. */
+  isBusy(urls: readonly string[]): boolean {
+    const inFlight = this.#queues.get(urls.join())?.inFlight ?? 0;
+    return inFlight >= RENEWAL_CONNECTIONS / 2;
   }
 
   #drain(queue: Queue): void {

@@ -67,12 +67,14 @@ const requests: PeerRequests = {
     else
       done({ kind: "hashed", hashed: { revision: 7, hash: 4084519789, compactRevision: -1, hashRevision: revision } });
   },
-  leaseKeepAlive: (id, done) => {
+  leaseKeepAlive: ([id, ...further], done) => {
     if (id === 404n) done({ kind: "not found" });
     else if (id === 408n) done({ kind: "timed out" });
     else if (id === 400n) done({ kind: "failed", message: "not a primary lessor" });
-    else if (id < 0n) done({ kind: "renewed", ttlSeconds: Number(-id) });
-    else setImmediate(() => done({ kind: "renewed", ttlSeconds: 60 }));
+    else {
+      const furtherTtlsSeconds = further.slice(0, 1).map((each) => Number(-each));
+      setImmediate(() => done({ kind: "renewed", ttlSeconds: 60, furtherTtlsSeconds }));
+    }
   },
   leaseTimeToLive: (id, withKeys, done) => {
     if (id === 404n) done({ kind: "not found" });

@@ -14,7 +14,7 @@ import {
 import { forPeerPort } from "@quorate/health";
 import { FEATURES, FEATURES_HEADER, headerOf, idOf, supportsWitness } from "@quorate/lifecycle/identity/compatibility";
 import { DUPLICATE_HEADER, IDENTITY_HEADER } from "@quorate/lifecycle/identity/identity-header";
-import { type HashKv, OBSERVERS_MAX, type PeerRequests, renewInOrder } from "@quorate/member";
+import { type HashKv, OBSERVERS_MAX, type PeerRequests } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
 import type { LogFields } from "@quorate/platform";
 import { MalformedMessage as MalformedProto } from "@quorate/protobuf";
@@ -244,7 +244,7 @@ export class PeerHandler {
   #keepAlive(call: PeerCall): void {
     const idsIn = (body: Buffer): bigint[] => [LeaseKeepAliveRequest.decode(body).ID, ...extraValuesIn(body)];
     this.#lease(call, idsIn, (ids) =>
-      renewInOrder(this.#requests, ids, (outcome) => {
+      this.#requests.leaseKeepAlive(ids, (outcome) => {
         if (outcome.kind !== "renewed") return call.respond(encodeRejection(LEASE_REJECTIONS, outcome, 400));
         const first = LeaseKeepAliveResponse.encode({ ID: ids[0]!, TTL: outcome.ttlSeconds });
         call.respond(protobuf(withExtraValues(first, outcome.furtherTtlsSeconds?.map(BigInt) ?? [])));

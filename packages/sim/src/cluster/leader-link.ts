@@ -3,7 +3,7 @@
  * promotions. Requests and responses are subject to the same network faults as Raft messages, except duplication. A
  * request without a response fails after the client request timeout.
  */
-import { type LeaderLink, type PeerRequests, renewInOrder } from "@quorate/member/testing";
+import type { LeaderLink, PeerRequests } from "@quorate/member/testing";
 import type { ClusterView } from "./hooks.ts";
 import type { SimNetwork } from "./network.ts";
 import { peerUrlOf, type SimNode } from "./node.ts";
@@ -41,7 +41,7 @@ export function simLeaderLink(asker: SimNode, cluster: ClusterView, network: Sim
     network.carryRequest(asker.id, asked.id, arrive, broken);
   };
   return {
-    leaseKeepAlive: (urls, ids, done) => ask(urls, done, (leader, answer) => renewInOrder(leader, ids, answer)),
+    leaseKeepAlive: (urls, ids, done) => ask(urls, done, (leader, answer) => leader.leaseKeepAlive(ids, answer)),
     leaseTimeToLive: (urls, id, withKeys, done) =>
       ask(urls, done, (leader, answer) => leader.leaseTimeToLive(id, withKeys, answer)),
     promote: (urls, id, token, done) => ask(urls, done, (leader, answer) => leader.promote(id, token, answer)),

@@ -113,10 +113,10 @@ export class LeaseDeadlines extends Checker<Cluster> implements Actor {
    */
   started({ requests, process }: SimNode): void {
     const leaseKeepAlive = requests!.leaseKeepAlive;
-    requests!.leaseKeepAlive = (id, done) => {
-      const ended = this.renewing(id, process);
-      leaseKeepAlive(id, (outcome) => {
-        ended();
+    requests!.leaseKeepAlive = (ids, done) => {
+      const endings = ids.map((id) => this.renewing(id, process));
+      leaseKeepAlive(ids, (outcome) => {
+        for (const ended of endings) ended();
         done(outcome);
       });
     };

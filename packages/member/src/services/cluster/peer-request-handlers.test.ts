@@ -33,7 +33,7 @@ function asked<Outcome>(cluster: SimulatedCluster, ask: (done: (outcome: Outcome
 }
 
 function keepAlive(cluster: SimulatedCluster, { requests }: ClusterMachine, id: bigint): KeepAliveOutcome {
-  return asked(cluster, (done) => requests!.leaseKeepAlive(id, done));
+  return asked(cluster, (done) => requests!.leaseKeepAlive([id], done));
 }
 
 function timeToLive(cluster: SimulatedCluster, { requests }: ClusterMachine, id: bigint): TimeToLiveOutcome {
@@ -72,7 +72,7 @@ test("a forwarded keep-alive for an expired lease waits for the revoke and does 
   cluster.call(leader, "/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: 7n, TTL: 5 }, LeaseGrantResponse);
   cluster.platform.nowMs += 5001;
   const heard: KeepAliveOutcome[] = [];
-  leader.requests!.leaseKeepAlive(7n, (outcome) => heard.push(outcome));
+  leader.requests!.leaseKeepAlive([7n], (outcome) => heard.push(outcome));
   cluster.settle();
   assert.deepEqual(heard, []);
   cluster.advance(1000);

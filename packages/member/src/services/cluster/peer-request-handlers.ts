@@ -4,6 +4,7 @@
  */
 
 import { ERRORS, type ErrorKind } from "@quorate/api";
+import { Renewal } from "@quorate/lease";
 import { CompactedError, FutureRevisionError } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import { EMPTY_CONF_STATE, index, Message, MessageType, NO_NODE, term } from "@quorate/raft";
@@ -46,7 +47,7 @@ export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessRepor
         });
       }),
     hashKv: (revision, done) => respondHashKv(member, revision, done),
-    leaseKeepAlive: (id, done) => respondKeepAlive(member, id, done),
+    leaseKeepAlive: (ids, done) => respondKeepAlive(member, ids, done),
     leaseTimeToLive: (id, withKeys, done) => respondTimeToLive(member, id, withKeys, done),
     downgradeEnabled: (done) => respondDowngrade(member, done),
     database: (request, done) => respondDatabase(member, request, done),
@@ -91,19 +92,54 @@ function respondHashKv(member: MemberView, revision: number, done: (outcome: Has
 }
 
 /**
- * Renews a lease for a keep-alive forwarded by a follower. The renewal first waits until all committed entries are
- * applied, because one of them may revoke the lease and the follower has checked nothing. As an exception, it does not
- * wait for a very slow entry, which could take longer than the lease's TTL.
+ * Renews a batch of leases that a follower has forwarded. The first renewal waits on behalf of all: for the leadership
+ * to be confirmed, and until all committed entries are applied, because one of them may revoke a lease and the follower
+ * has checked nothing. As an exception, it does not wait for a very slow entry, which could take longer than a TTL.
+ *
+ * The response has the full TTLs. The follower deducts the delay, because only it sees the time in the network.
  */
-function respondKeepAlive(member: MemberView, id: bigint, done: (outcome: KeepAliveOutcome) => void): void {
-  const renewal = new LeaseRenewal(member, id, true, {
+function respondKeepAlive(member: MemberView, ids: readonly bigint[], done: (outcome: KeepAliveOutcome) => void): void {
+  const round = member.leaderLease.nextRound;
+  let isAnswered = false;
+  const renewed = (ttlSeconds: number): void => {
+    isAnswered = true;
+    if (ids.length === 1) done(ttlSeconds === 0 ? { kind: "not found" } : { kind: "renewed", ttlSeconds });
+    else done({ kind: "renewed", ttlSeconds, furtherTtlsSeconds: renewFurther(member, ids.slice(1), round) });
+  };
+
+  const renewal = new LeaseRenewal(member, ids[0]!, true, {
     // No permission check is needed: the member that forwarded the request has already checked the client's permission.
     refusal: () => null,
-    renewed: (ttlSeconds) => done(ttlSeconds === 0 ? { kind: "not found" } : { kind: "renewed", ttlSeconds }),
+    renewed,
     notPrimary: () => done(failed("NotPrimaryLessor")),
     failed: (error) => done(error === "TimeoutWaitAppliedIndex" ? { kind: "timed out" } : failed(error)),
   });
-  renewal.begin();
+  renewal.begin(round);
+
+  if (isAnswered) return;
+  for (const id of ids) member.state.lessor.hold(id, round);
+}
+
+/**
+ * Renews the rest of a batch whose first renewal has just completed, and returns the TTLs. It stops at the first lease
+ * that needs a wait of its own. The follower sends that one and the following ones again, and they are held meanwhile.
+ */
+function renewFurther(member: MemberView, ids: readonly bigint[], round: number): number[] {
+  const { consensus, counters, leaderLease, state } = member;
+  const mayReportMissing = leaderLease.confirmed.number >= round && consensus.appliedIndex >= consensus.commitIndex;
+
+  const ttls: number[] = [];
+  for (const id of ids) {
+    const ttlSeconds = state.lessor.renew(id);
+    const isMissing = ttlSeconds === Renewal.NotFound && mayReportMissing;
+    if (ttlSeconds <= 0 && !isMissing) break;
+
+    if (!isMissing) counters.leasesRenewed++;
+    ttls.push(ttlSeconds);
+  }
+
+  for (const id of ids.slice(ttls.length)) state.lessor.hold(id, leaderLease.nextRound);
+  return ttls;
 }
 
 function respondTimeToLive(

@@ -6,6 +6,12 @@
  *   message ─▶ KeepAliveStream ─┬─ renewNow ──────────────────────────────────┬─▶ response
  *                               ├─ leader, but has to wait ─▶ LeaseRenewal ───┤
  *                               └─ follower ─▶ forward to the leader ─────────┘
+ *
+ * Under a slow leader, a round that confirms the leadership takes seconds. Three rules then keep leases alive and safe:
+ * - The leader holds a lease from the arrival of its renewal until the next round ends (`Lessor.hold`). It does so only
+ *   for a caller that may renew the lease and reads its responses, and who could therefore keep it alive anyway.
+ * - One round answers all renewals that arrived before it began (leader/leader-lease.ts).
+ * - The client is told the TTL that is left after the wait (renewal-delay.ts).
  */
 import { type ErrorKind, LeaseKeepAliveView, RaftOp, writeLeaseKeepAliveResponse } from "@quorate/api";
 import { LeaseCheckpointRequest } from "@quorate/api/messages";
@@ -26,6 +32,13 @@ import {
 import type { PendingProposal, ProposalHandler } from "../../proposals/pending-proposals.ts";
 import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 import { checkLease } from "../../state-machine/key-permissions.ts";
+import {
+  delaySecondsSince,
+  outcomeAfterDelay,
+  type RenewalStart,
+  startingNow,
+  ttlAfterDelay,
+} from "./renewal-delay.ts";
 
 /** The stream is paused while this many renewals are queued: enough to fill the next two requests to the leader. */
 const WAITING_RENEWALS_MAX: number = 2 * RENEWALS_PER_REQUEST_MAX;
@@ -48,6 +61,8 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
   #work: { abandon(): void } | null = null;
   /** The lease ID of the request in progress. */
   #id = 0n;
+  /** The monotonic time at which the request in progress was first attempted. */
+  #beganMs = 0;
   /** The revision for the response header: the store's revision before the renewal was attempted. */
   #revision = 0;
   /** True if the client must read its responses before more requests are handled. */
@@ -72,8 +87,13 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
       failStreamThrown(call, error);
       return;
     }
-    if (!this.#isBusy && !this.#isBackpressured) return this.#renew(this.#view.id);
-    this.#waiting.add(this.#view.id);
+
+    const { id } = this.#view;
+    const { nextRound } = this.#member.leaderLease;
+    if (!this.#isBusy && !this.#isBackpressured) return this.#renew(id, nextRound);
+
+    this.#hold(id);
+    this.#waiting.add(id, nextRound);
     if (this.#waiting.count < WAITING_RENEWALS_MAX) return;
     this.#isPaused = true;
     call.pauseMessages();
@@ -96,7 +116,18 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     this.#waiting.clear();
   }
 
-  renewed(ttlSeconds: number, furtherTtlsSeconds: readonly number[] = []): void {
+  renewed(ttlSeconds: number, delaySeconds: number): void {
+    const leftSeconds = ttlAfterDelay(ttlSeconds, delaySeconds);
+    if (leftSeconds !== null) return this.#complete(leftSeconds);
+
+    const { options, requestTimeoutMs } = this.#member;
+    const waitedMs = options.clock.monotonicMs() - this.#beganMs;
+    if (waitedMs < requestTimeoutMs) this.#beginRenewal();
+    else this.failed("Timeout");
+  }
+
+  /** Responds to the request in progress, and to the queued requests that were forwarded with it. */
+  #complete(ttlSeconds: number, furtherTtlsSeconds: readonly number[] = []): void {
     this.#isBusy = false;
     this.#work = null;
     this.#respond(this.#id, ttlSeconds, this.#revision);
@@ -117,10 +148,10 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     const inquiry = new LeaderRequest<KeepAliveOutcome>(this.#member, {
       isWaiting: true,
       keepAlive: this.#call,
-      ask: (peerUrls, done) => this.#leaderLink.leaseKeepAlive(peerUrls, this.#idsToForward(), done),
+      ask: (peerUrls, done) => this.#forward(peerUrls, done),
       isAnswer: ({ kind }) => kind === "renewed" || kind === "not found",
       answered: (outcome) =>
-        outcome.kind === "renewed" ? this.renewed(outcome.ttlSeconds, outcome.furtherTtlsSeconds) : this.renewed(0),
+        outcome.kind === "renewed" ? this.#complete(outcome.ttlSeconds, outcome.furtherTtlsSeconds) : this.#complete(0),
       leads: () => this.#beginRenewal(),
       gaveUp: (reason) => this.failed(reason),
     });
@@ -136,6 +167,24 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
   }
 
   /**
+   * Makes one attempt to forward the waiting renewals. After an election timeout without a response, it reports a
+   * timeout, so that the next attempt begins, but still delivers its response later (a hedged request). The next
+   * attempt bypasses a connection that hangs in TCP's backoff, and lets the leader hold the leases queued meanwhile.
+   */
+  #forward(peerUrls: readonly string[], done: (outcome: KeepAliveOutcome) => void): void {
+    const { options } = this.#member;
+    const start = startingNow(options);
+    const hedge = options.timers.after(options.electionTicks * options.heartbeatMs, () => {
+      if (!this.#leaderLink.isBusy?.(peerUrls)) done({ kind: "timed out" });
+    });
+
+    this.#leaderLink.leaseKeepAlive(peerUrls, this.#idsToForward(), (outcome) => {
+      hedge.cancel();
+      done(outcomeAfterDelay(outcome, delaySecondsSince(start, options)));
+    });
+  }
+
+  /**
    * Returns the lease IDs to forward to the leader in one batch: the ID in progress, then the queued IDs up to the
    * first lease that the caller may not renew.
    */
@@ -145,8 +194,11 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     return [this.#id, ...(rejectedAt < 0 ? further : further.slice(0, rejectedAt))];
   }
 
-  /** Renews a lease synchronously if possible, and otherwise starts an asynchronous renewal. */
-  #renew(id: bigint): void {
+  /**
+   * Renews a lease synchronously if possible, and otherwise starts an asynchronous renewal. `round` began, or will
+   * begin, after the request arrived.
+   */
+  #renew(id: bigint, round: number): void {
     const { revision } = this.#member.state.store;
     // Check the caller's permission, but do not treat a rejection as final. A committed entry that is not applied yet
     // may grant the permission, so the check is repeated later.
@@ -159,7 +211,15 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     this.#isBusy = true;
     this.#id = id;
     this.#revision = revision;
-    this.#beginRenewal();
+    this.#beganMs = this.#member.options.clock.monotonicMs();
+    this.#beginRenewal(round);
+  }
+
+  /** Keeps the lease from expiring on this member while its renewal waits. */
+  #hold(id: bigint): void {
+    const { state, leaderLease } = this.#member;
+    if (!state.lessor.isPrimary || this.#isBackpressured) return;
+    if (this.#refusalOf(id) === null) state.lessor.hold(id, leaderLease.nextRound);
   }
 
   /** Returns the auth error that prevents the caller from renewing this lease, or null. */
@@ -170,10 +230,13 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     return caller === null ? "UserEmpty" : checkLease(this.#member.state, caller, id, Access.Write);
   }
 
-  #beginRenewal(): void {
+  #beginRenewal(round: number = this.#member.leaderLease.nextRound): void {
+    const isConfirmed = this.#member.leaderLease.confirmed.number >= round;
+    if (!isConfirmed) this.#hold(this.#id);
+
     const renewal = new LeaseRenewal(this.#member, this.#id, !this.#member.options.fastLeaseKeepAlive, this);
     this.#work = renewal;
-    renewal.begin();
+    renewal.begin(round);
   }
 
   /**
@@ -183,7 +246,10 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
   #drainQueue(): void {
     if (this.#isDraining) return;
     this.#isDraining = true;
-    while (this.#waiting.count > 0 && !this.#isBusy && !this.#isBackpressured) this.#renew(this.#waiting.take());
+    while (this.#waiting.count > 0 && !this.#isBusy && !this.#isBackpressured) {
+      const round = this.#waiting.firstRound;
+      this.#renew(this.#waiting.take(), round);
+    }
     this.#isDraining = false;
     if (this.#isPaused && this.#waiting.count < WAITING_RENEWALS_MAX) {
       this.#isPaused = false;
@@ -228,8 +294,21 @@ export class WaitingRenewals {
   count = 0;
   #ids: Writer | null = null;
   #takenBytes = 0;
+  /** The round of the newest renewal, and how many renewals were added with it. All others have earlier rounds. */
+  #lastRound = 0;
+  #lastRoundCount = 0;
 
-  add(id: bigint): void {
+  /** A round that began, or will begin, after the first renewal in the queue arrived. */
+  get firstRound(): number {
+    return this.count > this.#lastRoundCount ? this.#lastRound - 1 : this.#lastRound;
+  }
+
+  /** Appends a renewal. `round` is the number of the next round that will confirm the leadership. */
+  add(id: bigint, round: number): void {
+    if (round !== this.#lastRound) this.#lastRoundCount = 0;
+    this.#lastRound = round;
+    this.#lastRoundCount++;
+
     this.#ids ??= new Writer(FIRST_BYTES);
     this.#ids.varintBig(id);
     this.count++;
@@ -285,8 +364,11 @@ function renewNow(member: MemberView, id: bigint, waitsForApplied: boolean): num
 interface RenewalListener {
   /** Returns the auth error that prevents the caller from renewing the lease in its current state, or null. */
   refusal(): ErrorKind | null;
-  /** Called with the lease's new TTL, or with 0 if the lease does not exist. */
-  renewed(ttlSeconds: number): void;
+  /**
+   * Called with the lease's new TTL, or with 0 if the lease does not exist. A new leader may have counted
+   * `delaySeconds` of that TTL already.
+   */
+  renewed(ttlSeconds: number, delaySeconds: number): void;
   /** Called if this member is not, or is no longer, the leader. */
   notPrimary(): void;
   failed(error: ErrorKind): void;
@@ -329,6 +411,8 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
    * notifies the lessor. Null unless this renewal has proposed such an entry.
    */
   #cleared: (() => void) | null = null;
+  /** Null until the leadership is confirmed. */
+  #start: RenewalStart | null = null;
   #isOver = false;
 
   constructor(member: MemberView, id: bigint, waitsForApplied: boolean, owner: RenewalListener) {
@@ -338,19 +422,27 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
     this.#owner = owner;
   }
 
-  /** Starts the renewal. The listener may be called before this method returns. */
-  begin(): void {
+  /**
+   * Starts the renewal. `round` began, or will begin, after the request arrived. The listener may be called before this
+   * method returns.
+   */
+  begin(round: number): void {
     const member = this.#member;
     if (!member.consensus.isLeader) return this.#end(() => this.#owner.notPrimary());
-    if (member.state.lessor.exists(this.#id) && member.leaderLease.mayRenew()) this.#confirmed(true);
+
+    const needsNoRound = member.state.lessor.exists(this.#id) && member.leaderLease.mayRenew();
+    if (needsNoRound) this.#confirmed(true, startingNow(member.options));
+    else if (member.leaderLease.confirmed.number >= round) this.#confirmed(true);
     else member.leaderLease.confirmWithQuorum((isLeader) => this.#confirmed(isLeader));
   }
 
-  #confirmed(isLeader: boolean): void {
+  #confirmed(isLeader: boolean, start: RenewalStart = this.#member.leaderLease.confirmed): void {
     if (this.#isOver) return;
     const member = this.#member;
     if (!isLeader && member.isStopping) return this.#fail("Stopped");
     if (!isLeader) return member.consensus.isLeader ? this.#fail("NotPrimaryLessor") : this.demoted();
+
+    this.#start = start;
     if (this.#waitsForApplied) member.appliedIndexWaiters.whenAppliedOrBlocked((error) => this.#lookUp(error));
     else this.#lookUp(null);
   }
@@ -374,7 +466,7 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   }
 
   revoked(): void {
-    this.#end(() => this.#owner.renewed(0));
+    this.#end(() => this.#owner.renewed(0, 0));
   }
 
   demoted(): void {
@@ -414,8 +506,14 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
       }
       default:
         if (ttlSeconds > 0) this.#member.counters.leasesRenewed++;
-        this.#end(() => this.#owner.renewed(ttlSeconds));
+        this.#end(() => this.#owner.renewed(ttlSeconds, this.#delaySeconds()));
     }
+  }
+
+  #delaySeconds(): number {
+    const { consensus, leaderLease, options } = this.#member;
+    const isStillConfirmed = consensus.mayReadNow || leaderLease.mayRenew();
+    return isStillConfirmed ? 0 : delaySecondsSince(this.#start!, options);
   }
 
   #fail(error: ErrorKind): void {

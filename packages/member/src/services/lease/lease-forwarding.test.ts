@@ -90,14 +90,14 @@ test("queued keep-alives are forwarded in one batch, up to the first that has to
   const { leaseKeepAlive } = leader.requests!;
   const fieldsOf: string[] = [];
   const answeredCounts: number[] = [];
-  leader.requests!.leaseKeepAlive = (id, done) => {
+  leader.requests!.leaseKeepAlive = (ids, done) => {
     answeredCounts.push(fieldsOf.push(...responses(stream)));
-    leaseKeepAlive(id, done);
+    leaseKeepAlive(ids, done);
   };
   keepAlive(stream, 1, 2, 3, 1, 99, 3, 2);
   cluster.settle();
   assert.deepEqual([...fieldsOf, ...responses(stream)], ["1:10", "2:20", "3:30", "1:10", "99:0", "3:30", "2:20"]);
-  assert.deepEqual(answeredCounts, [0, 1, 1, 1, 1, 4, 5, 5]);
+  assert.deepEqual(answeredCounts, [0, 1, 4]);
 });
 
 test("a very long key list of a lease is produced locally, not fetched from the leader", async () => {
@@ -383,7 +383,7 @@ test("a leader that cannot apply entries for a second returns an error instead o
   keepAlive(stream, 99);
   const call = leader.send(TIME_TO_LIVE, LeaseTimeToLiveRequest, { ID: 99n });
   const heard: string[] = [];
-  leader.requests!.leaseKeepAlive(99n, ({ kind }) => heard.push(kind));
+  leader.requests!.leaseKeepAlive([99n], ({ kind }) => heard.push(kind));
   leader.requests!.leaseTimeToLive(99n, false, ({ kind }) => heard.push(kind));
   const untilMs = cluster.platform.nowMs + 1100;
   while (cluster.platform.fireNext(untilMs)) settleOthers(cluster, leader);

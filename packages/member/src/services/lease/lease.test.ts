@@ -115,6 +115,8 @@ test("a stream that sends malformed bytes while it waits fails, and renews nothi
   keepAlive(stream, 7, 9);
   stream.sendBytes(Buffer.from([0xff]));
   assert.notEqual(stream.call.status!.code, 0);
+  // The timer of lease 9 restarted when its renewal arrived, before the malformed bytes.
+  simulated.platform.nowMs += 5000;
   simulated.advance(600);
   assert.deepEqual(responses(stream), []);
   assert.ok(simulated.member.state.lessor.timeToLive(9n)!.remainingSeconds! < 56);
@@ -207,7 +209,7 @@ test("the renewal queue is FIFO for any IDs and any length", () => {
   const asked: bigint[] = [];
   for (let i = 0; i < 5000; i++) {
     asked.push(ids[i % ids.length]! ^ BigInt(i));
-    waiting.add(asked.at(-1)!);
+    waiting.add(asked.at(-1)!, 1);
     if (i % 3 > 0) taken.push(waiting.take());
   }
   assert.equal(waiting.count, asked.length - taken.length);
