@@ -16,6 +16,7 @@ import (
 	"io"
 	"log"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -50,9 +51,9 @@ func runUntilInputEnds() {
 func greedy(endpoints []string) any {
 	const keyCount, listsInFlight = 500, 200
 	client := connect(endpoints)
-	for i := range keyCount {
+	atOnce(keyCount, func(i int) {
 		must(client.Put(background, fmt.Sprint("greedy/", i), randomValue(2000)))
-	}
+	})
 
 	var responses atomic.Int64
 	repeat(listsInFlight, func(int) {
@@ -82,6 +83,14 @@ func overload(endpoints []string) any {
 	}
 	runUntilInputEnds()
 	return bad.Load()
+}
+
+func atOnce(count int, work func(i int)) {
+	var all sync.WaitGroup
+	for i := range count {
+		all.Go(func() { work(i) })
+	}
+	all.Wait()
 }
 
 func repeat(workerCount int, work func(worker int)) {

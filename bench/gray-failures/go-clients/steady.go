@@ -67,10 +67,15 @@ type lease struct {
 }
 
 func steady(endpoints []string) any {
-	histories := []*history{startClient("go", endpoints, mainLoad)}
-	for i, endpoint := range endpoints {
-		histories = append(histories, startClient(fmt.Sprint("go@m", i+1), []string{endpoint}, sideLoad))
-	}
+	histories := make([]*history, 1+len(endpoints))
+	atOnce(len(histories), func(i int) {
+		if i == 0 {
+			histories[i] = startClient("go", endpoints, mainLoad)
+		} else {
+			histories[i] = startClient(fmt.Sprint("go@m", i), endpoints[i-1:i], sideLoad)
+		}
+	})
+	// These start last, because the others must see all their puts.
 	for i, endpoint := range endpoints {
 		histories = append(histories, startBareClient(fmt.Sprint("no-retry@m", i+1), endpoint))
 	}
@@ -93,12 +98,14 @@ func startClient(name string, endpoints []string, l load) *history {
 		connected[must(client.Get(background, name)).Header.MemberId] = true
 	}
 
-	for i := range len(endpoints) * l.leasesPerMember {
+	// On a busy machine, the first leases would expire while the others are granted one by one.
+	h.Leases = make([]*lease, len(endpoints)*l.leasesPerMember)
+	atOnce(len(h.Leases), func(i int) {
 		key := fmt.Sprint("clients/", name, "/leases/", i)
 		id := must(client.Grant(background, leaseTTLSeconds)).ID
 		must(client.Put(background, key, "", clientv3.WithLease(id)))
-		h.Leases = append(h.Leases, &lease{Key: key, Stream: i % len(endpoints), id: id})
-	}
+		h.Leases[i] = &lease{Key: key, Stream: i % len(endpoints), id: id}
+	})
 
 	atEachMember(endpoints, func(stream int) uint64 { return h.keepAlive(client, stream) })
 	atEachMember(endpoints, func(int) uint64 { return h.watch(background, client, l.watched) })
@@ -188,6 +195,13 @@ func (h *history) keepAlive(client *clientv3.Client, stream int) (memberID uint6
 			continue
 		}
 		renewals := must(lessor.KeepAlive(background, l.id))
+		if memberID == 0 {
+			first, isAlive := <-renewals
+			if !isAlive {
+				log.Fatal("a lease was lost before its first renewal")
+			}
+			memberID = first.MemberId
+		}
 		go func() {
 			for {
 				for range renewals {
@@ -198,8 +212,7 @@ func (h *history) keepAlive(client *clientv3.Client, stream int) (memberID uint6
 			}
 		}()
 	}
-	first := <-must(lessor.KeepAlive(background, h.Leases[stream].id))
-	return first.MemberId
+	return memberID
 }
 
 func record(change func()) {
