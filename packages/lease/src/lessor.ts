@@ -323,7 +323,10 @@ export class Lessor {
   timeToLive(id: bigint): LeaseTimeToLive | null {
     const lease = this.#leases.get(id);
     if (lease === undefined) return null;
-    const remainingMs = this.#expiryMsOf(lease) - this.#clock.monotonicMs();
+
+    // Clients take a negative TTL for a lease that is gone, and a held lease is not.
+    const leastMs = this.#holds.has(lease) ? 1000 : Number.NEGATIVE_INFINITY;
+    const remainingMs = Math.max(leastMs, this.#expiryMsOf(lease) - this.#clock.monotonicMs());
     return {
       id,
       grantedTtlSeconds: lease.ttlSeconds,

@@ -185,7 +185,7 @@ const RENEWALS: readonly KnownBug[] = [
         find: "this.#awaiting = lessor;",
         put: "this.#awaiting = lessor; this.ttl = lessor.timeToLive(this.#id).grantedTtlSeconds;",
       },
-      { file: KEEP_ALIVE, find: "this.#owner.renewed(0, 0));", put: "this.#owner.renewed(this.ttl, 0));" },
+      { file: KEEP_ALIVE, find: "this.#owner.renewed(0));", put: "this.#owner.renewed(this.ttl));" },
     ],
   },
   {

@@ -20,8 +20,7 @@
  *
  * A slow round is too old for that by the time it ends. It still answers every renewal that arrived before it began,
  * because a new leader starts its lease timers after those were sent. So a renewal notes {@link LeaderLease.nextRound}
- * on arrival, and is answered once that round or a later one is confirmed. services/lease/renewal-delay.ts covers
- * clients that count the TTL from the response.
+ * on arrival, and is answered once that round or a later one is confirmed.
  *
  * Keep-alives and LeaderTasks check here before they rely on the remaining TTL of a lease.
  */

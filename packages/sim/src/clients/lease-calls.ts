@@ -164,7 +164,7 @@ export class LeaseCalls extends ClusterActor<Cluster> {
         );
         if (TTL === 0) return this.#notFound(id, sentMs);
         sim.count("leasesRenewed");
-        this.#oracles.lifetimes.renewed(id, sentMs, TTL);
+        this.#oracles.lifetimes.promised(id, sentMs, TTL);
       });
     };
     call.onEnd = () => {

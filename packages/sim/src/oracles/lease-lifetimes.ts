@@ -6,8 +6,6 @@
  *   sent ────── response                        guaranteed until
  *    ├───────────────── TTL / (1 + drift) ───────────┤     the lease may expire from here on
  *
- * A renewal also guarantees the TTL that it reports from the time of its response, less one election timeout.
- *
  * It also checks that a revocation deletes exactly the lease's keys, and that a leader limits the rate of expiries.
  */
 
@@ -37,14 +35,6 @@ export interface Lifetime {
   /** The shortest TTL that a new leader can find recorded for the lease: its granted TTL or its smallest checkpoint. */
   leastMs: number;
   readonly keys: Set<string>;
-}
-
-/** What the TTL in a response must satisfy. */
-interface ReportedTtl {
-  /** By how much it may fall short of the granted TTL. */
-  readonly deductedSecondsMax: number;
-  /** The time from which it is guaranteed. */
-  readonly countedFromMs: number;
 }
 
 /** A leader scans for expired leases at this interval, and revokes at most EXPIRIES_PER_SWEEP each time. */
@@ -92,25 +82,11 @@ export class LeaseLifetimes extends Checker<Cluster> implements Actor {
     return (this.#lifetimes.get(id) ?? []).filter((lifetime) => lifetime.endedMs >= sinceMs);
   }
 
-  /** Records that a lease grant sent at `sentMs` has just succeeded with this TTL. */
+  /** Records that a lease grant or renewal sent at `sentMs` has just succeeded with this TTL. */
   promised(id: bigint, sentMs: number, ttlSeconds: number): void {
-    this.#promise(id, sentMs, ttlSeconds, { deductedSecondsMax: 0, countedFromMs: sentMs });
-  }
-
-  /** Records that a renewal sent at `sentMs` has just succeeded. Its TTL may lack the time that it took, if it was slow. */
-  renewed(id: bigint, sentMs: number, ttlSeconds: number): void {
-    const { time, config } = this.sim;
-    const delayMs = (time.nowMs - sentMs) * (1 + config.clockDrift) - config.electionMs / 2;
-    const deductedSecondsMax = Math.max(0, Math.ceil(delayMs / 1000));
-    // A member with a slow clock underestimates the delay.
-    const driftMs = 2 * config.clockDrift * (time.nowMs - sentMs);
-    const countedFromMs = time.nowMs - config.electionMs - driftMs;
-    this.#promise(id, sentMs, ttlSeconds, { deductedSecondsMax, countedFromMs });
-  }
-
-  #promise(id: bigint, sentMs: number, ttlSeconds: number, { deductedSecondsMax, countedFromMs }: ReportedTtl): void {
     if (this.cluster.ledger.era > 0) return;
     const { electionMs, clockDrift } = this.sim.config;
+    const untilMs = sentMs + (ttlSeconds * 1000) / (1 + clockDrift);
     const lifetimes = this.since(id, sentMs - UNAWARE_TIMEOUTS * electionMs);
     const actual = `lease ${id} was given ${ttlSeconds} s on a request of ${sentMs.toFixed(1)}`;
     if (lifetimes.length === 0) this.fail("only an existing lease is renewed", actual);
@@ -118,14 +94,8 @@ export class LeaseLifetimes extends Checker<Cluster> implements Actor {
     // leases, so record nothing.
     if (lifetimes.length > 1) return;
     const lifetime = lifetimes[0]!;
-    const deductedSeconds = lifetime.ttlMs / 1000 - ttlSeconds;
-    if (deductedSeconds < 0 || deductedSeconds > deductedSecondsMax) {
-      this.fail("a lease has the TTL that it was granted", actual);
-    }
-
-    const grantedUntilMs = sentMs + lifetime.ttlMs / (1 + clockDrift);
-    const reportedUntilMs = countedFromMs + (ttlSeconds * 1000) / (1 + clockDrift);
-    lifetime.promisedUntilMs = Math.max(lifetime.promisedUntilMs, grantedUntilMs, reportedUntilMs);
+    if (lifetime.ttlMs !== ttlSeconds * 1000) this.fail("a lease has the TTL that it was granted", actual);
+    lifetime.promisedUntilMs = Math.max(lifetime.promisedUntilMs, untilMs);
     this.#checkEnd(lifetime);
   }
 

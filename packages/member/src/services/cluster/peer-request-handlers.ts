@@ -95,8 +95,6 @@ function respondHashKv(member: MemberView, revision: number, done: (outcome: Has
  * Renews a batch of leases that a follower has forwarded. The first renewal waits on behalf of all: for the leadership
  * to be confirmed, and until all committed entries are applied, because one of them may revoke a lease and the follower
  * has checked nothing. As an exception, it does not wait for a very slow entry, which could take longer than a TTL.
- *
- * The response has the full TTLs. The follower deducts the delay, because only it sees the time in the network.
  */
 function respondKeepAlive(member: MemberView, ids: readonly bigint[], done: (outcome: KeepAliveOutcome) => void): void {
   const round = member.leaderLease.nextRound;

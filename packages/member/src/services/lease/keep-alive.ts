@@ -7,11 +7,13 @@
  *                               ├─ leader, but has to wait ─▶ LeaseRenewal ───┤
  *                               └─ follower ─▶ forward to the leader ─────────┘
  *
- * Under a slow leader, a round that confirms the leadership takes seconds. Three rules then keep leases alive and safe:
+ * Under a slow leader, a round that confirms the leadership takes seconds. Two rules then keep leases alive:
  * - The leader holds a lease from the arrival of its renewal until the next round ends (`Lessor.hold`). It does so only
  *   for a caller that may renew the lease and reads its responses, and who could therefore keep it alive anyway.
  * - One round answers all renewals that arrived before it began (leader/leader-lease.ts).
- * - The client is told the TTL that is left after the wait (renewal-delay.ts).
+ *
+ * A response has the granted TTL, which is guaranteed from when the request was sent. Deducting the wait would harm
+ * clients that count from the request, and they would keep the shorter TTL.
  */
 import { type ErrorKind, LeaseKeepAliveView, RaftOp, writeLeaseKeepAliveResponse } from "@quorate/api";
 import { LeaseCheckpointRequest } from "@quorate/api/messages";
@@ -32,13 +34,6 @@ import {
 import type { PendingProposal, ProposalHandler } from "../../proposals/pending-proposals.ts";
 import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 import { checkLease } from "../../state-machine/key-permissions.ts";
-import {
-  delaySecondsSince,
-  outcomeAfterDelay,
-  type RenewalStart,
-  startingNow,
-  ttlAfterDelay,
-} from "./renewal-delay.ts";
 
 /** The stream is paused while this many renewals are queued: enough to fill the next two requests to the leader. */
 const WAITING_RENEWALS_MAX: number = 2 * RENEWALS_PER_REQUEST_MAX;
@@ -61,8 +56,6 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
   #work: { abandon(): void } | null = null;
   /** The lease ID of the request in progress. */
   #id = 0n;
-  /** The monotonic time at which the request in progress was first attempted. */
-  #beganMs = 0;
   /** The revision for the response header: the store's revision before the renewal was attempted. */
   #revision = 0;
   /** True if the client must read its responses before more requests are handled. */
@@ -116,18 +109,8 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     this.#waiting.clear();
   }
 
-  renewed(ttlSeconds: number, delaySeconds: number): void {
-    const leftSeconds = ttlAfterDelay(ttlSeconds, delaySeconds);
-    if (leftSeconds !== null) return this.#complete(leftSeconds);
-
-    const { options, requestTimeoutMs } = this.#member;
-    const waitedMs = options.clock.monotonicMs() - this.#beganMs;
-    if (waitedMs < requestTimeoutMs) this.#beginRenewal();
-    else this.failed("Timeout");
-  }
-
   /** Responds to the request in progress, and to the queued requests that were forwarded with it. */
-  #complete(ttlSeconds: number, furtherTtlsSeconds: readonly number[] = []): void {
+  renewed(ttlSeconds: number, furtherTtlsSeconds: readonly number[] = []): void {
     this.#isBusy = false;
     this.#work = null;
     this.#respond(this.#id, ttlSeconds, this.#revision);
@@ -151,7 +134,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
       ask: (peerUrls, done) => this.#forward(peerUrls, done),
       isAnswer: ({ kind }) => kind === "renewed" || kind === "not found",
       answered: (outcome) =>
-        outcome.kind === "renewed" ? this.#complete(outcome.ttlSeconds, outcome.furtherTtlsSeconds) : this.#complete(0),
+        outcome.kind === "renewed" ? this.renewed(outcome.ttlSeconds, outcome.furtherTtlsSeconds) : this.renewed(0),
       leads: () => this.#beginRenewal(),
       gaveUp: (reason) => this.failed(reason),
     });
@@ -173,14 +156,13 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
    */
   #forward(peerUrls: readonly string[], done: (outcome: KeepAliveOutcome) => void): void {
     const { options } = this.#member;
-    const start = startingNow(options);
     const hedge = options.timers.after(options.electionTicks * options.heartbeatMs, () => {
       if (!this.#leaderLink.isBusy?.(peerUrls)) done({ kind: "timed out" });
     });
 
     this.#leaderLink.leaseKeepAlive(peerUrls, this.#idsToForward(), (outcome) => {
       hedge.cancel();
-      done(outcomeAfterDelay(outcome, delaySecondsSince(start, options)));
+      done(outcome);
     });
   }
 
@@ -211,7 +193,6 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     this.#isBusy = true;
     this.#id = id;
     this.#revision = revision;
-    this.#beganMs = this.#member.options.clock.monotonicMs();
     this.#beginRenewal(round);
   }
 
@@ -364,11 +345,8 @@ function renewNow(member: MemberView, id: bigint, waitsForApplied: boolean): num
 interface RenewalListener {
   /** Returns the auth error that prevents the caller from renewing the lease in its current state, or null. */
   refusal(): ErrorKind | null;
-  /**
-   * Called with the lease's new TTL, or with 0 if the lease does not exist. A new leader may have counted
-   * `delaySeconds` of that TTL already.
-   */
-  renewed(ttlSeconds: number, delaySeconds: number): void;
+  /** Called with the lease's new TTL, or with 0 if the lease does not exist. */
+  renewed(ttlSeconds: number): void;
   /** Called if this member is not, or is no longer, the leader. */
   notPrimary(): void;
   failed(error: ErrorKind): void;
@@ -411,8 +389,6 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
    * notifies the lessor. Null unless this renewal has proposed such an entry.
    */
   #cleared: (() => void) | null = null;
-  /** Null until the leadership is confirmed. */
-  #start: RenewalStart | null = null;
   #isOver = false;
 
   constructor(member: MemberView, id: bigint, waitsForApplied: boolean, owner: RenewalListener) {
@@ -431,18 +407,16 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
     if (!member.consensus.isLeader) return this.#end(() => this.#owner.notPrimary());
 
     const needsNoRound = member.state.lessor.exists(this.#id) && member.leaderLease.mayRenew();
-    if (needsNoRound) this.#confirmed(true, startingNow(member.options));
-    else if (member.leaderLease.confirmed.number >= round) this.#confirmed(true);
+    if (needsNoRound || member.leaderLease.confirmed.number >= round) this.#confirmed(true);
     else member.leaderLease.confirmWithQuorum((isLeader) => this.#confirmed(isLeader));
   }
 
-  #confirmed(isLeader: boolean, start: RenewalStart = this.#member.leaderLease.confirmed): void {
+  #confirmed(isLeader: boolean): void {
     if (this.#isOver) return;
     const member = this.#member;
     if (!isLeader && member.isStopping) return this.#fail("Stopped");
     if (!isLeader) return member.consensus.isLeader ? this.#fail("NotPrimaryLessor") : this.demoted();
 
-    this.#start = start;
     if (this.#waitsForApplied) member.appliedIndexWaiters.whenAppliedOrBlocked((error) => this.#lookUp(error));
     else this.#lookUp(null);
   }
@@ -466,7 +440,7 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   }
 
   revoked(): void {
-    this.#end(() => this.#owner.renewed(0, 0));
+    this.#end(() => this.#owner.renewed(0));
   }
 
   demoted(): void {
@@ -506,14 +480,8 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
       }
       default:
         if (ttlSeconds > 0) this.#member.counters.leasesRenewed++;
-        this.#end(() => this.#owner.renewed(ttlSeconds, this.#delaySeconds()));
+        this.#end(() => this.#owner.renewed(ttlSeconds));
     }
-  }
-
-  #delaySeconds(): number {
-    const { consensus, leaderLease, options } = this.#member;
-    const isStillConfirmed = consensus.mayReadNow || leaderLease.mayRenew();
-    return isStillConfirmed ? 0 : delaySecondsSince(this.#start!, options);
   }
 
   #fail(error: ErrorKind): void {

@@ -93,8 +93,7 @@ for (const { asked, pauseMs, settings } of [
     assert.ok(cluster.platform.nowMs - startedMs > TTL_SECONDS * 1000, "the entry took longer than the lease lasts");
     cluster.settle();
     ttls.push(...stream.received(LeaseKeepAliveResponse).map((each) => each.TTL));
-    assert.equal(ttls[0], pauseMs === 0 ? TTL_SECONDS : TTL_SECONDS - 1, "the first renewal's delay is deducted");
-    assert.deepEqual(new Set(ttls.slice(1)), new Set([TTL_SECONDS]));
+    assert.deepEqual(new Set(ttls), new Set([TTL_SECONDS]));
     assert.equal(ttls.length, askedCount);
     assert.equal(cluster.leader, leader);
     assert.ok(leader.member.state.lessor.exists(LEASE));

@@ -79,9 +79,9 @@ test("one round answers all renewals that arrived before it began, and no later 
   keepAlive(stream, 3, 98);
 
   run(cluster, 2000);
-  assert.deepEqual(responses(stream), ["1:8", "99:0", "2:18"]);
+  assert.deepEqual(responses(stream), ["1:10", "99:0", "2:20"]);
   run(cluster, 2000);
-  assert.deepEqual(responses(stream), ["3:28", "98:0"]);
+  assert.deepEqual(responses(stream), ["3:30", "98:0"]);
 });
 
 test("one round answers a forwarded batch, whose leases do not expire meanwhile", async () => {
@@ -108,7 +108,7 @@ test("leases survive whose renewals are queued on a stream, at the leader or at 
   }
 });
 
-test("a lease outlives its TTL while its renewal waits, and a renewal with no TTL left is repeated", async () => {
+test("a lease outlives its TTL while its renewal waits, and is reported as alive", async () => {
   const cluster = await withLeases(2);
   const { leader } = cluster;
   const healthy = leader.networkCallbacks;
@@ -117,6 +117,7 @@ test("a lease outlives its TTL while its renewal waits, and a renewal with no TT
 
   run(cluster, 4000);
   assert.deepEqual(responses(stream), []);
+  assert.equal(leader.member.state.lessor.timeToLive(1n)!.remainingSeconds, 1);
   leader.networkCallbacks = healthy;
   run(cluster, 200);
   assert.deepEqual(responses(stream), ["1:2"]);
@@ -124,11 +125,10 @@ test("a lease outlives its TTL while its renewal waits, and a renewal with no TT
   assert.equal(leaseCount(cluster), 0);
 });
 
-test("a lease expires after its renewal was cancelled, timed out, or was always too late", async () => {
+test("a lease expires after its renewal was cancelled or timed out", async () => {
   const cases = [
     { roundMs: 10, isCancelled: true, goneMs: 2500 },
     { roundMs: 60_000, isCancelled: false, goneMs: 7600 },
-    { roundMs: 3000, isCancelled: false, goneMs: 11_500 },
   ];
   for (const { roundMs, isCancelled, goneMs } of cases) {
     const cluster = await withLeases(2, 2);
@@ -182,7 +182,7 @@ test("a caller that does not read its responses holds no lease", async () => {
   assert.equal(leaseCount(cluster), 0);
 });
 
-test("the reported TTL holds from the response, although a new leader was elected during the round", async () => {
+test("the TTL holds from the request, although a new leader was elected during the round", async () => {
   const cluster = await withLeases(10);
   const old = cluster.leader;
   const [follower] = cluster.followers as [ClusterMachine];
@@ -195,21 +195,18 @@ test("the reported TTL holds from the response, although a new leader was electe
 
   run(cluster, 5000);
   assert.ok(follower.member.consensus.term > old.member.consensus.term);
-  assert.deepEqual(responses(stream), ["1:5"]);
+  assert.deepEqual(responses(stream), ["1:10"]);
   run(cluster, 5000);
   assert.equal(follower.member.state.lessor.exists(1n), true);
-  run(cluster, 4900);
-  assert.equal(follower.member.state.lessor.exists(1n), false, "the full TTL would have been too much");
 });
 
-test("a follower deducts the time that the leader's response took, and reports no living lease as missing", async () => {
-  const cluster = await withLeases(10, 20, 3);
+test("a follower passes on slow responses, and a short lease does not hold up the others", async () => {
+  const cluster = await withLeases(3, 10, 20);
   slowResponses(cluster, 3000);
   const stream = open(cluster.followers[0]!, 1, 2, 3);
 
-  run(cluster, 13_000);
-  assert.deepEqual(responses(stream), ["1:7", "2:17"]);
-  assert.equal(stream.call.status?.message, "etcdserver: request timed out");
+  run(cluster, 6100);
+  assert.deepEqual(responses(stream), ["1:3", "2:10", "3:20"]);
 });
 
 test("a forwarded request that hangs is sent again after an election timeout, with the renewals behind it", async () => {
