@@ -48,6 +48,8 @@ export interface RoundStart {
 
 interface Round extends RoundStart {
   readonly waiters: readonly ReadWaiter[];
+  /** When the oldest read arrived. Under load that is a whole round before this one began. */
+  readonly firstReadMs: number;
   /** The request IDs of the round's attempts, in hex. Responses with other IDs are ignored. */
   readonly contexts: string[];
   lastTryMs: number;
@@ -85,9 +87,9 @@ export class ReadIndexBatcher {
     return this.#round === null && this.#waiting.length > 0;
   }
 
-  /** The monotonic start time of the round in progress, or null. */
+  /** The monotonic time at which the oldest read of the round in progress arrived, or null. */
   get pendingSinceMs(): number | null {
-    return this.#round?.startedMs ?? null;
+    return this.#round?.firstReadMs ?? null;
   }
 
   wait(waiter: ReadWaiter): void {
@@ -105,6 +107,7 @@ export class ReadIndexBatcher {
       startedMs: nowMs,
       startedWallMs: clock.wallMs(),
       waiters: this.#waiting,
+      firstReadMs: this.#waitingSinceMs[0]!,
       contexts: [],
       lastTryMs: nowMs,
       index: null,

@@ -12,7 +12,7 @@ import {
   StatusRequest,
   TxnRequest,
 } from "@quorate/api/messages";
-import { MessageType } from "@quorate/raft";
+import { MessageType, NO_NODE } from "@quorate/raft";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 
@@ -133,6 +133,26 @@ test("an unfit member forwards keep-alives, and ends a stream whose renewal hang
     [REFUSED, REFUSED, REFUSED, REFUSED, null],
   );
   assert.equal(sick.member.leaderRequests.size, 1);
+});
+
+test("an unfit member that has just lost its leader does not let a keep-alive stream wait for the next", async () => {
+  const [cluster, sick] = await withUnfit();
+  slowLinksOf(cluster, sick, 60_000);
+  while (sick.member.consensus.leader !== NO_NODE) cluster.advance(100);
+
+  const { call } = sick.openStream(KEEP_ALIVE, new FakeCall(KEEP_ALIVE, { hasleader: "true" }));
+  assert.equal(call.status?.message, "etcdserver: no leader");
+});
+
+test("a read's wait for the round before its own counts toward the delay", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const sick = cluster.followers[0]!;
+  slowLinksOf(cluster, sick, 400);
+  for (let i = 0; i < 80; i++) {
+    sick.send(RANGE, RangeRequest, { key });
+    cluster.advance(100);
+  }
+  assert.notEqual(sick.member.counters.requestsRedirected, 0);
 });
 
 test("a client that insists may log in at an unfit member", async () => {

@@ -33,6 +33,9 @@ export interface Timing {
   readonly timeoutMs: number;
 }
 
+/** The event loop reads the request, the entry, the end of the WAL write, and the commit index. */
+const TURNS_PER_WRITE = 4;
+
 export class ServiceDelay {
   /** The longest wait at the last tick. */
   currentMs = 0;
@@ -51,6 +54,7 @@ export class ServiceDelay {
   /** The delays of the last election timeout, oldest first. */
   readonly #recentMs: number[] = [];
   #tickMs: number | null = null;
+  #lastPauseMs = 0;
   #heartbeatMs = Number.NEGATIVE_INFINITY;
   #noticedMs = Number.NEGATIVE_INFINITY;
 
@@ -96,14 +100,18 @@ export class ServiceDelay {
     this.#receiving.update({ reached: lastEntry.index, latest: leaderIndex }, nowMs);
     this.#applying.update({ reached: appliedIndex, latest: commitIndex }, nowMs);
 
-    this.currentMs = Math.max(pauseMs, walMs, readMs, silenceMs, this.#lag.lagMs);
+    // While one pause follows another, each step of a request waits for one.
+    const eventLoopMs = Math.max(pauseMs, TURNS_PER_WRITE * Math.min(pauseMs, this.#lastPauseMs));
+    this.#lastPauseMs = pauseMs;
+
+    this.currentMs = Math.max(eventLoopMs, walMs, readMs, silenceMs, this.#lag.lagMs);
     // A ReadIndex round has two round trips: the follower's to the leader, and the leader's to a quorum.
     this.forLeaderMs = Math.max(silenceMs, this.#receiving.lagMs, readMs / 2);
     this.#recentMs.push(this.currentMs);
     if (this.#recentMs.length > timeoutMs / heartbeatMs) this.#recentMs.shift();
 
     if (this.currentMs >= timeoutMs / 2) {
-      this.cause = this.#causeOf({ pauseMs, walMs, silenceMs });
+      this.cause = this.#causeOf({ eventLoopMs, walMs, silenceMs });
       this.#noticedMs = nowMs;
     } else if (nowMs - this.#noticedMs > WINDOW_TIMEOUTS * timeoutMs) {
       this.cause = null;
@@ -111,13 +119,13 @@ export class ServiceDelay {
   }
 
   /** A starved process sees everything else late too, and a slow disk delays replication. Hence the order. */
-  #causeOf({ pauseMs, walMs, silenceMs }: Record<"pauseMs" | "walMs" | "silenceMs", number>): DelayCause {
+  #causeOf({ eventLoopMs, walMs, silenceMs }: Record<"eventLoopMs" | "walMs" | "silenceMs", number>): DelayCause {
     const { consensus, state } = this.#deps;
     const { timeoutMs } = this.#timing;
     const isChief = (waitMs: number): boolean => waitMs >= this.currentMs / 2;
     const isFrequent = ({ totalMs }: LongWaits): boolean => totalMs >= (WINDOW_TIMEOUTS * timeoutMs) / 4;
 
-    if (isChief(pauseMs) || isFrequent(this.#pauses)) return "cpu";
+    if (isChief(eventLoopMs) || isFrequent(this.#pauses)) return "cpu";
     if (isChief(walMs) || isFrequent(this.#walWrites)) return "disk";
     if (consensus.isHoldingAppends || state.isStorageLagging) return "disk";
     if (consensus.leader === NO_NODE || silenceMs >= timeoutMs) return "no-leader";

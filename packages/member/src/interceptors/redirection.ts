@@ -40,7 +40,7 @@ export interface PendingLeaderRequest {
 }
 
 /** How an unfit member treats a method. */
-export type RedirectRule = "serve" | "refuse" | "watch" | "login";
+export type RedirectRule = "serve" | "refuse" | "watch" | "login" | "keep-alive";
 
 /** The metadata that etcd's Go client sends with every call. */
 export const CLIENT_API_VERSION = "client-api-version";
@@ -48,7 +48,7 @@ export const CLIENT_API_VERSION = "client-api-version";
 const REFUSED_SERVICES = /^\/(etcdserverpb\.(KV|Lease)|v3lockpb\.Lock|v3electionpb\.Election)\//;
 
 export function redirectRuleOf(path: string): RedirectRule {
-  if (path === "/etcdserverpb.Lease/LeaseKeepAlive") return "serve";
+  if (path === "/etcdserverpb.Lease/LeaseKeepAlive") return "keep-alive";
   if (path === "/etcdserverpb.Watch/Watch" || path === "/v3electionpb.Election/Observe") return "watch";
   if (path === "/etcdserverpb.Auth/Authenticate") return "login";
   // Quorate's client chooses its member by this call, which goes through Raft.
@@ -83,6 +83,10 @@ export class Redirection {
       if (rule === "watch") this.#watches.add(call);
       return true;
     }
+
+    // Waiting for a leader here would use up the time in which the client can still renew its leases elsewhere.
+    const wouldAwaitLeader = !this.#hasLeader && requiresLeader(call);
+    if (rule === "keep-alive" && !wouldAwaitLeader) return true;
 
     if (rule === "login" && this.#hasLeader && !this.#isDiskSlow) {
       const insists = this.#logins.count(call);
