@@ -41,6 +41,8 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
    * member until the stream is canceled.
    */
   readonly failFastAtMs: number = Number.POSITIVE_INFINITY;
+  /** The monotonic time at which the stream got its member; 0 until then. */
+  openedMs = 0;
   readonly #members: Members;
   readonly #credentials: Credentials;
   readonly #method: Method<Request, object>;
@@ -154,9 +156,14 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
 
   // Callbacks for `Members` (member-failover.ts), which selects the member that serves this stream.
 
+  get acceptsUnfit(): boolean {
+    return this.#options.acceptsUnfit === true || this.#method.isLocal === true;
+  }
+
   memberFound(member: Member): void {
     if (this.#isEnded) return;
     this.#member = member;
+    this.openedMs = this.#members.platform.clock.monotonicMs();
     const { age, follows } = this.#options;
     // A stream with a staleness bound (a maximum age of the member's data) omits the header that requires a leader. The
     // bound already limits how long the member may serve the stream without a leader.

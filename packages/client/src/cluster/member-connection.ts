@@ -11,7 +11,7 @@ import { type CallOptions, type ClientCall, type Metadata, RpcClient, RpcError, 
 import type { ClientPlatform } from "./client-platform.ts";
 import { type Endpoint, idOf } from "./endpoints.ts";
 import { connectionProblem, decodeResponse, kindOf, retryDecisionFor } from "./error-mapping.ts";
-import { authStatus, type Method, status } from "./rpc-methods.ts";
+import { alarm, authStatus, type Method, status } from "./rpc-methods.ts";
 
 /** The keepalive interval. etcd disconnects clients that ping more often than every 5 s. */
 const SILENCE_MS = 5_500;
@@ -109,7 +109,7 @@ export class Member {
     } catch (error) {
       const rejection = error as RpcError;
       // etcd before 3.5 does not implement AuthStatus, but is still a usable member.
-      if (rejection.code !== StatusCode.Unimplemented || kindOf(rejection) !== undefined) {
+      if (!isUnknownMethod(rejection)) {
         throw connectionProblem(this.endpoint, this.#socketError, rejection);
       }
     }
@@ -118,8 +118,17 @@ export class Member {
   }
 
   /** Resolves with whether the member gets a request through the Raft log within {@link READINESS_TIMEOUT_MS}. */
-  commits(): Promise<boolean> {
-    return new ReadinessProbe(this.rpc, this.#platform, false).answer.then(
+  async commits(): Promise<boolean> {
+    const deadlineMs = this.#platform.clock.monotonicMs() + READINESS_TIMEOUT_MS;
+    try {
+      await new ReadinessProbe(this.rpc, this.#platform, false).answer;
+      return true;
+    } catch (error) {
+      if (!isUnknownMethod(error as RpcError)) return false;
+    }
+
+    // etcd before 3.5 lacks AuthStatus. Listing the alarms also goes through the Raft log.
+    return this.ask(alarm, {}, { metadata: HAS_LEADER, deadlineMs }).then(
       () => true,
       () => false,
     );
@@ -151,6 +160,10 @@ export class Member {
     this.liveness.stop();
     this.rpc.close();
   }
+}
+
+function isUnknownMethod(error: RpcError): boolean {
+  return error.code === StatusCode.Unimplemented && kindOf(error) === undefined;
 }
 
 function brokenSocket(): Duplex {

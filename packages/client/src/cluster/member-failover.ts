@@ -44,6 +44,8 @@ const LIST_BACKOFF = new Backoff({ minMs: 1_000, maxMs: 60_000 });
 const FLAPPING_MS = 1_000;
 /** How often to check whether a previous member's connection is idle and can be closed. */
 const RETIRED_CHECK_MS = 1_000;
+/** An unfit member admits the last of this many logins in a row on one connection. */
+const LOGIN_ATTEMPTS_MAX = 5;
 
 /**
  * A call or stream that is waiting for an available member. It gets exactly one callback, unless it stops waiting
@@ -55,6 +57,8 @@ export interface Waiter {
    * means that it keeps waiting.
    */
   readonly failFastAtMs: number;
+  /** True if an unfit member serves the waiter too. Default: false. */
+  readonly acceptsUnfit?: boolean;
   memberFound(member: Member): void;
   /** Called when no member will serve the waiter: the login failed, nothing listens, or the client was closed. */
   memberRefused(error: StoreError): void;
@@ -123,7 +127,7 @@ export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, 
   #renewing: Member | null = null;
   /**
    * The previous member, if the client left it because it was lagging, unfit or leaderless. Its connection stays open
-   * for serializable reads until a healthy member is found.
+   * for serializable reads until a healthy member is found. It may also be an unfit member that the search has found.
    */
   #fallback: Member | null = null;
   #isFallbackUnfit = false;
@@ -282,7 +286,15 @@ export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, 
   async prepare(member: Member, isLastCandidate: boolean): Promise<void> {
     this.#directory.check(member, isLastCandidate);
     if (!this.#directory.isGiven(member.endpoint)) await this.#markerLease.mustBeKnownTo(member);
-    await this.#credentials.prepare(member);
+
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#credentials.prepare(member);
+      } catch (error) {
+        const insists = isLastCandidate && isUnfit(error) && attempt < LOGIN_ATTEMPTS_MAX;
+        if (!insists) throw error;
+      }
+    }
   }
 
   memberLost(member: Member): void {
@@ -302,6 +314,20 @@ export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, 
     }
     this.#latencyRouter?.found();
     this.#take(member);
+  }
+
+  foundUnfit(member: Member): void {
+    if (this.#fallback?.isSameAs(member)) member.close();
+    else {
+      if (this.#fallback !== null) this.#retire(this.#fallback);
+      this.#fallback = member;
+      member.liveness.start();
+    }
+    this.#isFallbackUnfit = true;
+
+    const waiters = [...this.#waiters].filter(({ acceptsUnfit }) => acceptsUnfit);
+    for (const waiter of waiters) this.#waiters.delete(waiter);
+    for (const waiter of waiters) waiter.memberFound(this.#fallback);
   }
 
   #take(member: Member): void {

@@ -31,6 +31,8 @@ export interface MemberSearchCallbacks {
   memberLost(member: Member): void;
   /** Called with the winning member, when the search is over. */
   found(member: Member): void;
+  /** Takes over a prepared member that is unfit, when every other endpoint has failed. The search goes on. */
+  foundUnfit?(member: Member): void;
   /**
    * Called when a connection attempt has failed; it will be retried. `isHopeless` is true if every endpoint has a
    * permanent configuration problem.
@@ -155,9 +157,29 @@ export class MemberSearch {
   }
 
   async #makeReady(attempt: Attempt, member: Member): Promise<void> {
-    await member.waitUntilReady(this.#callbacks.takesAny);
-    const isLastCandidate = this.#attempts.every((other) => other === attempt || other.reason !== null);
-    await this.#callbacks.prepare(member, isLastCandidate);
+    try {
+      await member.waitUntilReady(this.#callbacks.takesAny);
+    } catch (error) {
+      if (isUnfit(error) && this.#isLastCandidate(attempt)) await this.#offerUnfit(attempt, member);
+      throw error;
+    }
+    await this.#callbacks.prepare(member, this.#isLastCandidate(attempt));
+  }
+
+  async #offerUnfit(attempt: Attempt, member: Member): Promise<void> {
+    if (this.#callbacks.foundUnfit === undefined) return;
+
+    // The refusal did not say which cluster the member belongs to.
+    await member.waitUntilReady(true);
+    await this.#callbacks.prepare(member, true);
+    if (this.#isOver || member.isLost) return;
+
+    attempt.member = null;
+    this.#callbacks.foundUnfit(member);
+  }
+
+  #isLastCandidate(attempt: Attempt): boolean {
+    return this.#attempts.every((other) => other === attempt || other.reason !== null);
   }
 
   #succeeded(attempt: Attempt, member: Member): void {

@@ -11,7 +11,7 @@ import { Cluster, type ClusterOptions } from "./cluster.ts";
 import { readEndpoints } from "./endpoints.ts";
 import { retryDecisionFor, toStoreError } from "./error-mapping.ts";
 import { READINESS_TIMEOUT_MS } from "./member-connection.ts";
-import { type Method, put, range } from "./rpc-methods.ts";
+import { type Method, put, range, snapshot, status } from "./rpc-methods.ts";
 import type { CallLimits } from "./unary-call.ts";
 
 const URLS = ["http://a:2379", "http://b:2379", "http://c:2379"];
@@ -365,6 +365,89 @@ test("a lease survives at a sole unfit endpoint that forwards its renewals", asy
   member.setUnfit(true);
   await client.platform.passes(20_000);
   assert.deepEqual(client.leaseStates, []);
+});
+
+test("a lease survives a new connection to a sole unfit endpoint", async () => {
+  const client = new Fixture(ONE_ENDPOINT);
+  const member = await client.connect();
+  await client.lease("10s");
+  member.setUnfit(true);
+  await member.kill();
+  member.isUp = true;
+  await client.platform.passes(20_000);
+  assert.deepEqual(client.leaseStates, []);
+});
+
+for (const takesAny of [false, true]) {
+  test(`a new client gets what a sole unfit endpoint serves (takesAny: ${takesAny})`, async () => {
+    const client = new Fixture({ ...ONE_ENDPOINT, takesAny });
+    const member = client.members[0]!;
+    member.setUnfit(true);
+    const local = [client.call(range, { isSerializable: true }), client.call(status)];
+    const write = client.call(put);
+    await client.platform.passes(100);
+    assert.deepEqual(local, [{ servedMs: 0 }, { servedMs: 0 }]);
+
+    const ends: unknown[] = [];
+    const stream = client.cluster.stream(snapshot, { message() {}, ended: (error) => ends.push(error) });
+    stream.send({});
+    stream.halfClose();
+    await client.platform.passes(2_000);
+    assert.deepEqual(ends, [null]);
+    assert.equal(Object.keys(write).length, 0);
+
+    member.setUnfit(false);
+    await client.platform.passes(3_000);
+    assert.ok(write.servedMs !== undefined);
+    assert.equal(member.connectionCount, 1);
+  });
+
+  test(`a client insists on its login at a sole unfit endpoint (takesAny: ${takesAny})`, async () => {
+    const client = new Fixture({ ...ONE_ENDPOINT, takesAny, user: { name: "root", password: "x" } });
+    const { answers } = client.members[0]!;
+    const refusal = new RpcError(StatusCode.Unavailable, UNFIT_REFUSAL);
+    answers.set("AuthStatus", refusal);
+    answers.set("Authenticate", () => (client.countOf("Authenticate") < 5 ? refusal : { token: "t" }));
+    const read = client.call(range, { isSerializable: true });
+    await client.platform.passes(10);
+    assert.deepEqual(read, { servedMs: 0 });
+    assert.equal(client.platform.dials.length, 1);
+  });
+}
+
+test("a lease survives a stall of its member after renewals were slow everywhere", async () => {
+  const client = new Fixture();
+  await client.connect();
+  const lease = await client.lease("10s");
+  client.slowAll(2_600);
+  await client.platform.passes(15_000);
+  for (const { calls } of client.members) calls.length = 0;
+  await client.platform.passes(5_000);
+
+  client.slowAll(0);
+  client.members.find(({ calls }) => calls.includes("LeaseKeepAlive"))!.serviceMs = STALLED;
+  await client.platform.passes(20_000);
+  assert.equal(lease.state, "safe");
+});
+
+test("a stalled member is left although a signal times out every call before it is slow", async () => {
+  const client = new Fixture();
+  (await client.connect()).serviceMs = STALLED;
+  for (let count = 0; count < 4; count++) {
+    const controller = new AbortController();
+    await client.write(500, { signal: controller.signal });
+    controller.abort(new DOMException("timed out", "TimeoutError"));
+  }
+  await client.assertServed();
+});
+
+test("a stalled member is left in a cluster that lacks AuthStatus", async () => {
+  const client = new Fixture();
+  const unknown = new RpcError(StatusCode.Unimplemented, "unknown method AuthStatus");
+  for (const { answers } of client.members) answers.set("AuthStatus", unknown);
+  (await client.connect()).serviceMs = STALLED;
+  await client.write(2_000);
+  await client.assertServed();
 });
 
 test("only the exact code and text of an unfit member prove that a write was not applied", () => {

@@ -110,6 +110,10 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
     this.#members.need(this);
   }
 
+  get acceptsUnfit(): boolean {
+    return (this.read ?? this.#limits).isSerializable === true || this.#method.isLocal === true;
+  }
+
   memberFound(member: Member): void {
     this.#waitTimer?.cancel();
     this.#member = member;
@@ -211,6 +215,8 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
   }
 
   aborted(reason: unknown): void {
+    const isTimeout = reason instanceof Error && reason.name === "TimeoutError";
+    this.#members.monitor.requestEnded(this, isTimeout);
     this.#fail(reason);
   }
 

@@ -33,6 +33,8 @@ const REOPEN_BACKOFF = new Backoff({ minMs: 50, maxMs: 1_000 });
  * their TTLs while waiting.
  */
 const IN_FLIGHT_MAX = 64;
+/** However slow renewals have been, a member gets only this many renewal timeouts, which leaves time to try another. */
+const RENEWAL_TIMEOUTS_MAX = 3;
 
 type KeepAliveStream = ClusterStream<{ readonly ID: bigint }>;
 
@@ -97,10 +99,14 @@ export class LeaseKeepAlive {
       return;
     }
     // A renewal cannot time out while its stream is still waiting for a member to connect to.
-    const isSilent = this.#stream !== null && this.#stream.endpoint !== "";
-    const timeoutMs = Math.max(lease.renewalTimeoutMs, 2 * this.#slowLatencyMs);
-    if (isSilent && this.#cluster.platform.clock.monotonicMs() - requestedMs >= timeoutMs) {
-      this.#stream!.leaveMember();
+    const stream = this.#stream;
+    if (stream === null || stream.endpoint === "") return;
+
+    const dueMs = requestedMs + Math.max(lease.renewalTimeoutMs, 2 * this.#slowLatencyMs);
+    const sentMs = Math.max(requestedMs, stream.openedMs);
+    const lastChanceMs = sentMs + RENEWAL_TIMEOUTS_MAX * lease.renewalTimeoutMs;
+    if (this.#cluster.platform.clock.monotonicMs() >= Math.min(dueMs, lastChanceMs)) {
+      stream.leaveMember();
       this.#replaceStream();
     }
   }

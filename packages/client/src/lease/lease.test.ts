@@ -13,6 +13,7 @@ class FakeStream {
   readonly sent: bigint[] = [];
   readonly handler: StreamHandler;
   endpoint = "http://a:2379";
+  openedMs = 0;
   end: "cancelled" | "abandoned" | "left" | null = null;
 
   constructor(handler: StreamHandler) {

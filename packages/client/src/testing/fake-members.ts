@@ -7,7 +7,7 @@ import { ERRORS, type ErrorKind, StatusCode, UNFIT_REFUSAL } from "@quorate/api"
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchRequest, WatchResponse } from "@quorate/api/messages";
 import type { Timer, Timers } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
-import { type Method as RpcMethod, RpcServer, type ServerCall } from "@quorate/rpc";
+import { RpcError, type Method as RpcMethod, RpcServer, type ServerCall } from "@quorate/rpc";
 import { FakeSocket } from "@quorate/rpc/testing";
 import type { ClientPlatform } from "../cluster/client-platform.ts";
 import type { Endpoint } from "../cluster/endpoints.ts";
@@ -227,6 +227,7 @@ export class FakeMember {
     const answer =
       typeof given === "function" ? given(call.metadata("token"), call.metadata("hasleader") === "true") : given;
     if (answer === "nothing") return;
+    if (answer instanceof RpcError) return call.fail(answer.code, answer.message);
     if (answer === "hang up") {
       for (const socket of this.#sockets) socket.destroy();
     } else if (typeof answer === "string") {
