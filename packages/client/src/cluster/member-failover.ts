@@ -14,6 +14,7 @@
  *                                           └────────────────────────────────────────────────────┘ failed
  */
 
+import { UNFIT_REFUSALS_MAX } from "@quorate/api";
 import { Backoff, nullOnError, type Timer } from "@quorate/platform";
 import type { Metadata, RpcError } from "@quorate/rpc";
 import { ClosedError, type StoreError, UnavailableError } from "../errors.ts";
@@ -44,8 +45,6 @@ const LIST_BACKOFF = new Backoff({ minMs: 1_000, maxMs: 60_000 });
 const FLAPPING_MS = 1_000;
 /** How often to check whether a previous member's connection is idle and can be closed. */
 const RETIRED_CHECK_MS = 1_000;
-/** An unfit member admits the last of this many logins in a row on one connection. */
-const LOGIN_ATTEMPTS_MAX = 5;
 
 /**
  * A call or stream that is waiting for an available member. It gets exactly one callback, unless it stops waiting
@@ -291,7 +290,7 @@ export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, 
       try {
         return await this.#credentials.prepare(member);
       } catch (error) {
-        const insists = isLastCandidate && isUnfit(error) && attempt < LOGIN_ATTEMPTS_MAX;
+        const insists = isLastCandidate && isUnfit(error) && attempt <= UNFIT_REFUSALS_MAX;
         if (!insists) throw error;
       }
     }

@@ -87,9 +87,10 @@ export class ReadIndexBatcher {
     return this.#round === null && this.#waiting.length > 0;
   }
 
-  /** The monotonic time at which the oldest read of the round in progress arrived, or null. */
+  /** The monotonic time at which an average read of the round in progress arrived, or null. */
   get pendingSinceMs(): number | null {
-    return this.#round?.firstReadMs ?? null;
+    const round = this.#round;
+    return round === null ? null : (round.firstReadMs + round.startedMs) / 2;
   }
 
   wait(waiter: ReadWaiter): void {

@@ -210,12 +210,27 @@ for (const [situation, arrange] of Object.entries(HARMLESS)) {
     const cluster = await SimulatedCluster.serving(3);
     const { term } = cluster.leader.member.consensus;
     arrange(cluster);
-    const calls = load(cluster, 15);
+    const calls: FakeCall[] = [];
+    for (let i = 0; i < 75; i++) {
+      for (const machine of cluster.machines) calls.push(put(machine), machine.send(RANGE, RangeRequest, { key }));
+      cluster.advance(200);
+    }
     cluster.advance(3000);
     assert.ok(calls.every(({ status }) => status?.code === 0));
     assert.equal(cluster.leader.member.consensus.term, term);
   });
 }
+
+test("under a slow leader, the only follower with clients does not send them to an idle one", async () => {
+  const cluster = await SimulatedCluster.serving(3, { preVote: false });
+  const busy = cluster.followers[0]!;
+  slowLinksOf(cluster, cluster.leader, 400);
+  for (let i = 0; i < 75; i++) {
+    busy.send(RANGE, RangeRequest, { key });
+    cluster.advance(200);
+  }
+  assert.deepEqual([busy.member.fitness.report.verdict, busy.member.counters.requestsRedirected], ["impaired", 0]);
+});
 
 test("a member that stops work while it is unfit no longer refuses logins", async () => {
   const [, sick] = await withUnfit();

@@ -5,7 +5,7 @@
  *   LinkProbes ──── the peers' vitals ───┴─▶ SlowLeader ─▶ an election without the leader
  *
  * While nothing waits, the only messages are the probes that etcd's members exchange too. A noticeable wait at any member
- * puts all on alert: they probe more often, and a follower that has waited long tests itself with linearizable reads.
+ * puts all on alert: they probe more often, and after a long wait the followers test themselves with linearizable reads.
  *
  * Safety never depends on this directory. Its effects are refused requests, dropped messages and early elections.
  */
@@ -153,7 +153,9 @@ export class Fitness {
       const isDue = link.tick(isAlert || isLeaderInDoubt, nowMs);
       if (isDue) this.#probe(id, link, nowMs);
     }
-    this.#testRead(nowMs);
+
+    const hasWaitedLong = nowMs - this.#longWaitMs < WINDOW_TIMEOUTS * this.timeoutMs;
+    if (hasWaitedLong) this.#testRead();
   }
 
   /** A member whose files are gone lives on without ticks, and must let an operator log in to save a snapshot. */
@@ -252,6 +254,7 @@ export class Fitness {
     const nowMs = this.#options.clock.monotonicMs();
     link.heard(vitals, nowMs);
     if (vitals.isWaiting) this.#anyWaitMs = nowMs;
+    if (vitals.isWaitingLong) this.#testRead();
 
     // Both ends of a probe decide on the same exchange, so each has dropped the leader before the other asks for its vote.
     if (vitals.wantsNewLeader) this.#deposeIfAgreed(nowMs);
@@ -281,17 +284,17 @@ export class Fitness {
       isServing: this.#isReady && !isImpaired && this.#delay.longestMs < this.timeoutMs / 2,
       isImpaired: isImpaired || !this.#isReady,
       isWaiting: nowMs - this.#ownWaitMs < this.timeoutMs,
+      isWaitingLong: nowMs - this.#longWaitMs < this.timeoutMs,
       isSendingSnapshot: consensus.progress.some(({ pendingSnapshot }) => pendingSnapshot > 0),
       wantsNewLeader: this.#wantsNewLeader(nowMs),
     };
   }
 
-  /** Starts a read on a follower that has had a long wait. Once its clients have left, nothing else shows whether it serves. */
-  #testRead(nowMs: number): void {
+  /** Starts a read on a follower. While it has no clients, nothing else shows whether it serves. */
+  #testRead(): void {
     const { consensus } = this.#deps;
     const isFollower = consensus.leader !== NO_NODE && !consensus.isLeader;
-    const hasWaited = nowMs - this.#longWaitMs < WINDOW_TIMEOUTS * this.timeoutMs;
-    if (!isFollower || !hasWaited || this.#isReading) return;
+    if (!isFollower || !this.#isReady || this.#isReading) return;
 
     this.#isReading = true;
     consensus.read(this.#testReader);

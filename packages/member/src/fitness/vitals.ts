@@ -10,6 +10,8 @@ export interface Vitals {
   readonly isImpaired: boolean;
   /** True if anything has recently waited for half an election timeout at the sender. Its peers then probe more often. */
   readonly isWaiting: boolean;
+  /** True if that wait took a whole election timeout. Idle followers then test themselves, so that they can be compared. */
+  readonly isWaitingLong: boolean;
   /** True if the sender is a leader whose link is busy with a snapshot. */
   readonly isSendingSnapshot: boolean;
   /** True if the sender would take part in deposing the leader of `term`. */

@@ -11,7 +11,7 @@
  *
  * A client that comes back again and again has no other endpoint, and would lose its leases if it were never served.
  */
-import { KNOWS_UNFIT, UNFIT_REFUSAL } from "@quorate/api";
+import { KNOWS_UNFIT, UNFIT_REFUSAL, UNFIT_REFUSALS_MAX } from "@quorate/api";
 import type { Clock } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
@@ -154,9 +154,6 @@ export class Redirection {
   }
 }
 
-/** A client with three endpoints comes back to the same one this often in a row with a chance of 1 in 81. */
-const REFUSALS_MAX = 4;
-
 /** Counts the refusals in a row on each connection. */
 class Insistence {
   readonly #clock: Clock;
@@ -175,7 +172,7 @@ class Insistence {
     const last = this.#refusals.get(connection);
     const earlierCount = last !== undefined && nowMs - last.lastMs <= this.#memoryMs ? last.count : 0;
 
-    const insists = earlierCount >= REFUSALS_MAX;
+    const insists = earlierCount >= UNFIT_REFUSALS_MAX;
     this.#refusals.set(connection, { count: insists ? 0 : earlierCount + 1, lastMs: nowMs });
     return insists;
   }

@@ -9,7 +9,13 @@ test("vitals are read as they were written, and a damaged header gives valid vit
   const random = new SeededRandom(1);
   const coin = () => random.below(2) === 0;
   for (let i = 0; i < 2000; i++) {
-    const flags = { isServing: coin(), isImpaired: coin(), isWaiting: coin(), isSendingSnapshot: coin() };
+    const flags = {
+      isServing: coin(),
+      isImpaired: coin(),
+      isWaiting: coin(),
+      isWaitingLong: coin(),
+      isSendingSnapshot: coin(),
+    };
     const vitals = { term: random.below(1000), lastIndex: random.below(2 ** 30), ...flags, wantsNewLeader: coin() };
     const isPadded = coin();
     const headers = vitalsHeaders(LOCAL, vitals, isPadded);

@@ -41,6 +41,7 @@ export function vitalsIn(headers: IncomingHttpHeaders, clusterId: bigint): Recei
     isServing: fields.isServing === true,
     isImpaired: fields.isImpaired === true,
     isWaiting: fields.isWaiting === true,
+    isWaitingLong: fields.isWaitingLong === true,
     isSendingSnapshot: fields.isSendingSnapshot === true,
     wantsNewLeader: fields.wantsNewLeader === true,
   };

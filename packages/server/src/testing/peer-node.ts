@@ -57,6 +57,7 @@ export class PeerNode {
     isServing: true,
     isImpaired: false,
     isWaiting: false,
+    isWaitingLong: false,
     isSendingSnapshot: false,
     wantsNewLeader: false,
   };
