@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
+import { cpus } from "node:os";
 import { join } from "node:path";
 import { RangeRequest, RangeResponse } from "@quorate/api/messages";
 import type { Cluster, Program } from "../../tests/harness/cluster.ts";
@@ -41,6 +42,8 @@ export interface Outcome {
   readonly healed: Interval;
   /** What shows that the fault took effect. */
   readonly evidence: string;
+  /** How idle the machine's cores were during the fault. Near 0, the figures show the machine, and not the fault. */
+  readonly idlePercent: number;
   readonly histories: readonly History[];
   readonly versions: Versions;
   readonly polls: readonly Poll[];
@@ -96,9 +99,11 @@ async function observe(testbed: Testbed, scenario: Scenario, kind: ServerKind): 
 
   const heal = await scenario.fault(testbed, victim);
   const fromMs = Date.now();
+  const idleBeforeMs = idleMs();
   const statusResult = sleep(STATUS_AFTER_MS).then(() => clusterCommand(testbed, kind, "status"));
   await sleep(FAULT_MS);
   const toMs = Date.now();
+  const idlePercent = (100 * (idleMs() - idleBeforeMs)) / (toMs - fromMs);
   const evidence = await heal();
 
   await sleep(HEALED_MS);
@@ -113,11 +118,18 @@ async function observe(testbed: Testbed, scenario: Scenario, kind: ServerKind): 
     judged: { fromMs: deadlineMs, toMs },
     healed,
     evidence,
+    idlePercent,
     histories: [...goHistories, ownHistory],
     versions,
     polls,
     status: await statusResult,
   };
+}
+
+/** Returns how long the average core has been idle since the machine started. */
+function idleMs(): number {
+  const cores = cpus();
+  return cores.reduce((sum, { times }) => sum + times.idle, 0) / cores.length;
 }
 
 /** Returns the build whose command and client are used with a system. */

@@ -89,9 +89,10 @@ export function summaryOf(series: readonly Series[]): string {
     const medianOf = (column: Column): number => median(rounds.map((each) => column(historyOf(client, each), each)));
     const figures = [...Object.values(COLUMNS).map(medianOf), median(rounds.map(leaderChanges))];
     const wellCount = rounds.filter(({ status }) => status.stdout.includes("Everything is well")).length;
-    return [label, client, ...figures.map(rounded), `${wellCount}/${rounds.length}`];
+    const idlePercent = median(rounds.map((each) => each.idlePercent));
+    return [label, client, ...figures.map(rounded), `${wellCount}/${rounds.length}`, rounded(idlePercent)];
   });
-  return aligned([["row", "client", ...Object.keys(COLUMNS), "new leaders", 'says "well"'], ...lines]);
+  return aligned([["row", "client", ...Object.keys(COLUMNS), "new leaders", 'says "well"', "CPU idle %"], ...lines]);
 }
 
 /** The value is the good share, because the bad one is often zero, which has no ratio. So one request always counts as good. */

@@ -149,7 +149,8 @@ export function withoutVolumes(): string | false {
   }
 }
 
-function enterOwnNamespace(): void {
+/** Moves this process into a mount namespace of its own, unless it has one. */
+export function enterOwnNamespace(): void {
   if (hasOwnNamespace) return;
   if (system!.libc.func("int unshare(int)")(CLONE_NEWNS) !== 0) throw new Error("a mount namespace is not permitted");
   // Without this, new mounts would propagate to the machine's namespace.

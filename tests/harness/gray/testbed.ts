@@ -10,11 +10,13 @@ import { Cluster, type ClusterMember, type Program, type SelfSignedCertificate, 
 import { goProgram, withoutGoProgram } from "../go-programs.ts";
 import { withoutNamespaces } from "../network.ts";
 import { unless } from "../programs.ts";
-import { Volume, withoutVolumes } from "../volume.ts";
+import { enterOwnNamespace, Volume, withoutVolumes } from "../volume.ts";
 import { PeerLinks } from "./peer-links.ts";
 
 const INJECTOR = ["fault-injector", join(import.meta.dirname, "injector")] as const;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
+
+let areNamespacesHidden = false;
 
 export interface TestbedOptions {
   /** What each member runs. Default: three times the program under test. */
@@ -42,6 +44,8 @@ export class Testbed {
   static async with<T>(options: TestbedOptions, use: (testbed: Testbed) => Promise<T>): Promise<T> {
     const { programs = [THIS_PROGRAM, THIS_PROGRAM, THIS_PROGRAM], isTls = false, interceptsSyncs = false } = options;
     const injector = compileInjector();
+    hideNetworkNamespaces();
+
     await using cleanup = new AsyncDisposableStack();
     const atEnd = (remove: () => void): void => {
       process.once("exit", remove);
@@ -114,6 +118,14 @@ export function withoutTestbed(): string | false {
     unless(() => closeSync(openSync("/dev/net/tun", "r+")), "there are no TUN devices here") ||
     withoutGoProgram(...INJECTOR)
   );
+}
+
+/** Keeps the names of this process's network namespaces to itself, so that none remains if it is killed. */
+function hideNetworkNamespaces(): void {
+  if (areNamespacesHidden) return;
+  enterOwnNamespace();
+  execFileSync("mount", ["-t", "tmpfs", "-o", "X-mount.mkdir", "tmpfs", "/run/netns"], { stdio: "pipe" });
+  areNamespacesHidden = true;
 }
 
 /** A signal's default action would skip the listeners of "exit". */
