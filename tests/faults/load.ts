@@ -77,6 +77,8 @@ export interface LoadOptions {
    * deposed leader. Default: false.
    */
   readonly readsEverywhere?: boolean;
+  /** True if the clients of the history stay at their member when it fails. Default: false. */
+  readonly isPinned?: boolean;
 }
 
 export class Load {
@@ -87,13 +89,16 @@ export class Load {
   readonly pairs: Map<number, string> = new Map();
   readonly watchers: readonly Watcher[];
   readonly #running: Promise<void>[] = [];
+  readonly #isPinned: boolean;
   #acknowledged = 0;
+  #refusedWrites = 0;
   /** The clients run at full speed until this many operations are answered. */
   #fastUntil = 0;
   #isStopped = false;
 
   constructor(cluster: Cluster, options: LoadOptions = {}) {
     const { clientCount = 6, keyCount = 4, valueBytes = 0, readsEverywhere = false } = options;
+    this.#isPinned = options.isPinned ?? false;
     this.watchers = cluster.members.map((_, i) => new Watcher(`watcher ${i + 1}`, cluster, this.space, i));
     for (let i = 0; i < clientCount; i++) {
       this.#running.push(this.#work(new LoadClient(i, cluster, this.space, keyCount, valueBytes)));
@@ -108,6 +113,11 @@ export class Load {
   /** Operations that were answered so far. */
   get acknowledged(): number {
     return this.#acknowledged;
+  }
+
+  /** Writes that an unfit member has refused so far. The history lacks them, so its check fails if one was applied. */
+  get refusedWrites(): number {
+    return this.#refusedWrites;
   }
 
   /** Waits until `count` more operations succeed, which shows that the cluster is making progress. */
@@ -165,7 +175,8 @@ export class Load {
         if (!hadNoEffect(error) && input.kind !== "get") {
           this.history.push({ client: client.number, call, return: null, input, output: null });
         }
-        client.moveOn();
+        if (isRefusal(error) && input.kind !== "get") this.#refusedWrites++;
+        if (!this.#isPinned) client.moveOn();
         await sleep(PAUSE_AFTER_FAILURE_MS);
       }
     }
@@ -210,7 +221,13 @@ function untilNextInterval(intervalMs: number): Promise<void> {
 /** Rethrows an error that comes neither from a server nor from the network: it is a bug of the test. */
 function hadNoEffect(error: unknown): boolean {
   if (!(error instanceof RpcError)) throw error;
+  if (isRefusal(error)) return true;
   return /ECONNREFUSED|too many requests|rpc not supported for learner|database space exceeded/.test(error.message);
+}
+
+/** True for an unfit member's answer, after which etcd's Go client repeats even a write. */
+function isRefusal(error: unknown): boolean {
+  return error instanceof RpcError && error.message.includes("there is no connection available");
 }
 
 class LoadClient {

@@ -65,6 +65,12 @@ export class ControlPlane {
     return this.#apiServer.log;
   }
 
+  /** Throws with the controller manager's log if it has exited, as it does when it loses its lease. */
+  assertControllersRun(): void {
+    const { name, hasExited, log } = this.#controllers;
+    if (hasExited) throw new Error(`${name} has exited:\n${log.slice(-2000)}`);
+  }
+
   async start(): Promise<void> {
     this.#store = await ServerProcess.quorate({ flags: ["--unsafe-no-fsync"] });
     await this.startApiServer(`http://${this.#store.endpoint}`, LEAN_API_SERVER);
