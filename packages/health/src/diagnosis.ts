@@ -4,6 +4,7 @@
  * the result depends only on the arguments.
  */
 
+import { locateFaults } from "./fault-location.ts";
 import { auditLogFindings } from "./findings/audit-log.ts";
 import { backupFindings } from "./findings/backups.ts";
 import { caRotationFindings } from "./findings/ca-rotation.ts";
@@ -17,6 +18,7 @@ import { diskSpaceFindings } from "./findings/disk-space.ts";
 import { withDivergence } from "./findings/divergence.ts";
 import { withFilesGone } from "./findings/files-gone.ts";
 import { type Finding, failures, isReachable } from "./findings/finding.ts";
+import { withGrayFailures } from "./findings/gray-failures.ts";
 import { heavyHitterFindings } from "./findings/heavy-hitters.ts";
 import { largeRevisionFindings } from "./findings/large-revision.ts";
 import { observerFindings } from "./findings/observers.ts";
@@ -58,7 +60,7 @@ export interface Diagnosis {
 }
 
 export interface DiagnosisOptions {
-  /** A cluster report from one or two seconds earlier. Without it, lagging and slow members cannot be detected. */
+  /** A cluster report from one or two seconds earlier. It shows slow responses, and the lag of etcd members. */
   readonly earlier?: ClusterReport;
   /**
    * Additional problems to include in the diagnosis that only the caller can know of, such as a wrong endpoint address.
@@ -80,7 +82,13 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
   const { earlier = report, others = [] } = options;
   const quorum = quorumOf(members);
   const observerIds: readonly (string | undefined)[] = members.filter(isObserverMember).map(({ id }) => id);
-  const found = [
+
+  // A member with a faulty network gets one finding, not one for each of its links.
+  const location = locateFaults(report);
+  const badlyLinked = location.faults.filter(({ peers }) => peers.length > 0).map(({ member }) => member);
+  const wellLinked = members.filter((member) => !badlyLinked.includes(member));
+
+  const byTopic = [
     // What a rescue would lose comes before the advice to run one.
     ...witnessFindings(members),
     ...differingVotersFindings(members),
@@ -96,9 +104,9 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...others,
     ...slowDiskFindings(report),
     ...peerUrlFindings(members),
-    ...partitionFindings(report),
+    ...partitionFindings({ ...report, members: wellLinked }),
     ...lagFindings(report, earlier),
-    ...roundTripFindings(members),
+    ...roundTripFindings(wellLinked),
     ...clockSkewFindings(members),
     ...quotaFindings(report),
     ...diskSpaceFindings(report),
@@ -114,7 +122,11 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...zoneFindings(members, quorum),
     ...observerPartitionFindings(reachedByPeers),
     ...observerFindings(report, nowMs),
-  ].map((each) => (observerIds.includes(each.memberId) ? { ...each, isAboutObserver: true } : each));
+  ];
+  const found = withGrayFailures(report, location, byTopic).map((each) =>
+    observerIds.includes(each.memberId) ? { ...each, isAboutObserver: true } : each,
+  );
+
   const hasQuorum = quorum.reachable >= quorum.needed;
   const explained = withFilesGone(report, hasQuorum, withDivergence(report, withSplits(report, hasQuorum, found)));
   const findings = [...explained, ...faultToleranceFindings(members, quorum, found)].sort(

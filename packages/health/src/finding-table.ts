@@ -11,7 +11,7 @@ export const FINDINGS = {
   "no-quorum": [["down"], 'Start the voters that are down. If they are lost for good, run "quorate cluster rescue".'],
   /** Enough voters answer, but none leads. */
   "no-leader": [["down"], "If this persists, check the network between the peer URLs, and the witness's storage."],
-  /** Lagging, partitioned or hung voters are needed for the quorum, now or after one failure. */
+  /** Lagging, impaired, partitioned or hung voters are needed for the quorum, now or after one failure. */
   "no-margin": [["degraded", "down"], "Do not restart or remove another member until that is fixed."],
   /** A member does not answer, or has never started. */
   unreachable: [["degraded"], "Start it again, or replace it if its machine or its data is permanently lost."],
@@ -99,9 +99,17 @@ export const FINDINGS = {
   ],
 
   // Speed and resources
-  /** A member stays 1,000 entries behind the leader. */
+  /** A member [does not serve promptly](cluster-status.md#slow-members). The finding names the cause. */
+  impaired: [["degraded"], "Check that member's disk, CPU or network, and let another member lead."],
+  /** Several members do not serve promptly, and none is known to be the cause. */
+  "slow-cluster": [["degraded"], "Check the load, and the leader's machine."],
+  /** A member serves, but the probes of all its peers fail. A note for packet loss. */
+  "faulty-link": [["degraded", "note"], "Check its firewall, MTU or network interface, as the finding says."],
+  /** The followers replaced a slow leader within the last 600 election timeouts. */
+  "leader-deposed": [["note"], "Check its network and CPU before it leads again."],
+  /** A member lags by two election timeouts, and at least 2 s. For etcd and releases before 1.3.0: by 1,000 entries. */
   behind: [["degraded"], "If this persists, check that member's machine."],
-  /** A member took 0.5 s to answer, twice. */
+  /** A member took 0.5 s to answer, twice, or as long for its writes for lack of CPU time. */
   slow: [["degraded"], "If this persists, its disk, CPU or network is too slow."],
   /** WAL writes take 0.5 s (database: 10 s). A note from 0.1 s (2 s), after stalls of 1 s, or after an idle hour. */
   "slow-disk": [["degraded", "note"], "Check what else uses that disk, or use a faster one."],

@@ -49,6 +49,7 @@ export {
   leaderOf,
   nameOf,
   type ReportedMember,
+  type RequestTimeoutsReport,
   type RescuePoint,
   type RescueRevisions,
   reportText,

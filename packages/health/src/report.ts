@@ -54,6 +54,10 @@ export interface ReportedMember {
    * ("refusing").
    */
   readonly problem: string | null;
+  /** Why a linearizable test read failed at this member. Absent if it succeeded, or was not needed. */
+  readonly readProblem?: string;
+  /** True if the member refused the login because it is unfit. */
+  readonly hasRedirected?: boolean;
 }
 
 /**
@@ -122,6 +126,10 @@ export interface SelfReport {
   readonly witness?: WitnessReport;
   /** Absent for observers and for releases before 1.3.0. */
   readonly fitness?: FitnessReport;
+  /** Present while requests keep timing out. */
+  readonly timeouts?: RequestTimeoutsReport | undefined;
+  /** The time since the member was opened. Absent in releases before 1.3.0. */
+  readonly uptimeMs?: number;
   readonly greedyClients?: readonly HeavyHitter[];
   /**
    * The peer URLs that the member advertises. Absent if none were configured, or if the member runs an older Quorate
@@ -190,6 +198,13 @@ export interface SelfReport {
    * old cluster's Raft log at which that happened. Absent otherwise.
    */
   readonly rescuedFrom?: RescuePoint | undefined;
+}
+
+/** How many of a member's recent reads and writes failed after they had waited for over an election timeout. */
+export interface RequestTimeoutsReport {
+  readonly count: number;
+  /** All reads and writes that ended in the same time. */
+  readonly requestCount: number;
 }
 
 /** A file that a running member cannot read or parse. */

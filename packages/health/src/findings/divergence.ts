@@ -12,7 +12,14 @@ import { type Finding, finding, memberWord, namedReportsOf } from "./finding.ts"
  * cluster has lost). These warnings would call the member down, slow or corrupt, and most would advise replacing it,
  * which would destroy those writes.
  */
-const EXPLAINED: readonly FindingKind[] = ["unreachable", "behind", "database-damaged", "slow-disk", "disk-hangs"];
+const EXPLAINED: readonly FindingKind[] = [
+  "unreachable",
+  "behind",
+  "impaired",
+  "database-damaged",
+  "slow-disk",
+  "disk-hangs",
+];
 
 /** Returns the members that, according to any member's report, hold committed entries which the cluster has lost. */
 export function divergedIn({ members }: ClusterReport): ReportedMember[] {

@@ -105,6 +105,14 @@ export function replaceCommand(member: ReportedMember | undefined, { members }: 
   return `replace ${member === undefined ? "NAME" : memberWord(member, members)}`;
 }
 
+/**
+ * Returns the `ctl` command that transfers the leadership. It names the leader's own URL, because only the leader accepts
+ * it, and the operator's usual endpoints may not include the leader.
+ */
+export function moveLeaderCommand(leader: ReportedMember, successorId: string): string {
+  return `move-leader ${successorId} --endpoints=${asWord(leader.clientUrls[0], "URL")}`;
+}
+
 type Named = Pick<ReportedMember, "id" | "name">;
 
 /** Returns a member's name for a command, or its ID if the name is not one shell word, looks like a flag, or is not unique. */

@@ -8,6 +8,11 @@ export function linkOf({ report }: ReportedMember, to: ReportedMember): Link | u
   return report?.links?.find(({ id }) => id === to.id);
 }
 
+/** True if both members report that they cannot reach the other. */
+export function areCutOff(a: ReportedMember, b: ReportedMember): boolean {
+  return linkOf(a, b)?.isCut === true && linkOf(b, a)?.isCut === true;
+}
+
 function pairsOf(members: readonly ReportedMember[]): (readonly [ReportedMember, ReportedMember])[] {
   const answering = members.filter(isReachable);
   return answering.flatMap((a, i) => answering.slice(i + 1).map((b) => [a, b] as const));
@@ -20,7 +25,7 @@ function pairsOf(members: readonly ReportedMember[]): (readonly [ReportedMember,
 export function partitionFindings(report: ClusterReport): Finding[] {
   const leader = leaderOf(report);
   return pairsOf(report.members)
-    .filter(([a, b]) => linkOf(a, b)?.isCut && linkOf(b, a)?.isCut)
+    .filter(([a, b]) => areCutOff(a, b))
     .map(([a, b]) => {
       const title = `${nameOf(a)} and ${nameOf(b)} are both running, but cannot reach each other: network partition.`;
       const urls = [...a.peerUrls, ...b.peerUrls].join(" and ");

@@ -254,10 +254,11 @@ export function leaderFindings(members: readonly ReportedMember[], quorum: Quoru
     const views = reported.map(({ name, leader }) => `${name} says ${leaderName(leader)}`).join(", ");
     findings.push(finding("disagreement", `Members disagree on who leads: ${views}.`));
   } else {
-    for (const { name, leader } of reported) {
+    for (const { id: memberId, name, leader } of reported) {
       if (leader !== null) continue;
       const cause = "it cannot reach them, or an election has just ended";
-      add("disagreement", `${name} knows no leader, while others do: ${cause}.`);
+      const title = `${name} knows no leader, while others do: ${cause}.`;
+      findings.push(finding("disagreement", title, { advice: "", memberId }));
     }
   }
   for (const id of leaders) {
@@ -287,10 +288,10 @@ export function serviceFindings(members: readonly ReportedMember[]): Finding[] {
 
 /**
  * The kinds of problem that keep a voter from counting toward fault tolerance, even though it is reachable: it is
- * lagging, partitioned, or its disk hangs. Such a voter cannot acknowledge writes in time, so it cannot make up for
+ * lagging, impaired, partitioned, or its disk hangs. Such a voter cannot acknowledge writes in time, so it cannot make up for
  * another voter's failure.
  */
-const WEAKNESSES: readonly FindingKind[] = ["behind", "cut-off", "disk-hangs"];
+const WEAKNESSES: readonly FindingKind[] = ["behind", "cut-off", "disk-hangs", "impaired"];
 
 /**
  * Reports that the cluster tolerates fewer failures than its size suggests, because some reachable voters are lagging,
@@ -304,6 +305,7 @@ export function faultToleranceFindings(
   const { voters, needed, reachable } = quorum;
   const having = (kinds: readonly FindingKind[]): string[] =>
     members
+      .filter(isReachable)
       .filter(
         ({ id, isLearner }) => !isLearner && found.some((each) => each.memberId === id && kinds.includes(each.kind)),
       )
@@ -318,7 +320,7 @@ export function faultToleranceFindings(
   }
   const weak = having(WEAKNESSES);
   const sound = reachable - weak.length;
-  if (weak.length === 0 || quorum.survives > weak.length) return [];
+  if (weak.length === 0 || votesOf(quorum).total === 1 || quorum.survives > weak.length) return [];
   const left = `without ${weak.join(", ")}, ${sound} of ${voters} voting members keep up, and ${neededText(quorum)}`;
   return [finding("no-margin", `The cluster has no safety margin: ${left}.`)];
 }

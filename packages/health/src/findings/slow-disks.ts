@@ -11,15 +11,15 @@
  * 4. Several recent WAL writes stalled, but the last writes were faster: report that with the severity "note".
  *
  * One slow write that has completed is never reported. A latency is measured until the member's event loop sees the
- * completion, so CPU starvation also looks like a slow write.
+ * completion, so CPU starvation also looks like a slow write. The member's fitness report tells the two apart.
  */
 import { durationText } from "@quorate/platform/formats";
 import { type ClusterReport, leaderOf, type WriteTimes } from "../report.ts";
 import {
-  asWord,
   type Finding,
   finding,
   medianOf,
+  moveLeaderCommand,
   type NamedReport,
   namedReportsOf,
   RECENT_LOAD,
@@ -48,6 +48,8 @@ const SLOWER_FACTOR = 10;
  */
 const IDLE_MS = 60_000;
 const STALE_MS = 3_600_000;
+export const SHORT_OF_CPU = "its process is short of CPU time";
+export const CHECK_CPU = "Check its CPU limit, what else runs on its machine, and its load.";
 const FASTER_DISK = " A faster disk helps, or a dedicated disk for the WAL (--wal-dir).";
 
 /**
@@ -86,6 +88,13 @@ function slowDiskFinding(
   const ownMs = usualMs(times) ?? 0;
   const countSlow = (those: readonly number[]): number => those.filter((ms) => ms >= slowMs).length;
   const isSlow = countSlow(lastMs.slice(-WRITES_LEAST)) === WRITES_LEAST || countSlow(lastMs) > WRITES_LEAST;
+  if (member.fitness?.cause === "cpu") {
+    const title = `${member.name} answers slowly: ${SHORT_OF_CPU}.`;
+    return isSlow
+      ? finding("slow", title, { advice: CHECK_CPU, memberId: member.id, ownCommands: [RECENT_LOAD] })
+      : undefined;
+  }
+
   if (isSlow || (lastMs.length >= WRITES_OF_A_ROW && Math.min(...lastMs) >= noticeableMs)) {
     const othersMs = medianOf(others.flatMap(({ writes }) => usualMs(writes?.[part]) ?? []));
     const isSevere = isSlow || (othersMs !== undefined && ownMs >= SLOWER_FACTOR * othersMs);
@@ -142,8 +151,6 @@ function remedyFor(
     const advice = `${look}, or replace the member by one with a faster disk.`;
     return { memberId, advice, clusterCommand: replaceCommand(member, report) };
   }
-  // Send the suggested move-leader command to the leader's own URL. Only the leader accepts that command, and the
-  // operator's usual endpoints may not include the leader.
-  const handOver = `move-leader ${fastest.id} --endpoints=${asWord(member.clientUrls[0], "URL")}`;
+  const handOver = moveLeaderCommand(member, fastest.id);
   return { memberId, advice: `${look}, and let ${fastest.name} lead meanwhile.`, commands: [handOver] };
 }

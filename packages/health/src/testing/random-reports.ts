@@ -1,6 +1,7 @@
 /** Generates reports of clusters with random problems, for claims about all findings. */
 import type { FuzzRandom } from "@quorate/platform/testing";
 import type { BackupsReport } from "../backup-reports.ts";
+import type { FitnessReport } from "../fitness-report.ts";
 import type { SeenObserver } from "../observer-reports.ts";
 import type { ClusterReport, ReportedMember, SelfReport, WriteTimes } from "../report.ts";
 import type { WitnessReport } from "../witness-report.ts";
@@ -76,6 +77,8 @@ const REPORTED_PROBLEMS: readonly ((random: FuzzRandom) => Partial<SelfReport>)[
       }),
     })),
   }),
+  (random) => ({ fitness: fitness(random), ...some(random, { timeouts: { count: 9, requestCount: 20 } }) }),
+  (random) => ({ fitness: { ...fitness(random), verdict: "fit", isRedirecting: false }, uptimeMs: DAY_MS }),
   (random) => ({ writes: { log: writeTimes(random), database: writeTimes(random) } }),
   (random) =>
     some(random, {
@@ -193,6 +196,23 @@ const REPORTED_PROBLEMS: readonly ((random: FuzzRandom) => Partial<SelfReport>)[
     ],
   }),
 ];
+
+function fitness(random: FuzzRandom): FitnessReport {
+  const verdict = random.pick(["fit", "impaired", "unfit"] as const);
+  const fault = random.pick(["no-connection", "large-packets", "loss", "slow"] as const);
+  return {
+    verdict,
+    isRedirecting: verdict === "unfit",
+    delayMs: random.pick([0, 3000]),
+    lagMs: random.pick([0, 3000]),
+    faultyLinks: ["a1", "a2", "a3"].filter(() => random.oneIn(2)).map((id) => ({ id, fault })),
+    suspectsLeader: random.oneIn(4),
+    ...some(random, {
+      cause: random.pick(["disk", "cpu", "no-leader", "replication"] as const),
+      deposed: { id: "a2", agoMs: 9000 },
+    }),
+  };
+}
 
 function writeTimes(random: FuzzRandom): WriteTimes {
   const ms = random.pick([1, 1, 200, 900, 20_000]);

@@ -1,0 +1,138 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { FitnessReport, LinkFault } from "../fitness-report.ts";
+import type { ReportedMember, SelfReport } from "../report.ts";
+import { diagnoseMembers, kinds, member, silent, titles } from "../testing/reports.ts";
+
+const FIT: FitnessReport = {
+  verdict: "fit",
+  isRedirecting: false,
+  delayMs: 0,
+  lagMs: 0,
+  faultyLinks: [],
+  suspectsLeader: false,
+};
+const IMPAIRED = { verdict: "impaired", delayMs: 3000, cause: "replication" } as const;
+const UNFIT = { ...IMPAIRED, verdict: "unfit", isRedirecting: true } as const;
+const TIMED_OUT = { readProblem: "no answer within 2 s" };
+
+function judged(n: number, fitness: Partial<FitnessReport> = {}, report: Partial<SelfReport> = {}): ReportedMember {
+  return member(n, { fitness: { ...FIT, ...fitness }, electionTimeoutMs: 1000, ...report });
+}
+
+function sees(fault: LinkFault, ...peers: number[]): Partial<FitnessReport> {
+  return { faultyLinks: peers.map((n) => ({ id: `a${n}`, fault })) };
+}
+
+function writing(eachMs: number, pendingMs = 0): Partial<SelfReport> {
+  const idle = { lastMs: [], idleMs: 0, pendingMs: 0, stallsMs: [] };
+  return { writes: { log: { ...idle, lastMs: [eachMs, eachMs, eachMs], pendingMs }, database: idle } };
+}
+
+test("a follower with a faulty network gets one finding, whose cause comes from both ends of its links", () => {
+  const cases: readonly (readonly [inbound: LinkFault | null, outbound: LinkFault | null, cause: string])[] = [
+    ["loss", "loss", "its link to m1 and m2 loses packets"],
+    ["no-connection", "loss", "its link to m1 and m2 loses packets"],
+    ["large-packets", null, "its link to m1 and m2 drops large packets"],
+    ["slow", "slow", "its link to m1 and m2 is thin or saturated"],
+    ["no-connection", null, "its peer port is closed to m1 and m2"],
+    [null, "no-connection", "it cannot connect to m1 and m2, although it accepts connections"],
+    ["no-connection", "no-connection", "a network partition cuts it off from m1 and m2, in one direction or both"],
+    [null, null, "the leader's messages reach it late"],
+  ];
+  for (const [inbound, outbound, cause] of cases) {
+    const others = [1, 2].map((n) => judged(n, inbound === null ? {} : sees(inbound, 3)));
+    const seen = diagnoseMembers([...others, judged(3, { ...UNFIT, ...(outbound && sees(outbound, 1, 2)) })]);
+    assert.deepEqual(kinds(seen), ["impaired", "no-margin"]);
+    assert.equal(titles(seen)[0], `m3 does not serve promptly: ${cause}.`);
+    assert.match(seen.findings[0]!.advice!, /^It sends its clients to the other members\./);
+  }
+});
+
+test("a leader with a faulty link is named alone, with the command that moves the leadership", () => {
+  const waiting = { ...IMPAIRED, ...sees("loss", 1), lagMs: 3000 };
+  const leader = judged(1, { ...IMPAIRED, ...sees("loss", 2, 3) });
+  const seen = diagnoseMembers([leader, judged(2, waiting, { appliedIndex: 90 }), judged(3, waiting)]);
+  assert.deepEqual(kinds(seen), ["impaired", "no-margin"]);
+  assert.equal(titles(seen)[0], "m1, the leader, slows the whole cluster: its link to m2 and m3 loses packets.");
+  assert.deepEqual(seen.findings[0]!.commands, ["move-leader a3 --endpoints=http://m1:2379"]);
+});
+
+test("a starved process is blamed neither on its disk nor on its links", () => {
+  const followers = [2, 3].map((n) => judged(n, { ...IMPAIRED, ...sees("loss", 1) }));
+  const seen = diagnoseMembers([judged(1, { ...IMPAIRED, cause: "cpu" }, writing(900)), ...followers]);
+  assert.deepEqual(kinds(seen), ["impaired", "no-margin"]);
+  assert.equal(titles(seen)[0], "m1, the leader, slows the whole cluster: its process is short of CPU time.");
+
+  const stillFit = diagnoseMembers([judged(1, { cause: "cpu" }, writing(900))]);
+  assert.deepEqual(titles(stillFit), ["m1 answers slowly: its process is short of CPU time."]);
+});
+
+test("a hung disk and a partition keep their kinds, and are reported once", () => {
+  const hung = diagnoseMembers([
+    judged(1),
+    judged(2),
+    judged(3, { ...UNFIT, cause: "disk", lagMs: 9000 }, writing(1, 9000)),
+  ]);
+  assert.deepEqual(kinds(hung), ["disk-hangs", "no-margin"]);
+  assert.match(hung.findings[0]!.advice!, /^It sends its clients/);
+
+  const cut = (...peers: number[]) => ({ links: peers.map((n) => ({ id: `a${n}`, isCut: true })) });
+  const others = [1, 2].map((n) => judged(n, sees("no-connection", 3), cut(3)));
+  const alone = judged(3, { ...UNFIT, ...sees("no-connection", 1, 2) }, { ...cut(1, 2), leader: null });
+  assert.deepEqual(kinds(diagnoseMembers([...others, alone])), ["cut-off", "no-margin"]);
+});
+
+test("nobody is blamed if all members wait and their links are alike", () => {
+  for (const links of [[], [1, 2, 3]]) {
+    const members = [1, 2, 3].map((n) =>
+      judged(n, { ...IMPAIRED, ...sees("slow", ...links.filter((to) => to !== n)) }),
+    );
+    assert.deepEqual(kinds(diagnoseMembers(members)), ["slow-cluster"]);
+  }
+});
+
+test("a leader that waits for its followers' disks is not blamed", () => {
+  const followers = [2, 3].map((n) => judged(n, { ...IMPAIRED, cause: "disk" }, writing(2000)));
+  assert.deepEqual(kinds(diagnoseMembers([judged(1, IMPAIRED), ...followers])), ["slow-disk", "slow-disk"]);
+});
+
+test("a failed test read counts against a member that reports no fitness, unless its leader is down", () => {
+  const seen = diagnoseMembers([member(1), member(2), member(3, {}, TIMED_OUT)]);
+  assert.equal(titles(seen)[0], "m3 does not serve promptly: a test read failed (no answer within 2 s).");
+
+  const orphans = [2, 3].map((n) => member(n, {}, TIMED_OUT));
+  assert.deepEqual(kinds(diagnoseMembers([silent(1), ...orphans])), ["unreachable"]);
+});
+
+test("a member that refuses the login as unfit is diagnosed from its peers' probes", () => {
+  const others = [1, 2].map((n) => judged(n, sees("large-packets", 3)));
+  const seen = diagnoseMembers([...others, silent(3, { kind: "refusing", hasRedirected: true })]);
+  assert.deepEqual(titles(seen), ["m3 does not serve promptly: its link to m1 and m2 drops large packets."]);
+});
+
+test("timeouts count from a twentieth of the requests, and lag from two seconds", () => {
+  const withThird = (third: ReportedMember) => diagnoseMembers([judged(1), judged(2), third]);
+  assert.deepEqual(kinds(withThird(judged(3, { lagMs: 1999 }, { timeouts: { count: 4, requestCount: 100 } }))), []);
+  assert.match(titles(withThird(judged(3, { lagMs: 2000 })))[0]!, /^m3 is 2\.0 s behind the leader/);
+
+  const [failing] = withThird(judged(3, {}, { timeouts: { count: 5, requestCount: 100 } })).findings;
+  assert.match(failing!.advice!, /5 % of its recent requests timed out/);
+});
+
+test("a cluster is healthy as soon as a long election is over", () => {
+  assert.deepEqual(kinds(diagnoseMembers([1, 2, 3].map((n) => judged(n, { ...IMPAIRED, cause: "no-leader" })))), []);
+});
+
+test("a closed peer port is reported while the member still serves, but not just after its restart", () => {
+  const others = [2, 3].map((n) => judged(n, sees("no-connection", 1)));
+  const after = (uptimeMs: number): string[] => titles(diagnoseMembers([judged(1, {}, { uptimeMs }), ...others]));
+  assert.deepEqual(after(3000), []);
+  assert.deepEqual(after(60_000), ["m1 serves for now, but its peer port is closed to m2 and m3."]);
+});
+
+test("a deposed leader is one note", () => {
+  const deposed = { id: "a3", agoMs: 5000 };
+  const seen = diagnoseMembers([judged(1, { deposed }), judged(2, { deposed }), judged(3)]);
+  assert.deepEqual([seen.health, kinds(seen)], ["healthy", ["leader-deposed"]]);
+});
