@@ -37,6 +37,15 @@ const DEFAULT_PORT = 2379;
 export const LOGIN_INCOMPLETE = "it is running, but the login did not complete";
 /** The cause that follows {@link LOGIN_INCOMPLETE} if the member itself says so. A login is a Raft log entry. */
 const NO_LEADER = "it has no leader";
+/** The error with which an unfit member sends clients away, and the cause that follows {@link LOGIN_INCOMPLETE} then. */
+const REDIRECT = "there is no connection available";
+const UNFIT = "it is unfit, and sends clients to the other members";
+const LOGIN_OBSTACLES: ReadonlyMap<string, string> = new Map([
+  ["etcdserver: no leader", NO_LEADER],
+  [REDIRECT, UNFIT],
+]);
+/** An unfit member refuses a login at once, so this only has to cover a round trip. */
+const REDIRECT_MS = 500;
 /** The timeout of the second login at a member that has a leader. It allows for a queue of password checks. */
 const PATIENT_LOGIN_MS = 15_000;
 /** Matches the errors of a call without an auth token that a login might have prevented. */
@@ -47,6 +56,10 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [
     new RegExp(`${LOGIN_INCOMPLETE}: ${NO_LEADER}`),
     'A login needs a leader. On the machine of a member, "quorate cluster status --data-dir DIR" says without one why there is none',
+  ],
+  [
+    new RegExp(`${LOGIN_INCOMPLETE}: ${UNFIT}`),
+    "Add another member to --endpoints. This member's /readyz names the cause without a login",
   ],
   [
     new RegExp(LOGIN_INCOMPLETE),
@@ -131,11 +144,14 @@ export class Endpoint {
   connectionCount = 0;
   /** The expiry time of the certificate that the member last presented; null before a handshake, and without TLS. */
   certificateUntilMs: number | null = null;
+  /** True once the member has refused a call because it is unfit. */
+  hasRedirected = false;
   readonly #client: RpcClient;
   readonly #time: Clock & Timers;
   readonly #user: Credentials["user"];
   readonly #timeoutMs: number;
   readonly #choiceMs: number;
+  readonly #hasBorrowedSession: boolean;
   #session: Promise<Metadata> | null;
   #hasRetriedLogin = false;
   #connectProblem: string | null = null;
@@ -154,6 +170,7 @@ export class Endpoint {
   ) {
     this.#time = time;
     this.#session = session;
+    this.#hasBorrowedSession = session !== null;
     this.text = addressText(address);
     this.#user = credentials.user;
     this.#timeoutMs = timeoutMs;
@@ -194,6 +211,17 @@ export class Endpoint {
     });
   }
 
+  /**
+   * Returns the error of a call, or a better one if it timed out at an unfit member. A member holds back a call until it
+   * has applied the login behind its auth token, so only a login of its own tells an unfit member from a dead one.
+   */
+  async explain(error: Error): Promise<Error> {
+    if (!this.#hasBorrowedSession || !isTimeout(error)) return error;
+
+    await Promise.allSettled([this.#logIn(REDIRECT_MS)]);
+    return this.hasRedirected ? new Error(`${LOGIN_INCOMPLETE}: ${UNFIT}`, { cause: error }) : error;
+  }
+
   close(): void {
     this.#client.close();
   }
@@ -216,7 +244,7 @@ export class Endpoint {
     this.#hasRetriedLogin = true;
     return this.session().catch((cause: Error) => {
       if (!isInconclusive(cause)) throw cause;
-      const why = cause.message === "etcdserver: no leader" ? NO_LEADER : cause.message;
+      const why = LOGIN_OBSTACLES.get(cause.message) ?? cause.message;
       throw new Error(`${LOGIN_INCOMPLETE}: ${why}`, { cause });
     });
   }
@@ -261,6 +289,7 @@ export class Endpoint {
     return new Promise((resolve, reject) => {
       this.#client.unary(method.path, method.request.encode(request), { deadlineMs, metadata }, (error, response) => {
         if (error !== null) {
+          if (error.message === REDIRECT) this.hasRedirected = true;
           const text = isTimeout(error)
             ? `no answer within ${timeoutMs / 1000} s`
             : (this.#connectProblem ?? messageOf(error));
@@ -279,7 +308,7 @@ export class Endpoint {
 
 /** True if a login has timed out, or the member has failed it for another reason than the user or the password. */
 function isInconclusive(error: Error): boolean {
-  if (isTimeout(error) || isUnfit(error.cause)) return true;
+  if (isTimeout(error) || error.message === REDIRECT) return true;
   return error.message.startsWith("etcdserver: ") && adviceFor(error.message) === undefined;
 }
 

@@ -87,6 +87,7 @@ export const BLOCKING_FINDINGS: readonly FindingKind[] = [
   "disk-hangs",
   "files-gone",
   "foreign-endpoint",
+  "impaired",
   "membership-differs",
   "no-answer",
   "no-leader",

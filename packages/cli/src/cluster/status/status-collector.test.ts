@@ -5,6 +5,7 @@ import {
   AuthenticateResponse,
   type Init,
   type Member,
+  MemberListRequest,
   MemberListResponse,
   StatusResponse,
 } from "@quorate/api/messages";
@@ -33,6 +34,8 @@ interface Played {
   tokens?: string[];
   /** Decides each login, counted from 0: "silence", an error message, or undefined for success. Default: success. */
   login?: (call: number, requiresLeader: boolean) => string | undefined;
+  /** Decides each linearizable read in the same way. */
+  read?: (call: number) => string | undefined;
   /** The paths of further methods, which never respond. */
   silentMethods?: readonly string[];
   /** The paths of further methods, which always fail. */
@@ -44,7 +47,8 @@ async function play(t: TestContext, member: Played): Promise<number> {
   const header = { clusterId: member.clusterId ?? CLUSTER_ID, memberId: member.id };
   let statusCalls = 0;
   let loginCalls = 0;
-  const answering = (encode: () => Uint8Array | "silence" | undefined): Method => ({
+  let readCalls = 0;
+  const answering = (encode: () => Uint8Array | "silence" | undefined): Method & { kind: "unary" } => ({
     kind: "unary",
     handle(call) {
       if (member.login !== undefined && !call.metadata("token"))
@@ -62,7 +66,17 @@ async function play(t: TestContext, member: Played): Promise<number> {
     const given = member.status?.(statusCalls++);
     return given === undefined || given === "silence" ? given : StatusResponse.encode({ header, ...given });
   });
-  const members = answering(() => member.members && MemberListResponse.encode({ header, members: member.members() }));
+  const list = answering(() => member.members && MemberListResponse.encode({ header, members: member.members() }));
+  const members: Method = {
+    kind: "unary",
+    handle(call, buffer, start, end) {
+      const { linearizable } = MemberListRequest.decode(buffer, start, end);
+      const failure = linearizable ? member.read?.(readCalls++) : undefined;
+      if (failure === "silence") silentCallCount++;
+      else if (failure !== undefined) call.fail(StatusCode.Unavailable, failure);
+      else list.handle(call, buffer, start, end);
+    },
+  };
   const logIn: Method = {
     kind: "unary",
     handle(call) {
@@ -402,4 +416,38 @@ test("voters that answer late are a lost quorum only if those that answer have n
     }
     assert.equal(diagnoseStatus(await ask([ports[0]!]), Date.now()).health, expected);
   }
+});
+
+test("a member that reports its status but serves no read is not called well; a change of leader is no failure", async (t) => {
+  const findingsWith = async (read: NonNullable<Played["read"]>): Promise<string[]> => {
+    const seen = await ask([await playAlone(t, { read })], { testsReads: true });
+    return diagnoseStatus(seen, Date.now()).findings.map(({ title }) => title);
+  };
+  assert.deepEqual(await findingsWith(() => "silence"), [
+    "m1 does not serve promptly: a test read failed (no answer within 1 s).",
+  ]);
+  assert.deepEqual(await findingsWith((call) => (call === 0 ? "etcdserver: leader changed" : undefined)), []);
+});
+
+test("a member that refuses logins as unfit is named as such, whether it was given or discovered", async (t) => {
+  const members: Init<Member>[] = [];
+  const ports: number[] = [];
+  for (const id of [1n, 2n, 3n]) {
+    const unfit = id === 3n && { status: () => "silence" as const, login: () => "there is no connection available" };
+    // Every member accepts the token that the first one will issue.
+    const tokens = id === 1n ? [] : ["t0"];
+    ports.push(await play(t, { id, status: () => ({ leader: 1n }), members: () => members, tokens, ...unfit }));
+    members.push(listed(id, ports.at(-1)!));
+  }
+  for (const given of [ports.slice(0, 1), ports]) {
+    const { findings } = diagnoseStatus(await ask(given, { ...AS_ROOT, relays: true }), Date.now());
+    assert.deepEqual(
+      findings.map(({ title }) => title),
+      ["m3 does not serve promptly: it refuses logins."],
+    );
+  }
+
+  const alone = diagnoseStatus(await ask(ports.slice(2), AS_ROOT), Date.now());
+  assert.equal(alone.health, "unknown");
+  assert.match(alone.findings[0]!.advice!, /^Add another member to --endpoints/);
 });

@@ -5,11 +5,13 @@
  *
  * The calls are Status, a serializable MemberList, and Quorate's own Report RPC. A member answers them locally, so they
  * also work without a quorum. Alarms are taken from Status, because listing alarms is a write in etcd.
+ * They do not show that a member serves, so `cluster status` adds a linearizable test read at each voter.
  *
  * Information about observers comes from the members. An observer is queried directly only if it is among the given
  * endpoints. One such observer is then also asked for the status of members that this command cannot reach.
  */
 
+import { ERRORS } from "@quorate/api";
 import type { Member, MemberListResponse, StatusResponse } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
 import {
@@ -43,7 +45,7 @@ import {
 } from "../connection/endpoint-client.ts";
 import { probeRelease, QUORATE_0_1_API_VERSION, reportedRelease } from "./release-detection.ts";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
-import { relayFindings, reportAt, withObservers } from "./status-via-observer.ts";
+import { relayFindings, reportAt, withObservers, withUnfitMembers } from "./status-via-observer.ts";
 
 export interface CollectedStatus {
   /** The cluster's status report; null if no endpoint could list the members. */
@@ -73,9 +75,12 @@ export interface CollectOptions {
   readonly session?: Metadata | undefined;
   /**
    * If true, the status of unreachable members is fetched through an observer, provided that an observer is among the
-   * endpoints. This option is useless for commands that must then call those members directly. Default: false.
+   * endpoints, and that of members that refuse logins through another member.
+   * This option is useless for commands that must then call those members directly. Default: false.
    */
   readonly relays?: boolean;
+  /** If true, each voter has to serve a linearizable read. Default: false. */
+  readonly testsReads?: boolean;
   /** Times the calls. Default: the machine's clock. */
   readonly time?: Clock & Timers;
 }
@@ -122,14 +127,15 @@ async function collectOnce(options: CollectOptions): Promise<CollectedStatus> {
     const [memberResults, observers] = await Promise.all([
       Promise.all(
         best.members!.members.map((member) =>
-          queryMember(member, clusterIdOf(best), results, (address) => connect(address, best.endpoint)).then(
-            withReport,
-          ),
+          queryMember(member, clusterIdOf(best), results, (address) => connect(address, best.endpoint))
+            .then(withReport)
+            .then((result) => (options.testsReads ? withTestRead(result) : result)),
         ),
       ),
       observersAmong(own, best.members!.members),
     ]);
-    const direct = await reportOf(best, memberResults, options.recheckDelayMs);
+    const answered = await reportOf(best, memberResults, options.recheckDelayMs);
+    const direct = options.relays ? await withUnfitMembers(answered, best.endpoint) : answered;
     const observerEndpoints = memberResults.flatMap(({ response, own }) =>
       own?.isObserver && "at" in response ? response.at : [],
     );
@@ -158,7 +164,7 @@ async function queryEndpoint(endpoint: Endpoint): Promise<EndpointResult> {
     status: status.status === "fulfilled" ? status.value : null,
     // A learner serves only Status, and rejects MemberList.
     members: members.status === "fulfilled" ? members.value : null,
-    problem: status.status === "rejected" ? (status.reason as Error).message : null,
+    problem: status.status === "rejected" ? (await endpoint.explain(status.reason as Error)).message : null,
   };
 }
 
@@ -184,6 +190,31 @@ interface MemberResult {
   readonly release?: string;
   /** The error of the Report RPC, if that has failed or timed out. */
   readonly reportProblem?: string;
+  /** The error of the test read. */
+  readonly readProblem?: string;
+  /** True if the member gave no status, and refused a login because it is unfit. */
+  readonly hasRedirected?: boolean;
+}
+
+/**
+ * Adds the outcome of a linearizable read, which needs the leader, a quorum and this member's own progress. It reads the
+ * member list, because that takes no permission for any key. A member that reports trouble itself is not waited for.
+ */
+async function withTestRead(result: MemberResult): Promise<MemberResult> {
+  if (!("at" in result.response) || result.reportProblem !== undefined) return result;
+
+  const { at, status } = result.response;
+  const { verdict = "fit" } = result.own?.fitness ?? {};
+  if (status.isLearner || status.leader === 0n || verdict !== "fit") return result;
+
+  const read = (): Promise<string | null> =>
+    at.call(methods.memberList, { linearizable: true }).then(
+      () => null,
+      (error: Error) => error.message,
+    );
+  const first = await read();
+  const readProblem = first === ERRORS.LeaderChanged.message ? await read() : first;
+  return readProblem === null ? result : { ...result, readProblem };
 }
 
 /**
@@ -248,14 +279,19 @@ async function queryMember(
   if (known !== undefined) return { member, response: { at: known.endpoint, status: known.status! } };
   if (member.clientURLs.length === 0) return { member, response: { problem: "it has never started" } };
   const problems: string[] = [];
+  const tried: Endpoint[] = [];
   const tries = member.clientURLs.map(async (url): Promise<MemberResult> => {
     try {
       const address = parseAddress(url, false);
       // This address was among the user's endpoints and did not respond. Do not wait for its timeout a second time.
       const silent = results.find(({ endpoint, status }) => status === null && endpoint.text === addressText(address));
+      const at = silent?.endpoint ?? connect(address);
+      tried.push(at);
       if (silent !== undefined) throw new Error(silent.problem!);
-      const at = connect(address);
-      const status = await statusOf(at);
+
+      const status = await statusOf(at).catch(async (error: Error) => {
+        throw await at.explain(error);
+      });
       const answered = status.header?.memberId ?? 0n;
       if (answered !== member.ID) throw new Error(`${url} is answered by member ${idText(answered)}`);
       if (status.header?.clusterId !== clusterId) throw new Error(`${url} is answered by a member of another cluster`);
@@ -265,7 +301,11 @@ async function queryMember(
       throw error;
     }
   });
-  return Promise.any(tries).catch(() => ({ member, response: { problem: problems.join("; ") } }));
+  return Promise.any(tries).catch(() => ({
+    member,
+    response: { problem: problems.join("; ") },
+    hasRedirected: tried.some((each) => each.hasRedirected),
+  }));
 }
 
 /**
@@ -288,7 +328,8 @@ async function reportOf(
   };
   const isLagging = ({ member }: MemberResult): boolean => {
     const reported = report.members.find(({ id }) => id === idText(member.ID))!;
-    return (entriesBehind(reported, report) ?? 0) >= FAR_BEHIND_ENTRIES;
+    const reportsLag = reported.report?.fitness !== undefined;
+    return !reportsLag && (entriesBehind(reported, report) ?? 0) >= FAR_BEHIND_ENTRIES;
   };
   if (!memberResults.some(isLagging)) return { ...report, later: report };
   await new Promise((resolve) => setTimeout(resolve, recheckDelayMs));
@@ -309,10 +350,10 @@ function membersIn(memberResults: readonly MemberResult[]): MemberStatus[] {
   return [...withDisplaced(withClosedClientPorts(memberResults.map(memberOf)))];
 }
 
-function memberOf({ member, response, own, release = "", reportProblem }: MemberResult): MemberStatus {
+function memberOf({ member, response, own, release = "", reportProblem, ...evidence }: MemberResult): MemberStatus {
   const { ID, name, isLearner, peerURLs, clientURLs } = member;
   const listed = { id: idText(ID), name, isLearner, peerUrls: peerURLs, clientUrls: clientURLs };
-  const known = { ...listed, release, etcdVersion: null, roundTripMs: null };
+  const known = { ...listed, ...evidence, release, etcdVersion: null, roundTripMs: null };
   if ("problem" in response) {
     const { problem } = response;
     const kind = adviceFor(problem) === undefined ? "silent" : "refusing";

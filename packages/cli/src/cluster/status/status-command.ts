@@ -88,6 +88,7 @@ async function run(values: OptionValues): Promise<number> {
       credentials,
       session,
       relays: true,
+      testsReads: true,
       ...STATUS_TIMEOUTS,
     });
     const { report } = seen;
@@ -200,6 +201,7 @@ function jsonOf(
           dbSizeQuotaBytes: member.report.quotaBytes,
           errors: member.errors,
           leaderPriority: member.report.leaderPriority,
+          fitness: member.report.fitness,
           backups: member.report.backups,
           logWriteMs: medianOf(member.report.writes?.log.lastMs ?? []) ?? null,
           databaseWriteMs: medianOf(member.report.writes?.database.lastMs ?? []) ?? null,

@@ -33,7 +33,7 @@ export interface MemberStatus extends ReportedMember {
   readonly reportProblem?: string;
   /**
    * The error from connecting to the member directly. Set only if the member's status was then fetched through an
-   * observer.
+   * observer or another member.
    */
   readonly relayedFor?: string;
 }

@@ -1,7 +1,7 @@
 /**
  * Fetches the status of unreachable members through an observer, for status-collector.ts. An observer's clients often
  * cannot reach the members' client ports. But the observer can reach the members' peer ports, which serve the same
- * status reports.
+ * status reports. A member relays the status of an unfit peer in the same way.
  */
 import {
   type ClusterReport,
@@ -57,7 +57,20 @@ export async function withObservers(
   return { ...direct, ...more, members, later };
 }
 
-function withRelayed(member: MemberStatus, { kind, report, etcdVersion }: ReportedMember): MemberStatus {
+/** Asks the member at `relay` for the reports of the unfit members, which refuse the login that their status needs. */
+export async function withUnfitMembers(direct: StatusReport, relay: Endpoint): Promise<StatusReport> {
+  if (!direct.members.some(({ hasRedirected }) => hasRedirected)) return direct;
+
+  // Without its report, a member is still known to be unfit.
+  const relayed = await reportAt<ClusterReport>(relay, true).catch(() => null);
+  const members = direct.members.map((member) => {
+    const reported = relayed?.members.find(({ id }) => id === member.id);
+    return member.hasRedirected && reported?.kind === "reported" ? withRelayed(member, reported) : member;
+  });
+  return { ...direct, members, later: { ...direct.later, members } };
+}
+
+function withRelayed(member: MemberStatus, { kind, report, etcdVersion, readProblem }: ReportedMember): MemberStatus {
   return {
     ...member,
     kind,
@@ -66,12 +79,13 @@ function withRelayed(member: MemberStatus, { kind, report, etcdVersion }: Report
     apiVersion: etcdVersion,
     release: reportedRelease({ report, etcdVersion }),
     problem: null,
+    ...(readProblem !== undefined && { readProblem }),
     relayedFor: member.problem ?? "",
   };
 }
 
 export function relayFindings({ members }: StatusReport): Finding[] {
-  const relayed = members.filter(({ relayedFor }) => relayedFor !== undefined);
+  const relayed = members.filter(({ relayedFor, hasRedirected }) => relayedFor !== undefined && !hasRedirected);
   if (relayed.length === 0) return [];
   const locations = relayed.map((each) => `${nameOf(each)} at ${each.endpoint} (${each.relayedFor})`).join(", ");
   const title = `An observer has relayed the status of these members, which are unreachable from here: ${locations}.`;
