@@ -1,6 +1,7 @@
 /** The status card of one member: its role, replication lag and database usage. */
 
 import {
+  type FitnessReport,
   fullnessOf,
   isObserverMember,
   linkOf,
@@ -46,6 +47,7 @@ export function MemberCard({ member, isLeader, asked, behind, onAction }: Member
             <Latency member={member} asked={asked} />
           </>
         )}
+        {report?.fitness !== undefined && <Service fitness={report.fitness} />}
         {report !== null && <Writes report={report} />}
         {report !== null && <Database report={report} />}
         {!isSilent && (
@@ -87,6 +89,15 @@ function Role({ member, isLeader }: { member: ReportedMember; isLeader: boolean 
   if (isLeader) return <span class="badge accent">Leader</span>;
   if (isObserverMember(member)) return <span class="badge">Observer</span>;
   return <span class="badge">{member.isLearner ? "Learner, no vote" : "Follower"}</span>;
+}
+
+function Service({ fitness: { verdict, isRedirecting, delayMs } }: { fitness: FitnessReport }) {
+  if (verdict === "fit") return null;
+  return (
+    <Fact name="Service">
+      <span class="badge warning">{isRedirecting ? "sends clients away" : `waits up to ${durationText(delayMs)}`}</span>
+    </Fact>
+  );
 }
 
 function Progress({ behind }: { behind: number }) {

@@ -14,6 +14,8 @@ export interface ClusterReportSources {
   readonly selfReport: () => SelfReport;
   /** Requests another member's report. */
   readonly askReport: (member: Member, limitMs: number) => Promise<ReportOutcome>;
+  /** Makes another member serve a linearizable read. Resolves with the problem, or with null. */
+  readonly testRead: (member: Member, limitMs: number) => Promise<string | null>;
 }
 
 /** A cached report is reused for this long. */
@@ -74,7 +76,18 @@ async function ask(
     return reportedMemberOf(member, { kind: "reported", report: sources.selfReport() }, null);
   const askedMs = clock.monotonicMs();
   const outcome = await sources.askReport(member, limitMs);
-  return reportedMemberOf(member, outcome, clock.monotonicMs() - askedMs);
+  const roundTripMs = clock.monotonicMs() - askedMs;
+  const reported = reportedMemberOf(member, outcome, roundTripMs);
+  if (!needsTestRead(reported)) return reported;
+
+  // The read takes two more round trips: to the leader, and from there to a quorum.
+  const readProblem = await sources.testRead(member, limitMs + 2 * roundTripMs);
+  return readProblem === null ? reported : { ...reported, readProblem };
+}
+
+/** True for a voter that seems well but does not judge its own fitness: etcd, or a release before 1.3.0. */
+function needsTestRead({ kind, isLearner, report }: ReportedMember): boolean {
+  return kind !== "silent" && !isLearner && report?.fitness === undefined && report?.leader !== null;
 }
 
 export function reportedMemberOf(member: Member, outcome: ReportOutcome, roundTripMs: number | null): ReportedMember {

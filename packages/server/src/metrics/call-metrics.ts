@@ -15,6 +15,7 @@ interface CallMetricsOptions {
   /** Calls that take longer than this are logged as warnings. */
   readonly slowRequestMs: number;
   readonly traffic: Traffic;
+  readonly requests: RequestTimes;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -37,8 +38,7 @@ interface MethodCounters {
 
 /** Returns RPC hooks that record each call in the registry's series. */
 export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptions): RpcHooks {
-  const { slowRequestMs, traffic, clock, log } = options;
-  const requests = new RequestTimes(registry);
+  const { slowRequestMs, traffic, requests, clock, log } = options;
   const streamEnded = streamFailureCounter(registry);
   const byPath = new Map<string, MethodCounters>();
   for (const { path, kind } of METHODS) {
@@ -198,8 +198,11 @@ const FAILURES: ReadonlySet<number> = new Set([
 export class RequestTimes {
   readonly #series: RequestSeries[] = [];
   readonly #readOnlyTxns: RequestSeries = this.#make(READ_ONLY_TXN);
+  readonly #failed: (tookMs: number) => void;
 
-  constructor(registry: MetricsRegistry) {
+  /** `failed` is called for each request whose outcome is unknown, after it is counted. */
+  constructor(registry: MetricsRegistry, failed: (tookMs: number) => void = () => {}) {
+    this.#failed = failed;
     registry.collect(() => ({
       histogram: {
         etcd_server_request_duration_seconds: [
@@ -208,6 +211,12 @@ export class RequestTimes {
         ],
       },
     }));
+  }
+
+  /** The number of requests that were measured. It sums all buckets, so it is not for a hot path. */
+  get count(): number {
+    const counts = this.#series.flatMap(({ success, failure }) => [...success.counts, ...failure.counts]);
+    return counts.reduce((sum, count) => sum + count, 0);
   }
 
   /** Creates the series of a method, or returns null if etcd does not measure it. */
@@ -223,8 +232,10 @@ export class RequestTimes {
     const { success, failure } = isRead ? this.#readOnlyTxns : series;
     // OutOfRange is the status of a read at a compacted or future revision.
     if (code === StatusCode.Ok) success.observe(seconds);
-    else if (FAILURES.has(code) || (code === StatusCode.OutOfRange && (isRead || series.type === RANGE)))
+    else if (FAILURES.has(code)) {
       failure.observe(seconds);
+      this.#failed(1000 * seconds);
+    } else if (code === StatusCode.OutOfRange && (isRead || series.type === RANGE)) failure.observe(seconds);
     else if (!REJECTION_CODES.has(code)) success.observe(seconds);
   }
 

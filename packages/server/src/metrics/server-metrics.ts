@@ -10,16 +10,17 @@
 import { type Counter, type MemberStatus, type MemberView, Traffic } from "@quorate/member";
 import { idText, VERSIONS } from "@quorate/membership";
 import type { Clock, Log } from "@quorate/platform";
-import type { NodeId } from "@quorate/raft";
+import { NO_NODE, type NodeId } from "@quorate/raft";
 import type { RpcHooks, RpcServer } from "@quorate/rpc";
 import type { Feature } from "../config/feature-gates.ts";
 import type { ConnectionLimiter } from "../http/connection-limiter.ts";
-import { callMetrics } from "./call-metrics.ts";
+import { callMetrics, RequestTimes } from "./call-metrics.ts";
 import { consensusMetrics } from "./consensus-metrics.ts";
 import { MetricsRegistry, type MetricTable, onFirstUse } from "./exposition.ts";
 import { observerMetrics } from "./feature-metrics.ts";
 import { PeerMetrics } from "./peer-metrics.ts";
 import { Collections, connectionMetrics, processMetrics, RUNTIME, runtimeMetrics } from "./process-metrics.ts";
+import { RequestTimeouts } from "./request-timeouts.ts";
 import { diskMetrics, storeMetrics } from "./store-metrics.ts";
 
 /** The server components, other than the member, that have metrics. */
@@ -41,6 +42,9 @@ export class ServerMetrics {
   readonly checked: MemberStatus["checked"] = healthCounter(this.registry);
   /** Returns the request counter for one call type and client API version. */
   readonly clientRequests: (type: "unary" | "stream", clientApiVersion: string) => Counter;
+  /** Null until {@link watch} supplies the member. */
+  timeouts: RequestTimeouts | null = null;
+  readonly #requests = new RequestTimes(this.registry, (tookMs) => this.timeouts?.failed(tookMs));
   readonly #clock: Clock;
   #scrapes = 0;
 
@@ -59,7 +63,14 @@ export class ServerMetrics {
       registry.counter("quorate_http2_closed_total", "Connections closed, by reason.", { reason }),
     );
     this.hooks = {
-      ...callMetrics(registry, { isExtensive, slowRequestMs, traffic: this.traffic, clock, log }),
+      ...callMetrics(registry, {
+        isExtensive,
+        slowRequestMs,
+        traffic: this.traffic,
+        requests: this.#requests,
+        clock,
+        log,
+      }),
       connectionClosed: (reason, protocol) => {
         if (protocol === "http2") closed(reason).add();
       },
@@ -69,6 +80,14 @@ export class ServerMetrics {
   /** Registers the metrics that are read from the member, its server and the process. Call it once. */
   watch(member: MemberView, deps: ServerMetricsDeps): void {
     const { registry } = this;
+    const { consensus, options } = member;
+    this.timeouts = new RequestTimeouts({
+      clock: this.#clock,
+      electionTimeoutMs: options.electionTicks * options.heartbeatMs,
+      requestCount: () => this.#requests.count,
+      leaderTerm: () => (consensus.leader === NO_NODE ? null : consensus.term),
+    });
+
     const startSeconds = this.#clock.wallMs() / 1000 - process.uptime();
     const clusterVersions = new Set<string>();
     let collections: Collections | undefined;
@@ -123,6 +142,10 @@ export class ServerMetrics {
         promhttp_metric_handler_requests_in_flight: ["Current number of scrapes being served.", 1],
       },
       counter: {
+        quorate_requests_timed_out_total: [
+          "Reads and writes that failed after waiting for over an election timeout, while a leader was known.",
+          this.timeouts?.count ?? 0,
+        ],
         promhttp_metric_handler_requests_total: [
           "Total number of scrapes by HTTP status code.",
           ["200", "500", "503"].map((code) => [{ code }, code === "200" ? this.#scrapes : 0]),

@@ -353,6 +353,17 @@ export class PeerClient {
     });
   }
 
+  /**
+   * Makes a member serve a linearizable read, which precedes its response on this route. Resolves with the problem, or
+   * with null on success.
+   */
+  async testRead(urls: readonly string[], timeoutMs: number): Promise<string | null> {
+    const spec = specOf("downgradeEnabled", timeoutMs / urls.length, { isFrequent: true });
+    const outcome = await this.http.request(urls, spec, (response) => response);
+    if (!("status" in outcome)) return outcome.message.replaceAll(ROUTES.downgradeEnabled.path, "");
+    return outcome.status === 200 ? null : textOf(outcome.body).trim();
+  }
+
   downgradeEnabled(urls: readonly string[], timeoutMs: number): Promise<DowngradeOutcome | Unreachable> {
     return this.http.request(urls, specOf("downgradeEnabled", timeoutMs), ({ body }): DowngradeOutcome | null => {
       const text = textOf(body);

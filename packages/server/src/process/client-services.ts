@@ -92,6 +92,7 @@ export function servicesOf(deps: ServiceDeps): Services {
     member,
     selfReport: () => selfReportOf(member, ofProcess()),
     askReport: (other: ClusterMember, limitMs: number) => client.report(other, clusterId, limitMs),
+    testRead: (other: ClusterMember, limitMs: number) => client.testRead(other.peerUrls, limitMs),
   };
   const clusterReport = sharedReports(reports, clock);
   const methods = guarded(

@@ -311,7 +311,12 @@ async function openComponents(
   const corruption = new CorruptionMonitor(member, { ...config, fetchHash: askHash, log: log.for("corruption") });
 
   const components = { ...host, ...core, config, tracing, rotation, backups, guard };
-  const ofProcess = (): ProcessReport => reportOf(components);
+  const openedMs = platform.clock.monotonicMs();
+  const ofProcess = (): ProcessReport => ({
+    ...reportOf(components),
+    timeouts: metrics.timeouts?.report,
+    uptimeMs: Math.round(platform.clock.monotonicMs() - openedMs),
+  });
   const witness = observerController === null ? core.witness.operations : undefined;
   const services: Services = servicesOf({ ...components, ofProcess, witness });
   metrics.watch(member, { rpc: services.rpc, limiters: Object.values(limiters), features: config.features });

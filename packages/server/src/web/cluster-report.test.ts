@@ -17,6 +17,8 @@ class Console {
   askedCount = 0;
   /** The outcome of report requests to peers, or null for a normal report. */
   outcome: ReportOutcome | null = null;
+  /** Why test reads at peers fail, or null. */
+  readProblem: string | null = null;
   readonly #reports: ReturnType<typeof clusterReportHandler>;
 
   constructor(cluster: SimulatedCluster) {
@@ -26,6 +28,7 @@ class Console {
       {
         member: leader.member,
         selfReport: () => ({ ...selfReportOf(leader.member), forRoot: "a key" }),
+        testRead: async () => this.readProblem,
         askReport: async ({ id }) => {
           this.askedCount++;
           const { member } = machines.find((each) => each.id === id)!;
@@ -88,6 +91,14 @@ test("an unreachable or non-Quorate member is listed as such", async () => {
     foreign.map(({ etcdVersion }) => etcdVersion),
     ["3.6.0", "3.6.0"],
   );
+});
+
+test("a member that does not judge its own fitness has to serve a read", async () => {
+  const console = new Console(await SimulatedCluster.serving(3));
+  console.outcome = { kind: "foreign", etcdVersion: "3.6.0" };
+  console.readProblem = "request timed out";
+  const problems = (await console.report()).members.flatMap(({ readProblem }) => readProblem ?? []);
+  assert.deepEqual(problems, ["request timed out", "request timed out"]);
 });
 
 test("while authentication is on, only users get a report, and only root all of it", async () => {
