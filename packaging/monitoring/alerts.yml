@@ -52,6 +52,12 @@ groups:
         annotations:
           summary: "The leader of {{ $labels.job }} changes again and again."
           description: "Look for a slow disk or network: quorate cluster status"
+      - alert: QuorateLeaderDeposed
+        expr: max by (cluster, namespace, job) (increase(quorate_leaders_deposed_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The followers of {{ $labels.job }} have replaced a slow leader."
+          description: "Which one, and why: quorate cluster status"
       - alert: QuorateClusterDown
         expr: max by (cluster, namespace, job) (quorate_findings{severity="down"}) > 0
         for: 1m
@@ -59,7 +65,7 @@ groups:
         annotations:
           summary: "A member of {{ $labels.job }} finds that nothing can be written."
           description: quorate cluster status
-      # Catches what has no rule of its own, such as a lagging or partitioned member.
+      # Catches what has no rule of its own, such as two followers that cannot reach each other.
       - alert: QuorateClusterDegraded
         expr: max by (cluster, namespace, job) (quorate_findings{severity="degraded"}) > 0
         for: 30m
@@ -119,6 +125,37 @@ groups:
 
   - name: quorate-members
     rules:
+      # A sick member is readmitted now and then, so these two rules take the share of the time.
+      - alert: QuorateMemberUnfit
+        expr: avg_over_time(quorate_fitness{verdict="unfit"}[3m]) > 0.5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is too slow to serve, or cut off from the other members."
+          description: "The cause: quorate cluster status"
+      - alert: QuorateMemberImpaired
+        expr: avg_over_time(quorate_fitness{verdict="impaired"}[3m]) > 0.5
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Requests wait at {{ $labels.instance }}, and the other members are not known to do better."
+          description: "The cause: quorate cluster status"
+      - alert: QuorateRequestsTimeOut
+        expr: >-
+          rate(quorate_requests_timed_out_total[2m])
+          / sum without (type, success) (rate(etcd_server_request_duration_seconds_count[2m])) >= 0.05
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.instance }} time out."
+          description: quorate cluster status
+      - alert: QuorateMemberLags
+        expr: quorate_replication_lag_seconds >= clamp_min(2 * quorate_election_timeout_seconds, 2)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} behind the leader."
+          description: quorate cluster status
       - alert: QuorateLogSlow
         expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.5
         for: 10m

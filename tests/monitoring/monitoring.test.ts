@@ -70,6 +70,17 @@ function limit(
   return { alert, fires: { [series]: fires }, quiet: [{ [series]: quiet }], ...more };
 }
 
+/** A case of a rule that fires for a verdict despite a short break, but not for one sample of it. */
+function verdictCase(alert: string, verdict: string): Case {
+  const series = `quorate_fitness{verdict="${verdict}"}`;
+  return {
+    alert,
+    fires: { [series]: `1+0x${MINUTES - 2} 0 1` },
+    quiet: [{ [series]: `0+0x${MINUTES - 2} 1 0` }],
+    labels: { verdict },
+  };
+}
+
 const CASES: readonly Case[] = [
   { alert: "QuorateClusterUnreachable", fires: FAILS, quiet: [RESTARTS, OBSERVER_FAILS], labels: null },
   { alert: "QuorateClusterUnreachable", fires: VANISHES, quiet: [], labels: null },
@@ -86,6 +97,25 @@ const CASES: readonly Case[] = [
     quiet: [{ ...ELECTIONS, ...OBSERVER }, { etcd_server_leader_changes_seen_total: rising(0, 0.2) }],
     labels: null,
   },
+  {
+    alert: "QuorateLeaderDeposed",
+    fires: { quorate_leaders_deposed_total: `0+0x${MINUTES - 2} 1 1` },
+    quiet: [{ quorate_leaders_deposed_total: 1 }],
+    labels: null,
+  },
+  verdictCase("QuorateMemberUnfit", "unfit"),
+  verdictCase("QuorateMemberImpaired", "impaired"),
+  {
+    alert: "QuorateRequestsTimeOut",
+    fires: { quorate_requests_timed_out_total: rising(0, 10) },
+    quiet: [
+      { quorate_requests_timed_out_total: rising(0, 4) },
+      { quorate_requests_timed_out_total: `0+0x${MINUTES - 2} 90 90` },
+    ],
+    labels: {},
+    value: "10%",
+  },
+  limit("QuorateMemberLags", "quorate_replication_lag_seconds", [2, 1.9], { labels: {}, value: "2s" }),
   limit("QuorateClusterDown", 'quorate_findings{severity="down"}', [1, 0], { labels: null }),
   limit("QuorateClusterDegraded", 'quorate_findings{severity="degraded"}', [1, 0], { labels: null }),
   limit("QuorateWitnessUnavailable", "quorate_witness_available", [0, 1], { labels: {} }),
