@@ -16,6 +16,7 @@ export {
   memberWord,
   sentencesOf,
 } from "./findings/finding.ts";
+export { ownCauseText } from "./findings/gray-failures.ts";
 export { ROUNDED_FROM_REVISION } from "./findings/large-revision.ts";
 export { conditionText, observersText, ownObserverFindings, shortened } from "./findings/observers.ts";
 export { linkOf } from "./findings/peer-network.ts";

@@ -12,6 +12,7 @@ import {
   timeoutShareOf,
 } from "../fault-location.ts";
 import type { FindingKind } from "../finding-table.ts";
+import type { FitnessReport } from "../fitness-report.ts";
 import { type ClusterReport, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { type Finding, finding, isReachable, moveLeaderCommand, RECENT_LOAD } from "./finding.ts";
 import { areCutOff } from "./peer-network.ts";
@@ -38,6 +39,9 @@ const CAUSES: Readonly<Record<Fault["cause"], readonly [clause: (peers: string) 
   ],
   unknown: [() => "", "Check its disk, its CPU and its links to the other members."],
 };
+
+const NO_LEADER = "it hears from no leader";
+const ON_PROBATION = "it is on probation after long waits";
 
 /** The findings about a member that its fault explains. */
 const SYMPTOMS: readonly FindingKind[] = ["behind", "slow", "disagreement", "not-admitted"];
@@ -115,13 +119,24 @@ function symptomOf(member: ReportedMember): string {
   const { report, readProblem } = member;
   if (readProblem !== undefined) return `a test read failed (${readProblem})`;
   if (report === null) return "it refuses logins";
-  if (report.leader === null) return "it hears from no leader";
+  if (report.leader === null) return NO_LEADER;
 
   const { verdict, delayMs = 0 } = report.fitness ?? {};
   const isPromptNow = 2 * delayMs < (report.electionTimeoutMs ?? 0);
   if (verdict === "fit" && timeoutShareOf(member) > 0) return "requests keep timing out";
-  if (verdict !== "fit" && isPromptNow) return "it is on probation after long waits";
+  if (verdict !== "fit" && isPromptNow) return ON_PROBATION;
   return report.leader === member.id ? "replication to its followers is slow" : "the leader's messages reach it late";
+}
+
+/** Returns a clause with what a member that is not fit knows of the cause, without the other members' reports. */
+export function ownCauseText({ cause, faultyLinks }: FitnessReport): string {
+  if (cause === "disk" || cause === "cpu") return CAUSES[cause][0]("");
+
+  const links = faultyLinks.map(({ id, fault }) =>
+    fault === "no-connection" ? `it cannot connect to member ${id}` : CAUSES[fault][0](`member ${id}`),
+  );
+  const wait = { "no-leader": NO_LEADER, replication: "replication is slow", none: ON_PROBATION }[cause ?? "none"];
+  return [wait, ...links].join("; ");
 }
 
 /** Returns a sentence about the member's clients. */

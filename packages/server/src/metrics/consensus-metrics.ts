@@ -63,6 +63,11 @@ export function consensusMetrics(member: MemberView, versions: Set<string>): Met
         "The total number of pending read indexes not in sync with leader's or timed out read index requests.",
         counters.readRoundsSlow,
       ],
+      quorate_requests_redirected_total: [
+        "Requests refused so that their clients use another member.",
+        counters.requestsRedirected,
+      ],
+      quorate_leaders_deposed_total: ["Slow leaders that this member has helped to replace.", counters.leadersDeposed],
       quorate_bounded_reads_waited_total: [
         "Reads and watches that waited until this member met their staleness or revision bound.",
         counters.boundWaits,

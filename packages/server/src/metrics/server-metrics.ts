@@ -80,10 +80,10 @@ export class ServerMetrics {
   /** Registers the metrics that are read from the member, its server and the process. Call it once. */
   watch(member: MemberView, deps: ServerMetricsDeps): void {
     const { registry } = this;
-    const { consensus, options } = member;
+    const { consensus, fitness } = member;
     this.timeouts = new RequestTimeouts({
       clock: this.#clock,
-      electionTimeoutMs: options.electionTicks * options.heartbeatMs,
+      electionTimeoutMs: fitness.timeoutMs,
       requestCount: () => this.#requests.count,
       leaderTerm: () => (consensus.leader === NO_NODE ? null : consensus.term),
     });

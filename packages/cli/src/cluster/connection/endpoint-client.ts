@@ -5,7 +5,7 @@
 
 import { connect, isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { CERTIFICATE_REFUSED } from "@quorate/api";
+import { CERTIFICATE_REFUSED, UNFIT_REFUSAL } from "@quorate/api";
 import type { Init } from "@quorate/api/messages";
 import { isUnfit, type Method, messageOf, methods } from "@quorate/client/cluster";
 import { nodePlatform } from "@quorate/client/machine";
@@ -37,12 +37,11 @@ const DEFAULT_PORT = 2379;
 export const LOGIN_INCOMPLETE = "it is running, but the login did not complete";
 /** The cause that follows {@link LOGIN_INCOMPLETE} if the member itself says so. A login is a Raft log entry. */
 const NO_LEADER = "it has no leader";
-/** The error with which an unfit member sends clients away, and the cause that follows {@link LOGIN_INCOMPLETE} then. */
-const REDIRECT = "there is no connection available";
+/** The cause that follows {@link LOGIN_INCOMPLETE} at an unfit member. */
 const UNFIT = "it is unfit, and sends clients to the other members";
 const LOGIN_OBSTACLES: ReadonlyMap<string, string> = new Map([
   ["etcdserver: no leader", NO_LEADER],
-  [REDIRECT, UNFIT],
+  [UNFIT_REFUSAL, UNFIT],
 ]);
 /** An unfit member refuses a login at once, so this only has to cover a round trip. */
 const REDIRECT_MS = 500;
@@ -289,7 +288,7 @@ export class Endpoint {
     return new Promise((resolve, reject) => {
       this.#client.unary(method.path, method.request.encode(request), { deadlineMs, metadata }, (error, response) => {
         if (error !== null) {
-          if (error.message === REDIRECT) this.hasRedirected = true;
+          if (error.message === UNFIT_REFUSAL) this.hasRedirected = true;
           const text = isTimeout(error)
             ? `no answer within ${timeoutMs / 1000} s`
             : (this.#connectProblem ?? messageOf(error));
@@ -308,7 +307,7 @@ export class Endpoint {
 
 /** True if a login has timed out, or the member has failed it for another reason than the user or the password. */
 function isInconclusive(error: Error): boolean {
-  if (isTimeout(error) || error.message === REDIRECT) return true;
+  if (isTimeout(error) || error.message === UNFIT_REFUSAL) return true;
   return error.message.startsWith("etcdserver: ") && adviceFor(error.message) === undefined;
 }
 

@@ -1,7 +1,7 @@
 /** Adapts a member's state for the HTTP endpoints /health, /version and /metrics. */
 
 import { AlarmType, ERRORS } from "@quorate/api";
-import { FILES_GONE } from "@quorate/health";
+import { FILES_GONE, type FitnessReport, ownCauseText } from "@quorate/health";
 import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { ReadWaiter } from "../../consensus/read-index-batcher.ts";
@@ -55,7 +55,8 @@ export function memberStatusOf(
       // A serializable read cannot fail otherwise, because the state is in this process.
       else if (isSerializable) done(null);
       else if (isPartitioned()) done("this observer follows no member");
-      else readAcrossElection(member, done);
+      else if (member.fitness.isRedirecting) done(withCause(UNFIT, member.fitness.report));
+      else readUnlessUnfit(member, done);
     },
     metricsText: () => {
       if (metricsText === null) {
@@ -68,6 +69,43 @@ export function memberStatusOf(
     },
     checked: (kind, name, isOk) => metrics.checked(kind, name, isOk),
   };
+}
+
+const UNFIT = "this member is unfit";
+
+/**
+ * Performs a linearizable read, and gives it up once the member is unfit, or has had no leader for a whole request
+ * timeout. A member that is only slow waits, because a load balancer would otherwise drop all members of a slow cluster.
+ */
+function readUnlessUnfit(member: MemberView, done: (problem: string | null) => void): void {
+  const { consensus, fitness, options } = member;
+  let isOver = false;
+  let timer = options.timers.after(options.heartbeatMs, checkFitness);
+
+  function finish(problem: string | null): void {
+    if (isOver) return;
+    isOver = true;
+    timer.cancel();
+    done(problem === null ? null : withCause(problem, fitness.report));
+  }
+
+  function checkFitness(): void {
+    const { verdict, cause, delayMs } = fitness.report;
+    const isLongLeaderless =
+      cause === "no-leader" && consensus.leader === NO_NODE && delayMs >= member.requestTimeoutMs;
+    if (verdict === "unfit" || isLongLeaderless) {
+      finish(verdict === "unfit" ? UNFIT : "this member cannot serve");
+      member.flush();
+    } else {
+      timer = options.timers.after(options.heartbeatMs, checkFitness);
+    }
+  }
+
+  readAcrossElection(member, finish);
+}
+
+function withCause(problem: string, fitness: FitnessReport): string {
+  return fitness.verdict === "fit" ? problem : `${problem}: ${ownCauseText(fitness)}`;
 }
 
 /** Performs a linearizable read. If it fails because the leader changed, retries once when the new leader is known. */
