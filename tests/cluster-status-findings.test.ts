@@ -187,6 +187,8 @@ describe("three members", () => {
       [...rules, ...queries].flatMap(({ expr }) => expr.match(/\b(quorate|etcd|grpc_server|process|os)_\w+/g) ?? []),
     );
     assert.ok(named.has("quorate_findings"));
+    // The series of a request type appears with its first request.
+    assert.equal((await runQuorate(["ctl", `--endpoints=${members[0]!.endpoint}`, "put", "k", "v"])).code, 0);
     const metrics = async (at = members[0]!): Promise<string> => (await fetch(`http://${at.endpoint}/metrics`)).text();
     await until("a probe was answered", async () => (await metrics()).includes("quorate_peer_clock_ahead_seconds"));
     const backingUp = await ServerProcess.quorate({

@@ -5,7 +5,7 @@
 
 import { connect, isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { CERTIFICATE_REFUSED, UNFIT_REFUSAL } from "@quorate/api";
+import { CERTIFICATE_REFUSED, KNOWS_UNFIT, UNFIT_REFUSAL } from "@quorate/api";
 import type { Init } from "@quorate/api/messages";
 import { isUnfit, type Method, messageOf, methods } from "@quorate/client/cluster";
 import { nodePlatform } from "@quorate/client/machine";
@@ -47,6 +47,11 @@ const LOGIN_OBSTACLES: ReadonlyMap<string, string> = new Map([
 const REDIRECT_MS = 500;
 /** The timeout of the second login at a member that has a leader. It allows for a queue of password checks. */
 const PATIENT_LOGIN_MS = 15_000;
+/** Without the second entry, an unfit member says "no leader" even if it has one. */
+const REQUIRE_LEADER: Metadata = [
+  ["hasleader", "true"],
+  [KNOWS_UNFIT, "true"],
+];
 /** Matches the errors of a call without an auth token that a login might have prevented. */
 const NEEDS_LOGIN = /user name is empty|permission denied|user name not found/;
 
@@ -239,7 +244,7 @@ export class Endpoint {
    * silent host costs no more than that.
    */
   #retriedSession(): Promise<Metadata> {
-    if (!this.#hasRetriedLogin) this.#session = this.#logIn(PATIENT_LOGIN_MS, [["hasleader", "true"]]);
+    if (!this.#hasRetriedLogin) this.#session = this.#logIn(PATIENT_LOGIN_MS, REQUIRE_LEADER);
     this.#hasRetriedLogin = true;
     return this.session().catch((cause: Error) => {
       if (!isInconclusive(cause)) throw cause;
