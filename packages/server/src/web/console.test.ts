@@ -101,6 +101,7 @@ test("on a learner users can log in to the console and read local keys, while th
         member,
         selfReport: () => selfReportOf(member),
         askReport: async () => ({ kind: "unreachable", message: "" }),
+        testRead: async () => null,
       },
       platform: { clock: platform, timers: platform, random: { below: () => 7 } },
     },
