@@ -109,7 +109,7 @@ export const FINDINGS = {
   "leader-deposed": [["note"], "Check its network and CPU before it leads again."],
   /** A member lags by two election timeouts, and at least 2 s. For etcd and releases before 1.3.0: by 1,000 entries. */
   behind: [["degraded"], "If this persists, check that member's machine."],
-  /** A member took 0.5 s to answer, twice, or as long for its writes for lack of CPU time. */
+  /** A member took 0.5 s to answer, twice, or its writes are slow for lack of CPU time. */
   slow: [["degraded"], "If this persists, its disk, CPU or network is too slow."],
   /** WAL writes take 0.5 s (database: 10 s). A note from 0.1 s (2 s), after stalls of 1 s, or after an idle hour. */
   "slow-disk": [["degraded", "note"], "Check what else uses that disk, or use a faster one."],

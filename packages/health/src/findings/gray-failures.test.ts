@@ -65,7 +65,7 @@ test("a starved process is blamed neither on its disk nor on its links", () => {
   assert.equal(titles(seen)[0], "m1, the leader, slows the whole cluster: its process is short of CPU time.");
 
   const stillFit = diagnoseMembers([judged(1, { cause: "cpu" }, writing(900))]);
-  assert.deepEqual(titles(stillFit), ["m1 answers slowly: its process is short of CPU time."]);
+  assert.deepEqual(titles(stillFit), ["The WAL of m1 takes 900 ms for each write: its process is short of CPU time."]);
 });
 
 test("a hung disk and a partition keep their kinds, and are reported once", () => {

@@ -88,13 +88,6 @@ function slowDiskFinding(
   const ownMs = usualMs(times) ?? 0;
   const countSlow = (those: readonly number[]): number => those.filter((ms) => ms >= slowMs).length;
   const isSlow = countSlow(lastMs.slice(-WRITES_LEAST)) === WRITES_LEAST || countSlow(lastMs) > WRITES_LEAST;
-  if (member.fitness?.cause === "cpu") {
-    const title = `${member.name} answers slowly: ${SHORT_OF_CPU}.`;
-    return isSlow
-      ? finding("slow", title, { advice: CHECK_CPU, memberId: member.id, ownCommands: [RECENT_LOAD] })
-      : undefined;
-  }
-
   if (isSlow || (lastMs.length >= WRITES_OF_A_ROW && Math.min(...lastMs) >= noticeableMs)) {
     const othersMs = medianOf(others.flatMap(({ writes }) => usualMs(writes?.[part]) ?? []));
     const isSevere = isSlow || (othersMs !== undefined && ownMs >= SLOWER_FACTOR * othersMs);
@@ -105,6 +98,13 @@ function slowDiskFinding(
     if (!isSlow && othersMs !== undefined && othersMs > ownMs) return undefined;
     const compared = othersMs === undefined ? "" : `; the other members take ${durationText(othersMs)}`;
     const isDegraded = isSevere && idleMs < STALE_MS;
+    if (isDegraded && member.fitness?.cause === "cpu") {
+      const { commands = [] } = remedy;
+      const advice = commands.length === 0 ? CHECK_CPU : `${CHECK_CPU} Let another member lead meanwhile.`;
+      const details = { advice, commands, memberId: member.id, ownCommands: [RECENT_LOAD] };
+      return finding("slow", `${subject} ${takes}${compared}: ${SHORT_OF_CPU}.`, details);
+    }
+
     const verdict = othersMs !== undefined && othersMs >= slowMs ? "their disks are slow too" : "its disk is slow";
     const title = `${subject} ${takes}${compared}${isDegraded ? `: ${verdict}` : ""}.`;
     if (isDegraded || idleMs >= STALE_MS)
