@@ -5,7 +5,7 @@
 
 import { connect, isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { CERTIFICATE_REFUSED, KNOWS_UNFIT, UNFIT_REFUSAL } from "@quorate/api";
+import { CERTIFICATE_REFUSED, KNOWS_UNFIT, UNFIT_EXPLANATION } from "@quorate/api";
 import type { Init } from "@quorate/api/messages";
 import { isUnfit, type Method, messageOf, methods } from "@quorate/client/cluster";
 import { nodePlatform } from "@quorate/client/machine";
@@ -41,7 +41,7 @@ const NO_LEADER = "it has no leader";
 const UNFIT = "it is unfit, and sends clients to the other members";
 const LOGIN_OBSTACLES: ReadonlyMap<string, string> = new Map([
   ["etcdserver: no leader", NO_LEADER],
-  [UNFIT_REFUSAL, UNFIT],
+  [UNFIT_EXPLANATION, UNFIT],
 ]);
 /** An unfit member refuses a login at once, so this only has to cover a round trip. */
 const REDIRECT_MS = 500;
@@ -293,7 +293,7 @@ export class Endpoint {
     return new Promise((resolve, reject) => {
       this.#client.unary(method.path, method.request.encode(request), { deadlineMs, metadata }, (error, response) => {
         if (error !== null) {
-          if (error.message === UNFIT_REFUSAL) this.hasRedirected = true;
+          if (isUnfit(error)) this.hasRedirected = true;
           const text = isTimeout(error)
             ? `no answer within ${timeoutMs / 1000} s`
             : (this.#connectProblem ?? messageOf(error));
@@ -312,7 +312,7 @@ export class Endpoint {
 
 /** True if a login has timed out, or the member has failed it for another reason than the user or the password. */
 function isInconclusive(error: Error): boolean {
-  if (isTimeout(error) || error.message === UNFIT_REFUSAL) return true;
+  if (isTimeout(error) || isUnfit(error.cause)) return true;
   return error.message.startsWith("etcdserver: ") && adviceFor(error.message) === undefined;
 }
 
