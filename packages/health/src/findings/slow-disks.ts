@@ -140,6 +140,7 @@ function remedyFor(
     Math.max(usualMs(writes?.[part]) ?? 0, writes?.[part].pendingMs ?? 0);
   const [fastest] = others
     .filter((each) => report.members.some(({ id, isLearner }) => id === each.id && !isLearner))
+    .filter(({ fitness }) => fitness?.verdict !== "unfit")
     .filter((each) => timeOf(each) < LIMITS[part].noticeableMs)
     .sort((a, b) => timeOf(a) - timeOf(b));
   const look = "Check what else uses that disk";
