@@ -10,6 +10,7 @@
  * Any other member that does not serve waits for one of those, or for a cause that the reports do not locate.
  */
 import { isReachable } from "./findings/finding.ts";
+import { areCutOff } from "./findings/peer-network.ts";
 import type { LinkFault } from "./fitness-report.ts";
 import { type ClusterReport, leaderOf, type ReportedMember } from "./report.ts";
 
@@ -105,9 +106,14 @@ function delaysFollowers(leader: ReportedMember, running: readonly ReportedMembe
 
 /** Returns what the probes of `from` show about its link to `to`. */
 export function linkFaultOf(from: ReportedMember, to: ReportedMember): LinkFault | undefined {
+  const reported = from.report?.fitness?.faultyLinks.find(({ id }) => id === to.id)?.fault;
+
   // A starved process sends and answers probes late, however good the link is.
-  if ([from, to].some(({ report }) => report?.fitness?.cause === "cpu")) return undefined;
-  return from.report?.fitness?.faultyLinks.find(({ id }) => id === to.id)?.fault;
+  const isStarved = [from, to].some(({ report }) => report?.fitness?.cause === "cpu");
+  const isExplained = isStarved && (reported === "loss" || reported === "slow");
+  if (reported !== undefined && !isExplained) return reported;
+
+  return areCutOff(from, to) ? "no-connection" : undefined;
 }
 
 /** In a tie the earlier one wins, because a lossy or saturated link also fails some probes altogether. */
