@@ -4,7 +4,7 @@
  * cause takes all reports together:
  *
  * 1. A member that waits for its own disk or CPU is to blame.
- * 2. The leader is to blame if most followers wait for it, and have sound links among themselves.
+ * 2. The leader is to blame if most followers wait for it or have faulty links to it, and sound ones among themselves.
  * 3. While the leader serves, a follower that does not is to blame.
  *
  * Any other member that does not serve waits for one of those, or for a cause that the reports do not locate.
@@ -16,10 +16,11 @@ import { type ClusterReport, leaderOf, type ReportedMember } from "./report.ts";
 
 /**
  * - "partition": connections fail in both directions. A member that drops all incoming packets looks the same.
- * - "closed-port": connections to the member fail, and its own are not known to.
+ * - "closed-port": only connections to the member fail.
+ * - "no-connection": connections to the member fail, and it reports nothing about its own.
  * - "deaf": only its own connections fail. A member receives Raft messages over the connections that it opens.
  */
-export type NetworkFault = Exclude<LinkFault, "no-connection"> | "partition" | "closed-port" | "deaf";
+export type NetworkFault = LinkFault | "partition" | "closed-port" | "deaf";
 
 export interface Fault {
   readonly member: ReportedMember;
@@ -92,7 +93,8 @@ function delaysFollowers(leader: ReportedMember, running: readonly ReportedMembe
   const suspects = ({ report }: ReportedMember): boolean => report?.fitness?.suspectsLeader === true;
   const followers = running.filter((member) => member !== leader && !member.isLearner);
   const sound = followers.filter((member) => localFaultOf(member) === undefined);
-  const waiting = sound.filter((member) => failsToServe(member) || suspects(member));
+  const { peers: badlyLinked } = networkFaultOf(leader, running);
+  const waiting = sound.filter((member) => failsToServe(member) || suspects(member) || badlyLinked.includes(member));
   const doMostWait = 2 * waiting.length > followers.length;
   if (!doMostWait || ![leader, ...waiting].some(failsToServe)) return false;
   if (localFaultOf(leader) !== undefined) return true;
@@ -101,7 +103,7 @@ function delaysFollowers(leader: ReportedMember, running: readonly ReportedMembe
   if (waiting.length < 2) return false;
 
   const areLinkedWell = waiting.every((from) => waiting.every((to) => linkFaultOf(from, to) === undefined));
-  return areLinkedWell && (waiting.some(suspects) || networkFaultOf(leader, running).cause !== "unknown");
+  return areLinkedWell && (waiting.some(suspects) || badlyLinked.length > 0);
 }
 
 /** Returns what the probes of `from` show about its link to `to`. */
@@ -128,7 +130,7 @@ export function networkFaultOf(member: ReportedMember, running: readonly Reporte
   const outbound = peers.map((peer) => linkFaultOf(member, peer));
   const countOf = (fault: LinkFault): number => [...inbound, ...outbound].filter((each) => each === fault).length;
   const usual = LINK_FAULTS.reduce((most, each) => (countOf(each) > countOf(most) ? each : most));
-  if (usual !== "no-connection") return { member, cause: usual, peers };
+  if (usual !== "no-connection" || member.report?.fitness === undefined) return { member, cause: usual, peers };
   if (!outbound.includes(usual)) return { member, cause: "closed-port", peers };
 
   const acceptsConnections = !inbound.includes(usual) && peers.some(({ report }) => report?.fitness !== undefined);

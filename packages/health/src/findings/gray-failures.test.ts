@@ -58,6 +58,12 @@ test("a leader with a faulty link is named alone, with the command that moves th
   assert.deepEqual(seen.findings[0]!.commands, ["move-leader a3 --endpoints=http://m1:2379"]);
 });
 
+test("a leader whose links are all faulty is named even if only one follower suffers yet", () => {
+  const { findings } = diagnoseMembers([judged(1, sees("loss", 2, 3)), judged(2, UNFIT), judged(3)]);
+  assert.equal(findings[0]!.memberId, "a1");
+  assert.match(findings[0]!.advice!, /clients are sent away by m2/);
+});
+
 test("a starved process is blamed neither on its disk nor on its links", () => {
   const followers = [2, 3].map((n) => judged(n, { ...IMPAIRED, ...sees("loss", 1) }));
   const seen = diagnoseMembers([judged(1, { ...IMPAIRED, cause: "cpu" }, writing(900)), ...followers]);

@@ -25,6 +25,7 @@ const CAUSES: Readonly<Record<Fault["cause"], readonly [clause: (peers: string) 
   loss: [(peers) => `its link to ${peers} loses packets`, "Check its network interface, cable and switch port."],
   slow: [(peers) => `its link to ${peers} is thin or saturated`, "Check that link's bandwidth, and what else uses it."],
   "large-packets": [(peers) => `its link to ${peers} drops large packets`, "Check the MTU along that path."],
+  "no-connection": [(peers) => `${peers} cannot connect to it`, "Check firewalls and routes to its peer port."],
   "closed-port": [
     (peers) => `its peer port is closed to ${peers}`,
     "Check its firewall, the routes to it, and its --listen-peer-urls.",
@@ -102,7 +103,7 @@ function faultFinding(fault: Fault, own: readonly Finding[], location: FaultLoca
   const step = successor === undefined ? check : `${check.slice(0, -1)}; let ${nameOf(successor)} lead meanwhile.`;
   return finding(kindOf(fault, own), title, {
     memberId: member.id,
-    advice: `${effectOf(member)} ${step}`,
+    advice: `${effectOf(member, leads ? location.waiting : [])} ${step}`,
     ...(cause === "cpu" && { ownCommands: [RECENT_LOAD] }),
     ...(successor !== undefined && { commands: [moveLeaderCommand(member, successor.id)] }),
   });
@@ -139,13 +140,16 @@ export function ownCauseText({ cause, faultyLinks }: FitnessReport): string {
   return [wait, ...links].join("; ");
 }
 
-/** Returns a sentence about the member's clients. */
-function effectOf(member: ReportedMember): string {
+/** Returns a sentence about the clients of the member, and of the members that are `waiting` for it. */
+function effectOf(member: ReportedMember, waiting: readonly ReportedMember[]): string {
   const lagMs = member.report?.fitness?.lagMs ?? 0;
   const share = timeoutShareOf(member);
   const clauses = [isRedirecting(member) ? "It sends its clients to the other members" : "It keeps its clients"];
   if (lagMs >= 1000) clauses.push(`it lags by ${durationText(lagMs)}`);
   if (share > 0) clauses.push(`${Math.round(100 * share)} % of its recent requests timed out`);
+
+  const redirecting = waiting.filter(isRedirecting);
+  if (redirecting.length > 0) clauses.push(`clients are sent away by ${namesOf(redirecting)}`);
   return `${clauses.join("; ")}.`;
 }
 
