@@ -3,7 +3,7 @@
  * or the outcome of requests to it. But one fault can slow every member, and both ends of a link see it fail, so the
  * cause takes all reports together:
  *
- * 1. A member that waits for its own disk or CPU is to blame.
+ * 1. A member that is cut off from the leader, or else waits for its own disk or CPU, is to blame.
  * 2. The leader is to blame if most followers wait for it or have faulty links to it, and sound ones among themselves.
  * 3. While the leader serves, a follower that does not is to blame.
  *
@@ -41,11 +41,21 @@ const TIMEOUT_SHARE = 0.05;
 
 export function locateFaults(report: ClusterReport): FaultLocation {
   const running = report.members.filter((member) => isReachable(member) || isRedirecting(member));
+  const leader = running.find((member) => member === leaderOf(report));
+  const isolated = running.filter(
+    (member) => leader !== undefined && failsToServe(member) && areCutOff(member, leader),
+  );
+  const connected = running.filter((member) => !isolated.includes(member));
+
+  const { faults, waiting } = locateAmong(connected, leader);
+  return { faults: [...isolated.map((member) => networkFaultOf(member, running)), ...faults], waiting };
+}
+
+function locateAmong(running: readonly ReportedMember[], leader: ReportedMember | undefined): FaultLocation {
   const failing = running.filter(failsToServe);
   const local = failing.flatMap((member) => localFaultOf(member) ?? []);
   const waiting = failing.filter((member) => localFaultOf(member) === undefined);
 
-  const leader = running.find((member) => member === leaderOf(report));
   if (leader === undefined || local.some(({ member }) => member === leader)) return { faults: local, waiting };
 
   const followers = waiting.filter((member) => member !== leader);

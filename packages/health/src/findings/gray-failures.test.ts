@@ -86,7 +86,11 @@ test("a hung disk and a partition keep their kinds, and are reported once", () =
   const cut = (...peers: number[]) => ({ links: peers.map((n) => ({ id: `a${n}`, isCut: true })) });
   const others = [1, 2].map((n) => judged(n, sees("no-connection", 3), cut(3)));
   const busy = [1, 2].map((n) => judged(n, { cause: "cpu" }, cut(3)));
-  const alone = judged(3, { ...UNFIT, ...sees("no-connection", 1, 2) }, { ...cut(1, 2), leader: null });
+  const alone = judged(
+    3,
+    { ...UNFIT, ...sees("no-connection", 1, 2), cause: "cpu" },
+    { ...cut(1, 2), leader: null, term: 1 },
+  );
   assert.deepEqual(kinds(diagnoseMembers([...others, alone])), ["cut-off", "no-margin"]);
   assert.deepEqual(kinds(diagnoseMembers([...busy, alone])), ["cut-off", "no-margin"]);
 });

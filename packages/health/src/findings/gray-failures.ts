@@ -157,6 +157,7 @@ function effectOf(member: ReportedMember, waiting: readonly ReportedMember[]): s
 function successorOf({ faults }: FaultLocation, report: ClusterReport): ReportedMember | undefined {
   return report.members
     .filter((member) => isReachable(member) && !member.isLearner && member !== leaderOf(report))
+    .filter((member) => member.report?.leader !== null)
     .filter((member) => faults.every((fault) => fault.member !== member))
     .sort((a, b) => (b.report?.appliedIndex ?? 0) - (a.report?.appliedIndex ?? 0))[0];
 }

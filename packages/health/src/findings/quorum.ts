@@ -268,7 +268,9 @@ export function leaderFindings(members: readonly ReportedMember[], quorum: Quoru
   }
   if (new Set(reported.map(({ term }) => term)).size > 1) {
     const views = reported.map(({ name, term }) => `${name} ${term}`).join(", ");
-    findings.push(finding("disagreement", `Members are in different terms (${views}).`));
+    const stale = reported.filter(({ term }) => reported.some((other) => other.term > term));
+    const details = stale.length === 1 ? { memberId: stale[0]!.id } : {};
+    findings.push(finding("disagreement", `Members are in different terms (${views}).`, details));
   }
   return findings;
 }
