@@ -23,6 +23,8 @@ const RETRANSMISSION_MS = 200;
 const ROUND_TRIPS_KEPT = 10;
 /** One late response may be a pause of either process. */
 const LATE_ROUND_TRIPS_MIN = 2;
+/** A queue delays this many probes in a row, which random loss seldom does. */
+const QUEUED_ROUND_TRIPS_MIN = 4;
 
 export class LinkProbes {
   /** The time that was spent waiting for responses that took half an election timeout or longer. */
@@ -83,7 +85,7 @@ export class LinkProbes {
 
     const quickestMs = Math.min(...this.#roundTripsMs);
     const lateCount = this.#roundTripsMs.filter((ms) => ms >= quickestMs + RETRANSMISSION_MS).length;
-    if (lateCount >= LATE_ROUND_TRIPS_MIN) return "loss";
+    if (lateCount >= LATE_ROUND_TRIPS_MIN) return hasQueued(this.#roundTripsMs) ? "slow" : "loss";
 
     if (this.#lastOutcome === "unconnected") return "no-connection";
     return this.#hasLostLarge ? "large-packets" : null;
@@ -141,4 +143,13 @@ export class LinkProbes {
     this.#vitals = vitals;
     this.#vitalsMs = nowMs;
   }
+}
+
+function hasQueued(roundTripsMs: readonly number[]): boolean {
+  let runLength = 0;
+  for (const ms of roundTripsMs) {
+    runLength = ms >= RETRANSMISSION_MS ? runLength + 1 : 0;
+    if (runLength === QUEUED_ROUND_TRIPS_MIN) return true;
+  }
+  return false;
 }
