@@ -106,7 +106,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...peerUrlFindings(members),
     ...partitionFindings({ ...report, members: wellLinked }),
     ...lagFindings(report, earlier),
-    ...roundTripFindings(wellLinked),
+    ...roundTripFindings(wellLinked.filter((member) => member.report?.fitness?.cause !== "cpu")),
     ...clockSkewFindings(members),
     ...quotaFindings(report),
     ...diskSpaceFindings(report),
