@@ -35,6 +35,8 @@ export interface Timing {
 
 /** The event loop reads the request, the entry, the end of the WAL write, and the commit index. */
 const TURNS_PER_WRITE = 4;
+/** A request may first wait for the batch before its own. */
+const TURNS_MAX = 2 * TURNS_PER_WRITE;
 
 export class ServiceDelay {
   /** The longest wait at the last tick. */
@@ -125,7 +127,9 @@ export class ServiceDelay {
     const isChief = (waitMs: number): boolean => waitMs >= this.currentMs / 2;
     const isFrequent = ({ totalMs }: LongWaits): boolean => totalMs >= (WINDOW_TIMEOUTS * timeoutMs) / 4;
 
-    if (isChief(eventLoopMs) || isFrequent(this.#pauses)) return "cpu";
+    // On a busy machine pauses are always frequent, but short ones do not explain a wait of many seconds.
+    const pausesExplainIt = isFrequent(this.#pauses) && this.currentMs <= TURNS_MAX * this.#pauses.longestMs;
+    if (isChief(eventLoopMs) || pausesExplainIt) return "cpu";
     if (isChief(walMs) || isFrequent(this.#walWrites)) return "disk";
     if (consensus.isHoldingAppends || state.isStorageLagging) return "disk";
     if (consensus.leader === NO_NODE || silenceMs >= timeoutMs) return "no-leader";

@@ -20,6 +20,11 @@ export class LongWaits {
     this.#timeoutMs = timeoutMs;
   }
 
+  /** The most that one tick within the window has added. */
+  get longestMs(): number {
+    return Math.max(0, ...this.#periods.map(({ lengthMs }) => lengthMs));
+  }
+
   /** Call at each tick with the length of the current wait. */
   update(waitMs: number, nowMs: number): void {
     const periods = this.#periods;
