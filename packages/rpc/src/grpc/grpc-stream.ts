@@ -264,6 +264,7 @@ export abstract class GrpcStream extends Stream {
     const framed = MESSAGE_PREFIX_BYTES + end - start;
     const fits = framed <= this.sendWindow && output.bytes + framed <= connection.limits.turnBytes;
     if (this.sending !== null || !fits || !connection.canSendNow(framed)) return false;
+    output.expect(framed);
     for (let at = start - MESSAGE_PREFIX_BYTES; at < end; at += FRAME_BYTES_MAX) {
       const length = Math.min(end - at, FRAME_BYTES_MAX);
       output.reserve(FRAME_HEADER_BYTES + length);

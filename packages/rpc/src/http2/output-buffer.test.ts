@@ -66,7 +66,7 @@ test("connections reuse each other's slabs, except those that a socket has yet t
   }
   spares.sweep();
   spares.sweep();
-  assert.equal(spares.take(), undefined, "slabs that nobody asks for are dropped");
+  assert.equal(spares.take(262_144), undefined, "slabs that nobody asks for are dropped");
 });
 
 test("what a direct write does not take goes to the socket, and stays intact while the socket holds it", () => {
@@ -101,9 +101,9 @@ test("the slabs of a large write to a TLS socket are reused only once the write 
     output.isReleasedByCallback = true;
     for (let i = 0; i < 200; i++) output.append(Buffer.alloc(1000), 0, 1000);
     output.flush(socket, false);
-    assert.equal(spares.take(), undefined);
+    assert.equal(spares.take(262_144), undefined);
     finish(error);
-    assert.equal(spares.take() !== undefined, error === null);
+    assert.equal(spares.take(262_144) !== undefined, error === null);
   }
 });
 

@@ -25,7 +25,7 @@ export type DirectWrite = (bytes: Uint8Array, sizeBytes: number) => number;
  *   flush gives the slab to the socket. Giving it away on every flush made a thousand connections three times slower
  *   (bench/echo.ts -c 1000).
  *
- * Free slabs of the largest size return to the {@link SlabPool}.
+ * Large free slabs return to the {@link SlabPool}.
  */
 export class Output {
   /**
@@ -44,7 +44,7 @@ export class Output {
   /** The size of the next slab (write buffer) to allocate, based on the last slab that was handed to the socket. */
   #slabBytes: number = SMALLEST_SLAB_BYTES;
   readonly #spares: SlabPool | null;
-  /** The filled write buffers (slabs) in `#parts` that have the largest size, which the pool keeps. */
+  /** The filled write buffers (slabs) in `#parts` that are large enough for the pool. */
   readonly #sealed: Buffer[] = [];
 
   /** `spares` is the pool of free slabs (write buffers). */
@@ -60,6 +60,12 @@ export class Output {
   /** Ensures that the current write buffer (`slab`) has space for `bytes` more. */
   reserve(bytes: number): void {
     if (this.used + bytes > this.slab.length) this.#grow(bytes);
+  }
+
+  /** Enlarges the slab for up to `bytes` more in one step, instead of by repeated doubling. */
+  expect(bytes: number): void {
+    // Shared pieces seal the slab between frames, which would leave many large slabs nearly empty.
+    if (this.#parts.length === 0) this.reserve(Math.min(bytes, LARGEST_SLAB_BYTES - this.used));
   }
 
   /** Appends `bytes` without copying them. */
@@ -136,8 +142,9 @@ export class Output {
     if (needed <= LARGEST_SLAB_BYTES || this.used === 0) {
       let size = Math.max(this.#slabBytes, this.slab.length * 2);
       while (size < needed) size *= 2;
-      const grown = (size === LARGEST_SLAB_BYTES ? this.#spares?.take() : undefined) ?? Buffer.allocUnsafeSlow(size);
+      const grown = this.#spares?.take(size) ?? Buffer.allocUnsafeSlow(size);
       this.slab.copy(grown, 0, 0, this.used);
+      this.#spares?.give(this.slab);
       this.slab = grown;
       return;
     }
@@ -148,13 +155,13 @@ export class Output {
   #seal(): void {
     if (this.used === 0) return;
     this.#partBytes += this.used;
-    if (this.slab.length === LARGEST_SLAB_BYTES) this.#sealed.push(this.slab);
+    if (this.slab.length >= POOLED_SLAB_BYTES_MIN) this.#sealed.push(this.slab);
     this.#parts.push(this.#giveSlab());
   }
 
   /** Call when nothing refers to the slab's bytes. A connection keeps no large slab, because it may now go idle. */
   #emptySlab(): void {
-    if (this.#spares?.give(this.slab) || this.slab.length > LARGEST_SLAB_BYTES) this.#giveSlab();
+    if (this.#spares?.give(this.slab) || this.slab.length > POOLED_SLAB_BYTES_MIN) this.#giveSlab();
     else this.used = 0;
   }
 
@@ -170,39 +177,56 @@ export class Output {
 }
 
 const SMALLEST_SLAB_BYTES = 2048;
-const LARGEST_SLAB_BYTES = 65_536;
+const POOLED_SLAB_BYTES_MIN = 65_536;
+/** One slab holds a usual time slice of a large response, because a TLS socket copies several buffers into a new one. */
+const LARGEST_SLAB_BYTES = 262_144;
 const COPIED_FLUSH_BYTES = 8192;
 /**
- * The maximum number of free slabs (write buffers) in the pool. This is enough for the watch events of one event-loop
+ * The maximum size of all free slabs (write buffers) in the pool. This is enough for the watch events of one event-loop
  * turn, even if each connection fills half a slab.
  */
-const SPARE_SLABS_MAX = 256;
+const SPARE_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * A pool of free slabs of the largest size, shared by the connections of a server or client. Events for
+ * A pool of large free write buffers (slabs), shared by the connections of a server or client. Events for
  * 100,000 watchers fill 35 MB of write buffers. Without a pool, that much garbage would trigger a full V8 collection,
  * which takes longer than delivering the events (bench/observers.ts, fan-out).
  */
 export class SlabPool {
-  readonly #slabs: Buffer[] = [];
-  #wasTaken = false;
+  /** The free slabs by their size. */
+  readonly #slabs = new Map<number, Buffer[]>();
+  #spareBytes = 0;
+  /** The sizes that were requested since the last sweep. They are powers of two, so each has a bit. */
+  #takenSizes = 0;
 
-  take(): Buffer | undefined {
-    this.#wasTaken = true;
-    return this.#slabs.pop();
+  take(sizeBytes: number): Buffer | undefined {
+    this.#takenSizes |= sizeBytes;
+    const slab = this.#slabs.get(sizeBytes)?.pop();
+    if (slab !== undefined) this.#spareBytes -= sizeBytes;
+    return slab;
   }
 
-  /** Takes over a slab that nothing else refers to. Returns false if the pool is full, or the slab has another size. */
+  /**
+   * Adds a write buffer to the pool. Nothing else may still reference the buffer. Returns false if the pool is full, or
+   * keeps no buffers of that size.
+   */
   give(slab: Buffer): boolean {
-    if (slab.length !== LARGEST_SLAB_BYTES || this.#slabs.length >= SPARE_SLABS_MAX) return false;
-    this.#slabs.push(slab);
+    const { length } = slab;
+    if (length < POOLED_SLAB_BYTES_MIN || length > LARGEST_SLAB_BYTES) return false;
+    if (this.#spareBytes + length > SPARE_BYTES_MAX) return false;
+    this.#spareBytes += length;
+    const slabs = this.#slabs.get(length);
+    if (slabs === undefined) this.#slabs.set(length, [slab]);
+    else slabs.push(slab);
     return true;
   }
 
-  /** Empties the pool if no slab was requested since the last call. */
+  /** Drops the write buffers of each size that was not requested since the last call of this method. */
   sweep(): void {
-    if (!this.#wasTaken) this.#slabs.length = 0;
-    this.#wasTaken = false;
+    for (const [sizeBytes, slabs] of this.#slabs) {
+      if ((this.#takenSizes & sizeBytes) === 0) this.#spareBytes -= sizeBytes * slabs.splice(0).length;
+    }
+    this.#takenSizes = 0;
   }
 }
 

@@ -240,6 +240,7 @@ export class SendScheduler {
     }
     const length = queued + (piece === null ? 0 : piece.length);
     const output = this.#output;
+    if (piece !== null) output.expect(Math.min(pending, stream.sendWindow, this.window));
     output.reserve(FRAME_HEADER_BYTES);
     output.used = writeFrameHeader(output.slab, output.used, length, FrameType.Data, 0, stream.id);
     if (queued > 0) {
