@@ -29,17 +29,24 @@ interface Writes {
   readonly lagP99Ms: number;
 }
 
-interface Phase extends Writes {
-  readonly seconds: number;
+interface CpuTime {
   /** The sum of all members. */
   readonly cpuSeconds: number;
   /** That of the busiest member. etcd has no event loop, so all its threads count. */
   readonly loopSeconds: number;
 }
 
+interface Phase extends Writes, CpuTime {
+  readonly seconds: number;
+}
+
+interface ListPhase extends Phase {
+  readonly compactionSeconds: number;
+}
+
 interface Round {
   readonly steady: Phase;
-  readonly lists: readonly (Phase & { readonly compactionSeconds: number })[];
+  readonly lists: readonly ListPhase[];
   readonly peakBytes: number;
 }
 
@@ -49,6 +56,8 @@ interface Setup {
   readonly size: number;
   readonly warmupMs: number;
   readonly steadyMs: number;
+  /** The writes of this many seconds begin with the lists. That is about as long as etcd's lists in large pages take. */
+  readonly listLoadSeconds: number;
   readonly lists: readonly List[];
 }
 
@@ -58,7 +67,15 @@ const LISTS: readonly List[] = [
   { name: "lists by RangeStream", pageSize: 0 },
 ];
 const SETUPS: readonly Setup[] = [
-  { argument: "one", name: "one member", size: 1, warmupMs: scaled(8000), steadyMs: scaled(20_000), lists: LISTS },
+  {
+    argument: "one",
+    name: "one member",
+    size: 1,
+    warmupMs: scaled(8000),
+    steadyMs: scaled(20_000),
+    listLoadSeconds: scaled(20),
+    lists: LISTS,
+  },
   // On two cores, V8 needs this long to compile the code of three members.
   {
     argument: "three",
@@ -66,13 +83,13 @@ const SETUPS: readonly Setup[] = [
     size: 3,
     warmupMs: scaled(40_000),
     steadyMs: scaled(10_000),
+    listLoadSeconds: scaled(30),
     lists: LISTS.slice(0, 1),
   },
 ].filter(({ argument }) => argument === (process.argv[2] ?? argument));
 const LATENCIES = { writeP50Ms: "write p50", writeP99Ms: "write p99", lagP99Ms: "watch lag p99" } as const;
 /** Each compaction covers this many more revisions than the previous one, however long a server's lists take. */
 const COMPACTED_REVISIONS = scaled(5000);
-const PAUSE_MS = 1000;
 const MEGABYTE = 1e6;
 
 const hasFailover = (process.argv[2] ?? "silent") === "silent";
@@ -100,23 +117,24 @@ async function load(cluster: MeasuredCluster): Promise<void> {
   await stop(cluster, `loading pods of ${meanPodBytes} bytes on average`);
 }
 
-async function measureRound(cluster: MeasuredCluster, { warmupMs, steadyMs, lists: shapes }: Setup): Promise<Round> {
+async function measureRound(cluster: MeasuredCluster, setup: Setup): Promise<Round> {
+  const { warmupMs, steadyMs, listLoadSeconds, lists: shapes } = setup;
   for (const member of cluster.members) cluster.begin(member);
   for (const member of cluster.members) await member.untilReady();
   const writer = startGenerator(cluster, "steady");
   let lister: LoadGenerator | undefined;
   try {
     await writer.next();
-    await measurePhase(cluster, writer, () => sleep(warmupMs));
-    const steady = await measurePhase(cluster, writer, () => sleep(steadyMs));
-    const lists: Round["lists"][number][] = [];
+    await measureSteady(cluster, writer, warmupMs);
+    const steady = await measureSteady(cluster, writer, steadyMs);
+
+    const lists: ListPhase[] = [];
     for (const { pageSize } of shapes) {
-      await sleep(PAUSE_MS);
       const revision = steady.revision - (shapes.length - 1 - lists.length) * COMPACTED_REVISIONS;
       lister = startGenerator(cluster, "list", `-page=${pageSize}`, `-compact=${revision}`);
-      const phase = await measurePhase(cluster, writer, lister.next);
-      lists.push({ ...phase, ...(await lister.next<{ compactionSeconds: number }>()) });
+      lists.push(await measureLists(cluster, { writer, lister }, listLoadSeconds));
     }
+
     const peakBytes = Math.max(...cluster.members.map((member) => member.memory().peakBytes));
     return { steady, lists, peakBytes };
   } finally {
@@ -128,27 +146,57 @@ async function measureRound(cluster: MeasuredCluster, { warmupMs, steadyMs, list
   }
 }
 
-/** Measures the servers and the steady load until `during` resolves, and waits for the writes of that time. */
-async function measurePhase(
-  { kind, members }: MeasuredCluster,
-  writer: LoadGenerator,
-  during: () => Promise<unknown>,
-): Promise<Phase> {
-  const sample = () => members.map((member) => ({ all: member.cpuSeconds(), main: member.mainThreadSeconds() }));
-  const [before, startedMs] = [sample(), performance.now()];
+/** Measures the steady load alone. The CPU time includes the backlog that is left after `durationMs`. */
+async function measureSteady(cluster: MeasuredCluster, writer: LoadGenerator, durationMs: number): Promise<Phase> {
+  const cpuTime = startCpuTimer(cluster);
   writer.send("begin");
-  await during();
+  await sleep(durationMs);
+
+  const writes = await finishWrites(cluster, writer);
+  return { ...writes, ...cpuTime(), seconds: durationMs / 1000 };
+}
+
+/**
+ * Measures the CPU time of the same requests for every server, however long it takes for them: the lists, the
+ * compaction, and the writes of `loadSeconds` with their events. The latencies are those of the writes beside the lists.
+ */
+async function measureLists(
+  cluster: MeasuredCluster,
+  { writer, lister }: Readonly<Record<"writer" | "lister", LoadGenerator>>,
+  loadSeconds: number,
+): Promise<ListPhase> {
+  const cpuTime = startCpuTimer(cluster);
+  writer.send(`begin ${loadSeconds}`);
+  const { seconds } = await lister.next<{ seconds: number }>();
+  writer.send("mute");
+
+  const { compactionSeconds } = await lister.next<{ compactionSeconds: number }>();
+  const writes = await finishWrites(cluster, writer);
+  return { ...writes, ...cpuTime(), seconds, compactionSeconds };
+}
+
+/** Ends the writer's interval, and waits for all its responses and events. */
+async function finishWrites({ kind }: MeasuredCluster, writer: LoadGenerator): Promise<Writes> {
   writer.send("end");
-  const [after, seconds] = [sample(), (performance.now() - startedMs) / 1000];
-  const used = (threads: "all" | "main"): number[] => after.map((each, i) => each[threads] - before[i]![threads]);
   const writes = await writer.next<Writes>();
+
   const failures = writes.failedAttempts;
   if (failures > 0) console.log(`${kind}: ${failures} attempts to write failed, and were repeated`);
-  return {
-    ...writes,
-    seconds,
-    cpuSeconds: used("all").reduce((sum, each) => sum + each),
-    loopSeconds: Math.max(...used(kind === "etcd" ? "all" : "main")),
+  return writes;
+}
+
+/** Returns a function that tells how much CPU time the members have used since this call. */
+function startCpuTimer({ kind, members }: MeasuredCluster): () => CpuTime {
+  const sample = () => members.map((member) => ({ all: member.cpuSeconds(), main: member.mainThreadSeconds() }));
+  const before = sample();
+
+  return () => {
+    const after = sample();
+    const used = (threads: "all" | "main"): number[] => after.map((each, i) => each[threads] - before[i]![threads]);
+    return {
+      cpuSeconds: used("all").reduce((sum, each) => sum + each),
+      loopSeconds: Math.max(...used(kind === "etcd" ? "all" : "main")),
+    };
   };
 }
 

@@ -7,6 +7,8 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,6 +24,9 @@ const (
 	queuedMax   = 1 << 18
 	retryDelay  = 100 * time.Millisecond
 )
+
+// writesPerSecond is the rate of each resource, by its prefix.
+var writesPerSecond = map[string]int{podPrefix: 300, leasePrefix: 500}
 
 // outstanding counts the responses and events that have not arrived.
 var outstanding sync.WaitGroup
@@ -39,6 +44,16 @@ type interval struct {
 type write struct {
 	due      time.Time
 	interval *interval
+}
+
+// A schedule assigns each write to an interval, and holds back the writes that exceed a quota.
+type schedule struct {
+	changed *sync.Cond
+	// The interval that the next report describes, and the one that new writes join.
+	reported, current *interval
+	// The writes that each resource has yet to issue, by its prefix; nil if there is no limit.
+	quota   map[string]int
+	resumed time.Time
 }
 
 // An eventID names one watcher's event for the write that replaces a revision of a key.
@@ -61,36 +76,82 @@ type updater struct {
 	expected sync.Map // The keys are of type eventID, and the values of type write.
 }
 
-// steady reports once when the load has begun. The input line "begin" starts an interval. The line "end" suspends the
-// load until all writes and events have arrived, so that no backlog reaches the next interval, and then reports.
+// steady reports once when the load has begun, and then obeys these input lines:
+//
+//	begin           starts an interval
+//	begin SECONDS   also limits the load to the number of writes that is due in so many seconds
+//	mute            leaves later writes out of the report
+//	end             issues the rest of a limited load, waits for all responses and events, and reports
+//
+// The load is suspended during that wait, so that no backlog reaches the next interval.
 func steady() {
 	// With more threads, Go's scheduler spins between requests on the cores that the servers need.
 	runtime.GOMAXPROCS(1)
-	var mutex sync.Mutex
-	current, resumed := &interval{}, time.Now()
-	issue := func(due time.Time) write {
-		mutex.Lock()
-		defer mutex.Unlock()
-		outstanding.Add(1 + apiServers)
-		if due.Before(resumed) {
-			due = resumed
-		}
-		return write{due, current}
-	}
+	s := &schedule{changed: sync.NewCond(&sync.Mutex{})}
+	s.begin("")
+
 	pods, leases := newUpdater(newPods()), newUpdater(newLeases())
-	go pods.run(300, issue)
-	go leases.run(500, issue)
+	go pods.run(s)
+	go leases.run(s)
 	report(map[string]any{"isRunning": true})
+
 	for input := bufio.NewScanner(os.Stdin); *every > 0 || input.Scan(); {
 		time.Sleep(*every)
-		mutex.Lock()
-		if input.Text() != "begin" {
-			current.report()
-			resumed = time.Now()
+		s.changed.L.Lock()
+		switch command, seconds, _ := strings.Cut(input.Text(), " "); command {
+		case "begin":
+			s.begin(seconds)
+		case "mute":
+			s.current = &interval{}
+		default:
+			s.end()
 		}
-		current = &interval{}
-		mutex.Unlock()
+		s.changed.L.Unlock()
 	}
+}
+
+func (s *schedule) begin(seconds string) {
+	s.current = &interval{}
+	s.reported = s.current
+
+	s.quota = nil
+	if seconds != "" {
+		s.quota = map[string]int{}
+		for prefix, rate := range writesPerSecond {
+			s.quota[prefix] = rate * must(strconv.Atoi(seconds))
+		}
+	}
+	s.changed.Broadcast()
+}
+
+func (s *schedule) end() {
+	for s.quota[podPrefix]+s.quota[leasePrefix] > 0 {
+		s.changed.Wait()
+	}
+	s.reported.report()
+
+	s.resumed = time.Now()
+	s.begin("")
+}
+
+// issue waits until the resource with this prefix may write.
+func (s *schedule) issue(prefix string, due time.Time) write {
+	s.changed.L.Lock()
+	defer s.changed.L.Unlock()
+
+	for s.quota != nil && s.quota[prefix] == 0 {
+		s.changed.Wait()
+	}
+	if s.quota != nil {
+		s.quota[prefix]--
+		s.changed.Broadcast()
+	}
+
+	outstanding.Add(1 + apiServers)
+	if due.Before(s.resumed) {
+		due = s.resumed
+	}
+	return write{due, s.current}
 }
 
 func newUpdater(of resource) *updater {
@@ -117,7 +178,8 @@ func newUpdater(of resource) *updater {
 }
 
 // run issues writes as a Poisson process, whether or not the earlier ones have completed.
-func (u *updater) run(perSecond float64, issue func(due time.Time) write) {
+func (u *updater) run(s *schedule) {
+	perSecond := float64(writesPerSecond[u.prefix])
 	order, queue := rand.Perm(u.count), make(chan func(), queuedMax)
 	for range inFlightMax {
 		go func() {
@@ -129,7 +191,7 @@ func (u *updater) run(perSecond float64, issue func(due time.Time) write) {
 	for i, due := 0, time.Now(); ; i++ {
 		due = due.Add(time.Duration(rand.ExpFloat64() / perSecond * float64(time.Second)))
 		time.Sleep(time.Until(due))
-		n, w := order[i%u.count], issue(due)
+		n, w := order[i%u.count], s.issue(u.prefix, due)
 		due = w.due
 		queue <- func() { u.update(n, w) }
 	}

@@ -8,8 +8,11 @@ import { scaled } from "./settings.ts";
 
 const GENERATOR = join(import.meta.dirname, "../out/api-server-load");
 
+/** An input line of the command `steady`, which steady.go describes. */
+type SteadyInput = "begin" | `begin ${number}` | "mute" | "end";
+
 export interface LoadGenerator {
-  send(line: "begin" | "end"): void;
+  send(line: SteadyInput): void;
   /** Resolves with the generator's next report. */
   next<Report>(): Promise<Report>;
   stop(): Promise<void>;
@@ -34,7 +37,7 @@ export function startGenerator({ kind, members }: MeasuredCluster, command: stri
   // If the generator has exited, `next` reports it.
   child.stdin.on("error", () => {});
   return {
-    send: (line: "begin" | "end") => child.stdin.write(`${line}\n`),
+    send: (line: SteadyInput) => child.stdin.write(`${line}\n`),
     async next<Report>(): Promise<Report> {
       const { done, value } = await lines.next();
       if (done === true) throw new Error(`the load generator's command "${command}" has failed against ${kind}`);

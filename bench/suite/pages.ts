@@ -9,6 +9,8 @@ export const HEADLINES: readonly (readonly [string, string])[] = [
   ["three members: leader killed, until the next write", "Failover after the leader's process dies"],
   ["three members, steady: CPU", "Kubernetes with 5,000 nodes, three members: CPU"],
   ["three members, lists in pages of 10,000: CPU", "Listing 150,000 pods, three members: CPU"],
+  ["three members, lists in pages of 10,000: write p99", "Write latency during those lists, p99"],
+  ["three members: peak RSS", "Peak memory of a member with those lists"],
   ["RSS idle, empty", "Memory of an empty member"],
 ];
 
