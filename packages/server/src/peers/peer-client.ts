@@ -2,6 +2,7 @@
  * The client for small requests to any member: the member list, versions, the key-value hash and others. The given URLs
  * are tried in order until one responds. Failures are returned as values (`unreachable`), never as a rejected promise.
  */
+import { ERRORS } from "@quorate/api";
 import type { SelfReport } from "@quorate/health";
 import type { LockAnswer } from "@quorate/lifecycle";
 import type { Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
@@ -355,13 +356,18 @@ export class PeerClient {
 
   /**
    * Makes a member serve a linearizable read, which precedes its response on this route. Resolves with the problem, or
-   * with null on success.
+   * with null on success or if the member lacks the route, as etcd 3.4 does. Retries once if the leader changes.
    */
   async testRead(urls: readonly string[], timeoutMs: number): Promise<string | null> {
+    const problem = await this.#readOnce(urls, timeoutMs);
+    return problem?.includes(ERRORS.LeaderChanged.message) ? this.#readOnce(urls, timeoutMs) : problem;
+  }
+
+  async #readOnce(urls: readonly string[], timeoutMs: number): Promise<string | null> {
     const spec = specOf("downgradeEnabled", timeoutMs / urls.length, { isFrequent: true });
     const outcome = await this.http.request(urls, spec, (response) => response);
     if (!("status" in outcome)) return outcome.message.replaceAll(ROUTES.downgradeEnabled.path, "");
-    return outcome.status === 200 ? null : textOf(outcome.body).trim();
+    return outcome.status === 500 ? textOf(outcome.body).trim() : null;
   }
 
   downgradeEnabled(urls: readonly string[], timeoutMs: number): Promise<DowngradeOutcome | Unreachable> {

@@ -530,3 +530,16 @@ test("a broken invariant during a request is not reported as an unreachable memb
   const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new ManualTime() });
   await assert.rejects(client.version([url as unknown as string], LIMIT_MS), broken);
 });
+
+test("a test read does not fail for a missing route or a single leader change", async (t) => {
+  const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new ManualTime() });
+  const changed = { status: 500, body: Buffer.from("failed linearized read: etcdserver: leader changed") };
+  const missing = { status: 404, body: Buffer.from("404 page not found") };
+  const responses = [missing, changed, { status: 200, body: Buffer.from("false") }, changed, changed];
+  t.mock.method(client.http, "request", async () => responses.shift());
+  const read = (): Promise<string | null> => client.testRead([`http://127.0.0.1:${port}`], LIMIT_MS);
+
+  assert.equal(await read(), null);
+  assert.equal(await read(), null);
+  assert.equal(await read(), changed.body.toString());
+});
