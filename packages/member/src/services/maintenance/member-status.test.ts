@@ -48,3 +48,17 @@ test("a member that has long had no leader says so without waiting for a timeout
   cluster.advance(100);
   assert.deepEqual(outcomes, ["this member cannot serve: it hears from no leader"]);
 });
+
+test("with the feature gate off, an unfit member passes once its read completes", async () => {
+  const cluster = await SimulatedCluster.serving(3, { grayFailover: false });
+  const follower = cluster.followers[0]!;
+  cluster.isLost = ({ to }) => to === follower.id;
+  cluster.advance(5000);
+  assert.equal(follower.member.fitness.report.verdict, "unfit");
+
+  const waiting = probe(follower);
+  cluster.advance(200);
+  cluster.isLost = () => false;
+  cluster.advance(3000);
+  assert.deepEqual(waiting, [null]);
+});

@@ -74,7 +74,7 @@ export function memberStatusOf(
 const UNFIT = "this member is unfit";
 
 /**
- * Performs a linearizable read, and gives it up once the member is unfit, or has had no leader for a whole request
+ * Performs a linearizable read, and gives it up once the member redirects, or has had no leader for a whole request
  * timeout. A member that is only slow waits, because a load balancer would otherwise drop all members of a slow cluster.
  */
 function readUnlessUnfit(member: MemberView, done: (problem: string | null) => void): void {
@@ -90,11 +90,11 @@ function readUnlessUnfit(member: MemberView, done: (problem: string | null) => v
   }
 
   function checkFitness(): void {
-    const { verdict, cause, delayMs } = fitness.report;
+    const { isRedirecting, cause, delayMs } = fitness.report;
     const isLongLeaderless =
       cause === "no-leader" && consensus.leader === NO_NODE && delayMs >= member.requestTimeoutMs;
-    if (verdict === "unfit" || isLongLeaderless) {
-      finish(verdict === "unfit" ? UNFIT : "this member cannot serve");
+    if (isRedirecting || isLongLeaderless) {
+      finish(isRedirecting ? UNFIT : "this member cannot serve");
       member.flush();
     } else {
       timer = options.timers.after(options.heartbeatMs, checkFitness);
