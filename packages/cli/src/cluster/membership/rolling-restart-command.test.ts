@@ -28,3 +28,8 @@ test("a member's name or host is substituted as a single shell word", () => {
     "ssh 2001:db8::1 restart 'a; rm -rf '\\''x'\\''' 1f {other}",
   );
 });
+
+test("a slow cluster and a faulty link block a restart", () => {
+  assert.ok(BLOCKING_FINDINGS.includes("slow-cluster"));
+  assert.ok(BLOCKING_FINDINGS.includes("faulty-link"));
+});

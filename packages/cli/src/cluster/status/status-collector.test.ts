@@ -7,6 +7,7 @@ import {
   type Member,
   MemberListRequest,
   MemberListResponse,
+  ReportResponse,
   StatusResponse,
 } from "@quorate/api/messages";
 import { entriesBehind } from "@quorate/health";
@@ -30,6 +31,8 @@ interface Played {
   clusterId?: bigint;
   status?: (call: number) => Init<StatusResponse> | "silence";
   members?: () => readonly Init<Member>[];
+  /** The response to the Report RPC. Default: that RPC is unimplemented. */
+  report?: object;
   /** If set, calls must carry the last of these auth tokens, and each login appends a new one. */
   tokens?: string[];
   /** Decides each login, counted from 0: "silence", an error message, or undefined for success. Default: success. */
@@ -88,11 +91,13 @@ async function play(t: TestContext, member: Played): Promise<number> {
       call.respond(answer, 0, answer.length);
     },
   };
+  const report = answering(() => ReportResponse.encode({ json: JSON.stringify(member.report) }));
   const server = new RpcServer({
     methods: new Map([
       ["/etcdserverpb.Auth/Authenticate", logIn],
       ["/etcdserverpb.Maintenance/Status", status],
       ["/etcdserverpb.Cluster/MemberList", members],
+      ...(member.report === undefined ? [] : [["/quorate.Diagnosis/Report", report] as const]),
       ...(member.silentMethods ?? []).map((path) => [path, answering(() => "silence")] as const),
       ...(member.failingMethods ?? []).map((path) => [path, answering(() => undefined)] as const),
     ]),
@@ -450,4 +455,24 @@ test("a member that refuses logins as unfit is named as such, whether it was giv
   const alone = diagnoseStatus(await ask(ports.slice(2), AS_ROOT), Date.now());
   assert.equal(alone.health, "unknown");
   assert.match(alone.findings[0]!.advice!, /^Add another member to --endpoints/);
+});
+
+test("a member that seems to lag is rechecked even if it reports its fitness", async (t) => {
+  const report = { id: "2", version: "1.3.0", followers: [], fitness: { verdict: "fit", lagMs: 0 } };
+  const busy = await play(t, {
+    id: 2n,
+    report,
+    status: (call) => ({ leader: 1n, raftAppliedIndex: call === 0 ? 1000 : 5000 }),
+  });
+  const members = [listed(2n, busy)];
+  const leader = await play(t, {
+    id: 1n,
+    status: () => ({ leader: 1n, raftIndex: 5000, raftAppliedIndex: 5000 }),
+    members: () => members,
+  });
+  members.push(listed(1n, leader));
+
+  const { later } = (await ask([leader])).report!;
+  const rechecked = later.members.find(({ id }) => id === "2")!;
+  assert.partialDeepStrictEqual(rechecked.report, { appliedIndex: 5000, fitness: report.fitness });
 });

@@ -328,8 +328,7 @@ async function reportOf(
   };
   const isLagging = ({ member }: MemberResult): boolean => {
     const reported = report.members.find(({ id }) => id === idText(member.ID))!;
-    const reportsLag = reported.report?.fitness !== undefined;
-    return !reportsLag && (entriesBehind(reported, report) ?? 0) >= FAR_BEHIND_ENTRIES;
+    return (entriesBehind(reported, report) ?? 0) >= FAR_BEHIND_ENTRIES;
   };
   if (!memberResults.some(isLagging)) return { ...report, later: report };
   await new Promise((resolve) => setTimeout(resolve, recheckDelayMs));
