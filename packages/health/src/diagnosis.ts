@@ -60,7 +60,7 @@ export interface Diagnosis {
 }
 
 export interface DiagnosisOptions {
-  /** A cluster report from one or two seconds earlier. It shows slow responses, and the lag of etcd members. */
+  /** A cluster report from one or two seconds earlier. It shows slow responses, and lag that a member does not report. */
   readonly earlier?: ClusterReport;
   /**
    * Additional problems to include in the diagnosis that only the caller can know of, such as a wrong endpoint address.

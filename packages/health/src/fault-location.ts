@@ -6,13 +6,15 @@
  * 1. A member that is cut off from the leader, or else waits for its own disk or CPU, is to blame.
  * 2. The leader is to blame if most followers wait for it or have faulty links to it, and sound ones among themselves.
  * 3. While the leader serves, a follower that does not is to blame.
+ * 4. A leader that is the only voter not to serve is to blame if it has enough sound followers for a quorum.
  *
  * Any other member that does not serve waits for one of those, or for a cause that the reports do not locate.
  */
 import { isReachable } from "./findings/finding.ts";
-import { areCutOff } from "./findings/peer-network.ts";
+import { areCutOff, probedFaultOf } from "./findings/peer-network.ts";
 import type { LinkFault } from "./fitness-report.ts";
 import { type ClusterReport, leaderOf, type ReportedMember } from "./report.ts";
+import { quorumOf } from "./votes.ts";
 
 /**
  * - "partition": connections fail in both directions. A member that drops all incoming packets looks the same.
@@ -47,11 +49,15 @@ export function locateFaults(report: ClusterReport): FaultLocation {
   );
   const connected = running.filter((member) => !isolated.includes(member));
 
-  const { faults, waiting } = locateAmong(connected, leader);
+  const { faults, waiting } = locateAmong(connected, leader, quorumOf(report.members).needed);
   return { faults: [...isolated.map((member) => networkFaultOf(member, running)), ...faults], waiting };
 }
 
-function locateAmong(running: readonly ReportedMember[], leader: ReportedMember | undefined): FaultLocation {
+function locateAmong(
+  running: readonly ReportedMember[],
+  leader: ReportedMember | undefined,
+  quorumSize: number,
+): FaultLocation {
   const failing = running.filter(failsToServe);
   const local = failing.flatMap((member) => localFaultOf(member) ?? []);
   const waiting = failing.filter((member) => localFaultOf(member) === undefined);
@@ -60,14 +66,44 @@ function locateAmong(running: readonly ReportedMember[], leader: ReportedMember 
 
   const followers = waiting.filter((member) => member !== leader);
   if (delaysFollowers(leader, running)) {
-    const fault = localFaultOf(leader) ?? networkFaultOf(leader, running);
+    const fault = currentLocalFaultOf(leader) ?? networkFaultOf(leader, running);
     return { faults: [fault, ...local], waiting: followers };
   }
 
-  const isShared = waiting.includes(leader) && failing.length > 1;
+  const otherVoters = running.filter((member) => member !== leader && !member.isLearner);
+  const soundCount = otherVoters.filter((member) => localFaultOf(member) === undefined).length;
+  const mayWaitForFollowers = otherVoters.some(failsToServe) || 1 + soundCount < quorumSize;
+  const isShared = waiting.includes(leader) && mayWaitForFollowers;
   if (isShared) return { faults: local, waiting };
 
   return { faults: [...local, ...waiting.map((member) => networkFaultOf(member, running))], waiting: [] };
+}
+
+/** Returns the first of the `candidates` that can be advised as the next leader: a sound voter that follows this one. */
+export function successorAmong(
+  candidates: readonly ReportedMember[],
+  report: ClusterReport,
+): ReportedMember | undefined {
+  const leader = leaderOf(report);
+  if (leader === undefined) return undefined;
+
+  const blamed = locateFaults(report).faults.map(({ member }) => member);
+  return candidates.find((member) => {
+    const follows = member !== leader && member.report?.leader === leader.id;
+    const isPartitioned = report.members.some((peer) => areCutOff(member, peer));
+    const isSick = isUnfit(member) || localFaultOf(member) !== undefined || blamed.includes(member);
+    return isReachable(member) && !member.isLearner && follows && !isPartitioned && !isSick;
+  });
+}
+
+/** True if the member judges itself unfit, whether or not it acts on that. */
+export function isUnfit({ report }: ReportedMember): boolean {
+  return report?.fitness?.verdict === "unfit";
+}
+
+/** True if the member's latest waits took under half an election timeout. Its verdict and cause outlast the waits. */
+export function isPromptNow({ report }: ReportedMember): boolean {
+  return 2 * (report?.fitness?.delayMs ?? 0) < (report?.electionTimeoutMs ?? 0);
 }
 
 /** True if the member refuses requests so that clients use another. */
@@ -91,12 +127,17 @@ function failsToServe(member: ReportedMember): boolean {
   // The verdict outlasts a long election by the probation.
   const { verdict, cause, suspectsLeader } = report.fitness;
   const isAfterElection = verdict === "impaired" && cause === "no-leader" && report.leader !== null && !suspectsLeader;
-  return verdict !== "fit" && !isAfterElection;
+  const isOnProbation = verdict === "impaired" && isPromptNow(member);
+  return verdict !== "fit" && !isAfterElection && !isOnProbation;
 }
 
 function localFaultOf(member: ReportedMember): Fault | undefined {
   const cause = member.report?.fitness?.cause;
   return cause === "disk" || cause === "cpu" ? { member, cause, peers: [] } : undefined;
+}
+
+function currentLocalFaultOf(member: ReportedMember): Fault | undefined {
+  return isPromptNow(member) ? undefined : localFaultOf(member);
 }
 
 function delaysFollowers(leader: ReportedMember, running: readonly ReportedMember[]): boolean {
@@ -107,7 +148,7 @@ function delaysFollowers(leader: ReportedMember, running: readonly ReportedMembe
   const waiting = sound.filter((member) => failsToServe(member) || suspects(member) || badlyLinked.includes(member));
   const doMostWait = 2 * waiting.length > followers.length;
   if (!doMostWait || ![leader, ...waiting].some(failsToServe)) return false;
-  if (localFaultOf(leader) !== undefined) return true;
+  if (currentLocalFaultOf(leader) !== undefined) return true;
 
   // A single link does not show which of its ends is at fault.
   if (waiting.length < 2) return false;
@@ -118,7 +159,7 @@ function delaysFollowers(leader: ReportedMember, running: readonly ReportedMembe
 
 /** Returns what the probes of `from` show about its link to `to`. */
 export function linkFaultOf(from: ReportedMember, to: ReportedMember): LinkFault | undefined {
-  const reported = from.report?.fitness?.faultyLinks.find(({ id }) => id === to.id)?.fault;
+  const reported = probedFaultOf(from, to);
 
   // A starved process sends and answers probes late, however good the link is.
   const isStarved = [from, to].some(({ report }) => report?.fitness?.cause === "cpu");

@@ -101,7 +101,7 @@ export const FINDINGS = {
   // Speed and resources
   /** A member [does not serve promptly](cluster-status.md#slow-members). The finding names the cause. */
   impaired: [["degraded"], "Check that member's disk, CPU or network, and let another member lead."],
-  /** Several members do not serve promptly, and none is known to be the cause. */
+  /** Members do not serve promptly, and none is known to be the cause. */
   "slow-cluster": [["degraded"], "Check the load, and the leader's machine."],
   /** A member serves, but the probes of all its peers fail. A note for packet loss. */
   "faulty-link": [["degraded", "note"], "Check its firewall, MTU or network interface, as the finding says."],

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { FitnessReport, LinkFault } from "../fitness-report.ts";
 import type { ReportedMember, SelfReport } from "../report.ts";
-import { diagnoseMembers, kinds, member, silent, titles } from "../testing/reports.ts";
+import { cluster, diagnoseMembers, kinds, member, silent, titles } from "../testing/reports.ts";
 
 const FIT: FitnessReport = {
   verdict: "fit",
@@ -147,4 +147,74 @@ test("a deposed leader is one note", () => {
   const deposed = { id: "a3", agoMs: 5000 };
   const seen = diagnoseMembers([judged(1, { deposed }), judged(2, { deposed }), judged(3)]);
   assert.deepEqual([seen.health, kinds(seen)], ["healthy", ["leader-deposed"]]);
+});
+
+function commandsFor(members: readonly ReportedMember[]): string[] {
+  return diagnoseMembers(members).findings.flatMap(({ commands = [] }) => commands);
+}
+
+test("a leader without a quorum of sound followers is neither blamed nor moved", () => {
+  const waiting = { ...judged(1), ...TIMED_OUT };
+  for (const members of [
+    [waiting, judged(2, { cause: "disk" }), silent(3)],
+    [waiting, silent(2), silent(3)],
+    [judged(1, { cause: "cpu" }), judged(2, { ...IMPAIRED, ...sees("loss", 1, 3) }), silent(3)],
+  ]) {
+    assert.doesNotMatch(titles(diagnoseMembers(members)).join(), /m1, the leader/);
+    assert.doesNotMatch(commandsFor(members).join(), /move-leader/);
+  }
+});
+
+test("every advice to move the leadership passes over a sick, leaderless or partitioned voter", () => {
+  const cut = (id: string): Partial<SelfReport> => ({ links: [{ id, isCut: true }] });
+  const leaders = [
+    judged(1, { ...IMPAIRED, cause: "cpu" }, cut("a2")),
+    judged(1, {}, { ...writing(900), ...cut("a2") }),
+  ];
+  const unsuited = [
+    judged(2, UNFIT),
+    judged(2, { cause: "disk" }),
+    judged(2, { cause: "cpu" }),
+    judged(2, {}, { leader: null }),
+    judged(2, {}, cut("a1")),
+  ];
+  for (const leader of leaders) {
+    for (const second of unsuited) {
+      assert.deepEqual(commandsFor([leader, second, judged(3)]), ["move-leader a3 --endpoints=http://m1:2379"]);
+    }
+  }
+});
+
+test("a learner's fault hides no waiting voter", () => {
+  const learner = { ...judged(4, { ...IMPAIRED, cause: "disk" }), isLearner: true };
+  const voters = [1, 2, 3].map((n) => judged(n, IMPAIRED));
+  assert.ok(kinds(diagnoseMembers([...voters, learner])).includes("slow-cluster"));
+  assert.match(titles(diagnoseMembers([voters[0]!, judged(2), judged(3), learner])).join(), /m1, the leader/);
+});
+
+test("an unfit member that is not to blame is reported, and does not count as keeping up", () => {
+  const { findings } = diagnoseMembers([judged(1, IMPAIRED), judged(2, UNFIT), judged(3)]);
+  assert.match(findings.find(({ memberId }) => memberId === "a2")!.advice!, /^It sends its clients/);
+
+  const starved = diagnoseMembers([judged(1, { ...IMPAIRED, cause: "cpu" }), judged(2, UNFIT), judged(3)]);
+  assert.match(titles(starved).join(), /without m1, m2, 1 of 3 voting members keep up/);
+});
+
+test("a member that reports no lag yet is behind by its entry count", () => {
+  const current = [1, 2].map((n) => judged(n, {}, { committedIndex: 5000, appliedIndex: 5000 }));
+  const members = [...current, judged(3)];
+  assert.deepEqual(kinds(diagnoseMembers(members, {}, { earlier: cluster(members) })), ["behind", "no-margin"]);
+});
+
+test("members on probation that serve promptly are healthy", () => {
+  assert.deepEqual(kinds(diagnoseMembers([1, 2, 3].map((n) => judged(n, { ...IMPAIRED, delayMs: 0 })))), []);
+});
+
+test("no rolling restart is advised for a round trip that a lossy or saturated link explains", () => {
+  for (const fault of ["loss", "slow"] as const) {
+    const far = judged(3, sees(fault, 2), { links: [{ id: "a2", isCut: false, roundTripMs: 600 }] });
+    const [found] = diagnoseMembers([judged(1), judged(2), far]).findings;
+    assert.match(found!.advice!, fault === "loss" ? /loses packets/ : /bandwidth/);
+    assert.equal(found!.clusterCommand, undefined);
+  }
 });

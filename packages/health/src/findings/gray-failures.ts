@@ -6,14 +6,17 @@ import { durationText } from "@quorate/platform/formats";
 import {
   type Fault,
   type FaultLocation,
+  isPromptNow,
   isRedirecting,
   linkFaultOf,
   networkFaultOf,
+  successorAmong,
   timeoutShareOf,
 } from "../fault-location.ts";
 import type { FindingKind } from "../finding-table.ts";
 import type { FitnessReport } from "../fitness-report.ts";
 import { type ClusterReport, leaderOf, nameOf, type ReportedMember } from "../report.ts";
+import { quorumOf } from "../votes.ts";
 import { type Finding, finding, isReachable, moveLeaderCommand, RECENT_LOAD } from "./finding.ts";
 import { areCutOff } from "./peer-network.ts";
 import { CHECK_CPU, SHORT_OF_CPU } from "./slow-disks.ts";
@@ -54,7 +57,8 @@ const OUTAGES: readonly FindingKind[] = ["no-quorum", "no-leader", "disk-hangs"]
 /** Returns `found` with one finding for each fault, and without those that the faults explain. */
 export function withGrayFailures(report: ClusterReport, location: FaultLocation, found: readonly Finding[]): Finding[] {
   const { faults, waiting } = location;
-  const causes = faults.length > 0 ? [] : slowClusterFindings(report, waiting, found);
+  const isWaitExplained = delayEveryone(faults, report);
+  const causes = isWaitExplained ? [] : slowClusterFindings(report, waiting, found);
   const replaced: Finding[] = [];
 
   for (const fault of faults) {
@@ -67,11 +71,32 @@ export function withGrayFailures(report: ClusterReport, location: FaultLocation,
     causes.push(known === undefined ? faultFinding(fault, own, location, report) : withRedirect(known, fault.member));
   }
 
+  // The leader's own finding names the members that send clients away, and in an outage no member serves.
+  const areNamed = causes.some(({ kind, memberId }) => kind === "impaired" && memberId === leaderOf(report)?.id);
+  const isDown = found.some(({ kind }) => kind === "no-quorum" || kind === "no-leader");
+  if (!areNamed && !isDown) causes.push(...waiting.filter(isRedirecting).map(redirectFinding));
+
   const isLagExplained = ({ kind, memberId }: Finding): boolean =>
-    kind === "behind" && faults.length > 0 && waiting.some(({ id }) => id === memberId);
+    kind === "behind" && isWaitExplained && waiting.some(({ id }) => id === memberId);
   const others = found.filter((each) => !replaced.includes(each) && !isLagExplained(each));
   const links = faults.length + waiting.length > 0 ? [] : faultyLinkFindings(report, found);
   return [...causes, ...others, ...links, ...deposedLeaderFindings(report)];
+}
+
+/** True if the faults include the leader, or leave no quorum of other voters. */
+function delayEveryone(faults: readonly Fault[], report: ClusterReport): boolean {
+  const voters = faults.map(({ member }) => member).filter((member) => !member.isLearner);
+  if (voters.length === 0) return false;
+
+  const { reachable, needed } = quorumOf(report.members);
+  return voters.some((member) => member === leaderOf(report)) || reachable - voters.filter(isReachable).length < needed;
+}
+
+/** Reports a member that sends its clients away, although it is not known to be the cause. */
+function redirectFinding(member: ReportedMember): Finding {
+  const [, check] = CAUSES.unknown;
+  const title = `${nameOf(member)} does not serve promptly: ${symptomOf(member)}.`;
+  return finding("impaired", title, { memberId: member.id, advice: `${effectOf(member, [])} ${check}` });
 }
 
 function namesCause({ kind, severity }: Finding, { cause, peers }: Fault): boolean {
@@ -99,7 +124,7 @@ function faultFinding(fault: Fault, own: readonly Finding[], location: FaultLoca
   const trouble = delaysOthers ? "slows the whole cluster" : "does not serve promptly";
   const title = `${subject} ${trouble}: ${cause === "unknown" ? symptomOf(member) : clause(namesOf(peers))}.`;
 
-  const successor = leads ? successorOf(location, report) : undefined;
+  const successor = leads ? successorAmong(mostCurrentFirst(report), report) : undefined;
   const step = successor === undefined ? check : `${check.slice(0, -1)}; let ${nameOf(successor)} lead meanwhile.`;
   return finding(kindOf(fault, own), title, {
     memberId: member.id,
@@ -122,10 +147,9 @@ function symptomOf(member: ReportedMember): string {
   if (report === null) return "it refuses logins";
   if (report.leader === null) return NO_LEADER;
 
-  const { verdict, delayMs = 0 } = report.fitness ?? {};
-  const isPromptNow = 2 * delayMs < (report.electionTimeoutMs ?? 0);
+  const verdict = report.fitness?.verdict;
   if (verdict === "fit" && timeoutShareOf(member) > 0) return "requests keep timing out";
-  if (verdict !== "fit" && isPromptNow) return ON_PROBATION;
+  if (verdict !== "fit" && isPromptNow(member)) return ON_PROBATION;
   return report.leader === member.id ? "replication to its followers is slow" : "the leader's messages reach it late";
 }
 
@@ -153,13 +177,8 @@ function effectOf(member: ReportedMember, waiting: readonly ReportedMember[]): s
   return `${clauses.join("; ")}.`;
 }
 
-/** Returns the most up-to-date voter that follows the leader and is not to blame. */
-function successorOf({ faults }: FaultLocation, report: ClusterReport): ReportedMember | undefined {
-  return report.members
-    .filter((member) => isReachable(member) && !member.isLearner && member !== leaderOf(report))
-    .filter((member) => member.report?.leader !== null)
-    .filter((member) => faults.every((fault) => fault.member !== member))
-    .sort((a, b) => (b.report?.appliedIndex ?? 0) - (a.report?.appliedIndex ?? 0))[0];
+function mostCurrentFirst({ members }: ClusterReport): ReportedMember[] {
+  return [...members].sort((a, b) => (b.report?.appliedIndex ?? 0) - (a.report?.appliedIndex ?? 0));
 }
 
 /** Reports the members that wait although none is known to be the cause. */
@@ -175,9 +194,10 @@ function slowClusterFindings(
   const { cause, peers } = networkFaultOf(leader, report.members.filter(isReachable));
   const [clause, check] = CAUSES[cause];
   const seen = cause === "unknown" ? symptomOf(leader) : clause(namesOf(peers));
-  const title = `${namesOf(waiting)} do not serve promptly; ${nameOf(leader)} leads, and ${seen}.`;
+  const verb = waiting.length === 1 ? "does" : "do";
+  const title = `${namesOf(waiting)} ${verb} not serve promptly; ${nameOf(leader)} leads, and ${seen}.`;
 
-  const successor = successorOf({ faults: [], waiting }, report);
+  const successor = successorAmong(mostCurrentFirst(report), report);
   if (successor === undefined) return [finding("slow-cluster", title, { advice: check, ownCommands: [RECENT_LOAD] })];
 
   const advice = `${check} If the load is usual and only that machine is at fault, let ${nameOf(successor)} lead.`;

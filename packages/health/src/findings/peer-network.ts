@@ -1,11 +1,17 @@
 /** Findings from the members' probes of each other: network partitions, round-trip times and clock skew. */
 import { durationText } from "@quorate/platform/formats";
+import type { LinkFault } from "../fitness-report.ts";
 import { type ClusterReport, type Link, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { type Finding, finding, isReachable, medianOf, namedReportsOf, ROLL } from "./finding.ts";
 
 /** Returns the result of one member's probes of the member `to`. */
 export function linkOf({ report }: ReportedMember, to: ReportedMember): Link | undefined {
   return report?.links?.find(({ id }) => id === to.id);
+}
+
+/** Returns the fault that one member reports for its link to the member `to`. */
+export function probedFaultOf({ report }: ReportedMember, to: ReportedMember): LinkFault | undefined {
+  return report?.fitness?.faultyLinks.find(({ id }) => id === to.id)?.fault;
 }
 
 /** True if both members report that they cannot reach the other. */
@@ -46,6 +52,10 @@ const ROUND_TRIPS_LEAST = 4;
 /** Round-trip times below this are ignored, because a busy CPU alone can delay probes by this much. */
 const NEAR_MS = 100;
 const ELECTION_MOST_MS = 50_000;
+const CHECK_LOSS = "That link loses packets. Check its network interfaces, cables and switch ports.";
+/** Probes cannot tell a saturated link from a very long one. */
+const CHECK_BANDWIDTH =
+  "Check that link's bandwidth, and what else uses it. Raise --heartbeat-interval and --election-timeout only if it is as slow when idle.";
 
 /** Reports an election timeout that is too short for the longest round trip between any two members. */
 export function roundTripFindings(members: readonly ReportedMember[]): Finding[] {
@@ -60,6 +70,12 @@ export function roundTripFindings(members: readonly ReportedMember[]): Finding[]
   const { a, b, ms } = farthest;
   const takes = `A round trip between ${nameOf(a)} and ${nameOf(b)} takes ${durationText(ms)}`;
   const title = `${takes}, too long for the election timeout of ${durationText(electionMs)}.`;
+  const severity = ROUND_TRIPS_LEAST * ms > electionMs ? "degraded" : "note";
+
+  const faults = [probedFaultOf(a, b), probedFaultOf(b, a)];
+  if (faults.includes("loss")) return [finding("round-trip", title, { severity, advice: CHECK_LOSS })];
+  if (faults.includes("slow")) return [finding("round-trip", title, { severity, advice: CHECK_BANDWIDTH })];
+
   const advisedMs = Math.min(ELECTION_MOST_MS, Math.ceil((ROUND_TRIPS_ADVISED * ms) / 1000) * 1000);
   const steps =
     "Unless the network or a CPU is overloaded, restart all members with " +
@@ -69,7 +85,6 @@ export function roundTripFindings(members: readonly ReportedMember[]): Finding[]
       : "");
   const advice = `Leaders may change for no reason. ${steps}`;
   const brief = advisedMs > 2 * electionMs ? { advice: steps } : undefined;
-  const severity = ROUND_TRIPS_LEAST * ms > electionMs ? "degraded" : "note";
   return [finding("round-trip", title, { severity, advice, brief, clusterCommand: ROLL })];
 }
 

@@ -2,6 +2,7 @@
  * Findings about reachability and leadership: whether the cluster has a quorum, and how many more failures it
  * tolerates.
  */
+import { isUnfit } from "../fault-location.ts";
 import { FINDINGS, type FindingKind } from "../finding-table.ts";
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { type Quorum, quorumOf, votesOf, witnessViewOf } from "../votes.ts";
@@ -305,22 +306,18 @@ export function faultToleranceFindings(
   found: readonly Finding[],
 ): Finding[] {
   const { voters, needed, reachable } = quorum;
-  const having = (kinds: readonly FindingKind[]): string[] =>
-    members
-      .filter(isReachable)
-      .filter(
-        ({ id, isLearner }) => !isLearner && found.some((each) => each.memberId === id && kinds.includes(each.kind)),
-      )
-      .map(nameOf);
+  const running = members.filter((member) => isReachable(member) && !member.isLearner);
+  const has = ({ id }: ReportedMember, kinds: readonly FindingKind[]): boolean =>
+    found.some((each) => each.memberId === id && kinds.includes(each.kind));
   if (reachable < needed) return [];
-  const hanging = having(["disk-hangs"]);
+  const hanging = running.filter((member) => has(member, ["disk-hangs"])).map(nameOf);
   // The witness acknowledges only entries that are durable on the leader.
   const isLeaderHanging = members.some((each) => each.report?.leader === each.id && hanging.includes(nameOf(each)));
   if (reachable - hanging.length < (isLeaderHanging ? votesOf(quorum).majority : needed)) {
     const title = `Writes wait for the disk of ${hanging.join(", ")}${voters === 1 ? "" : ": the other voting members are not a quorum"}.`;
     return [finding("no-margin", title, { severity: "down", advice: "" })];
   }
-  const weak = having(WEAKNESSES);
+  const weak = running.filter((member) => isUnfit(member) || has(member, WEAKNESSES)).map(nameOf);
   const sound = reachable - weak.length;
   if (weak.length === 0 || votesOf(quorum).total === 1 || quorum.survives > weak.length) return [];
   const left = `without ${weak.join(", ")}, ${sound} of ${voters} voting members keep up, and ${neededText(quorum)}`;

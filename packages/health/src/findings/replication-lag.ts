@@ -40,7 +40,7 @@ function lagTextOf(
   if (fitness !== undefined) {
     const follows = leader !== null && leader !== member.id;
     const isFarBehind = follows && fitness.lagMs >= Math.max(FAR_BEHIND_MS, 2 * electionTimeoutMs);
-    return isFarBehind ? `is ${durationText(fitness.lagMs)} behind the leader` : undefined;
+    if (isFarBehind) return `is ${durationText(fitness.lagMs)} behind the leader`;
   }
 
   const entryCount = before === undefined ? 0 : (entriesBehind(before, earlier) ?? 0);

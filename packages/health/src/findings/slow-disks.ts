@@ -14,7 +14,8 @@
  * completion, so CPU starvation also looks like a slow write. The member's fitness report tells the two apart.
  */
 import { durationText } from "@quorate/platform/formats";
-import { type ClusterReport, leaderOf, type WriteTimes } from "../report.ts";
+import { successorAmong } from "../fault-location.ts";
+import { type ClusterReport, leaderOf, nameOf, type WriteTimes } from "../report.ts";
 import {
   type Finding,
   finding,
@@ -138,20 +139,23 @@ function remedyFor(
   const member = report.members.find(({ id }) => id === memberId)!;
   const timeOf = ({ writes }: NamedReport): number =>
     Math.max(usualMs(writes?.[part]) ?? 0, writes?.[part].pendingMs ?? 0);
-  const [fastest] = others
-    .filter((each) => report.members.some(({ id, isLearner }) => id === each.id && !isLearner))
-    .filter(({ fitness }) => fitness?.verdict !== "unfit")
+  const fastVoters = others
     .filter((each) => timeOf(each) < LIMITS[part].noticeableMs)
-    .sort((a, b) => timeOf(a) - timeOf(b));
+    .sort((a, b) => timeOf(a) - timeOf(b))
+    .flatMap((each) => report.members.filter(({ id, isLearner }) => id === each.id && !isLearner));
+
   const look = "Check what else uses that disk";
-  if (fastest === undefined) {
-    const advice = `${look}, and which clients write.${FASTER_DISK}`;
-    return { memberId, advice, ownCommands: [RECENT_LOAD] };
-  }
-  if (member !== leaderOf(report)) {
+  if (member !== leaderOf(report) && fastVoters.length > 0) {
     const advice = `${look}, or replace the member by one with a faster disk.`;
     return { memberId, advice, clusterCommand: replaceCommand(member, report) };
   }
-  const handOver = moveLeaderCommand(member, fastest.id);
-  return { memberId, advice: `${look}, and let ${fastest.name} lead meanwhile.`, commands: [handOver] };
+
+  const successor = successorAmong(fastVoters, report);
+  if (successor === undefined) {
+    const advice = `${look}, and which clients write.${FASTER_DISK}`;
+    return { memberId, advice, ownCommands: [RECENT_LOAD] };
+  }
+
+  const handOver = moveLeaderCommand(member, successor.id);
+  return { memberId, advice: `${look}, and let ${nameOf(successor)} lead meanwhile.`, commands: [handOver] };
 }
