@@ -35,6 +35,7 @@ export type {
 } from "./observer/replication-stream.ts";
 export { ObserverCloned, ObserverDiverged, type UpstreamConnection } from "./observer/upstream.ts";
 export { fanOut } from "./peers/fan-out.ts";
+export { LinkActivity } from "./peers/link-activity.ts";
 export {
   type DatabaseOutcome,
   type DatabaseRequest,

@@ -61,13 +61,10 @@ export class Peer {
     this.messageWriter.heartbeat();
   }
 
-  /**
-   * Activates the link if all four streams are open, and the peer has written to both of its streams since the last
-   * failure. A POST can fail while the streams stay open, and then nothing else would ever activate the link.
-   */
-  recheck(): void {
+  /** The monotonic time of the last bytes on the peer's quieter stream; -Infinity unless all four streams are open. */
+  heardMs(): number {
     const isWriting = this.appendWriter.checkAttached() && this.messageWriter.checkAttached();
-    if (isWriting && this.#readers.every(({ heardMs }) => heardMs > this.link.failedMs)) this.link.activate();
+    return isWriting ? Math.min(...this.#readers.map((reader) => reader.heardMs)) : Number.NEGATIVE_INFINITY;
   }
 
   closeStalled(): void {

@@ -6,7 +6,7 @@
 import type { ServerResponse } from "node:http";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import type { PeerGate } from "@quorate/lifecycle/identity/peer-gate";
-import type { PeerNetwork, PeerNetworkCallbacks } from "@quorate/member";
+import { LinkActivity, type PeerNetwork, type PeerNetworkCallbacks } from "@quorate/member";
 import { idText, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log, LogFields, Timers } from "@quorate/platform";
 import { type Message, messageTypeName, type NodeId } from "@quorate/raft";
@@ -95,9 +95,8 @@ export type StreamKind = "stream MsgApp v2" | "stream Message";
 type PeerAction = `${"dial" | "read" | "write"} ${StreamKind}` | "write pipeline" | "post sendMsgSnap";
 
 /**
- * What all connections to one peer share. The link tracks whether the peer is reachable, based on the last dial, read or
- * write, and on `Peer.recheck`; like etcd, it logs only changes. It sticks with one of the peer's URLs until that proves
- * unreachable.
+ * What all connections to one peer share. A {@link LinkActivity} decides whether the peer is reachable; like etcd, the link
+ * logs only changes. It sticks with one of the peer's URLs until that proves unreachable.
  */
 export class PeerLink {
   readonly id: NodeId;
@@ -105,8 +104,7 @@ export class PeerLink {
   readonly series: PeerSeries;
   /** The fields of a log line about this peer. */
   readonly fields: LogFields;
-  #activeSinceMs: number | null = null;
-  #failedMs = Number.NEGATIVE_INFINITY;
+  readonly #activity: LinkActivity;
   #urls: readonly ServiceUrl[];
   #picked = 0;
 
@@ -116,22 +114,25 @@ export class PeerLink {
     this.deps = deps;
     this.series = deps.metrics.of(id);
     this.fields = { "local-member-id": idText(deps.local.memberId), "remote-peer-id": idText(id) };
+    this.#activity = new LinkActivity(id, deps.clock);
     this.#urls = urls;
   }
 
   /** The monotonic time since which the peer has been continuously reachable, or null if it is unreachable. */
   get activeSinceMs(): number | null {
-    return this.#activeSinceMs;
-  }
-
-  /** The monotonic time of the last failed dial, read or write; -Infinity if there was none. */
-  get failedMs(): number {
-    return this.#failedMs;
+    return this.#activity.activeSinceMs;
   }
 
   activate(): void {
-    if (this.#activeSinceMs !== null) return;
-    this.#activeSinceMs = this.deps.clock.monotonicMs();
+    if (this.#activity.activate()) this.#reportActive();
+  }
+
+  /** See {@link LinkActivity.recheck}. */
+  recheck(heardMs: number, member: PeerNetworkCallbacks): void {
+    if (this.#activity.recheck(heardMs, member)) this.#reportActive();
+  }
+
+  #reportActive(): void {
     this.series.active.set(1);
     this.deps.log.info("peer became active", { "peer-id": idText(this.id) });
   }
@@ -140,14 +141,13 @@ export class PeerLink {
    * Marks the peer as inactive because we are shutting its link down. This is not logged or counted as a disconnection.
    */
   end(): void {
-    this.#activeSinceMs = null;
+    this.#activity.deactivate();
     this.series.active.set(0);
   }
 
   deactivate(action: PeerAction, reason: string): void {
-    const wasActive = this.#activeSinceMs !== null;
-    this.#failedMs = this.deps.clock.monotonicMs();
-    this.end();
+    const wasActive = this.#activity.deactivate();
+    this.series.active.set(0);
     if (wasActive) this.series.disconnections.add();
     if (!wasActive && !this.deps.log.isEnabled("debug")) return;
     const [verb, ...source] = action.split(" ");
@@ -172,7 +172,7 @@ export class PeerLink {
       "message-type": messageTypeName(message.type),
       ...this.fields,
       from: idText(message.from),
-      "remote-peer-active": this.#activeSinceMs !== null,
+      "remote-peer-active": this.activeSinceMs !== null,
     });
     this.series.sendFailures.add();
     this.deps.events.unreachable(this.id);

@@ -122,9 +122,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     this.#intervals.every(linkHeartbeatMs(timeouts), () => {
       for (const peer of this.#peerList) {
         peer.heartbeat();
-        // A peer that needs a snapshot stores no entries, although its streams work. After a failed transfer it must not
-        // count toward the quorum that a membership change leaves.
-        if (peer.link.activeSinceMs === null && !this.#owner.needsSnapshot(peer.link.id)) peer.recheck();
+        peer.link.recheck(peer.heardMs(), this.#owner);
       }
     });
     this.#intervals.every(timeouts.writeMs / 3, () => {

@@ -8,6 +8,7 @@
  */
 
 import { incompatibilityOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
+import { LinkActivity } from "@quorate/member";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "@quorate/member/testing";
 import { VERSIONS } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
@@ -52,7 +53,16 @@ export interface Routing {
   followerAhead(memberId: NodeId): void;
 }
 
+interface Peer {
+  readonly activity: LinkActivity;
+  /** True while the Raft streams are open. A snapshot has its own connection, so it can fail without them. */
+  hasStreams: boolean;
+}
+
 const CONNECT_EVERY_MS = 500;
+/** The default of --raft-read-timeout and --raft-write-timeout. */
+export const LINK_TIMEOUT_MS = 5000;
+export const LINK_HEARTBEAT_MS: number = LINK_TIMEOUT_MS / 3;
 
 /** The peer transport of one member, for the lifetime of one process. */
 export class SimEndpoint implements PeerNetwork {
@@ -63,8 +73,7 @@ export class SimEndpoint implements PeerNetwork {
   isStopped = false;
   readonly #network: MessageCarrier;
   readonly #listener: PeerNetworkCallbacks;
-  /** For each peer, the time since which its link has been active, or null if no message has arrived on the link. */
-  readonly #peers: Map<NodeId, number | null> = new Map();
+  readonly #peers: Map<NodeId, Peer> = new Map();
   readonly #remotes: Set<NodeId> = new Set();
   readonly #routing: Routing | null;
   /** Peer URLs by member ID. */
@@ -106,7 +115,7 @@ export class SimEndpoint implements PeerNetwork {
 
   addPeer(id: NodeId, urls: readonly string[]): void {
     this.#urls.set(id, urls);
-    if (!this.#peers.has(id)) this.#peers.set(id, null);
+    if (!this.#peers.has(id)) this.#peers.set(id, { activity: new LinkActivity(id, this.process), hasStreams: false });
   }
 
   addRemote(id: NodeId, urls: readonly string[]): void {
@@ -119,8 +128,9 @@ export class SimEndpoint implements PeerNetwork {
     this.#remotes.delete(id);
   }
 
+  /** Unlike the real transport, the endpoint notices a partition or the exit of a peer at once. */
   activeSinceMs(id: NodeId): number | null {
-    const sinceMs = this.#peers.get(id) ?? null;
+    const sinceMs = this.#peers.get(id)?.activity.activeSinceMs ?? null;
     return sinceMs !== null && this.#isConnected(id) ? sinceMs : null;
   }
 
@@ -168,8 +178,23 @@ export class SimEndpoint implements PeerNetwork {
 
   /** Called when the connection to a machine has broken. */
   connectionBroke(machine: NodeId): void {
-    const id = this.#memberAt(machine);
-    if (this.#peers.has(id)) this.#peers.set(id, null);
+    this.#closeStreams(this.#memberAt(machine));
+  }
+
+  #openStreams(id: NodeId): void {
+    const peer = this.#peers.get(id);
+    if (peer === undefined || peer.hasStreams) return;
+
+    peer.hasStreams = true;
+    peer.activity.activate();
+  }
+
+  #closeStreams(id: NodeId): void {
+    const peer = this.#peers.get(id);
+    if (peer === undefined) return;
+
+    peer.hasStreams = false;
+    peer.activity.deactivate();
   }
 
   receive(from: SimEndpoint, message: Message): void {
@@ -185,7 +210,7 @@ export class SimEndpoint implements PeerNetwork {
       // to a new member even before it has applied the change that adds that member.
       if (!this.#peers.has(sender)) this.addRemote(sender, [peerUrlOf(from.node.name)]);
       this.#connectAll();
-      if (this.#peers.get(sender) === null) this.#peers.set(sender, this.process.monotonicMs());
+      this.#openStreams(sender);
       try {
         this.#listener.step(message);
       } catch (error) {
@@ -230,6 +255,10 @@ export class SimEndpoint implements PeerNetwork {
 
   snapshotEnded(snapshot: OutgoingSnapshot, status: "finished" | "failed"): void {
     this.#deliver(() => {
+      const activity = this.#peers.get(snapshot.message.to)?.activity;
+      if (status === "finished") activity?.activate();
+      else activity?.deactivate();
+
       snapshot.release();
       this.#listener.reportSnapshot(snapshot.message.to, status);
     });
@@ -243,8 +272,12 @@ export class SimEndpoint implements PeerNetwork {
     const nowMs = this.process.monotonicMs();
     if (nowMs < this.#connectsAtMs) return;
     this.#connectsAtMs = nowMs + CONNECT_EVERY_MS;
-    for (const [id, sinceMs] of this.#peers) {
-      this.#peers.set(id, this.#isConnected(id) ? (sinceMs ?? nowMs) : null);
+
+    const lastHeartbeatMs = nowMs - (nowMs % LINK_HEARTBEAT_MS);
+    for (const [id, peer] of this.#peers) {
+      if (!this.#isConnected(id)) this.#closeStreams(id);
+      else if (!peer.hasStreams) this.#openStreams(id);
+      else peer.activity.recheck(lastHeartbeatMs, this.#listener);
     }
   }
 

@@ -3,13 +3,14 @@
  * fault or client call. They need states that random faults seldom produce: a cluster of only one or two voters, or
  * connections that are old enough for etcd's strict reconfiguration check to count them.
  *
- * A scenario checks nothing itself. If the cluster gets stuck, the scenario is abandoned, and the simulator's checkers
- * report the problem after all faults heal.
+ * If the cluster gets stuck, the scenario is abandoned, and the simulator's checkers report the problem after all faults
+ * heal.
  */
 import { EntryType } from "@quorate/raft";
 import { probe } from "../clients/liveness-probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
+import { LINK_HEARTBEAT_MS } from "../cluster/peer-endpoint.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
@@ -53,6 +54,10 @@ const REMOVALS = [
 /** Returns the scenario that runs at the start of this run, or null if there is none. */
 export function initialScenarioOf({ prngs, config }: SimRun): Fault | null {
   if (config.profile !== "members") return null;
+
+  const truncatesSoon = config.settings.snapshotCount! <= 20 && config.settings.snapshotCatchupEntries! <= 10;
+  if (truncatesSoon && prngs.parameter("opens with failed snapshots", [true, false, false])) return faultOf(failedSnapshots);
+
   if (config.settings.strictReconfigCheck !== true) {
     return prngs.parameter("opens with the smallest cluster", [true, false, false, false]) ? faultOf(smallest) : null;
   }
@@ -96,6 +101,52 @@ function* steady({ cluster, rng, lastsMs }: FaultContext): MembershipScenario {
   operator.requests.add(at, operator.newName(), false);
   yield () => operator.requests.waitingCount === 0;
   if (rng.oneIn(2) && operator.writeOff(victim)) operator.replace(victim);
+}
+
+/**
+ * Lets every snapshot for a follower fail while its streams stay open, and checks when the sender counts it as connected,
+ * as the strict reconfiguration check does. The follower then catches up from another leader, so that no successful
+ * transfer or dial reactivates the first leader's link.
+ */
+function* failedSnapshots({ cluster }: FaultContext): MembershipScenario {
+  const { network, operator, sim } = cluster;
+  yield () => isSettled(cluster);
+  const leader = cluster.leader()!;
+  const { member, process } = leader;
+  const [straggler, successor] = cluster.nodes.filter((node) => node !== leader) as [SimNode, SimNode];
+  const isCounted = (): boolean => member.network.activeSinceMs(straggler.id) !== null;
+  const detail = `${straggler.name}, as seen by ${leader.name}`;
+
+  // Any exit would close the streams.
+  const processes = [process, straggler.process];
+  const isUndisturbed = (): boolean => processes.every(({ isEnded }) => !isEnded);
+
+  const undo = network.blackHole(leader.id, straggler.id, "dropsEntries");
+  network.conditions.snapshotBrokenOneIn = 1;
+  try {
+    yield () => {
+      probe(cluster, leader);
+      return !isCounted();
+    };
+
+    const isOver = elapsed(sim, 2 * LINK_HEARTBEAT_MS);
+    yield () => isOver() || isCounted();
+    if (!isUndisturbed() || !member.consensus.needsSnapshot(straggler.id)) return;
+    if (isCounted()) throw sim.verdict.violate("membership", "a peer whose snapshots fail does not count as connected", detail);
+
+    operator.requests.moveLeader(leader, successor.id);
+    yield () => cluster.leader() === successor;
+  } finally {
+    undo();
+    network.heal();
+  }
+
+  yield () => isSettled(cluster);
+  const isOverdue = elapsed(sim, 2 * LINK_HEARTBEAT_MS);
+  yield () => isOverdue() || isCounted();
+  if (!isUndisturbed()) return;
+  if (!isCounted()) throw sim.verdict.violate("membership", "a peer that has caught up counts as connected", detail);
+  sim.count("linksRechecked");
 }
 
 /**
