@@ -23,7 +23,7 @@ function shortened(command: string): string {
 
 test("the documented simulator commands succeed", () => {
   const commands = SHOWN.filter((command) => command.startsWith("npm run sim --"));
-  assert.equal(commands.length, 14);
+  assert.equal(commands.length, 16);
   for (const command of commands) {
     const { status, stdout, stderr } = run(shortened(command));
     assert.equal(status, 0, `${command}\n${stdout}${stderr}`);

@@ -2,6 +2,7 @@
 import { APPLY } from "./apply-bugs.ts";
 import { BACKUP_BUGS } from "./backup-bugs.ts";
 import { DATABASE_FILES } from "./database-file-bugs.ts";
+import { FITNESS_BUGS } from "./fitness-bugs.ts";
 import { LEASES } from "./lease-and-auth-bugs.ts";
 import { LIFECYCLE } from "./lifecycle-bugs.ts";
 import { MEMBERS } from "./membership-bugs.ts";
@@ -36,4 +37,5 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   ...PKI_BUGS,
   ...WITNESS_BUGS,
   ...BACKUP_BUGS,
+  ...FITNESS_BUGS,
 ];

@@ -1,6 +1,6 @@
 /**
  * Runs the search against one mutant and returns a verdict. Every mutant gets the same search, which knows only whether
- * to use observers, life-cycle runs, PKI, witness or backup runs. A violation counts only if the injected bug caused it:
+ * to use observers, life-cycle runs, PKI, witness, backup or gray runs. A violation counts only if the injected bug caused it:
  * the patch must be valid code, and the unpatched code must pass the same run.
  */
 
@@ -55,6 +55,7 @@ export async function searchForMutant(copy: Copy, mutant: Mutant, search: Search
   if (mutant.needsPki) args.push("--theme", "pki");
   if (mutant.needsWitness) args.push("--theme", "witness");
   if (mutant.needsBackups) args.push("--theme", "backups");
+  if (mutant.needsGray) args.push("--theme", "gray");
   if (search.theme !== undefined) args.push("--theme", search.theme);
   return judge(copy, mutant, args, search.seconds + GRACE_SECONDS);
 }

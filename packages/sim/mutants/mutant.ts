@@ -38,6 +38,8 @@ export interface Mutant {
   readonly needsWitness?: true;
   /** Like `needsLifecycle`, for backup runs. */
   readonly needsBackups?: true;
+  /** Like `needsLifecycle`, for gray runs. */
+  readonly needsGray?: true;
   /** The search's CPU time limit, in seconds. Defaults to `DEFAULT_SECONDS`. */
   readonly allowedSeconds?: number;
   /** The run spec with which the simulator found this bug in the product itself, at the commit before the fix. */

@@ -13,6 +13,7 @@ import { DiskFaultTriggers } from "./cluster/disk-fault-triggers.ts";
 import { CrashPoints } from "./faults/crash-points.ts";
 import { FlakyMachine } from "./faults/flaky-machine.ts";
 import { Nemesis } from "./faults/nemesis.ts";
+import { createGrayActors } from "./gray/gray-run.ts";
 import { MachineProvisioning } from "./operator/machine-provisioning.ts";
 import { MemberChanges } from "./operator/member-changes.ts";
 import { ObserverProvisioning } from "./operator/observer-provisioning.ts";
@@ -43,6 +44,8 @@ import { RaftCoverage } from "./search/raft-coverage.ts";
  * disaster recovery (`ledger.era` above 0), which already has keys, leases and users.
  */
 export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
+  if (cluster.sim.config.profile === "gray") return createGrayActors(cluster);
+
   const equalState = new EqualState(cluster, cluster.ledger);
   const backups = new Backups(cluster, equalState);
   new JoinTokens(cluster);

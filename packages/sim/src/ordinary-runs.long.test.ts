@@ -24,10 +24,14 @@ test(`no guarantee is violated, and the cluster recovers, in ${SEEDS} runs`, asy
   const wanted = `elections siegesServed readsAnswered writesAnswered readsAtDeposedLeaders watchResponses watchersCompacted compactions
     leasesRenewed leasesExpired locksHeld fencedOff usersDenied leasedKeysWritten joined replaced leadersMoved upgrades backupsSaved invitationsUsed
     installations snapshotsAsBbolt snapshotsAsFiles callsCut startsCut callsFailed logsTorn rewrites manifestsReplaced stampsCompared
-    mendings forcedClusters`;
+    mendings forcedClusters callsRedirected connectionsTimedOut`;
   const happened = await expectPassing(specs, wanted);
   const missing = FAULTS.filter(({ name }) => !happened.has(name)).map(({ name }) => name);
   assert.ok(missing.length * 8 <= FAULTS.length, `these faults never struck: ${missing}`);
+});
+
+test("a peer counts as disconnected while its snapshots fail, and as connected once it has caught up", async () => {
+  await expectPassing([runSpecOf(167, 1)], "linksRechecked");
 });
 
 test("no guarantee is violated while reads of each kind of file fail", async () => {

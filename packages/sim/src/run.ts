@@ -3,7 +3,13 @@ import { appendFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { describePairs } from "./engine/features.ts";
 import { PrngRegistry } from "./engine/prng.ts";
-import { EXTRA_PROFILES, FAULT_PROFILES, type FaultProfile, runConfigOf } from "./engine/run-config.ts";
+import {
+  DEFAULT_PROFILES,
+  EXTRA_PROFILES,
+  FAULT_PROFILES,
+  type FaultProfile,
+  runConfigOf,
+} from "./engine/run-config.ts";
 import {
   DEFAULT_SECONDS,
   formatRunSpec,
@@ -225,7 +231,9 @@ function parseArguments() {
 function chosenProfiles(): readonly FaultProfile[] {
   if (values.observers && EXTRA_PROFILES.some((each) => each === values.theme))
     usageError(`--observers is not allowed with --theme ${values.theme}`);
-  const profiles = FAULT_PROFILES.filter((profile) => profile === (values.theme ?? profile));
+  if (values.theme === undefined) return DEFAULT_PROFILES;
+
+  const profiles = FAULT_PROFILES.filter((profile) => profile === values.theme);
   return profiles.length > 0 ? profiles : usageError(`there is no fault profile ${values.theme}`);
 }
 

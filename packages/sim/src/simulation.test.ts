@@ -17,6 +17,7 @@ const RUNS: readonly [name: string, kind: RunKind, seeds: readonly number[], sec
   ["PKI runs", "p", [160], 10, "revocations"],
   ["witness runs", "w", [5, 7], 2, "witnessEngagements failoverCompleted"],
   ["backup runs", "b", [1, 2, 3, 4, 5, 6], 30, "rightRestores periodsRead plansRefused"],
+  ["gray runs", "g", [25], 6, "callsRedirected"],
 ];
 
 for (const [name, kind, seeds, seconds, wanted] of RUNS) {

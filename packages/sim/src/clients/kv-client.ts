@@ -4,7 +4,7 @@
  * time.
  */
 
-import { type Bound, ERRORS, type ErrorKind, MAX_AGE, MIN_REVISION } from "@quorate/api";
+import { type Bound, ERRORS, type ErrorKind, MAX_AGE, MIN_REVISION, UNFIT_REFUSAL } from "@quorate/api";
 import { ClusterActor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
@@ -17,7 +17,7 @@ import type { CallResult, Metadata } from "./rpc-calls.ts";
 
 const MODEL_REJECTIONS: readonly ModelRejection[] = ["Compacted", "DuplicateKey", "FutureRevision", "KeyNotFound"];
 /**
- * These errors, like MODEL_REJECTIONS, guarantee that the call had no effect. After any other error, the call might
+ * These errors, like MODEL_REJECTIONS and UNFIT_REFUSAL, guarantee that the call had no effect. After any other error, the call might
  * still take effect.
  */
 const OTHER_REJECTIONS: readonly ErrorKind[] = [
@@ -54,14 +54,22 @@ export class KvClient extends ClusterActor<Cluster> {
   /** The number of calls in flight. */
   inFlight = 0;
   readonly #history: History;
+  readonly #mayRequireLeader: boolean;
   /**
    * The number of calls sent without a staleness bound (a limit on how old a read's data may be). Every third such call
    * carries the require-leader header.
    */
   #unboundedCount = 0;
 
-  constructor(name: string, cluster: Cluster, history: History) {
+  /** If `requiresLeader` is false, no call carries the require-leader header. */
+  constructor(
+    name: string,
+    cluster: Cluster,
+    history: History,
+    { requiresLeader = true }: { requiresLeader?: boolean } = {},
+  ) {
     super(cluster);
+    this.#mayRequireLeader = requiresLeader;
     this.name = name;
     this.#history = history;
   }
@@ -94,7 +102,7 @@ export class KvClient extends ClusterActor<Cluster> {
         compactRevision,
       },
     };
-    const requiresLeader = bound === undefined && ++this.#unboundedCount % 3 === 0;
+    const requiresLeader = this.#mayRequireLeader && bound === undefined && ++this.#unboundedCount % 3 === 0;
     const metadata = bound === undefined ? (requiresLeader ? REQUIRE_LEADER : {}) : metadataOf(bound);
     const { path, type, request, read } = callOf(operation);
     this.#history.invoked(kvRequest);
@@ -141,7 +149,9 @@ export class KvClient extends ClusterActor<Cluster> {
     const outcome = error === null ? `gets no response from ${at.name}` : `response from ${at.name}: ${error.message}`;
     sim.trace.line(this.name, () => `${outcome}, to ${describeOperation(request.operation)}`);
     const reason = MODEL_REJECTIONS.find(isIt) ?? null;
-    const isRejected = reason !== null || OTHER_REJECTIONS.some(isIt);
+    const isRedirected = error?.message === UNFIT_REFUSAL;
+    const isRejected = reason !== null || OTHER_REJECTIONS.some(isIt) || isRedirected;
+    if (isRedirected) sim.count("callsRedirected");
     sim.count(isRejected ? "callsRefused" : "callsUndecided");
     if (isRejected) this.#history.rejected(request, reason);
     else if (error?.code === ERRORS.EmptyKey.code) {

@@ -258,7 +258,7 @@ export class WatchClient extends Checker<Cluster> {
   }
 }
 
-function watchedEventOf({ type, kv, prevKv }: Event): WatchedEvent {
+export function watchedEventOf({ type, kv, prevKv }: Event): WatchedEvent {
   const state = keyStateOf(kv!);
   const previous = prevKv === undefined ? null : keyStateOf(prevKv);
   return { key: state.key, state: type === EventType.DELETE ? null : state, revision: state.modRevision, previous };

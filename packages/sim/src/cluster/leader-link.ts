@@ -35,7 +35,7 @@ export function simLeaderLink(asker: SimNode, cluster: ClusterView, network: Sim
     if (asked === undefined) return broken();
     const { process: askedProcess, requests } = asked;
     const answer = (outcome: Outcome | Failed): void =>
-      network.carryRequest(asked.id, asker.id, () => end(outcome), broken);
+      network.carryResponse(asked.id, asker.id, () => end(outcome), broken);
     const arrive = (): void =>
       askedProcess.deliver(() => (asked.state === "up" ? request(requests!, answer) : broken()));
     network.carryRequest(asker.id, asked.id, arrive, broken);

@@ -6,18 +6,30 @@
  *   endpoint ── flush: encode ──▶ link: lost? cut? how long? ──▶ arrival: decode ──▶ the receiver's step()
  *                                    └── sometimes, and always if the receiver is down: reportUnreachable
  *
+ * During a gray failure, the victim's traffic first crosses impaired-links.ts.
+ *
  * A link preserves message order unless the run's configuration enables reordering. Forwarded proposals are never
  * duplicated: members would apply both copies, so a real transport must not repeat them either.
  */
+import type { Probe, ProbeOutcome, Vitals } from "@quorate/member";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "@quorate/member/testing";
+import { ioTimeout } from "@quorate/platform";
 import { decodeMessage, encodeMessage, type Message, MessageType, messageTypeName, type NodeId } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
 import type { Prng } from "../engine/prng.ts";
 import type { NetworkConditions } from "../engine/run-config.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import type { ClusterView } from "./hooks.ts";
+import {
+  connectTimeoutMs,
+  type DialOutcome,
+  ImpairedLinks,
+  type Impairment,
+  REQUEST_BYTES,
+  type Route,
+} from "./impaired-links.ts";
 import { type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
-import { type MessageCarrier, type Routing, SimEndpoint } from "./peer-endpoint.ts";
+import { LINK_TIMEOUT_MS, type MessageCarrier, type Routing, SimEndpoint } from "./peer-endpoint.ts";
 import { ProcessEnded } from "./process.ts";
 
 /** The state of the one-way link from one member to another. */
@@ -44,6 +56,7 @@ interface Link {
 
 /** The time after which a snapshot's sender notices that the receiver's process has exited. */
 const BROKEN_CONNECTION_MS = 50;
+const PROBE_PADDING_BYTES = 2000;
 export const SNAPSHOT_BYTES_PER_MS = 10_000;
 
 export class SimNetwork implements MessageCarrier {
@@ -55,6 +68,7 @@ export class SimNetwork implements MessageCarrier {
   readonly #rng: Prng;
   readonly #endpoints: Map<NodeId, SimEndpoint> = new Map();
   readonly #links: Map<NodeId, Map<NodeId, Link>> = new Map();
+  #impaired: ImpairedLinks | null = null;
   #snapshotCount = 0;
 
   constructor(cluster: ClusterView) {
@@ -85,6 +99,31 @@ export class SimNetwork implements MessageCarrier {
   /** True if `to` is listening and the link is open in both directions. */
   isConnected(from: NodeId, to: NodeId): boolean {
     return this.#listening(to) !== null && !this.isCut(from, to) && !this.isCut(to, from);
+  }
+
+  /** True if the machines are connected, and no Raft stream that `reader` has dialed has timed out. */
+  hasStreams(reader: NodeId, writer: NodeId): boolean {
+    return this.isConnected(reader, writer) && this.#impaired?.hasStreams(reader, writer) !== false;
+  }
+
+  get isImpaired(): boolean {
+    return this.#impaired !== null;
+  }
+
+  /** Impairs the links between `victim` and `peers`, until the returned function is called. One member at a time. */
+  impair(victim: NodeId, peers: readonly NodeId[], impairment: Impairment): () => void {
+    const links = new ImpairedLinks({
+      sim: this.#sim,
+      victim,
+      peers,
+      impairment,
+      endpointOf: (id) => this.#listening(id),
+    });
+    this.#impaired = links;
+    return () => {
+      this.#impaired = null;
+      links.heal();
+    };
   }
 
   /** Drops everything that `from` sends to `to`, until the returned function is called. */
@@ -167,6 +206,13 @@ export class SimNetwork implements MessageCarrier {
     }
     const bytes = encodeMessage(message);
     const travel = (): void => this.#travel(from, to, bytes, link);
+    if (this.#impaired?.covers(from.id, to)) {
+      const shape = { isAppend: message.type === MessageType.App, sizeBytes: bytes.length };
+      const isSent = this.#impaired.send(from.id, to, shape, travel);
+      if (!isSent) from.unreachable(to);
+      return;
+    }
+
     travel();
     if (message.type === MessageType.Prop) return;
     link.replays.set(4 * message.type + 2 * Number(message.reject) + Number(message.context.length > 0), travel);
@@ -174,20 +220,84 @@ export class SimNetwork implements MessageCarrier {
   }
 
   /**
-   * Transmits a request or response that is not a Raft message, and calls `arrive` when it arrives. If it is lost,
+   * Transmits a request that is not a Raft message, and calls `arrive` when it arrives. If it is lost,
    * either `broken` is called or no callback is, at random.
    */
   carryRequest(from: NodeId, to: NodeId, arrive: () => void, broken: () => void): void {
-    const { conditions } = this;
-    const link = this.#link(from, to);
     const rng = this.#sim.prngs.get("requests between members");
+    this.#carryBody({ from, to, dialer: from }, REQUEST_BYTES, rng, arrive, broken);
+  }
+
+  /** Like {@link carryRequest}, on a connection that `to` has dialed. */
+  carryResponse(from: NodeId, to: NodeId, arrive: () => void, broken: () => void): void {
+    const rng = this.#sim.prngs.get("requests between members");
+    this.#carryBody({ from, to, dialer: to }, REQUEST_BYTES, rng, arrive, broken);
+  }
+
+  /** Transmits a probe and its response. `done` is called once, in an event of the sender's process. */
+  carryProbe(from: SimEndpoint, memberId: NodeId, probe: Probe, done: (outcome: ProbeOutcome) => void): void {
+    const { process } = from;
+    const to = from.machineOf(memberId);
+    const sizeBytes = REQUEST_BYTES + (probe.isPadded ? PROBE_PADDING_BYTES : 0);
+    const carry = (sender: NodeId, receiver: NodeId, arrive: () => void): void => {
+      const route = { from: sender, to: receiver, dialer: from.id };
+      const isTooLarge = probe.isPadded && this.#link(sender, receiver).dropsEntries > 0;
+      if (!isTooLarge) this.#carryBody(route, sizeBytes, this.#sim.prngs.get("probes"), arrive, () => {});
+    };
+
+    let isDone = false;
+    const end = (outcome: ProbeOutcome): void => {
+      if (isDone) return;
+      isDone = true;
+      done(outcome);
+    };
+
+    const request = (): void => {
+      const sentMs = process.monotonicMs();
+      const timeout = ioTimeout(process, LINK_TIMEOUT_MS, () => end({ kind: "unanswered" }));
+      const respond = (receive: () => void): void => carry(to, from.id, () => process.deliver(receive, to));
+      const answered = (vitals: Vitals | null): void => {
+        timeout.cancel();
+        end({ kind: "answered", roundTripMs: process.monotonicMs() - sentMs, vitals });
+      };
+
+      carry(from.id, to, () => {
+        const target = this.#listening(to);
+        if (target === null) return respond(() => end({ kind: "refused" }));
+
+        const isMeant = target.memberId === memberId;
+        target.receiveProbe(from, probe.vitals, (vitals) => respond(() => answered(isMeant ? vitals : null)));
+      });
+    };
+
+    if (!probe.isOnNewConnection) return request();
+    this.#dial(from.id, to, (kind) => process.deliver(() => (kind === "open" ? request() : end({ kind })), to));
+  }
+
+  #dial(from: NodeId, to: NodeId, done: (outcome: DialOutcome) => void): void {
+    const isCut = this.isCut(from, to) || this.isCut(to, from);
+    if (isCut) this.#sim.time.after(connectTimeoutMs(this.#sim), () => done("unconnected"));
+    else if (this.#impaired?.covers(from, to)) this.#impaired.dial(from, to, done);
+    else done("open");
+  }
+
+  #carryBody(route: Route, sizeBytes: number, rng: Prng, arrive: () => void, broken: () => void): void {
+    const { conditions } = this;
+    const link = this.#link(route.from, route.to);
     const lateMs = rng.oneIn(conditions.lateOneIn) ? rng.between(0, conditions.lateMs) : 0;
     const end = (): void => {
       if (link.stalls > 0) link.held.push(end);
       else if (link.cuts + link.dropsAll === 0 && !rng.oneIn(conditions.lostOneIn)) arrive();
       else if (rng.oneIn(2)) broken();
     };
-    this.#sim.time.after(conditions.delayMs * rng.between(0.5, 1.5) + lateMs, end);
+    const tookMs = conditions.delayMs * rng.between(0.5, 1.5) + lateMs;
+    this.#crossImpaired(route, sizeBytes, () => this.#sim.time.after(tookMs, end), broken);
+  }
+
+  /** Calls `crossed` at once, unless the route is impaired. */
+  #crossImpaired(route: Route, sizeBytes: number, crossed: () => void, broken: () => void): void {
+    if (this.#impaired?.covers(route.from, route.to)) this.#impaired.transfer(route, sizeBytes, crossed, broken);
+    else crossed();
   }
 
   /**
@@ -209,7 +319,7 @@ export class SimNetwork implements MessageCarrier {
     const isBroken = this.#rng.oneIn(this.conditions.snapshotBrokenOneIn);
     const tookMs = this.conditions.delayMs + (snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS) * (isBroken ? 0.5 : 1);
     const bytes = encodeMessage(snapshot.message);
-    time.after(tookMs, () => {
+    const arrive = (): void => {
       // Read the snapshot file as late as possible, to detect a sender that deletes the file too early.
       const target = this.#listening(to);
       if (from.process.isEnded) return;
@@ -247,7 +357,11 @@ export class SimNetwork implements MessageCarrier {
         else time.after(BROKEN_CONNECTION_MS, watch);
       };
       watch();
-    });
+    };
+
+    const route = { from: from.id, to, dialer: from.id };
+    const timedOut = (): void => from.snapshotEnded(snapshot, "failed");
+    this.#crossImpaired(route, snapshot.sizeBytes, () => time.after(tookMs, arrive), timedOut);
   }
 
   #travel(from: SimEndpoint, to: NodeId, bytes: Uint8Array, link: Link): void {

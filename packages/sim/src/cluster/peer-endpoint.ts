@@ -8,7 +8,7 @@
  */
 
 import { incompatibilityOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
-import { LinkActivity } from "@quorate/member";
+import { LinkActivity, type Probe, type ProbeOutcome, type Vitals } from "@quorate/member";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "@quorate/member/testing";
 import { VERSIONS } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
@@ -29,8 +29,9 @@ import type { SimProcess } from "./process.ts";
 export interface MessageCarrier {
   carry(from: SimEndpoint, message: Message): void;
   carrySnapshot(from: SimEndpoint, snapshot: OutgoingSnapshot): void;
+  carryProbe(from: SimEndpoint, memberId: NodeId, probe: Probe, done: (outcome: ProbeOutcome) => void): void;
   snapshotForm(): "bbolt" | "files";
-  isConnected(from: NodeId, to: NodeId): boolean;
+  hasStreams(reader: NodeId, writer: NodeId): boolean;
 }
 
 /**
@@ -134,7 +135,19 @@ export class SimEndpoint implements PeerNetwork {
     return sinceMs !== null && this.#isConnected(id) ? sinceMs : null;
   }
 
-  probe(): void {}
+  probe(id: NodeId, probe: Probe, done: (outcome: ProbeOutcome) => void): void {
+    const peer = this.#peers.get(id);
+    const isOnNewConnection = probe.isOnNewConnection || peer?.activity.activeSinceMs === null;
+    this.#network.carryProbe(this, id, { ...probe, isOnNewConnection }, (outcome) => {
+      if (!this.isStopped && this.#peers.get(id) === peer) done(outcome);
+    });
+  }
+
+  /** Responds to a probe. The peer port answers anybody, but exchanges vitals only within its cluster. */
+  receiveProbe(from: SimEndpoint, vitals: Vitals, respond: (vitals: Vitals | null) => void): void {
+    const isSameCluster = from.#clusterId === this.#clusterId;
+    this.#deliver(() => respond(isSameCluster ? this.#listener.exchangeVitals(from.memberId, vitals) : null), from.id);
+  }
 
   stop(): void {
     this.isStopped = true;
@@ -167,7 +180,7 @@ export class SimEndpoint implements PeerNetwork {
   }
 
   #isConnected(memberId: NodeId): boolean {
-    return this.#network.isConnected(this.id, this.machineOf(memberId)) && this.#routing?.hasStream(memberId) !== false;
+    return this.#network.hasStreams(this.id, this.machineOf(memberId)) && this.#routing?.hasStream(memberId) !== false;
   }
 
   /** Returns the ID of the member that this endpoint expects at a machine. */

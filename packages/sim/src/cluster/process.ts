@@ -180,9 +180,9 @@ export class SimProcess implements Clock, Timers, Suspendable {
    * longer stall.
    */
   #drawDurationMs(middleMs: number): number {
-    const { stallOneIn } = this.#timing;
+    const { stallOneIn, syncDelayMs = 0 } = this.#timing;
     const isStalled = stallOneIn > 0 && this.#random.below(stallOneIn) === 0;
     const factor = 0.3 + (this.#random.below(1000) / 1000) ** 3 * 2.7;
-    return Math.min(LONGEST_WRITE_MS, middleMs * factor * (isStalled ? 100 : 1));
+    return Math.min(LONGEST_WRITE_MS, syncDelayMs + middleMs * factor * (isStalled ? 100 : 1));
   }
 }

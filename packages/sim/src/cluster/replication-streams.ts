@@ -243,7 +243,7 @@ export class SimReplicationStreams {
     const ask = (): void =>
       donor.node.requests!.database({ memberId: NO_NODE, leastIndex, form: network.snapshotForm() }, (outcome) => {
         if (outcome.kind !== "given")
-          return network.carryRequest(donor.node.id, node.id, () => fail(outcome.kind), broken);
+          return network.carryResponse(donor.node.id, node.id, () => fail(outcome.kind), broken);
         const snapshot = outcome.snapshot!;
         donor.process.after(snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS, () => {
           // Read the snapshot file as late as possible, to detect a sending member that deletes the file too early.
@@ -258,7 +258,7 @@ export class SimReplicationStreams {
             return { path, metadata: snapshot.message.snapshot!.metadata, checkpoint };
           };
           if (this.#rng.oneIn(network.conditions.snapshotBrokenOneIn)) broken();
-          else network.carryRequest(donor.node.id, node.id, () => end(save), broken);
+          else network.carryResponse(donor.node.id, node.id, () => end(save), broken);
         });
       });
     network.carryRequest(node.id, donor.node.id, () => donor.process.deliver(ask), broken);

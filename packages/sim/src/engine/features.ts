@@ -20,7 +20,7 @@ const ONE_IN = {
   caChangesBeforeRecovery: 2,
 };
 
-export type Feature = keyof typeof ONE_IN | "incidents";
+export type Feature = keyof typeof ONE_IN | "incidents" | "learner";
 
 /** The draw of `--theme pki`, which spends all its work on revocation and CA rotation. */
 export const PKI_FEATURES: ReadonlySet<Feature> = new Set(["ca", "randomFaults", "changes"]);

@@ -15,12 +15,15 @@ const SEED_PROFILES = ["elections", "reads", "members", "storage", "leases", "re
 /**
  * The fault profiles that a seed never chooses. Instead, every seed has an additional run for each: "lifecycle" tests
  * member identity and data directories, "pki" is a life-cycle run with the features that test revocation and CA
- * rotation, "witness" tests clusters with a witness, and "backups" tests which backups the commands choose.
+ * rotation, "witness" tests clusters with a witness, "backups" tests which backups the commands choose, and "gray"
+ * tests how well clients are served during one gray failure.
  */
-export const EXTRA_PROFILES = ["lifecycle", "pki", "witness", "backups"] as const;
+export const EXTRA_PROFILES = ["lifecycle", "pki", "witness", "backups", "gray"] as const;
 export type ExtraProfile = (typeof EXTRA_PROFILES)[number];
 /** All fault profiles (the mixes of faults that a simulation can focus on). */
 export const FAULT_PROFILES: readonly FaultProfile[] = [...SEED_PROFILES, ...EXTRA_PROFILES];
+/** Gray runs must be asked for: their oracles judge shares and deadlines, which an unlucky seed may miss without a bug. */
+export const DEFAULT_PROFILES: readonly FaultProfile[] = FAULT_PROFILES.filter((profile) => profile !== "gray");
 export type FaultProfile = (typeof SEED_PROFILES)[number] | ExtraProfile;
 
 /** The behavior of the network links. A "one in" value of 0 means never. */
@@ -54,6 +57,8 @@ export interface MachineTiming {
   storageMs: number;
   /** One in this many disk or storage operations takes a hundred times as long. 0 means never. */
   stallOneIn: number;
+  /** A fixed time that is added to each disk or storage operation. Default 0. */
+  syncDelayMs?: number;
 }
 
 export interface RunConfig {
@@ -100,6 +105,8 @@ export interface RunConfig {
  * Tiny flow control limits for the replication streams to observers. The flow control window holds only eight frames.
  */
 const TINY_STREAMS: ReplicationStreamLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
+
+const RELIABLE = { lostOneIn: 0, duplicatedOneIn: 0, reorderedOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 };
 
 export function runConfigOf(prngs: PrngRegistry, given: ExtraProfile | null = null): RunConfig {
   const parameter = prngs.parameter.bind(prngs);
@@ -179,6 +186,7 @@ export function runConfigOf(prngs: PrngRegistry, given: ExtraProfile | null = nu
     },
     clockDrift: isLockstep ? 0 : parameter("drift", [0, 0.02, 0.1]),
   };
+  if (given === "gray") return grayOf(config, prngs);
   if (given === "witness") return witnessOf(config, prngs);
   if (given !== null) return lifecycleOf(config, prngs);
   return profile === "storage" && parameter("extreme", [true, false, false]) ? extremeOf(config) : config;
@@ -216,7 +224,6 @@ function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
   const delayMs = prngs.parameter("distance", isNear ? [0.5, 5, 25] : [0.5, 5, 25, 25, 250, 600]);
   const heartbeatMs = Math.max(100, delayMs);
   const electionTicks = 10;
-  const reliable = { lostOneIn: 0, duplicatedOneIn: 0, reorderedOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 };
   return {
     ...usual,
     features,
@@ -229,7 +236,7 @@ function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
     segmentBytes: 16 * 1024,
     fileBytes: 16_384,
     applyBudget: 4096,
-    network: { ...usual.network, ...reliable, delayMs, jitter: 0.2 },
+    network: { ...usual.network, ...RELIABLE, delayMs, jitter: 0.2 },
     machine: { ...usual.machine, stallOneIn: 0 },
   };
 }
@@ -249,6 +256,32 @@ function witnessOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
     },
     segmentBytes: 16 * 1024,
     fileBytes: 16_384,
+  };
+}
+
+/** Returns the configuration of a gray run: the default settings, on sound machines in one data center. */
+function grayOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
+  const memberCount = prngs.parameter("voters", [2, 3, 3, 3, 3, 5]);
+  const features = new Set<Feature>();
+  if (memberCount === 2) features.add("witness");
+  if (prngs.parameter("has a learner", [true, false, false, false])) features.add("learner");
+  if (prngs.parameter("has priorities", [true, false, false, false])) features.add("priorities");
+
+  return {
+    ...usual,
+    memberCount,
+    features,
+    heartbeatMs: 100,
+    electionMs: 1000,
+    settings: { heartbeatMs: 100, electionTicks: 10, flushIntervalMs: 1000 },
+    raftLimits: {},
+    segmentBytes: 1024 * 1024,
+    fileBytes: 256 * 1024,
+    applyBudget: 4096,
+    watchLimits: {},
+    network: { ...usual.network, ...RELIABLE, delayMs: 0.5 },
+    machine: { turnMs: 0.05, diskMs: 3, storageMs: 10, stallOneIn: 0 },
+    clockDrift: 0,
   };
 }
 

@@ -9,6 +9,7 @@
  *   p42                       the PKI run of the same seed
  *   w42                       the witness run of the same seed
  *   b42                       the backup run of the same seed
+ *   g42                       the gray run of the same seed
  *   42:8s                     seed 42, but all faults heal after 8 seconds
  *   42:8s/5120=7              the same until 5,120 ms, when all PRNGs are reseeded with seed 7
  *   42:8s@faults.2.5,c1.9-11  only steps 2 and 5 of `faults` and 9 to 11 of `c1` are executed, and none of any other actor
@@ -41,11 +42,11 @@ export interface RunSpec {
 export const DEFAULT_SECONDS = 60;
 const SECONDS_MAX = 86_400;
 const STEP_MAX = 10_000_000;
-const RUN_SPEC = /^([oclpwb]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
+const RUN_SPEC = /^([oclpwbg]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
 const STEPS = /^([a-zA-Z][a-zA-Z\d]*)((?:\.\d+(?:-\d+)?)+)$/;
 
 /** The letter before the seed. */
-export type RunKind = "" | "o" | "c" | "l" | "p" | "w" | "b";
+export type RunKind = "" | "o" | "c" | "l" | "p" | "w" | "b" | "g";
 
 export function runSpecOf(seed: number, seconds: number = DEFAULT_SECONDS, kind: RunKind = ""): RunSpec {
   const profile = EXTRA_PROFILES.find((each) => each[0] === kind) ?? null;
@@ -68,7 +69,7 @@ const KINDS: readonly (readonly RunKind[])[] = [
   ["c", "l"],
 ];
 
-/** Returns the runs of a range of seeds: a mix of all kinds, or one run of the kind `only` for each seed. */
+/** Returns the runs of a range of seeds: a mix of all kinds but gray runs, or one run of the kind `only` for each seed. */
 export function* runSpecsOfSeeds(from: number, to: number, seconds: number, only?: RunKind): Generator<RunSpec> {
   for (let seed = from; seed <= to; seed++)
     for (const kind of only === undefined ? KINDS[seed % KINDS.length]! : [only]) yield runSpecOf(seed, seconds, kind);

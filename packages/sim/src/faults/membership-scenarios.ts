@@ -56,7 +56,8 @@ export function initialScenarioOf({ prngs, config }: SimRun): Fault | null {
   if (config.profile !== "members") return null;
 
   const truncatesSoon = config.settings.snapshotCount! <= 20 && config.settings.snapshotCatchupEntries! <= 10;
-  if (truncatesSoon && prngs.parameter("opens with failed snapshots", [true, false, false])) return faultOf(failedSnapshots);
+  if (truncatesSoon && prngs.parameter("opens with failed snapshots", [true, false, false]))
+    return faultOf(failedSnapshots);
 
   if (config.settings.strictReconfigCheck !== true) {
     return prngs.parameter("opens with the smallest cluster", [true, false, false, false]) ? faultOf(smallest) : null;
@@ -121,23 +122,35 @@ function* failedSnapshots({ cluster }: FaultContext): MembershipScenario {
   const processes = [process, straggler.process];
   const isUndisturbed = (): boolean => processes.every(({ isEnded }) => !isEnded);
 
-  const undo = network.blackHole(leader.id, straggler.id, "dropsEntries");
+  // The leader keeps its log for a follower that responds. Without a pre-vote, one that hears nothing would depose it.
+  const undos = [
+    network.blackHole(leader.id, straggler.id, "dropsEntries"),
+    network.blackHole(straggler.id, leader.id, "dropsAll"),
+  ];
+  const reconnect = (): void => {
+    for (const undo of undos.splice(0)) undo();
+  };
   network.conditions.snapshotBrokenOneIn = 1;
   try {
     yield () => {
       probe(cluster, leader);
-      return !isCounted();
+      return member.consensus.needsSnapshot(straggler.id);
     };
+    reconnect();
+    yield () => !isCounted();
 
+    // Only a response makes the leader try again. The pause stands for a transfer that takes long to fail.
+    undos.push(network.blackHole(straggler.id, leader.id, "dropsAll"));
     const isOver = elapsed(sim, 2 * LINK_HEARTBEAT_MS);
     yield () => isOver() || isCounted();
     if (!isUndisturbed() || !member.consensus.needsSnapshot(straggler.id)) return;
-    if (isCounted()) throw sim.verdict.violate("membership", "a peer whose snapshots fail does not count as connected", detail);
+    if (isCounted())
+      throw sim.verdict.violate("membership", "a peer whose snapshots fail does not count as connected", detail);
 
     operator.requests.moveLeader(leader, successor.id);
     yield () => cluster.leader() === successor;
   } finally {
-    undo();
+    reconnect();
     network.heal();
   }
 
@@ -256,7 +269,7 @@ function dropOutbound({ network, operator, sim }: Cluster, node: SimNode): () =>
 }
 
 /** True if all members are serving, follow the same leader, and have applied its whole log. */
-function isSettled(cluster: Cluster): boolean {
+export function isSettled(cluster: Cluster): boolean {
   const { history, requests } = cluster.operator;
   const leader = cluster.leader();
   if (leader === null || history.member(leader.id) === undefined) return false;

@@ -15,6 +15,7 @@ import type { RunConfig } from "../engine/run-config.ts";
 import { CORRUPTION_DURING_APPLY } from "./disk-corruption.ts";
 import { DISK_FAULTS, FAILED_READ } from "./disk-faults.ts";
 import type { Fault } from "./fault.ts";
+import { GRAY_FAULTS } from "./gray-faults.ts";
 import { LEADER_FAULTS } from "./leader-faults.ts";
 import { LEADER_ISOLATION } from "./leader-isolation.ts";
 import { MAJORITY_LIVENESS } from "./majority-liveness.ts";
@@ -110,6 +111,8 @@ export class Nemesis implements Actor {
     this.#weights = new Map(faultsOf(config).map((fault) => [fault, weightOf(fault)]));
     this.#isNoisy = sim.step("noise") !== null;
     if (!this.#isNoisy) this.heal();
+    if (config.profile === "gray") return;
+
     cluster.listen(this);
     const everyMs =
       config.electionMs * prngs.parameter("faults every", config.profile === "storage" ? [1, 4, 8] : [0.5, 1, 2, 4]);
@@ -151,6 +154,12 @@ export class Nemesis implements Actor {
         },
       });
     }
+    if (prngs.parameter("gray failures", [true, false, false, false])) {
+      // Members take several election timeouts to react to these faults, which is longer than most other faults last.
+      sim.every("grayFailures", 3 * config.electionMs, (rng) =>
+        this.injectFor(rng.pick(GRAY_FAULTS), this.#anyVictim(rng), rng, config.electionMs * rng.between(2, 20)),
+      );
+    }
     const opening = initialScenarioOf(sim);
     const rng = opening && sim.step("opening");
     if (opening && rng) sim.time.after(0, () => this.#inject(opening, cluster.nodes[0]!, rng, "the start"));
@@ -179,6 +188,11 @@ export class Nemesis implements Actor {
    */
   injectNow(fault: Fault, rng: Prng): void {
     this.#inject(fault, this.#anyVictim(rng), rng, "any time");
+  }
+
+  /** Like {@link injectNow}, with this victim and duration. */
+  injectFor(fault: Fault, victim: SimNode | null, rng: Prng, lastsMs: number): void {
+    this.#inject(fault, victim, rng, "any time", lastsMs);
   }
 
   /** Injects no new fault for this long. Replaces an earlier block. */
@@ -245,12 +259,12 @@ export class Nemesis implements Actor {
     return rng.oneIn(3) ? (this.#cluster.leader() ?? any) : any;
   }
 
-  #inject(fault: Fault, victim: SimNode | null, rng: Prng, triggerName: string): void {
+  #inject(fault: Fault, victim: SimNode | null, rng: Prng, triggerName: string, forMs?: number): void {
     const cluster = this.#cluster;
     const { sim } = cluster;
     if (victim === null || !isRunning(victim) || sim.phase !== "faults" || this.#areFaultsSuspended) return;
     if (sim.time.nowMs < this.#blockedUntilMs) return;
-    const lastsMs = sim.config.electionMs * rng.between(0, rng.pick([0.3, 0.3, 2, 2, 3, 3, 3, 5, 5, 20]));
+    const lastsMs = forMs ?? sim.config.electionMs * rng.between(0, rng.pick([0.3, 0.3, 2, 2, 3, 3, 3, 5, 5, 20]));
     const undoLater = (undo: () => void, afterMs: number = lastsMs): void => {
       const once = (): void => {
         if (this.#undos.delete(once)) undo();

@@ -141,7 +141,7 @@ export class Fleet<Machine extends Addressed> extends Cluster {
       if (to === undefined) return;
       const broken = (): void => process.deliver(() => settle(null));
       const reply = (answer: Response | null): void =>
-        network.carryRequest(to.node.id, id, () => process.deliver(() => settle(answer)), broken);
+        network.carryResponse(to.node.id, id, () => process.deliver(() => settle(answer)), broken);
       const arrive = (): void => {
         if (to.node.process.isEnded) return reply(null);
         to.node.process.deliver(() => this.watch(Promise.resolve(handle(to)).then(reply)));

@@ -31,6 +31,9 @@ export const ORACLES = [
   "no-failure",
   "stable-leader",
   "liveness",
+  "failover",
+  "no-harm",
+  "honest-status",
 ] as const;
 export type Oracle = (typeof ORACLES)[number];
 

@@ -190,7 +190,7 @@ export class PkiCluster implements PeerNetwork, Actor {
         const { certificate } = running;
         const respond: Respond<Response> = (response) => {
           const receive = (): void => settle(from.admits(certificate) ? response : null);
-          if (!running.process.isEnded) network.carryRequest(to.id, id, () => process.deliver(receive), broken);
+          if (!running.process.isEnded) network.carryResponse(to.id, id, () => process.deliver(receive), broken);
         };
         running.process.deliver(() => {
           this.sim.time.wantMicrotasks();

@@ -8,7 +8,7 @@
  */
 
 import { hashOf, Prng, PrngRegistry } from "../engine/prng.ts";
-import { EXTRA_PROFILES, FAULT_PROFILES, type FaultProfile, runConfigOf } from "../engine/run-config.ts";
+import { DEFAULT_PROFILES, EXTRA_PROFILES, type FaultProfile, runConfigOf } from "../engine/run-config.ts";
 import { DEFAULT_SECONDS, type RunSpec, runSpecOf } from "../engine/run-spec.ts";
 import { type Outcome, simulate } from "../simulation.ts";
 
@@ -37,6 +37,8 @@ const LIFECYCLE_SECONDS = 1;
 const PKI_SECONDS = 20;
 /** The durations of a witness run. A short run spends most of its work on the scenarios that follow the random faults. */
 const WITNESS_SECONDS = [2, 2, 2, 25];
+/** The duration of the fault in a gray run, which is twice the longest time that a failover may take. */
+const GRAY_SECONDS = 30;
 const BRANCH_TIMEOUTS = [4, 8, 12];
 /**
  * The search branches new runs only from situations (coverage points) that were reached within this many election
@@ -61,7 +63,7 @@ export class Search {
   constructor(
     seed: number,
     isSteered = true,
-    profiles: readonly FaultProfile[] = FAULT_PROFILES,
+    profiles: readonly FaultProfile[] = DEFAULT_PROFILES,
     hasObservers = false,
   ) {
     this.#profiles = profiles
@@ -97,7 +99,8 @@ class ProfileSearch {
     this.#hasObservers = hasObservers;
     this.#profile = profile;
     this.#rng = rng;
-    this.#branchShare = branchShare;
+    // A gray run has one fault, so it has no rare coincidence to branch from.
+    this.#branchShare = profile === "gray" ? 0 : branchShare;
   }
 
   async next(): Promise<Outcome> {
@@ -113,6 +116,7 @@ class ProfileSearch {
     let seed = this.#rng.below(1e6);
     if (this.#profile === "lifecycle") return runSpecOf(seed, LIFECYCLE_SECONDS, "l");
     if (this.#profile === "backups") return runSpecOf(seed, DEFAULT_SECONDS, "b");
+    if (this.#profile === "gray") return runSpecOf(seed, GRAY_SECONDS, "g");
     if (this.#profile === "pki") return runSpecOf(seed, PKI_SECONDS, "p");
     if (this.#profile === "witness") return runSpecOf(seed, this.#rng.pick(WITNESS_SECONDS), "w");
     while (runConfigOf(new PrngRegistry(seed)).profile !== this.#profile) seed++;
