@@ -325,7 +325,7 @@ export class Lessor {
     if (lease === undefined) return null;
 
     // Clients take a negative TTL for a lease that is gone, and a held lease is not.
-    const leastMs = this.#holds.has(lease) ? 1000 : Number.NEGATIVE_INFINITY;
+    const leastMs = this.#holds.has(lease) ? 0 : Number.NEGATIVE_INFINITY;
     const remainingMs = Math.max(leastMs, this.#expiryMsOf(lease) - this.#clock.monotonicMs());
     return {
       id,

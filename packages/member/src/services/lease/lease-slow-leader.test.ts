@@ -117,7 +117,7 @@ test("a lease outlives its TTL while its renewal waits, and is reported as alive
 
   run(cluster, 4000);
   assert.deepEqual(responses(stream), []);
-  assert.equal(leader.member.state.lessor.timeToLive(1n)!.remainingSeconds, 1);
+  assert.equal(leader.member.state.lessor.timeToLive(1n)!.remainingSeconds, 0);
   leader.networkCallbacks = healthy;
   run(cluster, 200);
   assert.deepEqual(responses(stream), ["1:2"]);
