@@ -18,6 +18,6 @@ export const KNOWS_UNFIT = "quorate-failover";
 
 /**
  * An unfit member refuses this many logins or keep-alive streams in a row on one connection, and serves the next if it
- * can. A client with three endpoints comes back to the same one that often with a chance of 1 in 81.
+ * can. A client with three endpoints seldom comes back to the same one that often.
  */
 export const UNFIT_REFUSALS_MAX = 4;

@@ -291,14 +291,16 @@ export class Member implements MemberView {
     const peering = { memberId, state, consensus, leadership: this.leadership, network: this.network };
     const fitness = own(new Fitness({ ...peering, walWriter, counters }, options, this.#fitnessCallbacks()));
     this.fitness = fitness;
-    this.redirection = new Redirection({
-      fitness,
-      consensus,
-      counters,
-      leaderRequests: this.leaderRequests,
-      clock,
-      flush,
-    });
+    this.redirection = own(
+      new Redirection({
+        fitness,
+        consensus,
+        counters,
+        leaderRequests: this.leaderRequests,
+        clock,
+        flush,
+      }),
+    );
     this.#preferred = new PreferredLeader({ ...peering, volumes, fitness }, options);
     this.#failover = own(new FastFailover({ ...peering, preferred: this.#preferred }, options));
 

@@ -6,15 +6,13 @@ import { SCENARIOS } from "./gray/scenarios.ts";
 import { expectPassing } from "./testing/passing-runs.ts";
 
 const FIRST_SEED = 50;
-/** In g55 a client with two endpoints loses its leases, which docs/internals/simulation.md lists as a known failure. */
-const REPLACED_SEEDS: Readonly<Record<number, number>> = { 55: 30 };
 const SECONDS = 20;
 /** The leader has the highest priority, and its links lose packets. */
 const PREFERRED_LEADER_SEED = 110;
 
 test("clients are served, no member overreacts, and status is honest under each gray failure", async () => {
   const seeds = SCENARIOS.map((_scenario, at) => FIRST_SEED + at);
-  const specs = seeds.map((seed) => runSpecOf(REPLACED_SEEDS[seed] ?? seed, SECONDS, "g"));
+  const specs = seeds.map((seed) => runSpecOf(seed, SECONDS, "g"));
   await expectPassing(specs, `${GRAY_FAULTS.map(({ name }) => name).join(" ")} callsRedirected slowLeadersDeposed`);
 });
 

@@ -155,6 +155,21 @@ test("a read's wait for the round before its own counts toward the delay", async
   assert.notEqual(sick.member.counters.requestsRedirected, 0);
 });
 
+test("refusals wait while their client reopens its keep-alive stream, and are never proposed", async () => {
+  const [cluster, sick] = await withUnfit();
+  cluster.advance(3000);
+  cluster.leader.requests!.leaseKeepAlive = () => {};
+  const stream = sick.openStream(KEEP_ALIVE);
+  stream.send(LeaseKeepAliveRequest, { ID: 1n });
+  cluster.advance(200);
+
+  const call = Object.assign(new FakeCall(PUT), { connection: stream.call.connection });
+  sick.send(PUT, PutRequest, { key }, call);
+  assert.deepEqual([call.status, put(sick).status, sick.member.proposals.count], [null, REFUSED, 0]);
+  cluster.advance(700);
+  assert.deepEqual(call.status, REFUSED);
+});
+
 test("a client that insists may log in at an unfit member", async () => {
   const [, sick] = await withUnfit();
   const path = "/etcdserverpb.Auth/Authenticate";

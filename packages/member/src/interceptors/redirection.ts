@@ -59,6 +59,13 @@ export function redirectRuleOf(path: string): RedirectRule {
 /** A renewal hangs after this share of the election timeout. Go's client needs another 500 ms to try the next member. */
 const RENEWAL_SHARE = 0.1;
 
+/**
+ * Go's client has one rotation for all calls, and each prompt refusal moves it on toward this member again. With two
+ * endpoints, a reopened keep-alive stream would always come back. So after ending such a stream, a member postpones the
+ * refusals on its connection for a little longer than that client takes to reopen it.
+ */
+const REOPENING_MS = 550;
+
 export class Redirection {
   readonly #deps: RedirectionDeps;
   readonly #watches = new Set<ServerCall>();
@@ -66,6 +73,8 @@ export class Redirection {
   readonly #keepAlives: Insistence;
   /** The keep-alive streams whose clients have insisted. */
   readonly #tolerated = new WeakSet<ServerCall>();
+  /** The calls that are to be refused at `untilMs`, by connection. A connection's limit on open calls bounds them. */
+  readonly #postponed = new Map<ServerCall["connection"], { readonly untilMs: number; readonly calls: ServerCall[] }>();
   #prunedMs = 0;
 
   constructor(deps: RedirectionDeps) {
@@ -74,7 +83,7 @@ export class Redirection {
     this.#keepAlives = new Insistence(deps.clock, 2 * deps.fitness.timeoutMs);
   }
 
-  /** Call before a method runs, except for a serializable read. Returns false if the call was refused. Hot path. */
+  /** Call before a method runs, except for a serializable read. Returns false if the call is refused. Hot path. */
   admits(rule: RedirectRule, call: ServerCall): boolean {
     // A watch with a staleness bound has said for itself how long it wants to stay.
     if (rule === "serve" || (rule === "watch" && hasBound(call))) return true;
@@ -92,7 +101,11 @@ export class Redirection {
       const insists = this.#logins.count(call);
       if (insists) return true;
     }
-    this.#refuse(call);
+
+    const postponed = this.#postponed.get(call.connection);
+    if (rule === "keep-alive") this.#endKeepAlive(call);
+    else if (rule === "refuse" && postponed !== undefined) postponed.calls.push(call);
+    else this.#refuse(call);
     return false;
   }
 
@@ -100,12 +113,17 @@ export class Redirection {
   tick(): void {
     const { clock, fitness, flush } = this.#deps;
     const nowMs = clock.monotonicMs();
+    this.#refusePostponed(nowMs);
     if (!fitness.isRedirecting) return this.#forgetEndedWatches(nowMs);
 
     for (const call of this.#watches) this.#refuse(call);
     this.#watches.clear();
     this.#endHangingKeepAlives(nowMs);
     flush();
+  }
+
+  stop(): void {
+    this.#refusePostponed(Number.POSITIVE_INFINITY);
   }
 
   #endHangingKeepAlives(nowMs: number): void {
@@ -119,7 +137,23 @@ export class Redirection {
 
       const insists = this.#keepAlives.count(keepAlive);
       if (insists && this.#hasLeader) this.#tolerated.add(keepAlive);
-      else this.#refuse(keepAlive);
+      else this.#endKeepAlive(keepAlive);
+    }
+  }
+
+  #endKeepAlive(call: ServerCall): void {
+    this.#refuse(call);
+    for (const earlier of this.#postponed.get(call.connection)?.calls ?? []) this.#refuse(earlier);
+    this.#postponed.set(call.connection, { untilMs: this.#deps.clock.monotonicMs() + REOPENING_MS, calls: [] });
+  }
+
+  #refusePostponed(nowMs: number): void {
+    for (const [connection, { untilMs, calls }] of this.#postponed) {
+      if (nowMs < untilMs) continue;
+
+      this.#postponed.delete(connection);
+      for (const call of calls) this.#refuse(call);
+      this.#deps.flush();
     }
   }
 

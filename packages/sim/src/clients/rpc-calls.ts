@@ -67,6 +67,8 @@ export class Calls extends ClusterActor<ClusterView> {
   readonly rootTokens: Map<SimNode, string> = new Map();
   /** The calls in flight for each process: maps the function that completes a call to the call's RPC path. */
   readonly #waiting: Map<SimProcess, Map<(result: CallResult) => void, string>> = new Map();
+  /** The connection that all calls to a member share. Without an entry, each call has its own. */
+  readonly sharedConnections: Map<SimNode, FakeCall["connection"]> = new Map();
   #abandonedCount = 0;
   readonly #created = new WeakMap<SimProcess, FakeCall[]>();
 
@@ -79,6 +81,7 @@ export class Calls extends ClusterActor<ClusterView> {
   ): FakeCall {
     const call = new FakeCall(path, token === null ? metadata : { ...metadata, token });
     Object.assign(call.connection, { socket: { remoteAddress: `10.0.0.${path.length % 10}` } });
+    Object.assign(call, { connection: this.sharedConnections.get(at) ?? call.connection });
     this.#created.set(at.process, [...this.openAt(at), call]);
     return call;
   }

@@ -14,7 +14,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import type { FakeCall } from "@quorate/member/testing";
+import { FakeCall } from "@quorate/member/testing";
 import { type Actor, Checker, type PendingCondition } from "../actor.ts";
 import { KvClient } from "../clients/kv-client.ts";
 import { prefixed } from "../clients/kv-operation-generator.ts";
@@ -78,6 +78,7 @@ export class RoundRobinClient extends Checker<Cluster> implements Actor {
   start(endpoints: readonly SimNode[]): void {
     this.#endpoints = endpoints;
     for (const at of endpoints) {
+      this.cluster.calls.sharedConnections.set(at, new FakeCall("").connection);
       this.#watch(at);
       this.#keepAlive(at);
     }
@@ -191,22 +192,16 @@ export class RoundRobinClient extends Checker<Cluster> implements Actor {
     for (let i = 0; i < LEASES_PER_STREAM; i++) time.after(i * KEEP_ALIVE_LOOP_MS, grant);
   }
 
-  /** Opens a stream, and another at the next endpoint whenever a member ends it. They share one connection per member. */
-  #openStream<Request extends object>(
-    at: SimNode,
-    spec: StreamSpec<Request>,
-    connections: Map<SimNode, FakeCall["connection"]> = new Map(),
-  ): void {
+  /** Opens a stream, and another at the next endpoint whenever a member ends it. */
+  #openStream<Request extends object>(at: SimNode, spec: StreamSpec<Request>): void {
     const { time, trace } = this.sim;
     const call = this.cluster.calls.newCall(at, spec.path, null, spec.metadata);
-    Object.assign(call, { connection: connections.get(at) ?? call.connection });
-    connections.set(at, call.connection);
 
     call.onMessage = () => spec.received(call.messages.pop()!, at);
     call.onEnd = () => {
       trace.line("client", () => `loses ${spec.path} at ${at.name}: ${call.status?.message}`);
       if (call.status?.message === UNFIT_REFUSAL) this.onRefusal(at);
-      time.after(spec.reopenMs, () => this.#openStream(this.#pick(), spec, connections));
+      time.after(spec.reopenMs, () => this.#openStream(this.#pick(), spec));
     };
 
     at.process.deliver(() => {
