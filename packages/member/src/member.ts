@@ -297,6 +297,7 @@ export class Member implements MemberView {
         consensus,
         counters,
         leaderRequests: this.leaderRequests,
+        random: options.random,
         clock,
         flush,
       }),

@@ -12,7 +12,7 @@
  * A client that comes back again and again has no other endpoint, and would lose its leases if it were never served.
  */
 import { KNOWS_UNFIT, UNFIT_REFUSAL, UNFIT_REFUSALS_MAX } from "@quorate/api";
-import type { Clock } from "@quorate/platform";
+import type { Clock, Random } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
 import type { Consensus } from "../consensus/consensus.ts";
@@ -28,6 +28,7 @@ interface RedirectionDeps {
   readonly counters: Pick<MemberCounters, "requestsRedirected">;
   readonly leaderRequests: ReadonlySet<PendingLeaderRequest>;
   readonly clock: Clock;
+  readonly random: Random;
   readonly flush: () => void;
 }
 
@@ -65,6 +66,7 @@ const RENEWAL_SHARE = 0.1;
  * refusals on its connection for a little longer than that client takes to reopen it.
  */
 const REOPENING_MS = 550;
+const KEPT_CALLS_MAX = 2;
 
 export class Redirection {
   readonly #deps: RedirectionDeps;
@@ -143,8 +145,14 @@ export class Redirection {
 
   #endKeepAlive(call: ServerCall): void {
     this.#refuse(call);
-    for (const earlier of this.#postponed.get(call.connection)?.calls ?? []) this.#refuse(earlier);
-    this.#postponed.set(call.connection, { untilMs: this.#deps.clock.monotonicMs() + REOPENING_MS, calls: [] });
+
+    // Under a steady load the rotation would advance equally far each time, so a random few calls wait for one more round.
+    const earlier = this.#postponed.get(call.connection)?.calls ?? [];
+    const keptCount = Math.min(earlier.length, this.#deps.random.below(KEPT_CALLS_MAX + 1));
+    const calls = earlier.splice(earlier.length - keptCount);
+    for (const each of earlier) this.#refuse(each);
+
+    this.#postponed.set(call.connection, { untilMs: this.#deps.clock.monotonicMs() + REOPENING_MS, calls });
   }
 
   #refusePostponed(nowMs: number): void {
