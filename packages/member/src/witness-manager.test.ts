@@ -84,9 +84,11 @@ test("if the members lose only each other, the leader continues and the follower
   const { cluster, a, b, put, has } = await withWitness();
   const before = a.member.consensus.term;
   cluster.isLost = () => true;
-  cluster.advance(10_000);
-  assert.ok(put(a) && a.member.consensus.term === before);
+  cluster.advance(3500);
   assert.throws(() => has(b, "k"), /waits/);
+  cluster.advance(6500);
+  assert.ok(put(a) && a.member.consensus.term === before);
+  assert.throws(() => has(b, "k"), /there is no connection available/);
 });
 
 test("a follower that responds but stores nothing does not block writes", async () => {

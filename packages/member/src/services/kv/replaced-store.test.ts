@@ -29,7 +29,11 @@ function put(cluster: SimulatedCluster, key: string, sizeBytes: number): void {
 async function behind(
   before: (cluster: SimulatedCluster, follower: ClusterMachine) => void = () => {},
 ): Promise<{ cluster: SimulatedCluster; follower: ClusterMachine }> {
-  const cluster = await SimulatedCluster.serving(3, { snapshotCount: 10, snapshotCatchupEntries: 1 });
+  const cluster = await SimulatedCluster.serving(3, {
+    snapshotCount: 10,
+    snapshotCatchupEntries: 1,
+    grayFailover: false,
+  });
   for (let i = 0; i < 40; i++) put(cluster, `k${i}`, 32 * 1024);
   cluster.advance(1000);
   const [follower] = cluster.followers as [ClusterMachine];
