@@ -107,7 +107,7 @@ export const FINDINGS = {
   "faulty-link": [["degraded", "note"], "Check its firewall, MTU or network interface, as the finding says."],
   /** The followers replaced a slow leader within the last 600 election timeouts. */
   "leader-deposed": [["note"], "Check its network and CPU before it leads again."],
-  /** A member lags by two election timeouts, and at least 2 s. For etcd and releases before 1.3.0: by 1,000 entries. */
+  /** A member lags by two election timeouts, and at least 2 s, or by 1,000 entries. */
   behind: [["degraded"], "If this persists, check that member's machine."],
   /** A member took 0.5 s to answer, twice, or its writes are slow for lack of CPU time. */
   slow: [["degraded"], "If this persists, its disk, CPU or network is too slow."],

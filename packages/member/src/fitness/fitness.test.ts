@@ -21,6 +21,7 @@ const RANGE = "/etcdserverpb.KV/Range";
 const WATCH = "/etcdserverpb.Watch/Watch";
 const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
 const REFUSED = { code: 14, message: UNFIT_REFUSAL };
+const GO_STREAM = { hasleader: "true", "client-api-version": "3.7" };
 const key = Buffer.from("k");
 
 function put(machine: ClusterMachine, metadata = {}): FakeCall {
@@ -159,7 +160,7 @@ test("refusals wait while their client reopens its keep-alive stream, and are ne
   const [cluster, sick] = await withUnfit();
   cluster.advance(3000);
   cluster.leader.requests!.leaseKeepAlive = () => {};
-  const stream = sick.openStream(KEEP_ALIVE);
+  const stream = sick.openStream(KEEP_ALIVE, new FakeCall(KEEP_ALIVE, GO_STREAM));
   stream.send(LeaseKeepAliveRequest, { ID: 1n });
   cluster.advance(200);
 
@@ -168,6 +169,22 @@ test("refusals wait while their client reopens its keep-alive stream, and are ne
   assert.deepEqual([call.status, put(sick).status, sick.member.proposals.count], [null, REFUSED, 0]);
   cluster.advance(700);
   assert.deepEqual(call.status, REFUSED);
+});
+
+test("no refusal waits for more than two returns of a keep-alive stream", async () => {
+  const [cluster, sick] = await withUnfit();
+  cluster.partition(sick);
+  cluster.advance(3000);
+  const { connection } = new FakeCall(PUT);
+  const rounds: FakeCall[][] = [];
+  for (let i = 0; i < 20; i++) {
+    sick.openStream(KEEP_ALIVE, Object.assign(new FakeCall(KEEP_ALIVE, GO_STREAM), { connection }));
+    for (const { status } of rounds.at(-2) ?? []) assert.deepEqual(status, REFUSED);
+
+    const calls = Array.from({ length: i % 5 }, () => Object.assign(new FakeCall(PUT), { connection }));
+    rounds.push(calls.map((call) => sick.send(PUT, PutRequest, { key }, call)));
+    cluster.advance(500);
+  }
 });
 
 test("a client that insists may log in at an unfit member", async () => {

@@ -67,6 +67,8 @@ const RENEWAL_SHARE = 0.1;
  */
 const REOPENING_MS = 550;
 const KEPT_CALLS_MAX = 2;
+/** Further calls on one connection are refused at once. */
+const POSTPONED_CALLS_MAX = 10_000;
 
 export class Redirection {
   readonly #deps: RedirectionDeps;
@@ -75,7 +77,7 @@ export class Redirection {
   readonly #keepAlives: Insistence;
   /** The keep-alive streams whose clients have insisted. */
   readonly #tolerated = new WeakSet<ServerCall>();
-  /** The calls that are to be refused at `untilMs`, by connection. A connection's limit on open calls bounds them. */
+  /** The calls that are to be refused at `untilMs`, by connection. */
   readonly #postponed = new Map<ServerCall["connection"], { readonly untilMs: number; readonly calls: ServerCall[] }>();
   #prunedMs = 0;
 
@@ -105,8 +107,9 @@ export class Redirection {
     }
 
     const postponed = this.#postponed.get(call.connection);
+    const hasRoom = postponed !== undefined && postponed.calls.length < POSTPONED_CALLS_MAX;
     if (rule === "keep-alive") this.#endKeepAlive(call);
-    else if (rule === "refuse" && postponed !== undefined) postponed.calls.push(call);
+    else if (rule === "refuse" && hasRoom) postponed.calls.push(call);
     else this.#refuse(call);
     return false;
   }
@@ -145,10 +148,13 @@ export class Redirection {
 
   #endKeepAlive(call: ServerCall): void {
     this.#refuse(call);
+    const isGoClient = call.metadata(CLIENT_API_VERSION) !== undefined;
+    if (!isGoClient) return;
 
     // Under a steady load the rotation would advance equally far each time, so a random few calls wait for one more round.
+    // They are the newest, and the oldest are never among them, so no call is kept twice.
     const earlier = this.#postponed.get(call.connection)?.calls ?? [];
-    const keptCount = Math.min(earlier.length, this.#deps.random.below(KEPT_CALLS_MAX + 1));
+    const keptCount = earlier.length < 2 * KEPT_CALLS_MAX ? 0 : this.#deps.random.below(KEPT_CALLS_MAX + 1);
     const calls = earlier.splice(earlier.length - keptCount);
     for (const each of earlier) this.#refuse(each);
 

@@ -159,7 +159,7 @@ export class RoundRobinClient extends Checker<Cluster> implements Actor {
     this.#openStream(first, {
       path: "/etcdserverpb.Lease/LeaseKeepAlive",
       type: LeaseKeepAliveRequest,
-      metadata: { hasleader: "true" },
+      metadata: { hasleader: "true", "client-api-version": "3.7" },
       reopenMs: KEEP_ALIVE_LOOP_MS,
       opened: (send) => {
         renew = send;
