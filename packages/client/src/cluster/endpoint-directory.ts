@@ -8,6 +8,7 @@ import type { Clock, Random } from "@quorate/platform";
 import type { ClientPlatform } from "./client-platform.ts";
 import type { Credentials } from "./credentials.ts";
 import { ENDPOINTS_MAX, type Endpoint, idOf, isOfThisMachine } from "./endpoints.ts";
+import { isUnfit } from "./error-mapping.ts";
 import type { Member } from "./member-connection.ts";
 import { leaseGrant, leaseKeepAlive, leaseTimeToLive } from "./rpc-methods.ts";
 
@@ -79,6 +80,11 @@ export class EndpointDirectory {
     return this.#learned.size > 0;
   }
 
+  /** True if a member has reported the cluster ID that {@link check} expects of the others. */
+  get knowsCluster(): boolean {
+    return this.#clusterId !== 0n;
+  }
+
   isGiven({ url }: Endpoint): boolean {
     return this.#given.some((each) => each.url === url);
   }
@@ -90,7 +96,7 @@ export class EndpointDirectory {
    * (`isLastCandidate`).
    */
   check({ endpoint, clusterId, memberId }: Identity, isLastCandidate: boolean): void {
-    const isSameCluster = this.#clusterId === 0n || clusterId === this.#clusterId;
+    const isSameCluster = !this.knowsCluster || clusterId === this.#clusterId;
     if (this.isGiven(endpoint)) {
       if (isSameCluster || (isLastCandidate && this.#own.has(endpoint.url))) return;
       throw new Error(`belongs to cluster ${hex(clusterId)}, not to ${hex(this.#clusterId)} as the members before it`);
@@ -216,6 +222,8 @@ export class MarkerLease {
    */
   async mustBeKnownTo(member: Member): Promise<void> {
     const isKnown = await this.#isKnownTo(member).catch((cause: Error) => {
+      if (isUnfit(cause)) throw cause;
+
       // Wrap the error so that it is not treated as a login failure. This endpoint may lead to an unrelated store, and
       // a failed login there must not fail the calls that are waiting for a member.
       throw new Error(`${UNPROVEN}: ${cause.message}`, { cause });
@@ -225,7 +233,14 @@ export class MarkerLease {
 
   async #isKnownTo(member: Member): Promise<boolean> {
     if (this.#lease === 0n) return false;
-    return (await this.#credentials.ask(member, leaseTimeToLive, { ID: this.#lease })).TTL > 0;
+
+    const request = { ID: this.#lease };
+    const { TTL } = await this.#credentials.ask(member, leaseTimeToLive, request).catch((error: Error) => {
+      if (!isUnfit(error)) throw error;
+      // An unfit member refuses the lookup, but forwards a renewal.
+      return this.#credentials.ask(member, leaseKeepAlive, request);
+    });
+    return TTL > 0;
   }
 }
 

@@ -11,7 +11,7 @@ import { type CallOptions, type ClientCall, type Metadata, RpcClient, RpcError, 
 import type { ClientPlatform } from "./client-platform.ts";
 import { type Endpoint, idOf } from "./endpoints.ts";
 import { connectionProblem, decodeResponse, kindOf, retryDecisionFor } from "./error-mapping.ts";
-import { alarm, authStatus, type Method, status } from "./rpc-methods.ts";
+import { alarm, authStatus, type Method, status, txn } from "./rpc-methods.ts";
 
 /** The keepalive interval. etcd disconnects clients that ping more often than every 5 s. */
 const SILENCE_MS = 5_500;
@@ -32,7 +32,7 @@ export class Member {
   /**
    * The member's cluster ID, taken from its response to the readiness probe (the first request on a connection). It is
    * 0n until that response arrives. It stays 0n for etcd before 3.5, and if the member rejects the probe for lack of an
-   * auth token.
+   * auth token, until {@link identify} is called.
    */
   clusterId = 0n;
   memberId = 0n;
@@ -115,6 +115,23 @@ export class Member {
     }
     this.clusterId = header?.clusterId ?? 0n;
     this.memberId = header?.memberId ?? 0n;
+  }
+
+  /**
+   * Asks for the IDs that the readiness probe did not reveal, without sending credentials to an unverified server. An
+   * empty transaction needs none, and even an unfit member serves it. Rejects with RpcError.
+   */
+  async identify(): Promise<void> {
+    const deadlineMs = this.#platform.clock.monotonicMs() + READINESS_TIMEOUT_MS;
+    try {
+      const { header } = await this.ask(txn, {}, { deadlineMs });
+      this.clusterId = header?.clusterId ?? 0n;
+      this.memberId = header?.memberId ?? 0n;
+    } catch (error) {
+      // A member that declines, as a learner does, stays unidentified.
+      const hasDeclined = kindOf(error as RpcError) !== undefined;
+      if (!hasDeclined) throw error;
+    }
   }
 
   /** Resolves with whether the member gets a request through the Raft log within {@link READINESS_TIMEOUT_MS}. */

@@ -283,11 +283,13 @@ export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, 
   }
 
   async prepare(member: Member, isLastCandidate: boolean): Promise<void> {
+    if (this.#directory.knowsCluster && member.clusterId === 0n) await member.identify();
     this.#directory.check(member, isLastCandidate);
-    if (!this.#directory.isGiven(member.endpoint)) await this.#markerLease.mustBeKnownTo(member);
 
+    const isDiscovered = !this.#directory.isGiven(member.endpoint);
     for (let attempt = 1; ; attempt++) {
       try {
+        if (isDiscovered) await this.#markerLease.mustBeKnownTo(member);
         return await this.#credentials.prepare(member);
       } catch (error) {
         const insists = isLastCandidate && isUnfit(error) && attempt <= UNFIT_REFUSALS_MAX;

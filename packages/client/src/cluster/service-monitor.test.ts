@@ -16,6 +16,7 @@ import type { CallLimits } from "./unary-call.ts";
 
 const URLS = ["http://a:2379", "http://b:2379", "http://c:2379"];
 const ONE_ENDPOINT = { endpoints: readEndpoints(URLS[0]!) };
+const WITH_PASSWORD = { user: { name: "root", password: "x" } };
 const STALLED = Number.POSITIVE_INFINITY;
 
 interface Outcome {
@@ -98,6 +99,24 @@ class Fixture {
 
   slowAll(serviceMs: FakeMember["serviceMs"]): void {
     for (const member of this.members) member.serviceMs = serviceMs;
+  }
+
+  requireTokens(): void {
+    for (const { answers } of this.members) {
+      answers.set("Authenticate", { token: "t" });
+      answers.set("Status", (token) => (token === undefined ? "UserEmpty" : {}));
+    }
+  }
+
+  /** Stops all members except one that the client has not used, and returns that one, which is unfit. */
+  async leaveOnlyUnfit(change: Partial<FakeMember> = {}): Promise<FakeMember> {
+    const unfit = this.members.find(({ calls }) => calls.length === 0)!;
+    Object.assign(unfit, change);
+    unfit.setUnfit(true);
+
+    const others = this.members.filter((member) => member !== unfit);
+    await Promise.all(others.map((member) => member.kill()));
+    return unfit;
   }
 
   countOf(name: string): number {
@@ -414,6 +433,83 @@ for (const takesAny of [false, true]) {
     assert.equal(client.platform.dials.length, 1);
   });
 }
+
+for (const name of ["three endpoints", "discovered endpoints"]) {
+  test(`with a password and ${name}, an unfit member that the client has not used is the last resort`, async () => {
+    const client = new Fixture({ ...CLIENTS[name], ...WITH_PASSWORD });
+    client.requireTokens();
+    await client.connect();
+    await client.lease("10s");
+    await client.leaveOnlyUnfit();
+
+    const read = client.call(range, { isSerializable: true });
+    await client.platform.passes(20_000);
+    assert.ifError(read.error);
+    assert.ok(read.servedMs! < 1_000);
+    assert.deepEqual(client.leaseStates, []);
+  });
+
+  test(`with ${name}, an unfit member of another cluster gets neither calls nor credentials`, async () => {
+    const client = new Fixture({ ...CLIENTS[name], ...WITH_PASSWORD });
+    client.requireTokens();
+    await client.connect();
+    const foreign = await client.leaveOnlyUnfit({ clusterId: 8n });
+    const tokens = new Set<string | undefined>();
+    foreign.answers.set("Txn", (token) => {
+      tokens.add(token);
+      return {};
+    });
+
+    const read = client.call(range, { isSerializable: true });
+    await client.platform.passes(10_000);
+    assert.match(read.error!.message, /belongs to cluster 8|a different server/);
+    assert.deepEqual(new Set(foreign.calls), new Set(["AuthStatus", "Status", "Txn"]));
+    assert.deepEqual([...tokens], [undefined]);
+  });
+}
+
+test("a discovered unfit member of another store with the same IDs is not used", async () => {
+  const client = new Fixture(CLIENTS["discovered endpoints"]);
+  await client.connect();
+  await client.leaveOnlyUnfit({ leases: new Set() });
+
+  const read = client.call(range, { isSerializable: true });
+  await client.platform.passes(10_000);
+  assert.match(read.error!.message, /could not be verified/);
+});
+
+test("a client insists on a new token at a discovered unfit member", async () => {
+  const client = new Fixture({ ...CLIENTS["discovered endpoints"], ...WITH_PASSWORD });
+  client.requireTokens();
+  await client.connect();
+  const unfit = client.members[1]!;
+  const refusal = new RpcError(StatusCode.Unavailable, UNFIT_REFUSAL);
+  unfit.answers.set("AuthStatus", refusal);
+  unfit.answers.set("LeaseTimeToLive", (token) => (token === "new" ? refusal : "InvalidAuthToken"));
+  unfit.answers.set("Authenticate", () => {
+    const callsOnConnection = unfit.calls.slice(unfit.calls.lastIndexOf("AuthStatus"));
+    const loginCount = callsOnConnection.filter((name) => name === "Authenticate").length;
+    return loginCount < 5 ? refusal : { token: "new" };
+  });
+  await client.members[2]!.kill();
+  await client.members[0]!.kill();
+
+  const read = client.call(range, { isSerializable: true });
+  await client.platform.passes(1_000);
+  assert.ok(read.servedMs !== undefined);
+});
+
+test("a command with a password still fails over after it has left a stalled member", async () => {
+  const client = new Fixture({ ...WITH_PASSWORD, takesAny: true });
+  client.requireTokens();
+  const sick = await client.watch();
+  sick.serviceMs = STALLED;
+  await client.platform.passes(6_000);
+
+  await sick.kill();
+  await client.watched!.kill();
+  await client.assertServed();
+});
 
 test("a lease survives a stall of its member after renewals were slow everywhere", async () => {
   const client = new Fixture();

@@ -237,7 +237,8 @@ export class FakeMember {
       const header = { clusterId: this.clusterId, memberId: this.memberId };
       const bytes = answer instanceof Uint8Array ? answer : response.encode({ header, ...answer });
       const { serializable, linearizable } = request.decode(message) as Record<string, unknown>;
-      const isAlone = isLocal === true || serializable === true || linearizable === false;
+      const isEmptyTxn = name === "Txn" && message.length === 0;
+      const isAlone = isLocal === true || isEmptyTxn || serializable === true || linearizable === false;
       if (isAlone) call.respond(bytes, 0, bytes.length);
       else this.#serve(call, () => call.respond(bytes, 0, bytes.length));
     }
