@@ -125,6 +125,37 @@ test("a lease outlives its TTL while its renewal waits, and is reported as alive
   assert.equal(leaseCount(cluster), 0);
 });
 
+test("a renewal that is queued behind an overdue lease gives its lease a whole TTL from its arrival", async () => {
+  const cluster = await withLeases(2, 3);
+  cluster.isLost = ({ type }) => type === MessageType.App;
+  run(cluster, 2900);
+  const stream = open(cluster.leader, 1, 2);
+
+  run(cluster, 2900);
+  assert.deepEqual(responses(stream), []);
+  assert.equal(cluster.leader.member.state.lessor.isOverdue(2n), false);
+  run(cluster, 200);
+  assert.equal(cluster.leader.member.state.lessor.isOverdue(2n), true);
+});
+
+test("a lease that is renewed behind an overdue one survives a revocation that takes longer than its TTL", async () => {
+  for (const isForwarded of [false, true]) {
+    const cluster = await withLeases(2, 4);
+    cluster.isLost = ({ type }) => type === MessageType.App;
+    run(cluster, 2500);
+    const stream = open(isForwarded ? cluster.followers[0]! : cluster.leader, 1);
+    for (let i = 0; i < 3; i++) {
+      keepAlive(stream, 2);
+      run(cluster, 2000);
+    }
+    assert.deepEqual(responses(stream), []);
+
+    cluster.isLost = () => false;
+    run(cluster, 500);
+    assert.deepEqual(responses(stream), ["1:0", "2:4", "2:4", "2:4"]);
+  }
+});
+
 test("a lease expires after its renewal was cancelled or timed out", async () => {
   const cases = [
     { roundMs: 10, isCancelled: true, goneMs: 2500 },
