@@ -28,6 +28,11 @@ export interface RaftConfig {
    * size. Infinity means no limit. etcd: 1 MiB.
    */
   readonly maxSizePerMessageBytes: number;
+  /**
+   * Like maxSizePerMessageBytes, which is the default, for a probe that is repeated while another is unanswered. Each
+   * heartbeat response repeats it, so full probes would flood a follower that is already slow.
+   */
+  readonly maxSizePerRepeatedProbeBytes?: number;
   /** The limit on committed entries delivered but not yet applied, in encoded bytes. 0 means maxSizePerMessageBytes. */
   readonly maxCommittedSizePerReadyBytes: number;
   /**

@@ -24,7 +24,8 @@
  * - a configuration change is not applied over a snapshot that is waiting to be persisted;
  * - a malformed message (check-message.ts), or an acknowledgement beyond the log, throws an error and changes nothing;
  * - by an option in config.ts: pre-candidates break ties (`giveWay`), a forwarded proposal is valid in one term only
- *   (`forwardInTerm`), and an observer accepts snapshots that do not list it (`isObserver`);
+ *   (`forwardInTerm`), a repeated probe is small (`maxSizePerRepeatedProbeBytes`), and an observer accepts snapshots
+ *   that do not list it (`isObserver`);
  * - when the caller asks: a vote ignores the length of the log (`trusted`), and a leader drops its own removal
  *   (`removalBlockedTerm`).
  *
@@ -173,6 +174,7 @@ export class Raft {
       raftLog: this.raftLog,
       tracker: this.tracker,
       maxSizePerMessageBytes: config.maxSizePerMessageBytes,
+      maxSizePerRepeatedProbeBytes: config.maxSizePerRepeatedProbeBytes ?? config.maxSizePerMessageBytes,
       log: config.log,
       send: (message) => this.#send(message),
     });

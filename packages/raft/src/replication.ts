@@ -19,6 +19,7 @@ interface ReplicationOptions {
   readonly tracker: Tracker;
   /** The maximum encoded size of the entries in one MsgApp. A single entry is always allowed, whatever its size. */
   readonly maxSizePerMessageBytes: number;
+  readonly maxSizePerRepeatedProbeBytes: number;
   readonly log: Log;
   /** Sends a message, after setting its sender and term. */
   readonly send: (message: Message) => void;
@@ -29,6 +30,7 @@ export class Replication {
   readonly #raftLog: RaftLog;
   readonly #tracker: Tracker;
   readonly #maxSizePerMessageBytes: number;
+  readonly #maxSizePerRepeatedProbeBytes: number;
   readonly #log: Log;
   readonly #send: (message: Message) => void;
 
@@ -37,6 +39,7 @@ export class Replication {
     this.#raftLog = options.raftLog;
     this.#tracker = options.tracker;
     this.#maxSizePerMessageBytes = options.maxSizePerMessageBytes;
+    this.#maxSizePerRepeatedProbeBytes = options.maxSizePerRepeatedProbeBytes;
     this.#log = options.log;
     this.#send = options.send;
   }
@@ -50,7 +53,7 @@ export class Replication {
   }
 
   /** Sends the member its next entries, or a snapshot if they are compacted. False if nothing was sent. */
-  sendNext(to: Progress, evenIfEmpty: boolean): boolean {
+  sendNext(to: Progress, evenIfEmpty: boolean, maxBytes: number = this.#maxSizePerMessageBytes): boolean {
     if (to.isPaused()) return false;
     const previous = (to.next - 1) as Index;
     const previousTerm = this.#raftLog.term(previous);
@@ -58,7 +61,7 @@ export class Replication {
 
     let entries: readonly Entry[] | undefined = [];
     if (to.state !== ProgressState.Replicate || !to.inflights.isFull()) {
-      entries = this.#raftLog.entriesFrom(to.next, this.#maxSizePerMessageBytes);
+      entries = this.#raftLog.entriesFrom(to.next, maxBytes);
       if (entries === undefined) return this.#sendSnapshot(to);
     }
     if (entries.length === 0 && !evenIfEmpty) return false;
@@ -175,12 +178,16 @@ export class Replication {
 
   /** Handles a member's heartbeat response by sending any entries that the member may have missed. */
   heartbeatAcknowledged(from: Progress): void {
+    const isProbeUnanswered = from.state === ProgressState.Probe && from.appendPaused;
+    const maxBytes = isProbeUnanswered ? this.#maxSizePerRepeatedProbeBytes : this.#maxSizePerMessageBytes;
     from.recentActive = true;
     from.appendPaused = false;
+
     // Send a MsgApp to a lagging member even if the in-flight window is full. All in-flight messages may have been
     // lost, and the response to an empty MsgApp would show that. Also send one to a caught-up member in the probe
     // state, so that it can return to the replicate state.
-    if (from.match < this.#raftLog.lastIndex() || from.state === ProgressState.Probe) this.sendNext(from, true);
+    if (from.match < this.#raftLog.lastIndex() || from.state === ProgressState.Probe)
+      this.sendNext(from, true, maxBytes);
   }
 
   /** Handles the report that a snapshot was delivered to the member, or was not. */

@@ -310,6 +310,8 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     storage: logStorage,
     applied: index(flushedIndex),
     maxSizePerMessageBytes: MESSAGE_BYTES_MAX,
+    // That allows one entry.
+    maxSizePerRepeatedProbeBytes: 1,
     maxCommittedSizePerReadyBytes: 0,
     maxUncommittedSizeBytes: limits.uncommittedBytes,
     maxInflightMessages: INFLIGHT_MESSAGES_MAX,

@@ -156,6 +156,7 @@ export class SimulatedNode {
       disableProposalForwarding: false,
       forwardInTerm: true,
       giveWay: true,
+      maxSizePerRepeatedProbeBytes: 1,
       disableConfChangeValidation: false,
       random: this.#random,
       log: silentLog,
