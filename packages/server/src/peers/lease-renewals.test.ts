@@ -83,3 +83,17 @@ test("the first request carries a whole batch, and a leader counts as busy from 
   assert.deepEqual(sizes, Array(8).fill(100));
   assert.equal(renewals.isBusy(["b"]), false);
 });
+
+test("after a batch has stopped at a missing lease, the next request still carries all of a client's 16 leases", async () => {
+  const sizes: number[] = [];
+  const send = async (_urls: readonly string[], ids: readonly bigint[]): Promise<KeepAliveOutcome> => {
+    sizes.push(ids.length);
+    return leader(Number.POSITIVE_INFINITY)(ids);
+  };
+  const renewals = new LeaseRenewals(send, new ManualPlatform(), LIMIT_MS);
+
+  renewals.renew(["a"], [1n, 100n, 2n], () => {});
+  await setImmediate();
+  renewals.renew(["a"], Array(16).fill(1n), () => {});
+  assert.deepEqual(sizes, [3, 16]);
+});

@@ -62,6 +62,8 @@ interface Queue {
  * response renewed. Batches thus stay small if the leader renews only one lease per request, as etcd does.
  */
 const GROWTH = 4;
+/** A batch also stops at a lease that has expired. The leases behind it must still reach a slow leader, which holds them. */
+const BATCH_IDS_MIN = 64;
 
 export class LeaseRenewals {
   readonly #send: Send;
@@ -120,7 +122,7 @@ export class LeaseRenewals {
     let completedCount = 1;
     if (outcome.kind === "renewed") {
       const ttls = [outcome.ttlSeconds, ...(outcome.furtherTtlsSeconds ?? [])].slice(0, ids.length);
-      const grown = Math.min(GROWTH * ttls.length, RENEWALS_PER_REQUEST_MAX);
+      const grown = Math.min(Math.max(GROWTH * ttls.length, BATCH_IDS_MIN), RENEWALS_PER_REQUEST_MAX);
       this.#idsMax = ttls.length < ids.length ? grown : Math.max(grown, this.#idsMax);
       for (completedCount = 0; ttls.length > 0; completedCount++) {
         const renewals = taken[completedCount]!;

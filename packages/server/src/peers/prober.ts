@@ -101,7 +101,8 @@ export class Prober {
       this.#link.series.roundTripSeconds.observe(roundTripMs / 1000);
       const aheadMs = theirMs - (clock.wallMs() - roundTripMs / 2);
       this.results.answered(roundTripMs, aheadMs);
-      const driftMs = Math.abs(aheadMs);
+      // The peer may have read its clock at any point in the round trip.
+      const driftMs = Math.abs(aheadMs) - roundTripMs / 2;
       if (driftMs > CLOCK_DRIFT_MS && mayWarn) {
         this.#warnedMs = nowMs;
         log.warn("prober found high clock drift", { ...fields, "clock-drift": `${(driftMs / 1000).toFixed(3)}s` });
