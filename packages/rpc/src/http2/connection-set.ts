@@ -58,11 +58,11 @@ export class ConnectionSet<C extends ManagedConnection> {
   #endingMsLeft: number = ABORT_MS_PER_TURN;
   #isEndingScheduled = false;
 
-  constructor(clock: Clock, timers: Timers, limits: RpcLimits) {
+  constructor(clock: Clock, timers: Timers, limits: RpcLimits, isShedding?: () => boolean) {
     this.unsent = new MemoryBudget(limits.maxUnsentBytes);
     this.torn = new MemoryBudget(limits.maxTornBytes);
     this.input = new MemoryBudget(limits.maxUnsentBytes);
-    this.reading = new ReadScheduler(clock, timers);
+    this.reading = new ReadScheduler(clock, timers, LONG_MS_PER_TURN, isShedding);
     this.#clock = clock;
     this.#timers = timers;
   }
@@ -347,6 +347,8 @@ export interface Reader {
 export const LONG_CHUNK_BYTES = 4096;
 
 const LONG_MS_PER_TURN = 10;
+/** One pause of a starved process would use up the usual time, and its backlog of requests would never be read. */
+const SHEDDING_MS_PER_TURN = 200;
 /**
  * The time spent reading is measured from the first read of an event-loop turn. A short chunk that arrives within this
  * time of that first read does not restart the measurement, which saves a timer.
@@ -370,6 +372,7 @@ export class ReadScheduler {
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #longMs: number;
+  readonly #isShedding: () => boolean;
   #short: Reader[] = [];
   #long: Reader[] = [];
   /** True if `#next` is scheduled for the next event-loop turn. */
@@ -381,12 +384,13 @@ export class ReadScheduler {
 
   /**
    * `longMs` is how long one event-loop turn may spend reading large chunks from sockets. Small chunks may be read for
-   * twice as long.
+   * twice as long. For `isShedding`, see `RpcServerOptions`.
    */
-  constructor(clock: Clock, timers: Timers, longMs: number = LONG_MS_PER_TURN) {
+  constructor(clock: Clock, timers: Timers, longMs: number = LONG_MS_PER_TURN, isShedding = (): boolean => false) {
     this.#clock = clock;
     this.#timers = timers;
     this.#longMs = longMs;
+    this.#isShedding = isShedding;
   }
 
   /**
@@ -394,7 +398,12 @@ export class ReadScheduler {
    * {@link LONG_CHUNK_BYTES}.
    */
   hasTime(isShort = false, nowMs: number = this.#clock.monotonicMs()): boolean {
-    if (this.#isScheduled) return nowMs - this.#beganMs < (isShort ? 2 * this.#longMs : this.#longMs);
+    if (this.#isScheduled) {
+      const spentMs = nowMs - this.#beganMs;
+      if (spentMs < (isShort ? 2 * this.#longMs : this.#longMs)) return true;
+      return spentMs < SHEDDING_MS_PER_TURN && this.#isShedding();
+    }
+
     if (!isShort || nowMs - this.#beganMs >= LITTLE_MS) this.#begin(nowMs);
     return true;
   }

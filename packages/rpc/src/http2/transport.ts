@@ -98,7 +98,7 @@ export abstract class Transport implements SchedulerOwner {
    * `owner.clock`.
    */
   nowMs: number;
-  /** The socket is full: nothing is written until it emits "drain". */
+  /** Nothing is written until {@link unblock} is called, usually because the socket is full. */
   isBlocked = false;
   /** The connection is being closed: nothing is read any more, and its streams are being aborted. */
   isClosing = false;
@@ -497,11 +497,16 @@ export abstract class Transport implements SchedulerOwner {
   }
 
   readonly #onDrain = (): void => {
+    this.unblock();
+  };
+
+  /** Resumes writing after `isBlocked` was set. */
+  protected unblock(): void {
     this.isBlocked = false;
     this.#readAgain();
     this.drained();
     if (this.output.bytes > 0 || this.scheduler.isBusy) this.touched();
-  };
+  }
 
   /** Called when the socket can accept writes again. */
   protected abstract drained(): void;

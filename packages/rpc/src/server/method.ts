@@ -170,6 +170,8 @@ export interface ServerPeer {
   readonly unsent?: BudgetShare;
   /** Per-connection state for services, such as the client's identity. */
   state: unknown;
+  /** Tells the client to use another connection for further calls. Those in progress may finish. */
+  drain?(): void;
 }
 
 /** Activity information about a client's HTTP/2 connection. */

@@ -26,11 +26,14 @@ export interface ServerContext extends ConnectionOwner {
   readonly deadlines: Deadlines;
   readonly hooks: RpcHooks | null;
   readonly plainHandler: HttpHandler | null;
+  readonly isShedding: () => boolean;
   readonly date: HttpDate;
 }
 
 /** As in grpc-go, a client without open streams may ping every two hours. */
 const IDLE_PING_MS = 7_200_000;
+/** grpc-go gives up on the SETTINGS after 20 s, and then backs off for ever longer. After a GOAWAY it reconnects at once. */
+const SETTINGS_HELD_MS_MAX = 15_000;
 
 export class ServerConnection extends Connection implements RequestConnection, ConnectionUse {
   state: unknown = undefined;
@@ -44,6 +47,9 @@ export class ServerConnection extends Connection implements RequestConnection, C
   readonly #heads: HeadReader;
   readonly #trailers: TrailerCheck = new TrailerCheck();
   readonly #plainHandler: HttpHandler | null;
+  readonly #isShedding: () => boolean;
+  /** True while nothing has been sent, because the server sheds load. */
+  #areSettingsHeld: boolean;
   /** Resolves the client certificate's common name. Set to null after its first call. */
   #askCommonName: (() => string | null) | null;
   #commonName: string | null = null;
@@ -68,6 +74,10 @@ export class ServerConnection extends Connection implements RequestConnection, C
     this.output.isReleasedByCallback = isTls;
     this.#plainHandler = traffic === "grpc" ? null : context.plainHandler;
     this.#heads = new HeadReader(context.router, this.decoder, limits, isTls, traffic !== "http");
+
+    this.#isShedding = context.isShedding;
+    this.#areSettingsHeld = context.isShedding();
+    this.isBlocked = this.#areSettingsHeld;
     this.writeSettings([SettingId.MaxConcurrentStreams, Math.min(limits.maxConcurrentStreams, 0xffff_ffff)]);
   }
 
@@ -87,6 +97,26 @@ export class ServerConnection extends Connection implements RequestConnection, C
       this.#commonName = ask();
     }
     return this.#commonName;
+  }
+
+  override drain(): void {
+    this.#releaseSettings();
+    super.drain();
+  }
+
+  override sweep(nowMs: number): void {
+    if (this.#areSettingsHeld) {
+      if (!this.#isShedding()) this.#releaseSettings();
+      else if (nowMs - this.openedMs >= SETTINGS_HELD_MS_MAX) this.drain();
+    }
+    super.sweep(nowMs);
+  }
+
+  #releaseSettings(): void {
+    if (!this.#areSettingsHeld) return;
+
+    this.#areSettingsHeld = false;
+    this.unblock();
   }
 
   protected receivePreface(chunk: Buffer): number {
@@ -138,6 +168,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
       return;
     }
     this.lastPeerStreamId = streamId;
+    this.#releaseSettings();
     if (head.isMalformed || (endsStream && head.contentLength > 0)) {
       this.rejectStream(streamId, endsStream, null, ErrorCode.ProtocolError);
       return;

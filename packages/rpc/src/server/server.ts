@@ -36,6 +36,13 @@ export interface RpcServerOptions {
   readonly hooks?: RpcHooks;
   /** Handles non-gRPC requests. Without a handler they are rejected with status 415. */
   readonly plainHandler?: HttpHandler;
+  /**
+   * Returns true while the process lacks CPU time, and clients should go elsewhere. Default: never. Meanwhile:
+   * - A new HTTP/2 connection gets the server's SETTINGS only with its first request. grpc-go waits for them, and sends
+   *   its calls to its other endpoints.
+   * - An event-loop turn may read for longer.
+   */
+  readonly isShedding?: () => boolean;
 }
 
 /** A client's connection, over HTTP/2 or HTTP/1.1. */
@@ -71,7 +78,8 @@ export class RpcServer {
     this.#timers = options.timers;
     this.#log = options.log ?? silentLog;
     this.#hooks = options.hooks ?? null;
-    const connections = new ConnectionSet<ClientConnection>(options.clock, options.timers, this.#limits);
+    const { isShedding = () => false } = options;
+    const connections = new ConnectionSet<ClientConnection>(options.clock, options.timers, this.#limits, isShedding);
     this.#connections = connections;
     const date = new HttpDate(options.clock);
     this.#context = {
@@ -80,6 +88,7 @@ export class RpcServer {
       deadlines: new Deadlines(options.clock, options.timers),
       hooks: this.#hooks,
       plainHandler: options.plainHandler ?? null,
+      isShedding,
       date,
       unsent: connections.unsent,
       torn: connections.torn,
