@@ -182,7 +182,10 @@ export function networkFaultOf(member: ReportedMember, running: readonly Reporte
   const countOf = (fault: LinkFault): number => [...inbound, ...outbound].filter((each) => each === fault).length;
   const usual = LINK_FAULTS.reduce((most, each) => (countOf(each) > countOf(most) ? each : most));
   if (usual !== "no-connection" || member.report?.fitness === undefined) return { member, cause: usual, peers };
-  if (!outbound.includes(usual)) return { member, cause: "closed-port", peers };
+
+  // The member's own probes may not have timed out yet. Only a leader's messages show that its connections work.
+  const hasLeader = member.report.leader !== null;
+  if (!outbound.includes(usual)) return { member, cause: hasLeader ? "closed-port" : usual, peers };
 
   const acceptsConnections = !inbound.includes(usual) && peers.some(({ report }) => report?.fitness !== undefined);
   return { member, cause: acceptsConnections ? "deaf" : "partition", peers };

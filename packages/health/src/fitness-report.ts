@@ -41,6 +41,8 @@ export interface FitnessReport {
   readonly lagMs: number;
   /** The peers whose probes show a fault, by hexadecimal member ID. */
   readonly faultyLinks: readonly { readonly id: string; readonly fault: LinkFault }[];
+  /** The IDs of the peers that have just reported waits for CPU time. Absent if there are none. */
+  readonly starvedPeers?: readonly string[];
   /** True if this follower is sound, and the leader's responses or entries keep reaching it late. */
   readonly suspectsLeader: boolean;
   /** The slow leader that this member has helped to replace within the last 600 election timeouts. */

@@ -51,12 +51,12 @@ export const FITNESS_BUGS: readonly KnownBug[] = [
   }),
   grayMutant("no-probation", "An unfit member takes clients again as soon as no wait is long.", {
     file: JUDGMENT,
-    find: "this.#hasPassedProbation(nowMs)",
+    find: "this.#hasPassedProbation(evidence, nowMs)",
     put: "!isWaitingLong",
   }),
   grayMutant("never-readmitted", "An impaired member never becomes fit again.", {
     file: JUDGMENT,
-    find: "this.#hasPassedProbation(nowMs)",
+    find: "this.#hasPassedProbation(evidence, nowMs)",
     put: "false",
   }),
   grayMutant("silence-is-no-evidence", "A member that hears no peer never counts itself as unfit.", {

@@ -49,6 +49,19 @@ test("a follower with a faulty network gets one finding, whose cause comes from 
   }
 });
 
+test("the port of a member that hears no leader is not called closed", () => {
+  const others = [1, 2].map((n) => judged(n, sees("no-connection", 3)));
+  const seen = diagnoseMembers([...others, judged(3, UNFIT, { leader: null })]);
+  assert.equal(titles(seen)[0], "m3 does not serve promptly: m1 and m2 cannot connect to it.");
+});
+
+test("a member that is too starved to answer is explained by its peers, and is not to be replaced", () => {
+  const starved = { ...silent(3), problem: "no answer within 2 s" };
+  const [found] = diagnoseMembers([judged(1, { starvedPeers: ["a3"] }), judged(2), starved]).findings;
+  assert.match(found!.advice!, /It has told its peers that its process is short of CPU time/);
+  assert.equal(found!.clusterCommand, undefined);
+});
+
 test("a leader with a faulty link is named alone, with the command that moves the leadership", () => {
   const waiting = { ...IMPAIRED, ...sees("loss", 1), lagMs: 3000 };
   const leader = judged(1, { ...IMPAIRED, ...sees("loss", 2, 3) });

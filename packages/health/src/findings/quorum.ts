@@ -7,6 +7,7 @@ import { FINDINGS, type FindingKind } from "../finding-table.ts";
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { type Quorum, quorumOf, votesOf, witnessViewOf } from "../votes.ts";
 import { type Brief, type Finding, finding, isReachable, namedReportsOf, replaceCommand } from "./finding.ts";
+import { SHORT_OF_CPU } from "./slow-disks.ts";
 import { LONE_CLUSTER_THERE } from "./split-brain.ts";
 import { rejectedBecauseOf } from "./witness.ts";
 
@@ -206,6 +207,15 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
             brief: briefly(member, inconclusiveAdvice([member])),
             memberId,
           });
+        const isStarved = report.members.some((peer) => peer.report?.fitness?.starvedPeers?.includes(memberId));
+        if (isStarved) {
+          const step = `It has told its peers that ${SHORT_OF_CPU}: check its CPU limit, and what else runs on its machine.`;
+          return finding("unreachable", title, {
+            advice: `${without(member)} ${step}`.trim(),
+            brief: briefly(member, step),
+            memberId,
+          });
+        }
         if (links.some((link) => link.id === memberId && link.isConnected && link.clockAheadMs !== undefined)) {
           const runs = "Other members still reach it: unless it has just failed, open its client port to this machine.";
           return finding("unreachable", title, { advice: `${advice} ${runs}`, brief: briefly(member, runs), memberId });

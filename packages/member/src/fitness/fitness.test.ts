@@ -145,6 +145,25 @@ test("an unfit member that has just lost its leader does not let a keep-alive st
   assert.equal(call.status?.message, "etcdserver: no leader");
 });
 
+test("a member that is cut off ends the keep-alive streams of Go's client first, and refuses nothing else yet", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const sick = cluster.followers[0]!;
+  const renew = (metadata = {}) => {
+    const stream = sick.openStream(KEEP_ALIVE, new FakeCall(KEEP_ALIVE, metadata));
+    stream.send(LeaseKeepAliveRequest, { ID: 1n });
+    return stream.call;
+  };
+  cluster.partition(sick);
+  const ofGo = renew(GO_STREAM);
+  const ofOther = renew({ hasleader: "true" });
+  cluster.advance(1900);
+  assert.equal(ofGo.status, null);
+
+  cluster.advance(400);
+  assert.deepEqual([ofGo.status, renew(GO_STREAM).status], [REFUSED, REFUSED]);
+  assert.deepEqual([ofOther.status, put(sick, GO_STREAM).status], [null, null]);
+});
+
 test("a read's wait for the round before its own counts toward the delay", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const sick = cluster.followers[0]!;
@@ -185,6 +204,44 @@ test("no refusal waits for more than two returns of a keep-alive stream", async 
     rounds.push(calls.map((call) => sick.send(PUT, PutRequest, { key }, call)));
     cluster.advance(500);
   }
+});
+
+test("a starved member drains the connections of Go's clients, and of no others", async () => {
+  const [, sick] = await withUnfit();
+  const isDrained = (metadata = {}): boolean => {
+    let hasDrained = false;
+    const call = new FakeCall(PUT, metadata);
+    call.connection.drain = () => {
+      hasDrained = true;
+    };
+    assert.deepEqual(sick.send(PUT, PutRequest, { key }, call).status, REFUSED);
+    return hasDrained;
+  };
+  assert.equal(isDrained(GO_STREAM), false);
+
+  Object.defineProperty(sick.member.fitness, "isShedding", { value: true });
+  assert.deepEqual([isDrained(GO_STREAM), isDrained()], [true, false]);
+});
+
+test("a follower that answers heartbeats but no appends does not get its backlog again with each", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const sick = cluster.followers[0]!;
+  cluster.partition(sick);
+  for (let i = 0; i < 50; i++) put(cluster.leader);
+  cluster.advance(300);
+
+  const entryCounts: number[] = [];
+  cluster.isLost = ({ from, to, type, reject, entries }) => {
+    if (to === sick.id && type === MessageType.App) entryCounts.push(entries.length);
+    return from === sick.id && type === MessageType.AppResp && !reject;
+  };
+  cluster.reconnect(sick);
+  cluster.advance(1000);
+  assert.deepEqual(entryCounts.slice(-5), [1, 1, 1, 1, 1]);
+
+  cluster.isLost = () => false;
+  cluster.advance(200);
+  assert.equal(sick.member.state.store.revision, cluster.leader.member.state.store.revision);
 });
 
 test("a client that insists may log in at an unfit member", async () => {
@@ -252,6 +309,18 @@ for (const [situation, arrange] of Object.entries(HARMLESS)) {
     assert.equal(cluster.leader.member.consensus.term, term);
   });
 }
+
+test("a leader that is 180 ms away is not suspected, although each read waits for the round before its own", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const { leader, followers } = cluster;
+  slowLinksOf(cluster, leader, 180);
+  for (let i = 0; i < 500; i++) {
+    for (const machine of followers) machine.send(RANGE, RangeRequest, { key });
+    cluster.advance(20);
+    assert.ok(followers.every(({ member }) => !member.fitness.report.suspectsLeader));
+  }
+  assert.equal(cluster.leader.id, leader.id);
+});
 
 test("under a slow leader, the only follower with clients does not send them to an idle one", async () => {
   const cluster = await SimulatedCluster.serving(3, { preVote: false });

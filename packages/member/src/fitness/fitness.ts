@@ -49,6 +49,8 @@ export interface FitnessCallbacks {
 
 /** A shorter election timeout counts as this long. Clients wait out a delay of less than a second better than a refusal. */
 const TIMEOUT_MS_MIN = 1000;
+/** An election has usually succeeded after this many election timeouts without a heartbeat. */
+const ELECTION_TIMEOUTS = 2;
 
 export class Fitness {
   /** True while requests are refused, so that clients use another member. Hot path: read for each call. */
@@ -87,6 +89,7 @@ export class Fitness {
     const { cause, lagMs, longestMs } = this.#delay;
     const { deposed, isSuspected } = this.#slowLeader;
     const nowMs = this.#options.clock.monotonicMs();
+    const starved = [...this.#links].filter(([, link]) => link.currentVitals(nowMs, WINDOW_TIMEOUTS)?.isStarved);
     return {
       verdict: this.#judgment.verdict,
       isRedirecting: this.isRedirecting,
@@ -94,6 +97,7 @@ export class Fitness {
       ...(cause !== null && { cause }),
       lagMs: Math.round(lagMs),
       faultyLinks: [...this.#links].flatMap(([id, { fault }]) => (fault === null ? [] : { id: idText(id), fault })),
+      ...(starved.length > 0 && { starvedPeers: starved.map(([id]) => idText(id)) }),
       suspectsLeader: isSuspected,
       ...(deposed !== null && { deposed: { id: idText(deposed.id), agoMs: Math.round(nowMs - deposed.atMs) } }),
     };
@@ -102,6 +106,21 @@ export class Fitness {
   /** True if this member is fit, and nothing has been waiting for an election timeout. */
   get isFitToLead(): boolean {
     return this.#judgment.verdict === "fit" && this.#delay.currentMs < this.timeoutMs;
+  }
+
+  /**
+   * True if this member has no leader, and would be unfit if that lasted. Whatever is cheap to move should already go
+   * to another member.
+   */
+  get isBecomingUnfit(): boolean {
+    const isLeaderless = this.#deps.consensus.leader === NO_NODE;
+    const isElectionOverdue = isLeaderless && this.#delay.silenceMs >= ELECTION_TIMEOUTS * this.timeoutMs;
+    return isElectionOverdue && this.#judgment.isOutlier && this.#options.grayFailover;
+  }
+
+  /** True while requests are refused because this process lacks CPU time. */
+  get isShedding(): boolean {
+    return this.isRedirecting && this.#delay.isStarved;
   }
 
   /** True if the member `id` should not be given the leadership: it was deposed lately, or says that it is impaired. */
@@ -188,14 +207,22 @@ export class Fitness {
   #judgeSelf(nowMs: number): void {
     const { consensus, state } = this.#deps;
     const before = this.#judgment.verdict;
+    // A starved member reads its peers' vitals late, which must not bring its clients back.
     const voters = this.#otherVoters().map((link) => ({
-      vitals: link.currentVitals(nowMs),
+      vitals: link.currentVitals(nowMs, this.isShedding ? WINDOW_TIMEOUTS : undefined),
       isSilent: link.isSilent(nowMs),
     }));
     const dropsLargePackets = before === "unfit" && this.#links.get(consensus.leader)?.fault === "large-packets";
     const voteCount = state.confState.voters.length;
     this.#judgment.update(
-      { delayMs: this.#delay.currentMs, dropsLargePackets, isLeader: consensus.isLeader, voters, voteCount },
+      {
+        delayMs: this.#delay.currentMs,
+        dropsLargePackets,
+        isStarved: this.#delay.isStarved,
+        isLeader: consensus.isLeader,
+        voters,
+        voteCount,
+      },
       nowMs,
     );
 
@@ -278,13 +305,15 @@ export class Fitness {
   #vitals(nowMs: number): Vitals {
     const { consensus } = this.#deps;
     const isImpaired = this.#judgment.verdict !== "fit";
+    const isWaiting = nowMs - this.#ownWaitMs < this.timeoutMs;
     return {
       term: consensus.term,
       lastIndex: consensus.lastEntry.index,
       isServing: this.#isReady && !isImpaired && this.#delay.longestMs < this.timeoutMs / 2,
       isImpaired: isImpaired || !this.#isReady,
-      isWaiting: nowMs - this.#ownWaitMs < this.timeoutMs,
+      isWaiting,
       isWaitingLong: nowMs - this.#longWaitMs < this.timeoutMs,
+      isStarved: isWaiting && this.#delay.isStarved,
       isSendingSnapshot: consensus.progress.some(({ pendingSnapshot }) => pendingSnapshot > 0),
       wantsNewLeader: this.#wantsNewLeader(nowMs),
     };

@@ -14,6 +14,7 @@ const PEERS: Record<string, VoterEvidence> = {
 class Judged {
   peers = "serving serving";
   dropsLargePackets = false;
+  isStarved = false;
   isLeader = false;
   readonly #judgment = new Judgment(1000);
   #nowMs = 0;
@@ -21,9 +22,12 @@ class Judged {
   tick(delayMs: number, afterMs = 100) {
     const names = this.peers.split(" ").filter((name) => name !== "");
     const voters = names.flatMap((name) => PEERS[name] ?? []);
-    const { dropsLargePackets, isLeader } = this;
+    const { dropsLargePackets, isStarved, isLeader } = this;
     this.#nowMs += afterMs;
-    this.#judgment.update({ delayMs, dropsLargePackets, isLeader, voters, voteCount: 1 + names.length }, this.#nowMs);
+    this.#judgment.update(
+      { delayMs, dropsLargePackets, isStarved, isLeader, voters, voteCount: 1 + names.length },
+      this.#nowMs,
+    );
     return this.#judgment.verdict;
   }
 
@@ -130,4 +134,10 @@ test("a distant member recovers too, but not one that still drops large packets"
   member.stall(4000);
   member.dropsLargePackets = true;
   assert.equal(member.recover(), 100);
+});
+
+test("a starved member that is merely less slow without its clients stays unfit, and needs three prompt seconds", () => {
+  const starved = Object.assign(new Judged(), { isStarved: true });
+  assert.equal(starved.stall(4000), "unfit");
+  assert.deepEqual([starved.recover(600), starved.recover()], [100, 3]);
 });

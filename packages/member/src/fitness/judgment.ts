@@ -26,6 +26,8 @@ export interface Evidence {
   readonly delayMs: number;
   /** True if the next large write would hang, although nothing waits now. */
   readonly dropsLargePackets: boolean;
+  /** True if the member's recent waits were for CPU time. */
+  readonly isStarved: boolean;
   readonly isLeader: boolean;
   /** The other members that vote. Empty if this member does not vote. */
   readonly voters: readonly VoterEvidence[];
@@ -38,6 +40,7 @@ const IMPAIRED_TIMEOUTS = WINDOW_TIMEOUTS / 2;
 const IMPROVED_TIMEOUTS = IMPAIRED_TIMEOUTS / 2;
 /** The probation doubles with each relapse, from one election timeout up to this many. */
 const PROBATION_TIMEOUTS_MAX = 32;
+const STARVED_PROBATION_TIMEOUTS_MIN = 3;
 /** An impairment that begins within this many election timeouts after the last one is a relapse. */
 const RELAPSE_TIMEOUTS = 30;
 /** A wait is prompt below this share of the election timeout. By default that is shorter than a TCP retransmission. */
@@ -45,6 +48,8 @@ const PROMPT_SHARE = 0.15;
 
 export class Judgment {
   verdict: FitnessVerdict = "fit";
+  /** True if the member waits long, or is still unfit, while its clients would do better elsewhere. */
+  isOutlier = false;
   readonly #timeoutMs: number;
   readonly #longWaits: LongWaits;
   #probationMs: number;
@@ -67,21 +72,22 @@ export class Judgment {
     if (this.#longWaits.totalMs >= IMPROVED_TIMEOUTS * this.#timeoutMs) this.#improvedSinceMs = nowMs;
     if (delayMs >= PROMPT_SHARE * this.#timeoutMs) this.#promptSinceMs = nowMs;
 
+    // When a whole cluster recovers, one member is the last to pass its probation. That does not make it unfit.
+    const wasUnfit = this.verdict === "unfit";
+    this.isOutlier = (wasUnfit || isWaitingLong) && isOutlier(evidence, wasUnfit);
+    assert(!this.isOutlier || evidence.voteCount >= 3, "the other voters can do without an unfit member");
+
     if (this.verdict === "fit") {
       const isImpaired = isWaitingLong && this.#longWaits.totalMs >= IMPAIRED_TIMEOUTS * this.#timeoutMs;
       if (!isImpaired) return;
       this.#beginProbation(nowMs);
-    } else if (!evidence.dropsLargePackets && this.#hasPassedProbation(nowMs)) {
+    } else if (!evidence.dropsLargePackets && this.#hasPassedProbation(evidence, nowMs)) {
       this.verdict = "fit";
       this.#recoveredMs = nowMs;
       return;
     }
 
-    // When a whole cluster recovers, one member is the last to pass its probation. That does not make it unfit.
-    const wasUnfit = this.verdict === "unfit";
-    const isUnfit = (wasUnfit || isWaitingLong) && isOutlier(evidence, wasUnfit);
-    assert(!isUnfit || evidence.voteCount >= 3, "the other voters can do without an unfit member");
-    this.verdict = isUnfit ? "unfit" : "impaired";
+    this.verdict = this.isOutlier ? "unfit" : "impaired";
   }
 
   #beginProbation(nowMs: number): void {
@@ -90,8 +96,13 @@ export class Judgment {
     this.#probationMs = isRelapse ? Math.min(2 * this.#probationMs, PROBATION_TIMEOUTS_MAX * timeoutMs) : timeoutMs;
   }
 
-  #hasPassedProbation(nowMs: number): boolean {
-    if (nowMs - this.#promptSinceMs >= this.#probationMs) return true;
+  #hasPassedProbation({ isStarved }: Evidence, nowMs: number): boolean {
+    const promptMs = nowMs - this.#promptSinceMs;
+
+    // A starved member improves merely because its clients have left.
+    const isRelieved = isStarved && this.verdict === "unfit";
+    if (isRelieved) return promptMs >= Math.max(this.#probationMs, STARVED_PROBATION_TIMEOUTS_MIN * this.#timeoutMs);
+    if (promptMs >= this.#probationMs) return true;
 
     // A distant member, or one with a slow disk, is never prompt.
     return nowMs - this.#improvedSinceMs >= this.#probationMs;

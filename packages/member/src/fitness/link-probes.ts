@@ -56,9 +56,9 @@ export class LinkProbes {
     return this.#vitals;
   }
 
-  /** Returns null unless the peer has sent vitals within the last two election timeouts. */
-  currentVitals(nowMs: number): Vitals | null {
-    return nowMs - this.#vitalsMs <= VITALS_TIMEOUTS * this.#timeoutMs ? this.#vitals : null;
+  /** Returns null unless the peer has sent vitals within this many election timeouts. Default: two. */
+  currentVitals(nowMs: number, timeouts: number = VITALS_TIMEOUTS): Vitals | null {
+    return nowMs - this.#vitalsMs <= timeouts * this.#timeoutMs ? this.#vitals : null;
   }
 
   /** Returns for how long probes have got no response. */

@@ -37,12 +37,21 @@ export interface Timing {
 const TURNS_PER_WRITE = 4;
 /** A request may first wait for the batch before its own. */
 const TURNS_MAX = 2 * TURNS_PER_WRITE;
+/** A process is starved if its pauses fill this share of the time. */
+const STARVED_SHARE = 0.5;
+/**
+ * A ReadIndex round has two round trips: the follower's to the leader, and the leader's to a quorum. Under load, the
+ * average read also waits for half of the round before its own.
+ */
+const ROUND_TRIPS_PER_READ = 3;
 
 export class ServiceDelay {
   /** The longest wait at the last tick. */
   currentMs = 0;
   /** On a follower: the longest wait for the leader's messages, at the last tick. */
   forLeaderMs = 0;
+  /** Unless this member leads: by how much a leader's heartbeat was overdue at the last tick. */
+  silenceMs = 0;
   /** The cause of the last noticeable delay within the window, or null. */
   cause: DelayCause | null = null;
   readonly #deps: ServiceDelayDeps;
@@ -73,6 +82,11 @@ export class ServiceDelay {
     return Math.max(0, ...this.#recentMs);
   }
 
+  /** True if the last noticeable delay was a wait for CPU time. */
+  get isStarved(): boolean {
+    return this.cause === "cpu";
+  }
+
   /** For how long this member has known of an entry that it has not applied. */
   get lagMs(): number {
     return this.#tickMs === null ? 0 : this.#lag.lagMs;
@@ -94,6 +108,7 @@ export class ServiceDelay {
     const readMs = nowMs - (consensus.readRounds.pendingSinceMs ?? nowMs);
     const silenceMs = consensus.isLeader ? 0 : nowMs - this.#heartbeatMs - heartbeatMs;
     this.#tickMs = nowMs;
+    this.silenceMs = silenceMs;
     this.#pauses.update(pauseMs, nowMs);
     this.#walWrites.update(walMs, nowMs);
 
@@ -107,8 +122,7 @@ export class ServiceDelay {
     this.#lastPauseMs = pauseMs;
 
     this.currentMs = Math.max(eventLoopMs, walMs, readMs, silenceMs, this.#lag.lagMs);
-    // A ReadIndex round has two round trips: the follower's to the leader, and the leader's to a quorum.
-    this.forLeaderMs = Math.max(silenceMs, this.#receiving.lagMs, readMs / 2);
+    this.forLeaderMs = Math.max(silenceMs, this.#receiving.lagMs, readMs / ROUND_TRIPS_PER_READ);
     this.#recentMs.push(this.currentMs);
     if (this.#recentMs.length > timeoutMs / heartbeatMs) this.#recentMs.shift();
 
@@ -130,7 +144,12 @@ export class ServiceDelay {
     // On a busy machine pauses are always frequent, but short ones do not explain a wait of many seconds.
     const pausesExplainIt = isFrequent(this.#pauses) && this.currentMs <= TURNS_MAX * this.#pauses.longestMs;
     if (isChief(eventLoopMs) || pausesExplainIt) return "cpu";
-    if (isChief(walMs) || isFrequent(this.#walWrites)) return "disk";
+    if (isChief(walMs)) return "disk";
+
+    // A process that hardly runs falls ever further behind, so its waits outgrow any pause.
+    const hardlyRuns = this.#pauses.totalMs >= STARVED_SHARE * WINDOW_TIMEOUTS * timeoutMs;
+    if (hardlyRuns) return "cpu";
+    if (isFrequent(this.#walWrites)) return "disk";
     if (consensus.isHoldingAppends || state.isStorageLagging) return "disk";
     if (consensus.leader === NO_NODE || silenceMs >= timeoutMs) return "no-leader";
     return isChief(this.#applying.lagMs) ? "cpu" : "replication";

@@ -12,6 +12,8 @@ export interface Vitals {
   readonly isWaiting: boolean;
   /** True if that wait took a whole election timeout. Idle followers then test themselves, so that they can be compared. */
   readonly isWaitingLong: boolean;
+  /** True if the sender is waiting for CPU time. It may then be too slow to tell an operator itself. */
+  readonly isStarved: boolean;
   /** True if the sender is a leader whose link is busy with a snapshot. */
   readonly isSendingSnapshot: boolean;
   /** True if the sender would take part in deposing the leader of `term`. */

@@ -9,6 +9,12 @@
  *   keep-alives                                  forwarded. The stream ends if a renewal hangs, unless the client insists
  *   everything else                              served, so that an operator can look at the member and repair it
  *
+ * Go's client may need several attempts to move a keep-alive stream, for which a lease of 10 s leaves little time. It
+ * reopens that stream unnoticed, so a member that is cut off ends it even before the member is unfit.
+ *
+ * A starved member is late even with its refusals. So it also drains the connections of Go's clients, and the server
+ * keeps their next ones from becoming ready (`RpcServerOptions.isShedding`).
+ *
  * A client that comes back again and again has no other endpoint, and would lose its leases if it were never served.
  */
 import { KNOWS_UNFIT, UNFIT_REFUSAL, UNFIT_REFUSALS_MAX } from "@quorate/api";
@@ -23,7 +29,7 @@ import { requiresLeader } from "./leader-waits.ts";
 import { hasBound } from "./staleness-tracker.ts";
 
 interface RedirectionDeps {
-  readonly fitness: Pick<Fitness, "isRedirecting" | "report" | "timeoutMs">;
+  readonly fitness: Pick<Fitness, "isBecomingUnfit" | "isRedirecting" | "isShedding" | "report" | "timeoutMs">;
   readonly consensus: Pick<Consensus, "leader">;
   readonly counters: Pick<MemberCounters, "requestsRedirected">;
   readonly leaderRequests: ReadonlySet<PendingLeaderRequest>;
@@ -59,6 +65,8 @@ export function redirectRuleOf(path: string): RedirectRule {
 
 /** A renewal hangs after this share of the election timeout. Go's client needs another 500 ms to try the next member. */
 const RENEWAL_SHARE = 0.1;
+/** A starved member waits for longer, because a client that has no other endpoint could not reopen the stream. */
+const SHEDDING_RENEWAL_SHARE = 2;
 
 /**
  * Go's client has one rotation for all calls, and each prompt refusal moves it on toward this member again. With two
@@ -92,7 +100,9 @@ export class Redirection {
     // A watch with a staleness bound has said for itself how long it wants to stay.
     if (rule === "serve" || (rule === "watch" && hasBound(call))) return true;
 
-    if (!this.#deps.fitness.isRedirecting) {
+    const { fitness } = this.#deps;
+    const leavesEarly = rule === "keep-alive" && fitness.isBecomingUnfit && isGoClient(call);
+    if (!fitness.isRedirecting && !leavesEarly) {
       if (rule === "watch") this.#watches.add(call);
       return true;
     }
@@ -119,10 +129,10 @@ export class Redirection {
     const { clock, fitness, flush } = this.#deps;
     const nowMs = clock.monotonicMs();
     this.#refusePostponed(nowMs);
-    if (!fitness.isRedirecting) return this.#forgetEndedWatches(nowMs);
+    if (fitness.isRedirecting) this.#endWatches();
+    else this.#forgetEndedWatches(nowMs);
 
-    for (const call of this.#watches) this.#refuse(call);
-    this.#watches.clear();
+    if (!fitness.isRedirecting && !fitness.isBecomingUnfit) return;
     this.#endHangingKeepAlives(nowMs);
     flush();
   }
@@ -131,14 +141,21 @@ export class Redirection {
     this.#refusePostponed(Number.POSITIVE_INFINITY);
   }
 
+  #endWatches(): void {
+    for (const call of this.#watches) this.#refuse(call);
+    this.#watches.clear();
+  }
+
   #endHangingKeepAlives(nowMs: number): void {
     const { fitness, leaderRequests } = this.#deps;
     // Forwarding needs no disk.
     if (this.#hasLeader && this.#isDiskSlow) return;
 
+    const hangingMs = (fitness.isShedding ? SHEDDING_RENEWAL_SHARE : RENEWAL_SHARE) * fitness.timeoutMs;
     for (const { startedMs, keepAlive } of leaderRequests) {
-      if (keepAlive === undefined || nowMs - startedMs < RENEWAL_SHARE * fitness.timeoutMs) continue;
+      if (keepAlive === undefined || nowMs - startedMs < hangingMs) continue;
       if (this.#hasLeader && this.#tolerated.has(keepAlive)) continue;
+      if (!fitness.isRedirecting && !isGoClient(keepAlive)) continue;
 
       const insists = this.#keepAlives.count(keepAlive);
       if (insists && this.#hasLeader) this.#tolerated.add(keepAlive);
@@ -148,8 +165,7 @@ export class Redirection {
 
   #endKeepAlive(call: ServerCall): void {
     this.#refuse(call);
-    const isGoClient = call.metadata(CLIENT_API_VERSION) !== undefined;
-    if (!isGoClient) return;
+    if (!isGoClient(call)) return;
 
     // Under a steady load the rotation would advance equally far each time, so a random few calls wait for one more round.
     // They are the newest, and the oldest are never among them, so no call is kept twice.
@@ -185,9 +201,11 @@ export class Redirection {
 
     // A call that requires a leader has asked to be told when there is none. That error is also the only one after which
     // Quorate's client up to 1.2.0 repeats a write elsewhere.
-    const knowsRefusal = call.metadata(CLIENT_API_VERSION) !== undefined || call.metadata(KNOWS_UNFIT) !== undefined;
-    const expectsNoLeader = requiresLeader(call) && !(this.#hasLeader && knowsRefusal);
+    const knowsRefusal = isGoClient(call) || call.metadata(KNOWS_UNFIT) !== undefined;
+    const hasGivenUpOnLeader = !this.#hasLeader && this.#deps.fitness.isRedirecting;
+    const expectsNoLeader = requiresLeader(call) && (hasGivenUpOnLeader || !knowsRefusal);
 
+    if (this.#deps.fitness.isShedding && isGoClient(call)) call.connection.drain?.();
     this.#deps.counters.requestsRedirected++;
     if (expectsNoLeader) abortWith(call, "NoLeader");
     else abortWith(call, "NoLeader", UNFIT_REFUSAL);
@@ -202,6 +220,10 @@ export class Redirection {
   }
 }
 
+function isGoClient(call: ServerCall): boolean {
+  return call.metadata(CLIENT_API_VERSION) !== undefined;
+}
+
 /** Counts the refusals in a row on each connection. */
 class Insistence {
   readonly #clock: Clock;
@@ -214,7 +236,7 @@ class Insistence {
     this.#memoryMs = memoryMs;
   }
 
-  /** Counts a call that is about to be refused. Returns true, and starts anew, if it should be served instead. */
+  /** Counts a call that is about to be refused. Returns true, and resets the count, if it should be served instead. */
   count({ connection }: ServerCall): boolean {
     const nowMs = this.#clock.monotonicMs();
     const last = this.#refusals.get(connection);

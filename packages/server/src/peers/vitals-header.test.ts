@@ -14,6 +14,7 @@ test("vitals are read as they were written, and a damaged header gives valid vit
       isImpaired: coin(),
       isWaiting: coin(),
       isWaitingLong: coin(),
+      isStarved: coin(),
       isSendingSnapshot: coin(),
     };
     const vitals = { term: random.below(1000), lastIndex: random.below(2 ** 30), ...flags, wantsNewLeader: coin() };

@@ -42,6 +42,7 @@ export function vitalsIn(headers: IncomingHttpHeaders, clusterId: bigint): Recei
     isImpaired: fields.isImpaired === true,
     isWaiting: fields.isWaiting === true,
     isWaitingLong: fields.isWaitingLong === true,
+    isStarved: fields.isStarved === true,
     isSendingSnapshot: fields.isSendingSnapshot === true,
     wantsNewLeader: fields.wantsNewLeader === true,
   };

@@ -155,6 +155,7 @@ export function servicesOf(deps: ServiceDeps): Services {
     log: log.for("rpc"),
     hooks: callHooks,
     plainHandler: http,
+    isShedding: () => member.fitness.isShedding,
   });
   return { rpc, http, monitoring, findingLog };
 }

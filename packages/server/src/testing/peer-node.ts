@@ -58,6 +58,7 @@ export class PeerNode {
     isImpaired: false,
     isWaiting: false,
     isWaitingLong: false,
+    isStarved: false,
     isSendingSnapshot: false,
     wantsNewLeader: false,
   };
