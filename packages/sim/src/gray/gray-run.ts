@@ -23,6 +23,8 @@ import { StatusOracle } from "./status-oracle.ts";
 const FORMS_WITHIN_MS = 60_000;
 /** The client runs for at least this long before the fault. */
 const WARM_UP_MS = 3000;
+/** Every period of this length has calls and watch events. */
+const SAMPLED_WITHIN_MS = 1000;
 const BAD_SHARE_MAX = 0.01;
 const LEADER_CHANGES_MAX = 2;
 const LEADER_CHANGES_WINDOW_MS = 600_000;
@@ -131,6 +133,9 @@ class GrayRun extends Checker<Cluster> implements Actor {
     const { fault, victim, lastsMs = spec.seconds * 1000 } = this.#scenario;
     const rng = prngs.get("gray failure");
 
+    const suspicious = voters.find(({ member }) => member.fitness.report.suspectsLeader);
+    if (suspicious !== undefined) this.fail("nobody suspects a healthy leader", `${suspicious.name} does`);
+
     this.#victim = victim === "leader" ? this.#leader : rng.pick(voters.filter((node) => node !== this.#leader));
     this.#fromMs = time.nowMs;
     this.#untilMs = time.nowMs + spec.seconds * 1000;
@@ -147,6 +152,8 @@ class GrayRun extends Checker<Cluster> implements Actor {
     if (maskedAfterMs === undefined) return;
 
     const judged = samplesBetween(samples, this.#fromMs + maskedAfterMs, this.#untilMs);
+    const isLongEnough = this.#untilMs >= this.#fromMs + maskedAfterMs + SAMPLED_WITHIN_MS;
+    if (isLongEnough && judged.length === 0) this.fail(rule, this.#describe("there are none"), "failover");
     if (badShareOf(judged) < BAD_SHARE_MAX) return;
 
     const bad = judged.filter(({ isBad }) => isBad);

@@ -187,7 +187,8 @@ export class RoundRobinClient extends Checker<Cluster> implements Actor {
 
     const grant = (): void =>
       this.cluster.calls.send(first, "LeaseGrant", { TTL: LEASE_TTL_MS / 1000 }, DEADLINE_MS, ({ response }) => {
-        if (response !== null) renewedMs.set(response.ID, time.nowMs);
+        if (response === null) this.fail("a calm cluster grants a lease", `${first.name} does not`);
+        else renewedMs.set(response.ID, time.nowMs);
       });
     for (let i = 0; i < LEASES_PER_STREAM; i++) time.after(i * KEEP_ALIVE_LOOP_MS, grant);
   }
