@@ -124,8 +124,9 @@ async function report(
   const isComparison = KINDS.every((kind) => SYSTEMS.includes(kind));
   if (isComparison) {
     const row = rowsOf(seen, "higher");
-    const conditions = deadlineSeconds === undefined ? {} : { bound: GOOD_PERCENT_MIN };
     for (const client of clients) {
+      const mustBeServed = deadlineSeconds !== undefined && client === "go";
+      const conditions = mustBeServed ? { bound: GOOD_PERCENT_MIN } : {};
       await row(rowNameOf(scenario, client), 0, (outcome) => figuresOf(client, outcome), " %", conditions);
     }
   }

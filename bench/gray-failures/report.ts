@@ -99,11 +99,17 @@ export function summaryOf(series: readonly Series[]): string {
 export function figuresOf(client: string, outcome: Outcome): Figures {
   const history = historyOf(client, outcome);
   const requests = sentDuring(history, outcome.judged);
+  const hasDeadline = outcome.judged.fromMs > outcome.fault.fromMs;
+  const ownBadPercent = COLUMNS["bad % from deadline"](historyOf("ours", outcome), outcome);
   return {
     value: Math.max(100 - percentOf(requests, isBad), 100 / requests.length),
     details: {
       "% failed": Math.round(percentOf(requests, hasFailed)),
+      ...(hasDeadline && { "% bad from 0 s on": Math.round(COLUMNS["bad %"](history, outcome)) }),
+      ...(client === "go" && { "% bad with our client": Math.round(ownBadPercent) }),
       "s watch lag": Math.round(COLUMNS["watch lag s"](history, outcome)),
+    },
+    worstDetails: {
       "leases lost": leasesLost(history, ({ key, isGivenUp }) => isGivenUp || !outcome.versions.has(key)),
       "x new leader": leaderChanges(outcome),
     },

@@ -14,8 +14,8 @@ import {
   peerLink,
   slowSyncs,
   stalledDisk,
-  starved,
   thinLink,
+  throttled,
 } from "../../tests/harness/gray/faults.ts";
 import { RunningCommand, sleep } from "../../tests/harness/processes.ts";
 import { startGoClients } from "./clients.ts";
@@ -43,7 +43,6 @@ export interface Scenario {
 type Role = "leader" | "follower";
 
 const SHORT_STALL_MS = 3000;
-const SPINNERS_PER_CORE = 4;
 const PAUSE_MS = 2000;
 const PAUSE_PERIOD_MS = 12_000;
 
@@ -104,13 +103,20 @@ export const SURVIVED: readonly Scenario[] = [
     deadlineSeconds: 5,
   },
   ...ofEitherRole("deaf", " is deaf", deaf, { leader: 5, follower: 5 }),
-  ...ofEitherRole("loss", "'s peer link loses 20 %", lossyLink, { leader: 15, follower: 10 }),
+  ...ofEitherRole("loss", "'s peer link loses 20 %", lossyLink, { leader: 15, follower: 10 }).map(withPinnedClient),
   ...ofEitherRole("mtu", "'s peer link drops large packets", largePacketsDropped, { leader: 15, follower: 10 }),
   ...ofEitherRole("thin", "'s peer link has 400 kbit/s", thinLink, { leader: 15, follower: 10 }),
   {
+    id: "throttled-leader",
+    title: "the leader gets 10 % of a core",
+    fault: throttled(0.1),
+    victim: "leader",
+    deadlineSeconds: 15,
+  },
+  {
     id: "starved-leader",
-    title: "the leader runs a tenth of the time on a busy machine",
-    fault: onBusyMachine(starved(500)),
+    title: "the leader gets 7 % of a core on a busy machine",
+    fault: onBusyMachine(throttled(0.07)),
     victim: "leader",
     deadlineSeconds: 15,
     runsAlone: true,
@@ -193,6 +199,7 @@ export const UNHARMED: readonly Scenario[] = [
     victim: "leader",
     interceptsSyncs: true,
   },
+  { id: "frozen-leader", title: "the leader gets 3 % of a core", fault: throttled(0.03), victim: "leader" },
   { id: "overload", title: "general overload", fault: overload, victim: "leader", runsAlone: true },
   {
     id: "far-leader",
@@ -235,6 +242,11 @@ function ofEitherRole(id: string, predicate: string, fault: Fault, deadlines: Re
   }));
 }
 
+/** Adds a row for a client that knows only the sick member, which may refuse what it could have served slowly. */
+function withPinnedClient(scenario: Scenario): Scenario {
+  return { ...scenario, clients: ["go", scenario.victim === "leader" ? "go@m1" : "go@m2"] };
+}
+
 function mixedWith(other: "etcd" | "before", name: string): Scenario[] {
   return [
     {
@@ -264,7 +276,7 @@ function atEveryMember(fault: Fault): Fault {
 function onBusyMachine(fault: Fault): Fault {
   return async (testbed, victim) => {
     const spin = (): RunningCommand => new RunningCommand("sh", ["-c", "while :; do :; done"]);
-    const spinners = Array.from({ length: SPINNERS_PER_CORE * availableParallelism() }, spin);
+    const spinners = Array.from({ length: availableParallelism() }, spin);
     const heal = await fault(testbed, victim);
 
     return async () => {

@@ -29,12 +29,14 @@ export interface Measurement {
   readonly cpuMicrosPerCall?: number;
   /** Further figures for the cell, by the text that follows each. A median of zero is left out. */
   readonly details?: Readonly<Record<string, number>>;
+  /** Like `details`, but the cell gets the highest figure of all rounds, which a median would hide. */
+  readonly worstDetails?: Readonly<Record<string, number>>;
   readonly [extra: string]: unknown;
 }
 
 /** The values that one result row extracts from a measurement shared with other rows. */
-export type Figures = Pick<Measurement, "value" | "p50Ms" | "p99Ms" | "longestMs" | "cpuMicrosPerCall" | "details">;
-type Field = Exclude<keyof Figures, "details">;
+export type Figures = Pick<Measurement, Field | "details" | "worstDetails">;
+type Field = "value" | "p50Ms" | "p99Ms" | "longestMs" | "cpuMicrosPerCall";
 
 /** One element for each round; none for a server that was not measured. */
 export type ByServer<Seen> = Readonly<Record<ServerKind, readonly Seen[]>>;
@@ -97,7 +99,7 @@ export function medianOf(measurements: readonly Measurement[], field: Field): nu
 /** Formats the medians of one server's rounds as a table cell. */
 export function cellOf(kind: ServerKind, { benchmark, seen }: Row): string {
   const of = (field: Field): string => figure(medianOf(seen[kind], field));
-  const { unit, p50Ms, longestMs, cpuMicrosPerCall, details = {} } = seen[kind][0]!;
+  const { unit, p50Ms, longestMs, cpuMicrosPerCall, details = {}, worstDetails = {} } = seen[kind][0]!;
   const parts = [`${of("value")}${unit}`];
   if (benchmark.isForEveryRound === true) {
     const worstOf = benchmark.better === "higher" ? Math.min : Math.max;
@@ -109,6 +111,10 @@ export function cellOf(kind: ServerKind, { benchmark, seen }: Row): string {
   for (const label of Object.keys(details)) {
     const value = median(seen[kind].map((each) => each.details![label]!));
     if (value !== 0) parts.push(`${value} ${label}`);
+  }
+  for (const label of Object.keys(worstDetails)) {
+    const values = seen[kind].map((each) => each.worstDetails![label]!).filter((value) => value !== 0);
+    if (values.length > 0) parts.push(`${Math.max(...values)} ${label} (${values.length}/${seen[kind].length})`);
   }
   return parts.join("; ");
 }

@@ -7,6 +7,7 @@ export const HEADLINES: readonly (readonly [string, string])[] = [
   ["three members: put 256 B, 10 connections x 100", "Concurrent puts, three members"],
   ["range one key, linearizable, 10 connections x 100", "Concurrent linearizable reads, one member"],
   ["three members: leader killed, until the next write", "Failover after the leader's process dies"],
+  ["a follower's disk stalls: served from 5 s on", "Requests served once a follower's disk has hung for 5 s"],
   ["three members, steady: CPU", "Kubernetes with 5,000 nodes, three members: CPU"],
   ["three members, lists in pages of 10,000: CPU", "Listing 150,000 pods, three members: CPU"],
   ["three members, lists in pages of 10,000: write p99", "Write latency during those lists, p99"],

@@ -14,6 +14,9 @@ export type Heal = () => Promise<string>;
 
 /** The exit code of `timeout` for a command that it had to end. */
 const TIMED_OUT = 124;
+const QUOTA_PERIOD_MS = 100;
+const QUOTA_CHECK_MS = 5;
+const CLOCK_TICK_MS = 10;
 
 export const stalledDisk: Fault = async (testbed, victim) => {
   const thaw = await testbed.volumeOf(victim).stall();
@@ -107,6 +110,47 @@ export function starved(periodMs: number): Fault {
       return evidence(stopCount, "stops of the process");
     };
   };
+}
+
+/**
+ * Gives the member's threads together at most `share` of one core in each 100 ms, as a container's CPU limit does. Unlike
+ * with {@link starved}, that share does not depend on how busy the machine is.
+ */
+export function throttled(share: number): Fault {
+  return async (_, victim) => {
+    const startedMs = performance.now();
+    const usedBeforeMs = cpuMsOf(victim.pid!);
+    const usedMs = (): number => cpuMsOf(victim.pid!) - usedBeforeMs;
+    let allowedMs = 0;
+    let periodEndMs = startedMs;
+    let stopCount = 0;
+
+    const timer = setInterval(() => {
+      // Unused time is lost, except for what the kernel's coarse counter may not show yet.
+      for (; periodEndMs <= performance.now(); periodEndMs += QUOTA_PERIOD_MS)
+        allowedMs = Math.min(allowedMs, usedMs() + CLOCK_TICK_MS) + share * QUOTA_PERIOD_MS;
+
+      const isOverQuota = usedMs() >= allowedMs;
+      if (isOverQuota && victim.state === "running") {
+        victim.pause();
+        stopCount++;
+      } else if (!isOverQuota && victim.state === "paused") victim.resume();
+    }, QUOTA_CHECK_MS);
+
+    return async () => {
+      clearInterval(timer);
+      const percent = (100 * usedMs()) / (performance.now() - startedMs);
+      if (victim.state === "paused") victim.resume();
+      return evidence(stopCount, `stops of the process, which got ${percent.toFixed(1)} % of a core`);
+    };
+  };
+}
+
+/** Returns the user and system time of all the process's threads. */
+function cpuMsOf(pid: number): number {
+  const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
+  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  return (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS;
 }
 
 /** True if the kernel reports that a signal has stopped the process. */
