@@ -15,6 +15,7 @@ import {
 import { MessageType, NO_NODE } from "@quorate/raft";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
+import { ServiceDelay } from "./service-delay.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
 const RANGE = "/etcdserverpb.KV/Range";
@@ -190,6 +191,21 @@ test("refusals wait while their client reopens its keep-alive stream, and are ne
   assert.deepEqual(call.status, REFUSED);
 });
 
+test("refusals also wait briefly once a watch has come back five times", async () => {
+  const [cluster, sick] = await withUnfit();
+  const { connection } = new FakeCall(PUT);
+  const calls = Array.from({ length: 5 }, () => {
+    sick.openStream(WATCH, Object.assign(new FakeCall(WATCH, GO_STREAM), { connection }));
+    return sick.send(PUT, PutRequest, { key }, Object.assign(new FakeCall(PUT), { connection }));
+  });
+  assert.deepEqual(
+    calls.map(({ status }) => status),
+    [REFUSED, REFUSED, REFUSED, REFUSED, null],
+  );
+  cluster.advance(300);
+  assert.deepEqual(calls[4]!.status, REFUSED);
+});
+
 test("no refusal waits for more than two returns of a keep-alive stream", async () => {
   const [cluster, sick] = await withUnfit();
   cluster.partition(sick);
@@ -206,21 +222,26 @@ test("no refusal waits for more than two returns of a keep-alive stream", async 
   }
 });
 
-test("a starved member drains the connections of Go's clients, and of no others", async () => {
-  const [, sick] = await withUnfit();
+test("a starved member drains the connections of Go's clients, unless its peers are gone", async (t) => {
+  const [cluster, sick] = await withUnfit();
   const isDrained = (metadata = {}): boolean => {
     let hasDrained = false;
     const call = new FakeCall(PUT, metadata);
     call.connection.drain = () => {
       hasDrained = true;
     };
-    assert.deepEqual(sick.send(PUT, PutRequest, { key }, call).status, REFUSED);
+    assert.equal(sick.send(PUT, PutRequest, { key }, call).status?.code, REFUSED.code);
     return hasDrained;
   };
   assert.equal(isDrained(GO_STREAM), false);
 
-  Object.defineProperty(sick.member.fitness, "isShedding", { value: true });
+  t.mock.getter(ServiceDelay.prototype, "isStarved", () => true);
+  cluster.advance(100);
   assert.deepEqual([isDrained(GO_STREAM), isDrained()], [true, false]);
+
+  cluster.partition(sick);
+  cluster.advance(10_000);
+  assert.equal(isDrained(GO_STREAM), false);
 });
 
 test("a follower that answers heartbeats but no appends does not get its backlog again with each", async () => {

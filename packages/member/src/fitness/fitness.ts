@@ -19,7 +19,7 @@ import type { WalWriter } from "../consensus/wal-writer.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
-import { Judgment } from "./judgment.ts";
+import { Judgment, type VoterEvidence } from "./judgment.ts";
 import { LinkProbes } from "./link-probes.ts";
 import { ServiceDelay } from "./service-delay.ts";
 import { SlowLeader } from "./slow-leader.ts";
@@ -55,6 +55,10 @@ const ELECTION_TIMEOUTS = 2;
 export class Fitness {
   /** True while requests are refused, so that clients use another member. Hot path: read for each call. */
   isRedirecting = false;
+  /** True while requests are refused for lack of CPU time, and another voter is known to serve. */
+  isShedding = false;
+  /** True while this member has no leader, and would be unfit if that lasted. What is cheap to move should already go. */
+  isBecomingUnfit = false;
   /** The election timeout, as the unit of all limits in this directory. */
   readonly timeoutMs: number;
   readonly #deps: FitnessDeps;
@@ -106,21 +110,6 @@ export class Fitness {
   /** True if this member is fit, and nothing has been waiting for an election timeout. */
   get isFitToLead(): boolean {
     return this.#judgment.verdict === "fit" && this.#delay.currentMs < this.timeoutMs;
-  }
-
-  /**
-   * True if this member has no leader, and would be unfit if that lasted. Whatever is cheap to move should already go
-   * to another member.
-   */
-  get isBecomingUnfit(): boolean {
-    const isLeaderless = this.#deps.consensus.leader === NO_NODE;
-    const isElectionOverdue = isLeaderless && this.#delay.silenceMs >= ELECTION_TIMEOUTS * this.timeoutMs;
-    return isElectionOverdue && this.#judgment.isOutlier && this.#options.grayFailover;
-  }
-
-  /** True while requests are refused because this process lacks CPU time. */
-  get isShedding(): boolean {
-    return this.isRedirecting && this.#delay.isStarved;
   }
 
   /** True if the member `id` should not be given the leadership: it was deposed lately, or says that it is impaired. */
@@ -180,6 +169,8 @@ export class Fitness {
   /** A member whose files are gone lives on without ticks, and must let an operator log in to save a snapshot. */
   stop(): void {
     this.isRedirecting = false;
+    this.isShedding = false;
+    this.isBecomingUnfit = false;
   }
 
   #followMembership(nowMs: number): void {
@@ -208,8 +199,9 @@ export class Fitness {
     const { consensus, state } = this.#deps;
     const before = this.#judgment.verdict;
     // A starved member reads its peers' vitals late, which must not bring its clients back.
+    const isStarvedOutlier = before === "unfit" && this.#delay.isStarved;
     const voters = this.#otherVoters().map((link) => ({
-      vitals: link.currentVitals(nowMs, this.isShedding ? WINDOW_TIMEOUTS : undefined),
+      vitals: link.currentVitals(nowMs, isStarvedOutlier ? WINDOW_TIMEOUTS : undefined),
       isSilent: link.isSilent(nowMs),
     }));
     const dropsLargePackets = before === "unfit" && this.#links.get(consensus.leader)?.fault === "large-packets";
@@ -226,9 +218,21 @@ export class Fitness {
       nowMs,
     );
 
-    const { verdict } = this.#judgment;
+    this.#chooseActions(voters);
+    if (this.#judgment.verdict !== before) this.#logVerdict();
+  }
+
+  #chooseActions(voters: readonly VoterEvidence[]): void {
+    const { isOutlier, verdict } = this.#judgment;
     this.isRedirecting = verdict === "unfit" && this.#options.grayFailover;
-    if (verdict !== before) this.#logVerdict();
+
+    // Shedding can lock out etcdctl, which must reach what may be the last copy of the data.
+    const hasSoundPeer = voters.some(({ vitals }) => vitals?.isImpaired === false);
+    this.isShedding = this.isRedirecting && this.#delay.isStarved && hasSoundPeer;
+
+    const isLeaderless = this.#deps.consensus.leader === NO_NODE;
+    const isElectionOverdue = isLeaderless && this.#delay.silenceMs >= ELECTION_TIMEOUTS * this.timeoutMs;
+    this.isBecomingUnfit = isElectionOverdue && isOutlier && this.#options.grayFailover;
   }
 
   #logVerdict(): void {

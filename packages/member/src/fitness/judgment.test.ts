@@ -136,8 +136,12 @@ test("a distant member recovers too, but not one that still drops large packets"
   assert.equal(member.recover(), 100);
 });
 
-test("a starved member that is merely less slow without its clients stays unfit, and needs three prompt seconds", () => {
-  const starved = Object.assign(new Judged(), { isStarved: true });
-  assert.equal(starved.stall(4000), "unfit");
-  assert.deepEqual([starved.recover(600), starved.recover()], [100, 3]);
+test("a starved member is readmitted later than another, but is not kept out by waits that count as fit", () => {
+  const secondsOf = (isStarved: boolean, delayMs: number): number => {
+    const judged = Object.assign(new Judged(), { isStarved });
+    assert.equal(judged.stall(4000), "unfit");
+    return Math.round(judged.recover(delayMs));
+  };
+  assert.deepEqual([secondsOf(false, 0), secondsOf(true, 0)], [1, 3]);
+  assert.deepEqual([secondsOf(false, 600), secondsOf(true, 600)], [7, 22]);
 });

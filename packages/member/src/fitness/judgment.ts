@@ -40,7 +40,9 @@ const IMPAIRED_TIMEOUTS = WINDOW_TIMEOUTS / 2;
 const IMPROVED_TIMEOUTS = IMPAIRED_TIMEOUTS / 2;
 /** The probation doubles with each relapse, from one election timeout up to this many. */
 const PROBATION_TIMEOUTS_MAX = 32;
-const STARVED_PROBATION_TIMEOUTS_MIN = 3;
+/** The shortest probations of a member that is unfit for lack of CPU time. */
+const STARVED_PROMPT_TIMEOUTS = 3;
+const STARVED_IMPROVED_TIMEOUTS = 16;
 /** An impairment that begins within this many election timeouts after the last one is a relapse. */
 const RELAPSE_TIMEOUTS = 30;
 /** A wait is prompt below this share of the election timeout. By default that is shorter than a TCP retransmission. */
@@ -97,15 +99,15 @@ export class Judgment {
   }
 
   #hasPassedProbation({ isStarved }: Evidence, nowMs: number): boolean {
-    const promptMs = nowMs - this.#promptSinceMs;
-
     // A starved member improves merely because its clients have left.
     const isRelieved = isStarved && this.verdict === "unfit";
-    if (isRelieved) return promptMs >= Math.max(this.#probationMs, STARVED_PROBATION_TIMEOUTS_MIN * this.#timeoutMs);
-    if (promptMs >= this.#probationMs) return true;
+    const hasLasted = (sinceMs: number, starvedTimeouts: number): boolean =>
+      nowMs - sinceMs >= Math.max(this.#probationMs, isRelieved ? starvedTimeouts * this.#timeoutMs : 0);
+
+    if (hasLasted(this.#promptSinceMs, STARVED_PROMPT_TIMEOUTS)) return true;
 
     // A distant member, or one with a slow disk, is never prompt.
-    return nowMs - this.#improvedSinceMs >= this.#probationMs;
+    return hasLasted(this.#improvedSinceMs, STARVED_IMPROVED_TIMEOUTS);
   }
 }
 

@@ -70,10 +70,11 @@ const SHEDDING_RENEWAL_SHARE = 2;
 
 /**
  * Go's client has one rotation for all calls, and each prompt refusal moves it on toward this member again. With two
- * endpoints, a reopened keep-alive stream would always come back. So after ending such a stream, a member postpones the
+ * endpoints, a reopened stream would always come back. So after ending such a stream, a member postpones the
  * refusals on its connection for a little longer than that client takes to reopen it.
  */
-const REOPENING_MS = 550;
+const KEEP_ALIVE_REOPENING_MS = 550;
+const WATCH_REOPENING_MS = 150;
 const KEPT_CALLS_MAX = 2;
 /** Further calls on one connection are refused at once. */
 const POSTPONED_CALLS_MAX = 10_000;
@@ -83,6 +84,7 @@ export class Redirection {
   readonly #watches = new Set<ServerCall>();
   readonly #logins: Insistence;
   readonly #keepAlives: Insistence;
+  readonly #reopenedWatches: Insistence;
   /** The keep-alive streams whose clients have insisted. */
   readonly #tolerated = new WeakSet<ServerCall>();
   /** The calls that are to be refused at `untilMs`, by connection. */
@@ -93,6 +95,7 @@ export class Redirection {
     this.#deps = deps;
     this.#logins = new Insistence(deps.clock, 2 * deps.fitness.timeoutMs);
     this.#keepAlives = new Insistence(deps.clock, 2 * deps.fitness.timeoutMs);
+    this.#reopenedWatches = new Insistence(deps.clock, 2 * deps.fitness.timeoutMs);
   }
 
   /** Call before a method runs, except for a serializable read. Returns false if the call is refused. Hot path. */
@@ -101,7 +104,7 @@ export class Redirection {
     if (rule === "serve" || (rule === "watch" && hasBound(call))) return true;
 
     const { fitness } = this.#deps;
-    const leavesEarly = rule === "keep-alive" && fitness.isBecomingUnfit && isGoClient(call);
+    const leavesEarly = fitness.isBecomingUnfit && isGoClient(call) && opensKeepAlive(rule, call);
     if (!fitness.isRedirecting && !leavesEarly) {
       if (rule === "watch") this.#watches.add(call);
       return true;
@@ -119,6 +122,7 @@ export class Redirection {
     const postponed = this.#postponed.get(call.connection);
     const hasRoom = postponed !== undefined && postponed.calls.length < POSTPONED_CALLS_MAX;
     if (rule === "keep-alive") this.#endKeepAlive(call);
+    else if (rule === "watch") this.#refuseWatch(call);
     else if (rule === "refuse" && hasRoom) postponed.calls.push(call);
     else this.#refuse(call);
     return false;
@@ -144,6 +148,15 @@ export class Redirection {
   #endWatches(): void {
     for (const call of this.#watches) this.#refuse(call);
     this.#watches.clear();
+  }
+
+  #refuseWatch(call: ServerCall): void {
+    this.#refuse(call);
+    if (!isGoClient(call) || this.#postponed.has(call.connection)) return;
+
+    const keepsReturning = this.#reopenedWatches.count(call);
+    const untilMs = this.#deps.clock.monotonicMs() + WATCH_REOPENING_MS;
+    if (keepsReturning) this.#postponed.set(call.connection, { untilMs, calls: [] });
   }
 
   #endHangingKeepAlives(nowMs: number): void {
@@ -174,7 +187,7 @@ export class Redirection {
     const calls = earlier.splice(earlier.length - keptCount);
     for (const each of earlier) this.#refuse(each);
 
-    this.#postponed.set(call.connection, { untilMs: this.#deps.clock.monotonicMs() + REOPENING_MS, calls });
+    this.#postponed.set(call.connection, { untilMs: this.#deps.clock.monotonicMs() + KEEP_ALIVE_REOPENING_MS, calls });
   }
 
   #refusePostponed(nowMs: number): void {
@@ -220,6 +233,11 @@ export class Redirection {
   }
 }
 
+/** With a password, Go's client logs in before each stream, and passes on that the stream requires a leader. */
+function opensKeepAlive(rule: RedirectRule, call: ServerCall): boolean {
+  return rule === "keep-alive" || (rule === "login" && requiresLeader(call));
+}
+
 function isGoClient(call: ServerCall): boolean {
   return call.metadata(CLIENT_API_VERSION) !== undefined;
 }
@@ -236,7 +254,7 @@ class Insistence {
     this.#memoryMs = memoryMs;
   }
 
-  /** Counts a call that is about to be refused. Returns true, and resets the count, if it should be served instead. */
+  /** Counts a call that is about to be refused. Returns true, and resets the count, if the client insists. */
   count({ connection }: ServerCall): boolean {
     const nowMs = this.#clock.monotonicMs();
     const last = this.#refusals.get(connection);

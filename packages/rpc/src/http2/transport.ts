@@ -83,6 +83,8 @@ export interface TransportOwner {
 
 /** How long a closing connection may take to send its last bytes. */
 const CLOSING_TIMEOUT_MS = 1000;
+/** How much longer it may take if it was drained, because those bytes are then responses that a client waits for. */
+const LAST_RESPONSES_TIMEOUT_MS = 30_000;
 /** The maximum time between the two GOAWAYs of a graceful shutdown, if the peer does not acknowledge the ping. */
 const DRAIN_PING_TIMEOUT_MS = 1000;
 /** A bandwidth probe that follows the previous acknowledgement within this time comes from a near, busy client. */
@@ -525,7 +527,8 @@ export abstract class Transport implements SchedulerOwner {
   };
 
   sweep(nowMs: number): void {
-    if (nowMs >= this.#closeAtMs) {
+    const hasUnsentResponses = this.#closeReason === "drained" && this.socket.writableLength > 0;
+    if (nowMs >= this.#closeAtMs + (hasUnsentResponses ? LAST_RESPONSES_TIMEOUT_MS : 0)) {
       this.destroy(this.#closeReason);
       return;
     }

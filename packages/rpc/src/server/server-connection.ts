@@ -12,6 +12,7 @@ import { Connection, type ConnectionOwner } from "../http2/connection.ts";
 import { clientPreface, ErrorCode, SettingId } from "../http2/frames.ts";
 import type { RpcLimits } from "../limits.ts";
 import { Call } from "./call.ts";
+import type { LoadShedding } from "./load-shedding.ts";
 import type { AcceptedSocket, ConnectionUse, RpcHooks } from "./method.ts";
 import { PlainExchange } from "./non-grpc-exchange.ts";
 import type { RequestConnection } from "./request-connection.ts";
@@ -26,7 +27,7 @@ export interface ServerContext extends ConnectionOwner {
   readonly deadlines: Deadlines;
   readonly hooks: RpcHooks | null;
   readonly plainHandler: HttpHandler | null;
-  readonly isShedding: () => boolean;
+  readonly shedding: LoadShedding;
   readonly date: HttpDate;
 }
 
@@ -47,7 +48,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
   readonly #heads: HeadReader;
   readonly #trailers: TrailerCheck = new TrailerCheck();
   readonly #plainHandler: HttpHandler | null;
-  readonly #isShedding: () => boolean;
+  readonly #shedding: LoadShedding;
   /** True while nothing has been sent, because the server sheds load. */
   #areSettingsHeld: boolean;
   /** Resolves the client certificate's common name. Set to null after its first call. */
@@ -75,8 +76,8 @@ export class ServerConnection extends Connection implements RequestConnection, C
     this.#plainHandler = traffic === "grpc" ? null : context.plainHandler;
     this.#heads = new HeadReader(context.router, this.decoder, limits, isTls, traffic !== "http");
 
-    this.#isShedding = context.isShedding;
-    this.#areSettingsHeld = context.isShedding();
+    this.#shedding = context.shedding;
+    this.#areSettingsHeld = context.shedding.keepsWaiting(socket);
     this.isBlocked = this.#areSettingsHeld;
     this.writeSettings([SettingId.MaxConcurrentStreams, Math.min(limits.maxConcurrentStreams, 0xffff_ffff)]);
   }
@@ -100,13 +101,14 @@ export class ServerConnection extends Connection implements RequestConnection, C
   }
 
   override drain(): void {
+    this.#shedding.drained(this.socket);
     this.#releaseSettings();
     super.drain();
   }
 
   override sweep(nowMs: number): void {
     if (this.#areSettingsHeld) {
-      if (!this.#isShedding()) this.#releaseSettings();
+      if (!this.#shedding.keepsWaiting(this.socket)) this.#releaseSettings();
       else if (nowMs - this.openedMs >= SETTINGS_HELD_MS_MAX) this.drain();
     }
     super.sweep(nowMs);

@@ -22,6 +22,7 @@ import type { ReadScheduler } from "../http2/connection-set.ts";
 import { ConnectionSet, type ManagedConnection } from "../http2/connection-set.ts";
 import type { CloseReason } from "../http2/transport.ts";
 import { type RpcLimits, resolveLimits } from "../limits.ts";
+import { LoadShedding } from "./load-shedding.ts";
 import type { AcceptedSocket, ConnectionUse, Method, RpcHooks, ServerPeer } from "./method.ts";
 import { Router } from "./request-head.ts";
 import { ServerConnection, type ServerContext } from "./server-connection.ts";
@@ -38,8 +39,8 @@ export interface RpcServerOptions {
   readonly plainHandler?: HttpHandler;
   /**
    * Returns true while the process lacks CPU time, and clients should go elsewhere. Default: never. Meanwhile:
-   * - A new HTTP/2 connection gets the server's SETTINGS only with its first request. grpc-go waits for them, and sends
-   *   its calls to its other endpoints.
+   * - After an HTTP/2 connection was drained, new ones from its address get the server's SETTINGS only with their first
+   *   request. grpc-go waits for the SETTINGS, and sends its calls to its other endpoints.
    * - An event-loop turn may read for longer.
    */
   readonly isShedding?: () => boolean;
@@ -88,7 +89,7 @@ export class RpcServer {
       deadlines: new Deadlines(options.clock, options.timers),
       hooks: this.#hooks,
       plainHandler: options.plainHandler ?? null,
-      isShedding,
+      shedding: new LoadShedding(isShedding),
       date,
       unsent: connections.unsent,
       torn: connections.torn,
