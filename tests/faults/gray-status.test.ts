@@ -2,11 +2,21 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type ClusterReport, diagnose } from "../../packages/health/src/index.ts";
-import { type ClusterMember, THIS_PROGRAM } from "../harness/cluster.ts";
-import { cutFromPeers, stalledDisk } from "../harness/gray/faults.ts";
+import { type ClusterMember, type Program, THIS_PROGRAM } from "../harness/cluster.ts";
+import {
+  cutFromPeers,
+  type Fault,
+  firewalledPeerPort,
+  largePacketsDropped,
+  lossyLink,
+  peerLink,
+  stalledDisk,
+  starved,
+} from "../harness/gray/faults.ts";
 import { Testbed, withoutTestbed } from "../harness/gray/testbed.ts";
 import { runQuorate, until } from "../harness/processes.ts";
 import { pathOf, without } from "../harness/programs.ts";
+import { Load } from "./load.ts";
 
 async function ctl({ clientUrl }: ClusterMember, ...words: string[]): Promise<void> {
   const { code, stderr } = await runQuorate(["ctl", `--endpoints=${clientUrl}`, ...words]);
@@ -25,7 +35,44 @@ async function untilStatus(expected: RegExp, asked: readonly ClusterMember[], ..
   return output;
 }
 
+const CAUSES: readonly (readonly [name: string, fault: Fault, expected: RegExp])[] = [
+  ["packet loss", lossyLink, /m2 .*its link to .* loses packets/],
+  ["dropped large packets", largePacketsDropped, /m2 .*its link to .* drops large packets/],
+  ["a closed peer port", firewalledPeerPort("all packets"), /m2 .*its peer port is closed/],
+  ["a lack of CPU time", starved(1000), /m2 .*its process is short of CPU time/],
+];
+
 describe("status", { skip: withoutTestbed() }, () => {
+  for (const [name, fault, expected] of CAUSES) {
+    it(`names a follower with ${name}`, () =>
+      Testbed.with({}, async (testbed) => {
+        const { cluster } = testbed;
+        await cluster.lead(cluster.members[0]!);
+        await new Load(cluster, { isPinned: true, readsEverywhere: true, valueBytes: 4000 }).untilAnswered(20);
+
+        const heal = await fault(testbed, cluster.members[1]!);
+        await untilStatus(expected, cluster.members);
+        await heal();
+      }));
+  }
+
+  it("prints a command that moves a slow leader, if the followers may not depose it", () => {
+    const program: Program = [...THIS_PROGRAM, "--feature-gates=GrayFailover=false"];
+    return Testbed.with({ programs: [program, program, program] }, async (testbed) => {
+      const { cluster } = testbed;
+      const slow = cluster.members[0]!;
+      await cluster.lead(slow);
+      await new Load(cluster, { isPinned: true, readsEverywhere: true }).untilAnswered(20);
+
+      const heal = await peerLink({ delayMs: 300 })(testbed, slow);
+      const output = await untilStatus(/m1.*\n.* ctl move-leader /, cluster.members);
+      const { code, stderr } = await runQuorate(/ctl move-leader .*/.exec(output)![0].split(" "));
+      assert.equal(code, 0, stderr);
+      assert.notEqual((await cluster.leader()).name, slow.name);
+      await heal();
+    });
+  });
+
   it("names the cause at a member that refuses logins", () =>
     Testbed.with({}, async (testbed) => {
       const leader = testbed.cluster.members[0]!;

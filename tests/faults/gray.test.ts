@@ -45,6 +45,7 @@ function staysConsistent(role: "leader" | "follower", fault: Fault, wait: Wait):
       const heal = await fault(testbed, await cluster[role]());
       await wait(load);
       await load.untilAnswered(20);
+      await leases.untilLocked();
       await heal();
 
       await cluster.untilHealthy();

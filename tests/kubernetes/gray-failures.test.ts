@@ -29,6 +29,8 @@ const SLOW_MS = 1000;
 const STREAK = 30;
 /** Leaves time for a streak before or after a pause of the machine. */
 const OBSERVATION_MS = 8000;
+/** Less than a sick member's third, and more than the creations that are still in progress at the end. */
+const BAD_SHARE_MAX = 0.25;
 
 const FAULTS: readonly (readonly [name: string, role: "leader" | "follower", fault: Fault, deadlineMs: number])[] = [
   ["the leader's disk stalls", "leader", stalledDisk, 5000],
@@ -72,6 +74,8 @@ test("the API server keeps serving, and the controller manager keeps its lease",
       const marks = creations.map(({ uid }) => markOf(uid, watched)).join("");
       t.diagnostic(`${during}: ${marks}`);
       assert.ok(marks.includes(".".repeat(STREAK)), `objects are created and watched ${during}: ${marks}`);
+      const badShare = marks.replaceAll(".", "").length / marks.length;
+      assert.ok(badShare <= BAD_SHARE_MAX, `most objects are created and watched ${during}: ${marks}`);
 
       await untilLeaseRenewed(plane, during);
       await heal();
