@@ -254,7 +254,11 @@ export class Fitness {
       const { cause, forLeaderMs, longestMs } = this.#delay;
       const isSlowItself = (cause === "cpu" || cause === "disk") && longestMs >= this.timeoutMs / 2;
       const isExcused = isSlowItself || this.#leaderVitals()?.isSendingSnapshot === true;
-      const waitMs = Math.max(forLeaderMs, link.waitMs(nowMs));
+
+      // By their waits alone, the followers could not tell a starved leader from a distant one.
+      const vitals = link.currentVitals(nowMs);
+      const admitsStarvation = vitals?.isImpaired === true && vitals.isStarved;
+      const waitMs = Math.max(forLeaderMs, link.waitMs(nowMs), admitsStarvation ? this.timeoutMs : 0);
       this.#slowLeader.update({ waitMs, isExcused, writtenBytes: walWriter.writtenBytes }, nowMs);
     }
 

@@ -137,7 +137,7 @@ export class RoundRobinClient extends Checker<Cluster> implements Actor {
     this.#openStream(first, {
       path: "/etcdserverpb.Watch/Watch",
       type: WatchRequest,
-      metadata: {},
+      metadata: { "client-api-version": "3.7" },
       reopenMs: RETRY_MS,
       opened: (send) => send({ createRequest: { ...bytesOfRange(keys), startRevision: watcher.next } }),
       received: (bytes, at) => {
