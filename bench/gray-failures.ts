@@ -2,11 +2,11 @@
  * Measures what clients and operators notice while one member is sick but not dead. Needs root, Go and Linux 5.19.
  * gray-failures/scenarios.ts has the rows. Besides the settings of run.ts:
  *
- *   BENCH_ROWS='disk-*,healthy'   rows by their IDs, or the groups `survived` and `unharmed`; default: all
+ *   BENCH_ROWS='disk-*,healthy'   rows by their IDs, or the groups `survived` and `unharmed`; default: survived
  *   BENCH_SYSTEMS=quorate,etcd    of `quorate`, `etcd` and `before`; default: all that are there
  *   BENCH_FAULT_SECONDS=60        how long a fault lasts; default: 20
  *   BENCH_HEALED_SECONDS=20       how long the load goes on afterwards; default: 6
- *   BENCH_CLUSTERS=1              how many clusters run at once; default: 3
+ *   BENCH_CLUSTERS=1              how many clusters run at once; default: 2
  *   BENCH_FLAGS='--a --b'         further flags for the members of this checkout
  *   BENCH_LOGS=/path              keeps the members' logs there, and prints a timeline of each measurement
  */
@@ -26,7 +26,7 @@ import { KINDS, type ServerKind } from "./load/servers.ts";
 import { ROUNDS, setting } from "./load/settings.ts";
 
 const SYSTEMS = (process.env.BENCH_SYSTEMS?.split(",") ?? KINDS) as readonly ServerKind[];
-const CLUSTERS_MAX = setting("BENCH_CLUSTERS", 3);
+const CLUSTERS_MAX = setting("BENCH_CLUSTERS", 2);
 const LOGS = process.env.BENCH_LOGS;
 /** Starting members takes much CPU time, so clusters start at least this far apart. */
 const STAGGER_MS = 2000;
@@ -65,7 +65,7 @@ console.log(`\n${summaryOf((await Promise.all(reports)).flat())}`);
 
 function selectedScenarios(): Scenario[] {
   const all = [...SURVIVED, ...UNHARMED];
-  const selected = (process.env.BENCH_ROWS ?? "*").split(",").flatMap((pattern) => {
+  const selected = (process.env.BENCH_ROWS ?? "survived").split(",").flatMap((pattern) => {
     if (pattern === "survived") return SURVIVED;
     if (pattern === "unharmed") return UNHARMED;
 

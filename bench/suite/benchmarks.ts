@@ -39,7 +39,7 @@ const SECONDS_BY_SECTION: Readonly<Record<string, Readonly<Record<string, number
     "cluster-catch-up": 690,
     "cluster-memory": 650,
   },
-  "Gray failures": { "gray-failures": 9000 },
+  "Gray failures": { "gray-failures": 5500 },
   Observers: {
     "observers:fan-out": 210,
     "observers:leader": 230,
