@@ -62,6 +62,14 @@ test("a member that is too starved to answer is explained by its peers, and is n
   assert.equal(found!.clusterCommand, undefined);
 });
 
+test("a member that times out is blamed on its link only if all its peers get late responses", () => {
+  const late = { ...silent(3), problem: "no answer within 2 s" };
+  const adviceWith = (fault: LinkFault): string =>
+    diagnoseMembers([judged(1, sees("loss", 3)), judged(2, sees(fault, 3)), late]).findings[0]!.advice!;
+  assert.match(adviceWith("slow"), /check its link for packet loss/);
+  assert.doesNotMatch(adviceWith("no-connection"), /packet loss/);
+});
+
 test("a leader with a faulty link is named alone, with the command that moves the leadership", () => {
   const waiting = { ...IMPAIRED, ...sees("loss", 1), lagMs: 3000 };
   const leader = judged(1, { ...IMPAIRED, ...sees("loss", 2, 3) });

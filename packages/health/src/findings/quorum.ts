@@ -7,6 +7,7 @@ import { FINDINGS, type FindingKind } from "../finding-table.ts";
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { type Quorum, quorumOf, votesOf, witnessViewOf } from "../votes.ts";
 import { type Brief, type Finding, finding, isReachable, namedReportsOf, replaceCommand } from "./finding.ts";
+import { probedFaultOf } from "./peer-network.ts";
 import { SHORT_OF_CPU } from "./slow-disks.ts";
 import { LONE_CLUSTER_THERE } from "./split-brain.ts";
 import { rejectedBecauseOf } from "./witness.ts";
@@ -207,9 +208,8 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
             brief: briefly(member, inconclusiveAdvice([member])),
             memberId,
           });
-        const isStarved = report.members.some((peer) => peer.report?.fitness?.starvedPeers?.includes(memberId));
-        if (isStarved) {
-          const step = `It has told its peers that ${SHORT_OF_CPU}: check its CPU limit, and what else runs on its machine.`;
+        const step = slownessAdvice(member, report);
+        if (step !== null) {
           return finding("unreachable", title, {
             advice: `${without(member)} ${step}`.trim(),
             brief: briefly(member, step),
@@ -332,4 +332,22 @@ export function faultToleranceFindings(
   if (weak.length === 0 || votesOf(quorum).total === 1 || quorum.survives > weak.length) return [];
   const left = `without ${weak.join(", ")}, ${sound} of ${voters} voting members keep up, and ${neededText(quorum)}`;
   return [finding("no-margin", `The cluster has no safety margin: ${left}.`)];
+}
+
+/** Returns a sentence about a member that has timed out, if its peers know that it runs, and why it is slow. */
+function slownessAdvice(member: ReportedMember, { members }: ClusterReport): string | null {
+  const peers = members.filter(({ report }) => report?.fitness !== undefined);
+  if (peers.length === 0) return null;
+
+  const isStarved = peers.some(({ report }) => report?.fitness?.starvedPeers?.includes(member.id));
+  if (isStarved)
+    return `It has told its peers that ${SHORT_OF_CPU}: check its CPU limit, and what else runs on its machine.`;
+
+  // The other kinds of fault are also what a dead machine looks like.
+  const answersLate = peers
+    .map((peer) => probedFaultOf(peer, member))
+    .every((fault) => fault === "loss" || fault === "slow");
+  return answersLate
+    ? "It answers its peers late too: check its link for packet loss and saturation, and its CPU."
+    : null;
 }
