@@ -293,6 +293,20 @@ test("the followers depose a slow leader in one election, and apply each write t
   }
 });
 
+test("followers that lack CPU time themselves do not depose a leader that lacks it", async (t) => {
+  const cluster = await SimulatedCluster.serving(3);
+  const { leader } = cluster;
+  t.mock.getter(ServiceDelay.prototype, "isStarved", () => true);
+  const pausesOften = t.mock.getter(ServiceDelay.prototype, "pausesOften", () => true);
+  slowLinksOf(cluster, leader, 400);
+  load(cluster, 8);
+  assert.equal(cluster.leader.id, leader.id);
+
+  pausesOften.mock.restore();
+  load(cluster, 8);
+  assert.notEqual(cluster.leader.id, leader.id);
+});
+
 test("a second slow leader is only suspected, and a deposed one with a priority does not return at once", async () => {
   const cluster = await SimulatedCluster.serving([{ leaderPriority: 1 }, {}, {}]);
   cluster.advance(15_000);

@@ -22,7 +22,7 @@ import type { StateMachine } from "../state-machine/state-machine.ts";
 import { Judgment, type VoterEvidence } from "./judgment.ts";
 import { LinkProbes } from "./link-probes.ts";
 import { ServiceDelay } from "./service-delay.ts";
-import { SlowLeader } from "./slow-leader.ts";
+import { type LeaderEvidence, SlowLeader } from "./slow-leader.ts";
 import type { Vitals } from "./vitals.ts";
 import { WINDOW_TIMEOUTS } from "./wait-meters.ts";
 
@@ -246,27 +246,31 @@ export class Fitness {
   }
 
   #judgeLeader(nowMs: number): void {
-    const { consensus, memberId, state, walWriter } = this.#deps;
-    const link = this.#links.get(consensus.leader);
-    if (link === undefined || !state.confState.voters.includes(memberId)) {
-      this.#slowLeader.update(null, nowMs);
-    } else {
-      const { cause, forLeaderMs, longestMs } = this.#delay;
-      const isSlowItself = (cause === "cpu" || cause === "disk") && longestMs >= this.timeoutMs / 2;
-      const isExcused = isSlowItself || this.#leaderVitals()?.isSendingSnapshot === true;
-
-      // By their waits alone, the followers could not tell a starved leader from a distant one.
-      const vitals = link.currentVitals(nowMs);
-      const admitsStarvation = vitals?.isImpaired === true && vitals.isStarved;
-      const waitMs = Math.max(forLeaderMs, link.waitMs(nowMs), admitsStarvation ? this.timeoutMs : 0);
-      this.#slowLeader.update({ waitMs, isExcused, writtenBytes: walWriter.writtenBytes }, nowMs);
-    }
+    this.#slowLeader.update(this.#leaderEvidence(nowMs), nowMs);
 
     const wantsNewLeader = this.#wantsNewLeader(nowMs);
     if (wantsNewLeader && !this.#wantedNewLeader) {
       for (const each of this.#links.values()) each.hurry();
     }
     this.#wantedNewLeader = wantsNewLeader;
+  }
+
+  /** Returns null unless this member is a voter that follows a leader. */
+  #leaderEvidence(nowMs: number): LeaderEvidence | null {
+    const { consensus, memberId, state, walWriter } = this.#deps;
+    const link = this.#links.get(consensus.leader);
+    if (link === undefined || !state.confState.voters.includes(memberId)) return null;
+
+    const { cause, forLeaderMs, longestMs, pausesOften } = this.#delay;
+    const { isStarved = false, isSendingSnapshot = false } = this.#leaderVitals() ?? {};
+    const isSlowItself = (cause === "cpu" || cause === "disk") && longestMs >= this.timeoutMs / 2;
+    const areBothOverloaded = isStarved && pausesOften;
+    const isExcused = isSlowItself || areBothOverloaded || isSendingSnapshot;
+
+    // By their waits alone, the followers could not tell a starved leader from a distant one.
+    const admitsStarvation = isStarved && link.currentVitals(nowMs)?.isImpaired === true;
+    const waitMs = Math.max(forLeaderMs, link.waitMs(nowMs), admitsStarvation ? this.timeoutMs : 0);
+    return { waitMs, isExcused, writtenBytes: walWriter.writtenBytes };
   }
 
   /** Without a pre-vote, a follower that is wrong about the others would disturb a healthy leader. */

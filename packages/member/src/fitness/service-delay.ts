@@ -87,6 +87,11 @@ export class ServiceDelay {
     return this.cause === "cpu";
   }
 
+  /** True if the event loop is often late, however briefly. */
+  get pausesOften(): boolean {
+    return this.#isFrequent(this.#pauses);
+  }
+
   /** For how long this member has known of an entry that it has not applied. */
   get lagMs(): number {
     return this.#tickMs === null ? 0 : this.#lag.lagMs;
@@ -134,22 +139,25 @@ export class ServiceDelay {
     }
   }
 
+  #isFrequent({ totalMs }: LongWaits): boolean {
+    return totalMs >= (WINDOW_TIMEOUTS * this.#timing.timeoutMs) / 4;
+  }
+
   /** A starved process sees everything else late too, and a slow disk delays replication. Hence the order. */
   #causeOf({ eventLoopMs, walMs, silenceMs }: Record<"eventLoopMs" | "walMs" | "silenceMs", number>): DelayCause {
     const { consensus, state } = this.#deps;
     const { timeoutMs } = this.#timing;
     const isChief = (waitMs: number): boolean => waitMs >= this.currentMs / 2;
-    const isFrequent = ({ totalMs }: LongWaits): boolean => totalMs >= (WINDOW_TIMEOUTS * timeoutMs) / 4;
 
     // On a busy machine pauses are always frequent, but short ones do not explain a wait of many seconds.
-    const pausesExplainIt = isFrequent(this.#pauses) && this.currentMs <= TURNS_MAX * this.#pauses.longestMs;
+    const pausesExplainIt = this.pausesOften && this.currentMs <= TURNS_MAX * this.#pauses.longestMs;
     if (isChief(eventLoopMs) || pausesExplainIt) return "cpu";
     if (isChief(walMs)) return "disk";
 
     // A process that hardly runs falls ever further behind, so its waits outgrow any pause.
     const hardlyRuns = this.#pauses.totalMs >= STARVED_SHARE * WINDOW_TIMEOUTS * timeoutMs;
     if (hardlyRuns) return "cpu";
-    if (isFrequent(this.#walWrites)) return "disk";
+    if (this.#isFrequent(this.#walWrites)) return "disk";
     if (consensus.isHoldingAppends || state.isStorageLagging) return "disk";
     if (consensus.leader === NO_NODE || silenceMs >= timeoutMs) return "no-leader";
     return isChief(this.#applying.lagMs) ? "cpu" : "replication";
