@@ -73,6 +73,20 @@ describe("status", { skip: withoutTestbed() }, () => {
     });
   });
 
+  it("and the plan of a removal agree that the cluster cannot spare a sound member", () =>
+    Testbed.with({}, async (testbed) => {
+      const leader = testbed.cluster.members[0]!;
+      await testbed.cluster.lead(leader);
+      const heal = await stalledDisk(testbed, testbed.cluster.members[1]!);
+      await ctl(leader, "put", "k", "v");
+      await untilStatus(/It sends its clients.*no safety margin/s, [leader]);
+
+      const removal = await runQuorate(["cluster", "remove", "m3", "--yes", `--endpoints=${leader.clientUrl}`]);
+      assert.match(removal.stdout + removal.stderr, /writes would wait for m2/);
+      await ctl(leader, "put", "k", "v");
+      await heal();
+    }));
+
   it("names the cause at a member that refuses logins", () =>
     Testbed.with({}, async (testbed) => {
       const leader = testbed.cluster.members[0]!;
@@ -90,7 +104,11 @@ describe("status", { skip: withoutTestbed() }, () => {
       await heal();
 
       await cutFromPeers(testbed, sick);
-      await untilStatus(/m2 does not serve promptly: m1 and m3 cannot connect to it/, [leader], user);
+      await untilStatus(
+        /m2 does not serve promptly: m1 and m3 cannot connect to it.*no safety margin/s,
+        [leader],
+        user,
+      );
     }));
 
   it("and the console notice an etcd member that serves no reads", { skip: without("etcd") }, () =>

@@ -5,13 +5,13 @@ import type { ClusterReport } from "./report.ts";
 
 /**
  * Builds members a, b, c … from one letter each: L leader, v voter, d voter that is down, l caught-up learner, s
- * unstarted learner.
+ * unstarted learner, u unfit voter.
  */
 function seats(word: string): MemberState[] {
   return [...word].map((letter, i) => {
     const name = "abcdefg"[i]!;
-    const isReachable = "Lvl".includes(letter);
-    const roles = { isLearner: "ls".includes(letter), isLeader: letter === "L" };
+    const isReachable = "Lvlu".includes(letter);
+    const roles = { isLearner: "ls".includes(letter), isLeader: letter === "L", isUnfit: letter === "u" };
     return { id: name, name, peerUrls: [url(name)], ...roles, isReachable, isCaughtUp: isReachable };
   });
 }
@@ -52,6 +52,16 @@ test("a step that would lose the quorum is rejected, with the voter counts", () 
   ]);
   assert.deepEqual(reported("L", "", "a"), ["remove a: after this step no voter is left: refused"]);
   assert.deepEqual(reported("vdd", "x", "b"), ["now 1 of 3 voters answers, and 2 are needed: nothing can be changed"]);
+});
+
+test("no step leaves a quorum that needs an unfit voter, or hands it the leadership", () => {
+  assert.match(reported("Luv", "", "c").join(), /^remove c: after this step writes would wait for b, .*: refused$/);
+  assert.equal(reported("Luvvv", "", "a")[0], "hand leadership from a to c");
+});
+
+test("an unfit voter can be removed or replaced, and leaves before a sound one", () => {
+  assert.match(reported("Luv", "x", "b").at(-1)!, /^remove b: after this step 3 of 3/);
+  assert.match(reported("Lvu", "", "bc").join(), /^remove c: .*remove b: after this step 1 of 1/);
 });
 
 test("an interrupted change resumes, and a completed change has no steps", () => {

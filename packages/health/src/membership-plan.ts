@@ -16,11 +16,13 @@
  *
  * Invariants:
  * - A step is rejected unless a quorum of the voters is reachable after it. votes.ts decides whether a witness counts.
+ * - A step is rejected if it makes the quorum depend on an unfit voter.
  * - A learner that reports being an observer, or that it cannot hold the data, is never promoted.
  * - A reachable voter is removed only after its replacement is a voter, unless the replacement needs its address.
  * - A reachable voter is not removed while it holds a CA key that all reachable remaining voters report lacking.
  */
 import { assert } from "@quorate/platform/assert";
+import { isUnfit } from "./fault-location.ts";
 import { caReportOf } from "./findings/ca-rotation.ts";
 import { promotionObstacleOf } from "./findings/database-quota.ts";
 import { namedReportsOf } from "./findings/finding.ts";
@@ -38,6 +40,8 @@ export interface MemberState extends VoterState {
   readonly isLeader: boolean;
   /** True if the member has started and has nearly all of the leader's Raft log. */
   readonly isCaughtUp: boolean;
+  /** True if the member answers, but judges itself unfit. Default false. */
+  readonly isUnfit?: boolean;
   /** Why a learner cannot hold the data, and what to do. It then does not count as caught up. */
   readonly obstacle?: string;
   /** True if the member is an observer that is in the member list as a learner. Default false. */
@@ -104,6 +108,7 @@ export function memberStatesOf(report: ClusterReport, earlier: ClusterReport = r
       isObserver: isObserverMember(member),
       caKeys: heldKeys && currentKeys.filter((key) => heldKeys[key] === true),
       ...(witness && { witness }),
+      ...(isUnfit(member) && { isUnfit: true }),
       ...(obstacle && { obstacle }),
     };
   });
@@ -126,6 +131,13 @@ export function nextStep(members: readonly MemberState[], change: Change): NextS
   const after = membersAfter(members, step);
   if (!hasMajority(after))
     return { kind: "refused", why: `${stepText(step)}: after this step ${quorumText(after)}: refused` };
+
+  if (hasFitMajority(members) && !hasFitMajority(after)) {
+    const unfit = after.filter((each) => each.isUnfit).map(memberName);
+    const effect = `writes would wait for ${unfit.join(", ")}, which "cluster status" reports as not serving`;
+    return { kind: "refused", why: `${stepText(step)}: after this step ${effect}: refused` };
+  }
+
   assert(step.kind !== "promote" || step.member.isObserver !== true, "an observer is never promoted");
   if (step.kind === "remove" && step.member.isReachable && !step.member.isLearner) {
     const isAdded = ({ peerUrls }: MemberState): boolean => change.toAdd.some((url) => peerUrls.includes(url));
@@ -207,17 +219,27 @@ export function hasMajority(members: readonly VoterState[]): boolean {
   return reachable >= needed;
 }
 
+function hasFitMajority(members: readonly MemberState[]): boolean {
+  return hasMajority(members.map((each) => ({ ...each, isReachable: each.isReachable && !each.isUnfit })));
+}
+
+/** The least useful members leave first. The leader is last, so that leadership changes at most once. */
+function byRemovalOrder(a: MemberState, b: MemberState): number {
+  return (
+    Number(a.isReachable) - Number(b.isReachable) ||
+    Number(a.isLeader) - Number(b.isLeader) ||
+    Number(!a.isUnfit) - Number(!b.isUnfit)
+  );
+}
+
 /** Returns the next step, without checking that it is safe; null if the change is complete. */
 function wantedStep(members: readonly MemberState[], { toAdd, toRemove, removesFirst = false }: Change): Step | null {
   const staying = members.filter(({ id }) => !toRemove.includes(id));
-  // Remove the leader last, so that leadership changes at most once.
-  const leaving = members
-    .filter(({ id }) => toRemove.includes(id))
-    .sort((a, b) => Number(a.isReachable) - Number(b.isReachable) || Number(a.isLeader) - Number(b.isLeader));
+  const leaving = members.filter(({ id }) => toRemove.includes(id)).sort(byRemovalOrder);
   const leave = (member: MemberState): Step => {
     const recipient = keyRecipient(member, members, toRemove);
     if (recipient !== undefined) return { kind: "wait-for-key", member: recipient, from: member };
-    const to = staying.find(({ isLearner, isCaughtUp }) => !isLearner && isCaughtUp);
+    const to = staying.find((each) => !each.isLearner && each.isCaughtUp && !each.isUnfit);
     return member.isLeader && to !== undefined ? { kind: "hand-over", member, to } : { kind: "remove", member };
   };
   // Of the members to be removed, remove the learners first, because the number of learners is limited.

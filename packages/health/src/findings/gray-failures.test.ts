@@ -141,7 +141,10 @@ test("a failed test read counts against a member that reports no fitness, unless
 test("a member that refuses the login as unfit is diagnosed from its peers' probes", () => {
   const others = [1, 2].map((n) => judged(n, sees("large-packets", 3)));
   const seen = diagnoseMembers([...others, silent(3, { kind: "refusing", hasRedirected: true })]);
-  assert.deepEqual(titles(seen), ["m3 does not serve promptly: its link to m1 and m2 drops large packets."]);
+  assert.deepEqual(titles(seen), [
+    "m3 does not serve promptly: its link to m1 and m2 drops large packets.",
+    "The cluster has no safety margin: without m3, 2 of 3 voting members keep up, and 2 are needed.",
+  ]);
 });
 
 test("timeouts count from a twentieth of the requests, and lag from two seconds", () => {

@@ -2,7 +2,7 @@
  * Findings about reachability and leadership: whether the cluster has a quorum, and how many more failures it
  * tolerates.
  */
-import { isUnfit } from "../fault-location.ts";
+import { isRedirecting, isUnfit } from "../fault-location.ts";
 import { FINDINGS, type FindingKind } from "../finding-table.ts";
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { type Quorum, quorumOf, votesOf, witnessViewOf } from "../votes.ts";
@@ -327,9 +327,13 @@ export function faultToleranceFindings(
     const title = `Writes wait for the disk of ${hanging.join(", ")}${voters === 1 ? "" : ": the other voting members are not a quorum"}.`;
     return [finding("no-margin", title, { severity: "down", advice: "" })];
   }
-  const weak = running.filter((member) => isUnfit(member) || has(member, WEAKNESSES)).map(nameOf);
-  const sound = reachable - weak.length;
-  if (weak.length === 0 || votesOf(quorum).total === 1 || quorum.survives > weak.length) return [];
+
+  const reporting = running.filter((member) => isUnfit(member) || has(member, WEAKNESSES));
+  // An unfit voter that refuses logins is already missing from `reachable`.
+  const refusing = members.filter((member) => !isReachable(member) && isRedirecting(member));
+  const weak = [...reporting, ...refusing].map(nameOf);
+  const sound = reachable - reporting.length;
+  if (weak.length === 0 || votesOf(quorum).total === 1 || quorum.survives > reporting.length) return [];
   const left = `without ${weak.join(", ")}, ${sound} of ${voters} voting members keep up, and ${neededText(quorum)}`;
   return [finding("no-margin", `The cluster has no safety margin: ${left}.`)];
 }
