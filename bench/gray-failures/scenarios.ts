@@ -199,6 +199,7 @@ export const UNHARMED: readonly Scenario[] = [
     victim: "leader",
     interceptsSyncs: true,
   },
+  { id: "starved-follower", title: "a follower gets 5 % of a core", fault: throttled(0.05), victim: "follower" },
   { id: "frozen-leader", title: "the leader gets 3 % of a core", fault: throttled(0.03), victim: "leader" },
   { id: "overload", title: "general overload", fault: overload, victim: "leader", runsAlone: true },
   {

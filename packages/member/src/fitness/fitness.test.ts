@@ -231,6 +231,7 @@ test("a starved member drains the connections of Go's clients, unless its peers 
       hasDrained = true;
     };
     assert.equal(sick.send(PUT, PutRequest, { key }, call).status?.code, REFUSED.code);
+    assert.equal(call.wasReset, hasDrained);
     return hasDrained;
   };
   assert.equal(isDrained(GO_STREAM), false);

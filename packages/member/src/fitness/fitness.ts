@@ -74,6 +74,7 @@ export class Fitness {
   /** When this member was last impaired, or anything had waited for a whole election timeout. */
   #longWaitMs = Number.NEGATIVE_INFINITY;
   #wantedNewLeader = false;
+  #isStarved = false;
   #isReady = false;
   #isReading = false;
 
@@ -198,10 +199,14 @@ export class Fitness {
   #judgeSelf(nowMs: number): void {
     const { consensus, state } = this.#deps;
     const before = this.#judgment.verdict;
-    // A starved member reads its peers' vitals late, which must not bring its clients back.
-    const isStarvedOutlier = before === "unfit" && this.#delay.isStarved;
+
+    // An unfit member has no clients, so the absence of waits does not show that it has enough CPU time for them.
+    const isCauseUntested = before === "unfit" && this.#delay.cause === null;
+    if (!isCauseUntested) this.#isStarved = this.#delay.isStarved;
+
+    const readsVitalsLate = this.#isStarved && (before === "unfit" || this.#delay.lastPauseMs >= this.timeoutMs);
     const voters = this.#otherVoters().map((link) => ({
-      vitals: link.currentVitals(nowMs, isStarvedOutlier ? WINDOW_TIMEOUTS : undefined),
+      vitals: link.currentVitals(nowMs, readsVitalsLate ? WINDOW_TIMEOUTS : undefined),
       isSilent: link.isSilent(nowMs),
     }));
     const dropsLargePackets = before === "unfit" && this.#links.get(consensus.leader)?.fault === "large-packets";
@@ -210,7 +215,7 @@ export class Fitness {
       {
         delayMs: this.#delay.currentMs,
         dropsLargePackets,
-        isStarved: this.#delay.isStarved,
+        isStarved: this.#isStarved,
         isLeader: consensus.isLeader,
         voters,
         voteCount,
@@ -228,7 +233,7 @@ export class Fitness {
 
     // Shedding can lock out etcdctl, which must reach what may be the last copy of the data.
     const hasSoundPeer = voters.some(({ vitals }) => vitals?.isImpaired === false);
-    this.isShedding = this.isRedirecting && this.#delay.isStarved && hasSoundPeer;
+    this.isShedding = this.isRedirecting && this.#isStarved && hasSoundPeer;
 
     const isLeaderless = this.#deps.consensus.leader === NO_NODE;
     const isElectionOverdue = isLeaderless && this.#delay.silenceMs >= ELECTION_TIMEOUTS * this.timeoutMs;

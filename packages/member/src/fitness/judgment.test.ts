@@ -145,3 +145,8 @@ test("a starved member is readmitted later than another, but is not kept out by 
   assert.deepEqual([secondsOf(false, 0), secondsOf(true, 0)], [1, 3]);
   assert.deepEqual([secondsOf(false, 600), secondsOf(true, 600)], [7, 22]);
 });
+
+test("a member whose ticks come five seconds apart is unfit at the second", () => {
+  const judged = new Judged();
+  assert.deepEqual([judged.tick(0), judged.tick(5000, 5000), judged.tick(5000, 5000)], ["fit", "fit", "unfit"]);
+});

@@ -52,6 +52,8 @@ export class ServiceDelay {
   forLeaderMs = 0;
   /** Unless this member leads: by how much a leader's heartbeat was overdue at the last tick. */
   silenceMs = 0;
+  /** How late the last tick was. */
+  lastPauseMs = 0;
   /** The cause of the last noticeable delay within the window, or null. */
   cause: DelayCause | null = null;
   readonly #deps: ServiceDelayDeps;
@@ -65,7 +67,6 @@ export class ServiceDelay {
   /** The delays of the last election timeout, oldest first. */
   readonly #recentMs: number[] = [];
   #tickMs: number | null = null;
-  #lastPauseMs = 0;
   #heartbeatMs = Number.NEGATIVE_INFINITY;
   #noticedMs = Number.NEGATIVE_INFINITY;
 
@@ -123,8 +124,8 @@ export class ServiceDelay {
     this.#applying.update({ reached: appliedIndex, latest: commitIndex }, nowMs);
 
     // While one pause follows another, each step of a request waits for one.
-    const eventLoopMs = Math.max(pauseMs, TURNS_PER_WRITE * Math.min(pauseMs, this.#lastPauseMs));
-    this.#lastPauseMs = pauseMs;
+    const eventLoopMs = Math.max(pauseMs, TURNS_PER_WRITE * Math.min(pauseMs, this.lastPauseMs));
+    this.lastPauseMs = pauseMs;
 
     this.currentMs = Math.max(eventLoopMs, walMs, readMs, silenceMs, this.#lag.lagMs);
     this.forLeaderMs = Math.max(silenceMs, this.#receiving.lagMs, readMs / ROUND_TRIPS_PER_READ);

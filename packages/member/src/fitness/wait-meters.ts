@@ -13,6 +13,9 @@ export class LongWaits {
   readonly #timeoutMs: number;
   /** The counted periods, oldest first. There is at most one for each tick. */
   #periods: { readonly endMs: number; readonly lengthMs: number }[] = [];
+  #tickMs = Number.POSITIVE_INFINITY;
+  /** True if the last tick came an election timeout or more after the one before. */
+  #wasPaused = false;
 
   /** A wait counts, with its whole length, once it has lasted `longMs`. `timeoutMs` is the election timeout. */
   constructor({ longMs, timeoutMs }: { readonly longMs: number; readonly timeoutMs: number }) {
@@ -30,11 +33,15 @@ export class LongWaits {
     const periods = this.#periods;
     const windowStartMs = nowMs - WINDOW_TIMEOUTS * this.#timeoutMs;
     while (periods.length > 0 && periods[0]!.endMs <= windowStartMs) this.totalMs -= periods.shift()!.lengthMs;
+
+    // A single pause of the process is over when it is noticed, however long. Only pauses in a row count in full.
+    const limitMs = this.#wasPaused ? WINDOW_TIMEOUTS * this.#timeoutMs : this.#timeoutMs;
+    this.#wasPaused = nowMs - this.#tickMs >= this.#timeoutMs;
+    this.#tickMs = nowMs;
     if (waitMs < this.#longMs) return;
 
-    // One tick adds at most an election timeout. A single pause of the process is over when it is noticed, however long.
     const uncountedMs = nowMs - (periods.at(-1)?.endMs ?? Number.NEGATIVE_INFINITY);
-    const lengthMs = Math.round(Math.min(waitMs, uncountedMs, this.#timeoutMs));
+    const lengthMs = Math.round(Math.min(waitMs, uncountedMs, limitMs));
     periods.push({ endMs: nowMs, lengthMs });
     this.totalMs += lengthMs;
   }

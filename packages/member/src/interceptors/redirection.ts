@@ -65,8 +65,6 @@ export function redirectRuleOf(path: string): RedirectRule {
 
 /** A renewal hangs after this share of the election timeout. Go's client needs another 500 ms to try the next member. */
 const RENEWAL_SHARE = 0.1;
-/** A starved member waits for longer, because a client that has no other endpoint could not reopen the stream. */
-const SHEDDING_RENEWAL_SHARE = 2;
 
 /**
  * Go's client has one rotation for all calls, and each prompt refusal moves it on toward this member again. With two
@@ -164,9 +162,8 @@ export class Redirection {
     // Forwarding needs no disk.
     if (this.#hasLeader && this.#isDiskSlow) return;
 
-    const hangingMs = (fitness.isShedding ? SHEDDING_RENEWAL_SHARE : RENEWAL_SHARE) * fitness.timeoutMs;
     for (const { startedMs, keepAlive } of leaderRequests) {
-      if (keepAlive === undefined || nowMs - startedMs < hangingMs) continue;
+      if (keepAlive === undefined || nowMs - startedMs < RENEWAL_SHARE * fitness.timeoutMs) continue;
       if (this.#hasLeader && this.#tolerated.has(keepAlive)) continue;
       if (!fitness.isRedirecting && !isGoClient(keepAlive)) continue;
 
@@ -218,10 +215,15 @@ export class Redirection {
     const hasGivenUpOnLeader = !this.#hasLeader && this.#deps.fitness.isRedirecting;
     const expectsNoLeader = requiresLeader(call) && (hasGivenUpOnLeader || !knowsRefusal);
 
-    if (this.#deps.fitness.isShedding && isGoClient(call)) call.connection.drain?.();
+    const isShed = this.#deps.fitness.isShedding && isGoClient(call);
+    if (isShed) call.connection.drain?.();
+
     this.#deps.counters.requestsRedirected++;
     if (expectsNoLeader) abortWith(call, "NoLeader");
     else abortWith(call, "NoLeader", UNFIT_REFUSAL);
+
+    // A stream's status queues behind its unsent messages, which a starved member takes many seconds to send.
+    if (isShed) call.cutOff();
   }
 
   get #hasLeader(): boolean {

@@ -95,9 +95,9 @@ export interface ServerCall {
   /** Responds with a message of `totalBytes` that `source` produces incrementally, as fast as the client reads. */
   respondFrom(totalBytes: number, source: BodySource): void;
   /**
-   * Resets the call because the source passed to `respondFrom` cannot produce the rest of its message. Clients then
-   * retry automatically, unless the call is marked as having had an effect (`isCarriedOut`). The source is released,
-   * and `owner.cancelled` is not called.
+   * Resets the call and discards what is unsent, as when the source passed to `respondFrom` cannot produce the rest of
+   * its message. Clients then retry automatically, unless the call is marked as having had an effect (`isCarriedOut`).
+   * The source is released, and `owner.cancelled` is not called.
    */
   cutOff(): void;
   /** Resumes reading from the source passed to `respondFrom`, after it returned null. */
