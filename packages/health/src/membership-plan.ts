@@ -40,7 +40,7 @@ export interface MemberState extends VoterState {
   readonly isLeader: boolean;
   /** True if the member has started and has nearly all of the leader's Raft log. */
   readonly isCaughtUp: boolean;
-  /** True if the member answers, but judges itself unfit. Default false. */
+  /** True if the member answers, but says that it does not serve promptly. Default false. */
   readonly isUnfit?: boolean;
   /** Why a learner cannot hold the data, and what to do. It then does not count as caught up. */
   readonly obstacle?: string;
@@ -223,12 +223,12 @@ function hasFitMajority(members: readonly MemberState[]): boolean {
   return hasMajority(members.map((each) => ({ ...each, isReachable: each.isReachable && !each.isUnfit })));
 }
 
-/** The least useful members leave first. The leader is last, so that leadership changes at most once. */
+/** The least useful members leave first. A fit leader is last, so that leadership changes at most once. */
 function byRemovalOrder(a: MemberState, b: MemberState): number {
   return (
     Number(a.isReachable) - Number(b.isReachable) ||
-    Number(a.isLeader) - Number(b.isLeader) ||
-    Number(!a.isUnfit) - Number(!b.isUnfit)
+    Number(!a.isUnfit) - Number(!b.isUnfit) ||
+    Number(a.isLeader) - Number(b.isLeader)
   );
 }
 

@@ -112,7 +112,7 @@ export interface MemberView {
   /** Lets calls that require a leader wait for an election to finish. */
   readonly leaderWaits: Pick<LeaderWaits, "hold" | "whenDecided">;
   /** Judges how well this member serves. An observer is always fit. */
-  readonly fitness: Pick<Fitness, "isRedirecting" | "report" | "timeoutMs">;
+  readonly fitness: Pick<Fitness, "isImpaired" | "isRedirecting" | "report" | "timeoutMs">;
   /** Sends clients to other members while this one is unfit. */
   readonly redirection: Pick<Redirection, "admits">;
   /** The requests that wait for a response from the leader's peer port, oldest first. */

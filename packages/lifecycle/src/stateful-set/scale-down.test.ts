@@ -20,7 +20,8 @@ test("the remaining member confirms the other's removal only after it has flushe
     const waiting: (() => void)[] = [];
     const membership = { members: () => [STAYING], isRemoved: () => isRemoved, witness: null };
     const state = { membership, whenFlushed: (done: () => void) => waiting.push(done) };
-    const member = { id: STAYING.id, state, consensus: { isLeader: true, progress: [], commitIndex: 0 } };
+    const fitness = { isImpaired: () => false };
+    const member = { id: STAYING.id, state, fitness, consensus: { isLeader: true, progress: [], commitIndex: 0 } };
     const answers: (string | null)[] = [];
     void scaleDownOf(member, {}, new ManualPlatform())
       .removeLeaving("2", 1)

@@ -13,6 +13,7 @@ import {
   TxnRequest,
 } from "@quorate/api/messages";
 import { MessageType, NO_NODE } from "@quorate/raft";
+import { advanceMembershipChange } from "../services/cluster/membership-change.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { ServiceDelay } from "./service-delay.ts";
@@ -264,6 +265,14 @@ test("a follower that answers heartbeats but no appends does not get its backlog
   cluster.isLost = () => false;
   cluster.advance(200);
   assert.equal(sick.member.state.store.revision, cluster.leader.member.state.store.revision);
+});
+
+test("the leader's own plan does not remove a sound voter beside an unfit one", async () => {
+  const [cluster] = await withUnfit();
+  const change = { toAdd: [], toRemove: [cluster.followers[1]!.id.toString(16)] };
+  const outcomes: object[] = [];
+  advanceMembershipChange(cluster.leader.member, change, (outcome) => outcomes.push(outcome));
+  assert.match(JSON.stringify(outcomes), /"not yet".*writes would wait for/);
 });
 
 test("a client that insists may log in at an unfit member", async () => {

@@ -119,6 +119,15 @@ export class Fitness {
     return this.#slowLeader.deposed?.id === id || vitals?.isImpaired === true;
   }
 
+  /** True if the member `id`, which may be this one, says that its requests keep waiting. */
+  isImpaired(id: NodeId): boolean {
+    if (id === this.#deps.memberId) return this.#judgment.verdict !== "fit";
+
+    // A member that is still starting reports no wait.
+    const vitals = this.#links.get(id)?.currentVitals(this.#options.clock.monotonicMs());
+    return vitals?.isImpaired === true && vitals.isWaiting;
+  }
+
   /** Call with each Raft message. Returns false if it must be dropped. Hot path: two comparisons for an append. */
   admits({ from, type }: Message): boolean {
     if (from === this.#slowLeader.ignored) return false;
@@ -200,13 +209,12 @@ export class Fitness {
     const { consensus, state } = this.#deps;
     const before = this.#judgment.verdict;
 
-    // An unfit member has no clients, so the absence of waits does not show that it has enough CPU time for them.
-    const isCauseUntested = before === "unfit" && this.#delay.cause === null;
-    if (!isCauseUntested) this.#isStarved = this.#delay.isStarved;
+    // An unfit member has no clients, so the absence of long waits does not show that it has enough CPU time for them.
+    const staysStarved = this.#isStarved && before === "unfit" && this.#delay.currentMs < this.timeoutMs;
+    this.#isStarved = staysStarved || this.#delay.isStarved;
 
-    const readsVitalsLate = this.#isStarved && (before === "unfit" || this.#delay.lastPauseMs >= this.timeoutMs);
     const voters = this.#otherVoters().map((link) => ({
-      vitals: link.currentVitals(nowMs, readsVitalsLate ? WINDOW_TIMEOUTS : undefined),
+      vitals: link.currentVitals(nowMs) ?? this.#lateVitals(link, nowMs),
       isSilent: link.isSilent(nowMs),
     }));
     const dropsLargePackets = before === "unfit" && this.#links.get(consensus.leader)?.fault === "large-packets";
@@ -225,6 +233,15 @@ export class Fitness {
 
     this.#chooseActions(voters);
     if (this.#judgment.verdict !== before) this.#logVerdict();
+  }
+
+  /** A starved member reads vitals late. To become unfit it needs some since its last tick, for all may have been paused. */
+  #lateVitals(link: LinkProbes, nowMs: number): Vitals | null {
+    if (!this.#isStarved) return null;
+    if (this.#judgment.verdict === "unfit") return link.currentVitals(nowMs, WINDOW_TIMEOUTS);
+
+    const sinceTickMs = this.#delay.lastPauseMs + this.#options.heartbeatMs;
+    return link.currentVitals(nowMs, sinceTickMs / this.timeoutMs);
   }
 
   #chooseActions(voters: readonly VoterEvidence[]): void {

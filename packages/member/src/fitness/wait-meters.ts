@@ -35,8 +35,9 @@ export class LongWaits {
     while (periods.length > 0 && periods[0]!.endMs <= windowStartMs) this.totalMs -= periods.shift()!.lengthMs;
 
     // A single pause of the process is over when it is noticed, however long. Only pauses in a row count in full.
-    const limitMs = this.#wasPaused ? WINDOW_TIMEOUTS * this.#timeoutMs : this.#timeoutMs;
-    this.#wasPaused = nowMs - this.#tickMs >= this.#timeoutMs;
+    const isPaused = nowMs - this.#tickMs >= this.#timeoutMs;
+    const limitMs = isPaused && this.#wasPaused ? WINDOW_TIMEOUTS * this.#timeoutMs : this.#timeoutMs;
+    this.#wasPaused = isPaused;
     this.#tickMs = nowMs;
     if (waitMs < this.#longMs) return;
 

@@ -448,7 +448,10 @@ test("a member that refuses logins as unfit is named as such, whether it was giv
     const { findings } = diagnoseStatus(await ask(given, { ...AS_ROOT, relays: true }), Date.now());
     assert.deepEqual(
       findings.map(({ title }) => title),
-      ["m3 does not serve promptly: it refuses logins."],
+      [
+        "m3 does not serve promptly: it refuses logins.",
+        "The cluster has no safety margin: without m3, 2 of 3 voting members keep up, and 2 are needed.",
+      ],
     );
   }
 

@@ -79,7 +79,8 @@ function membersSeenByLeader(member: MemberView): MemberState[] {
     const match = progress.find((each) => each.id === id)?.match ?? 0;
     const isCaughtUp = isReachable && clientUrls.length > 0 && commitIndex - match < FAR_BEHIND_ENTRIES;
     const witness = isLeader ? ownView : ownView && UNCHECKED_WITNESS;
-    return { id: idText(id), name, peerUrls, isLearner, isLeader, isReachable, isCaughtUp, witness };
+    const isUnfit = member.fitness.isImpaired(id);
+    return { id: idText(id), name, peerUrls, isLearner, isLeader, isReachable, isCaughtUp, isUnfit, witness };
   });
 }
 
