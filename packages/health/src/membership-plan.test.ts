@@ -59,6 +59,11 @@ test("no step leaves a quorum that needs an unfit voter, or hands it the leaders
   assert.equal(reported("Luvvv", "", "a")[0], "hand leadership from a to c");
 });
 
+test("if all voters are slow, a leaving leader still transfers leadership first", () => {
+  const members = seats("Lvv").map((each) => ({ ...each, isUnfit: true }));
+  assert.equal(planOf(members, { toAdd: [], toRemove: ["a"] }).steps[0]!.text, "hand leadership from a to b");
+});
+
 test("an unfit voter can be removed or replaced, and leaves before a sound one", () => {
   assert.match(reported("Luv", "x", "b").at(-1)!, /^remove b: after this step 3 of 3/);
   assert.match(reported("Lvu", "", "bc").join(), /^remove c: .*remove b: after this step 1 of 1/);

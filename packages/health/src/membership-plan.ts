@@ -239,7 +239,9 @@ function wantedStep(members: readonly MemberState[], { toAdd, toRemove, removesF
   const leave = (member: MemberState): Step => {
     const recipient = keyRecipient(member, members, toRemove);
     if (recipient !== undefined) return { kind: "wait-for-key", member: recipient, from: member };
-    const to = staying.find((each) => !each.isLearner && each.isCaughtUp && !each.isUnfit);
+
+    const successors = staying.filter((each) => !each.isLearner && each.isCaughtUp);
+    const to = successors.find((each) => !each.isUnfit) ?? (member.isUnfit ? successors[0] : undefined);
     return member.isLeader && to !== undefined ? { kind: "hand-over", member, to } : { kind: "remove", member };
   };
   // Of the members to be removed, remove the learners first, because the number of learners is limited.

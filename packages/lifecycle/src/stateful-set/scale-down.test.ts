@@ -51,6 +51,24 @@ test("a member that has applied its own removal keeps asking until the last vote
   assert.deepEqual(answers, []);
 });
 
+test("a leaving leader passes over an impaired voter when it transfers leadership", async () => {
+  const members = [0, 1, 2].map((i) => ({ ...STAYING, id: BigInt(i + 1), name: `db-${i}` }));
+  const transferees: bigint[] = [];
+  const member = {
+    id: 3n,
+    state: { membership: { members: () => members, voters: () => members, isRemoved: () => false } },
+    consensus: { isLeader: true },
+    network: { activeSinceMs: () => 0 },
+    fitness: { isImpaired: (id: bigint) => id === 1n },
+    leadership: { transfer: (id: bigint) => transferees.push(id) },
+    flush: () => {},
+  };
+
+  void scaleDownOf(member, {}, new ManualPlatform(), 2).leave();
+  await nextTurn();
+  assert.deepEqual(transferees, [2n]);
+});
+
 test("a member stays if its pod is among the replicas or of another StatefulSet, with 0 replicas, and if Kubernetes does not answer", async () => {
   for (const [name, replicas] of [
     ["db-1", 2],

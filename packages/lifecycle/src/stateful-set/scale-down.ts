@@ -114,7 +114,8 @@ export class ScaleDown {
     const { membership } = member.state;
     const others = membership.voters().filter(({ id }) => id !== member.id);
     if (member.consensus.isLeader) {
-      const transferee = others.find((each) => this.#isConnected(each) && !this.#isSurplus(each, replicas));
+      const staying = others.filter((each) => this.#isConnected(each) && !this.#isSurplus(each, replicas));
+      const transferee = staying.find(({ id }) => !member.fitness.isImpaired(id)) ?? staying[0];
       if (transferee === undefined) return "no voter that stays answers";
       await new Promise((resolve) => {
         member.leadership.transfer(transferee.id, REQUEST_TIMEOUT_MS, resolve);

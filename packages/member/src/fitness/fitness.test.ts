@@ -275,6 +275,13 @@ test("the leader's own plan does not remove a sound voter beside an unfit one", 
   assert.match(JSON.stringify(outcomes), /"not yet".*writes would wait for/);
 });
 
+test("an unfit member does not count as fit because its vitals stop arriving", async () => {
+  const [cluster, sick] = await withUnfit();
+  cluster.partition(sick);
+  cluster.advance(4000);
+  assert.ok(cluster.leader.member.fitness.isImpaired(sick.id));
+});
+
 test("a client that insists may log in at an unfit member", async () => {
   const [, sick] = await withUnfit();
   const path = "/etcdserverpb.Auth/Authenticate";

@@ -125,8 +125,8 @@ export class Fitness {
   isImpaired(id: NodeId): boolean {
     if (id === this.#deps.memberId) return this.#judgment.verdict !== "fit";
 
-    // A member that is still starting reports no wait.
-    const vitals = this.#links.get(id)?.currentVitals(this.#options.clock.monotonicMs());
+    // The sickest members are heard least often. A member that is still starting reports no wait.
+    const vitals = this.#links.get(id)?.currentVitals(this.#options.clock.monotonicMs(), WINDOW_TIMEOUTS);
     return vitals?.isImpaired === true && vitals.isWaiting;
   }
 
