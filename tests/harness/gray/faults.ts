@@ -12,8 +12,6 @@ export type Fault = (testbed: Testbed, victim: ClusterMember) => Promise<Heal>;
 /** Ends a fault, and resolves with the evidence of its effect. Rejects if it had none. */
 export type Heal = () => Promise<string>;
 
-/** The exit code of `timeout` for a command that it had to end. */
-const TIMED_OUT = 124;
 const QUOTA_PERIOD_MS = 100;
 const QUOTA_CHECK_MS = 5;
 const CLOCK_TICK_MS = 10;
@@ -74,13 +72,13 @@ export function firewalledPeerPort(dropped: "all packets" | "new connections"): 
     const isSynOnly = dropped === "new connections";
     const heal = await applyRules(testbed, [{ to: address, port: ports.peer, isSynOnly, lossShare: 1 }]);
 
-    // The peers may need no new connection during the fault.
+    // The peers may need no new connection during the fault. The shell keeps the time, because it may start slowly.
     const { host } = testbed.cluster.members.find((member) => member !== victim)!;
-    const connect = ["bash", "-c", `: < /dev/tcp/${address}/${ports.peer}`];
-    const canary = new RunningCommand(...host.command("timeout", ["1", ...connect]));
+    const script = `(: < /dev/tcp/${address}/${ports.peer}) & sleep 1; kill $!`;
+    const canary = new RunningCommand(...host.command("bash", ["--norc", "-c", script]));
 
     return async () => {
-      assert.equal((await canary.end()).code, TIMED_OUT, "a connection to the peer port times out");
+      assert.equal((await canary.end()).code, 0, "a connection to the peer port is still pending after a second");
       return heal();
     };
   };
