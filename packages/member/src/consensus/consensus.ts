@@ -698,7 +698,8 @@ export class Consensus {
     if (leader !== this.#leader) {
       this.#leader = leader;
       this.#reads.failRound("LeaderChanged");
-      this.#leadershipChecks.failRound("LeaderChanged");
+      // A queued check would wait for a round through the next leader, and keep a renewal from being forwarded.
+      this.#leadershipChecks.failAll("LeaderChanged");
     }
     this.#callbacks.leaderChanged(leader, role);
   }

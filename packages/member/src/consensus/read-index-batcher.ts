@@ -171,13 +171,18 @@ export class ReadIndexBatcher {
     this.#notifier.notify(round.waiters, reason);
   }
 
-  /** Fails all reads immediately. */
-  stop(): void {
+  /** Fails the reads of the current round, and those queued for the next. */
+  failAll(reason: ReadFailure): void {
     const waiting = this.#waiting;
     this.#waiting = [];
     this.#waitingSinceMs = [];
-    this.failRound("Stopped");
-    this.#notifier.notify(waiting, "Stopped");
+    this.failRound(reason);
+    this.#notifier.notify(waiting, reason);
+  }
+
+  /** Fails all reads immediately. */
+  stop(): void {
+    this.failAll("Stopped");
     this.#notifier.stop();
   }
 

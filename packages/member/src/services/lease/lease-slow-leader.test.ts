@@ -84,6 +84,19 @@ test("one round answers all renewals that arrived before it began, and no later 
   assert.deepEqual(responses(stream), ["3:30", "98:0"]);
 });
 
+test("a deposed leader forwards the renewals that were waiting for its next round", async () => {
+  const cluster = await withLeases(10, 20);
+  const deposed = cluster.leader;
+  run(cluster, 1000);
+  cluster.isLost = ({ from }) => from === deposed.id;
+  const inRound = open(deposed, 1);
+  cluster.settle();
+  const queued = open(deposed, 2);
+
+  run(cluster, 5000);
+  assert.deepEqual([responses(inRound), responses(queued)], [["1:10"], ["2:20"]]);
+});
+
 test("one round answers a forwarded batch, whose leases do not expire meanwhile", async () => {
   const cluster = await withLeases(5, 5);
   run(cluster, 4900);
