@@ -492,10 +492,8 @@ export class Member implements MemberView {
   #fitnessCallbacks(): FitnessCallbacks {
     return {
       oldestRequestMs: () => {
-        if (this.leaderRequests.size === 0) return this.proposals.oldestStartMs;
-
         const [forwarded] = this.leaderRequests;
-        return Math.min(this.proposals.oldestStartMs, forwarded!.startedMs);
+        return Math.min(this.proposals.oldestStartMs, forwarded?.startedMs ?? Number.POSITIVE_INFINITY);
       },
       replaceLeader: (id) => this.#failover.memberGone(id, "is too slow for a quorum of its followers"),
     };

@@ -18,20 +18,6 @@ const voter = (id: bigint, ...peerUrls: string[]): Member => ({
 });
 const learner = (id: bigint, ...peerUrls: string[]): Member => ({ ...voter(id, ...peerUrls), isLearner: true });
 
-test("the member list is the same array until a member changes, and an earlier list never changes", () => {
-  const membership = Membership.inMemory({ members: [voter(2n), learner(1n)], removedIds: [] });
-  const first = membership.members();
-  assert.equal(membership.members(), first);
-
-  membership.promote(1n);
-  assert.deepEqual(membership.members(), [voter(1n), voter(2n)]);
-  membership.remove(2n);
-  assert.deepEqual(membership.members(), [voter(1n)]);
-  membership.load();
-  assert.deepEqual(membership.members(), []);
-  assert.deepEqual(first, [learner(1n), voter(2n)]);
-});
-
 test("a downgrade is stored in etcd's form, survives a load, and ends", () => {
   const tables = new FakeTables();
   const membership = new Membership(7n, tables);

@@ -46,8 +46,6 @@ export class Membership {
   readonly clusterId: bigint;
   readonly #tables: MembershipTables;
   readonly #members = new Map<bigint, Member>();
-  /** The result of {@link members}; null after a change. */
-  #sortedMembers: readonly Member[] | null = null;
   readonly #removed = new Set<bigint>();
   #witness: Witness | null = null;
   #clusterVersion: string | null = null;
@@ -72,7 +70,6 @@ export class Membership {
    */
   load(): void {
     this.#members.clear();
-    this.#sortedMembers = null;
     this.#removed.clear();
     this.#witness = null;
     this.#clusterVersion = null;
@@ -115,10 +112,9 @@ export class Membership {
     return this.#members.get(id);
   }
 
-  /** Returns all members sorted by ID, the order used in etcd's responses. It is the same array until one changes. */
-  members(): readonly Member[] {
-    this.#sortedMembers ??= [...this.#members.values()].sort((a, b) => ascending(a.id, b.id));
-    return this.#sortedMembers;
+  /** Returns all members sorted by ID, the order used in etcd's responses. */
+  members(): Member[] {
+    return [...this.#members.values()].sort((a, b) => ascending(a.id, b.id));
   }
 
   /** Returns the voters, sorted by ID. */
@@ -229,7 +225,6 @@ export class Membership {
   remove(id: bigint): void {
     if (id === this.#witness?.id) this.#witness = null;
     else assert(this.#members.delete(id), "a member that is removed was there");
-    this.#sortedMembers = null;
     this.#removed.add(id);
     const key = Buffer.from(idText(id));
     this.#tables.put("members", key, null);
@@ -283,7 +278,6 @@ export class Membership {
 
   #store(member: Member): void {
     this.#members.set(member.id, member);
-    this.#sortedMembers = null;
     this.#tables.put("members", Buffer.from(idText(member.id)), Buffer.from(encodeMember(member)));
   }
 }

@@ -141,7 +141,7 @@ export const MEMBERS: readonly KnownBug[] = [
       {
         file: MEMBERSHIP,
         find: "this.#store({ ...member, isLearner: false });",
-        put: "this.#members.set(id, { ...member, isLearner: false }); this.#sortedMembers = null;",
+        put: "this.#members.set(id, { ...member, isLearner: false });",
       },
     ],
   },

@@ -10,7 +10,7 @@
  * Safety never depends on this directory. Its effects are refused requests, dropped messages and early elections.
  */
 import type { FitnessReport } from "@quorate/health";
-import { idText, type Member } from "@quorate/membership";
+import { idText } from "@quorate/membership";
 import { type Message, MessageType, NO_NODE, type NodeId } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { PeerNetwork } from "../consensus/peer-network.ts";
@@ -68,8 +68,6 @@ export class Fitness {
   readonly #judgment: Judgment;
   readonly #slowLeader: SlowLeader;
   readonly #links = new Map<NodeId, LinkProbes>();
-  /** The member list that the links were made for. */
-  #members: readonly Member[] = [];
   /** When a noticeable wait was last seen at this member, and at any member. */
   #ownWaitMs = Number.NEGATIVE_INFINITY;
   #anyWaitMs = Number.NEGATIVE_INFINITY;
@@ -167,13 +165,12 @@ export class Fitness {
     }
 
     const isAlert = nowMs - this.#anyWaitMs < WINDOW_TIMEOUTS * this.timeoutMs;
-    const leaderLink = this.#links.get(this.#deps.consensus.leader);
-    this.#links.forEach((link, id) => {
+    for (const [id, link] of this.#links) {
       // The time until the next response counts against the leader, so it must get the chance to give one.
-      const isLeaderInDoubt = link === leaderLink && link.hasFailed;
+      const isLeaderInDoubt = id === this.#deps.consensus.leader && link.hasFailed;
       const isDue = link.tick(isAlert || isLeaderInDoubt, nowMs);
       if (isDue) this.#probe(id, link, nowMs);
-    });
+    }
 
     const hasWaitedLong = nowMs - this.#longWaitMs < WINDOW_TIMEOUTS * this.timeoutMs;
     if (hasWaitedLong) this.#testRead();
@@ -188,14 +185,10 @@ export class Fitness {
 
   #followMembership(nowMs: number): void {
     const { memberId, state } = this.#deps;
-    const members = state.membership.members();
-    if (members === this.#members) return;
-
-    this.#members = members;
     for (const id of this.#links.keys()) {
       if (state.membership.member(id) === undefined) this.#links.delete(id);
     }
-    for (const { id } of members) {
+    for (const { id } of state.membership.members()) {
       if (id !== memberId && !this.#links.has(id)) this.#links.set(id, new LinkProbes(this.timeoutMs, nowMs));
     }
   }
@@ -220,8 +213,10 @@ export class Fitness {
     const staysStarved = this.#isStarved && before === "unfit" && this.#delay.currentMs < this.timeoutMs;
     this.#isStarved = staysStarved || this.#delay.isStarved;
 
-    // The others matter only to a member in trouble. Gathering them at each tick shows in an idle member's CPU time.
-    const voters = this.isFitToLead ? [] : this.#voterEvidence(nowMs);
+    const voters = this.#otherVoters().map((link) => ({
+      vitals: link.currentVitals(nowMs) ?? this.#lateVitals(link, nowMs),
+      isSilent: link.isSilent(nowMs),
+    }));
     const dropsLargePackets = before === "unfit" && this.#links.get(consensus.leader)?.fault === "large-packets";
     const voteCount = state.confState.voters.length;
     this.#judgment.update(
@@ -238,13 +233,6 @@ export class Fitness {
 
     this.#chooseActions(voters);
     if (this.#judgment.verdict !== before) this.#logVerdict();
-  }
-
-  #voterEvidence(nowMs: number): VoterEvidence[] {
-    return this.#otherVoters().map((link) => ({
-      vitals: link.currentVitals(nowMs) ?? this.#lateVitals(link, nowMs),
-      isSilent: link.isSilent(nowMs),
-    }));
   }
 
   /** A starved member reads vitals late. To become unfit it needs some since its last tick, for all may have been paused. */
@@ -295,10 +283,10 @@ export class Fitness {
     const link = this.#links.get(consensus.leader);
     if (link === undefined || !state.confState.voters.includes(memberId)) return null;
 
-    const { cause, forLeaderMs } = this.#delay;
+    const { cause, forLeaderMs, longestMs, pausesOften } = this.#delay;
     const { isStarved = false, isSendingSnapshot = false } = this.#leaderVitals() ?? {};
-    const isSlowItself = (cause === "cpu" || cause === "disk") && this.#delay.longestMs >= this.timeoutMs / 2;
-    const areBothOverloaded = isStarved && this.#delay.pausesOften;
+    const isSlowItself = (cause === "cpu" || cause === "disk") && longestMs >= this.timeoutMs / 2;
+    const areBothOverloaded = isStarved && pausesOften;
     const isExcused = isSlowItself || areBothOverloaded || isSendingSnapshot;
 
     // By their waits alone, the followers could not tell a starved leader from a distant one.

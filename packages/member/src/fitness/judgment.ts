@@ -29,7 +29,7 @@ export interface Evidence {
   /** True if the member's recent waits were for CPU time. */
   readonly isStarved: boolean;
   readonly isLeader: boolean;
-  /** The other members that vote. Empty if this member does not vote. Ignored while it is fit and does not wait long. */
+  /** The other members that vote. Empty if this member does not vote. */
   readonly voters: readonly VoterEvidence[];
   /** The number of votes in the cluster, with a witness's. */
   readonly voteCount: number;

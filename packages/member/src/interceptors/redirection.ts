@@ -130,7 +130,7 @@ export class Redirection {
   tick(): void {
     const { clock, fitness, flush } = this.#deps;
     const nowMs = clock.monotonicMs();
-    if (this.#postponed.size > 0) this.#refusePostponed(nowMs);
+    this.#refusePostponed(nowMs);
     if (fitness.isRedirecting) this.#endWatches();
     else this.#forgetEndedWatches(nowMs);
 

@@ -355,7 +355,7 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
  * Returns the members as of the end of the Raft log. Call before the member starts, while the last entries are not yet
  * applied.
  */
-export function membersAtLogEnd({ state, logStorage }: MemberResources, maxLearners: number): readonly ClusterMember[] {
+export function membersAtLogEnd({ state, logStorage }: MemberResources, maxLearners: number): ClusterMember[] {
   const entries = entriesOf(logStorage);
   return state.membership.after(changesAfter(state.backend.flushedIndex, entries), maxLearners).members();
 }
