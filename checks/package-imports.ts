@@ -62,6 +62,8 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   "local-cluster": "platform server node:*",
   cli: "platform api membership rpc health backups kubernetes lifecycle client local-cluster server node:*",
   "cli/src/kubernetes/encryption-at-rest.ts": "platform kubernetes @noble/ciphers yaml node:*",
+  "cli/src/key-files/env-reader.ts": "dotenv",
+  "cli/src/key-files/yaml-": "yaml",
   library: "platform membership local-cluster server node:*",
 };
 
