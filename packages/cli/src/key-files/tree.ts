@@ -3,6 +3,8 @@ import { type FileEntry, KeyFileError } from "./key-file.ts";
 import { checkEntryLength } from "./text.ts";
 
 const DEPTH_MAX = 64;
+/** Each key in a mapping repeats its path, so a long one would multiply the size of a small file. */
+const PATH_BYTES_MAX = 1024;
 /** The names of top-level mappings are remembered, to find one that repeats. Each counts as its length plus 64. */
 const NAME_BYTES_MAX = 32 * 1024 * 1024;
 
@@ -57,6 +59,7 @@ export class Flattener {
   #flatten(key: Buffer, { value, line }: Field, depth: number): void {
     checkDepth(depth, line);
     if (value.kind === "mapping" && value.fields.length > 0) {
+      if (key.length > PATH_BYTES_MAX) throw new KeyFileError("the path of the mapping is longer than 1 KiB", line);
       checkUniqueNames(value.fields);
       for (const field of value.fields) {
         this.#flatten(Buffer.concat([key, Buffer.from("/"), Buffer.from(field.name)]), field, depth + 1);

@@ -16,9 +16,9 @@ import { KeyFileError } from "./key-file.ts";
 import { parseBase64 } from "./text.ts";
 import { checkDepth, checkUniqueNames, type Field, identityOf, type Tree, tooMuchNesting } from "./tree.ts";
 
-/** The library takes up to 40 bytes for a character, and 500 for a token. */
+/** The library takes up to 40 bytes for a character, and 1,000 for a token. */
 const SECTION_LENGTH_MAX = 2 * 1024 * 1024;
-const SECTION_TOKENS_MAX = 200_000;
+const SECTION_TOKENS_MAX = 150_000;
 /** Bounds the sum of what anchors retain and what aliases expand to. A node weighs its text plus `NODE_WEIGHT`. */
 const SHARED_WEIGHT_MAX = 32 * 1024 * 1024;
 const NODE_WEIGHT = 128;
@@ -39,6 +39,7 @@ const SYNTAX_ERRORS: Partial<Record<ErrorCode, string>> = {
 export class SectionParser {
   readonly #anchors = new Map<string, { tree: Tree; weight: number }>();
   #lines = new LineCounter();
+  #section = "";
   #firstLine = 1;
   /** The weight of all nodes so far, with aliases expanded. */
   #weight = 0;
@@ -48,6 +49,7 @@ export class SectionParser {
   parse(section: string, firstLine: number): Field[] {
     checkSize(section, firstLine);
     this.#lines = new LineCounter();
+    this.#section = section;
     this.#firstLine = firstLine;
 
     const { contents, errors } = parseDocument(`${section}\n`, {
@@ -98,8 +100,11 @@ export class SectionParser {
   #scalarOf(node: Scalar.Parsed, line: number): Tree {
     const text = node.source;
     const isPlain = node.type === "PLAIN";
-    const isOnlyAnchor = node.anchor !== undefined && isPlain && text === "";
-    if (isOnlyAnchor) throw new KeyFileError('a value that starts with "&" needs quotes', line);
+    if (isPlain && text === "") {
+      // YAML reads `color: #fff` and `password: &x1` as empty, which their authors hardly mean.
+      const hidesValue = node.anchor !== undefined || /^[ \t]*#\S/.test(this.#section.slice(node.range[0]));
+      if (hidesValue) throw new KeyFileError('a value that starts with "#" or "&" needs quotes', line);
+    }
     if (!text.isWellFormed()) throw new KeyFileError("an escape is half of a surrogate pair", line);
 
     this.#weight += text.length;
@@ -170,7 +175,8 @@ function checkSize(section: string, line: number): void {
   // A character makes two tokens at most.
   if (section.length * 2 < SECTION_TOKENS_MAX) return;
 
-  let tokenCount = 0;
+  // Each escape can cost an error object.
+  let tokenCount = section.length - section.replaceAll("\\", "").length;
   for (const _token of new Lexer().lex(section)) {
     tokenCount++;
     if (tokenCount > SECTION_TOKENS_MAX) throw tooMuchNesting(line);
