@@ -13,6 +13,7 @@
  */
 import { createHash } from "node:crypto";
 import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { isBuiltin } from "node:module";
 import { basename, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
@@ -163,6 +164,21 @@ const APART = {
   },
 };
 
+/** Lets a CommonJS library (dotenv) load Node's modules from within an ES module, which has no `require`. */
+const REQUIRED_BUILTINS = {
+  name: "required-builtins",
+  setup({ onResolve, onLoad }) {
+    const namespace = "required-builtin";
+    onResolve({ filter: /^[a-z_]+$/ }, ({ path, kind }) => {
+      const isRequiredBuiltin = kind === "require-call" && isBuiltin(path);
+      return isRequiredBuiltin ? { path, namespace } : undefined;
+    });
+    onLoad({ filter: /./, namespace }, ({ path }) => ({
+      contents: `module.exports = process.getBuiltinModule("${path}");`,
+    }));
+  },
+};
+
 /**
  * Returns the module that replaces server/src/process/package-files.ts. Nothing calls its second function: it makes a file
  * tracer deploy the dependencies, which the server's bundle imports in a way that no tracer follows.
@@ -218,7 +234,7 @@ async function compiled() {
     },
     splitting: true,
     format: "esm",
-    plugins: [APART, s3.plugin, age.plugin],
+    plugins: [APART, REQUIRED_BUILTINS, s3.plugin, age.plugin],
     define: { ...define, CTL_FILE: nameOf(ctl), SERVER_FILE: nameOf(server) },
   });
   // A CommonJS build for Jest, whose tests call require() and cannot load an ES module that way.

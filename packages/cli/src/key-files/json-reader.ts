@@ -91,11 +91,11 @@ export class JsonReader implements TextReader {
         this.#close(character === "}" ? "mapping" : "list");
         break;
       case ":":
-        this.#require("a colon");
+        this.#accept("a colon");
         this.#expected = "a value";
         break;
       case ",":
-        this.#require("a comma or closing bracket");
+        this.#accept("a comma or closing bracket");
         this.#expectElement();
         break;
       default:
@@ -157,7 +157,7 @@ export class JsonReader implements TextReader {
   }
 
   #startValue(): void {
-    this.#require("a value");
+    this.#accept("a value");
     const parent = this.#open.at(-1);
     if (parent?.tree.kind === "list") parent.line = this.#line;
 
@@ -193,7 +193,7 @@ export class JsonReader implements TextReader {
     this.#expected = this.#open.at(-1)?.tree.kind === "list" ? "a value" : "a name in double quotes";
   }
 
-  #require(token: Expected): void {
+  #accept(token: Expected): void {
     if (this.#expected !== token) throw this.#unexpected();
     this.#mayClose = false;
   }

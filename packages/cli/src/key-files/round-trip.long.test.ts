@@ -9,7 +9,7 @@ import { refusalOf } from "./writer.ts";
 import { parseSimpleSection } from "./yaml-reader.ts";
 import { SectionParser } from "./yaml-sections.ts";
 
-const seed = 20_270_102;
+const SEED = 20_270_102;
 const fragment = fc.oneof(
   fc.constantFrom("a", "n", "e", "1", "0", " ", "\n"),
   fc.constantFrom(..."\t\r\0\x85\xa0\u2028\ufeff\ufffdé😀-?:,[]{}#&*!|>'\"%@`\\$=~._+"),
@@ -55,7 +55,7 @@ for (const format of FORMATS) {
       assert.deepEqual(result.pairs, pairs);
       assert.deepEqual(result.exportedPrefix, format === "json" ? null : prefix);
     });
-    await fc.assert(property, { seed, numRuns: 500 });
+    await fc.assert(property, { seed: SEED, numRuns: 500 });
   });
 
   test(`${format} that is cut at any byte never gives only some keys, also next to another export`, async () => {
@@ -69,7 +69,7 @@ for (const format of FORMATS) {
         assert.equal(await pairsOrRefusal(Buffer.concat([whole, cut])), null);
       }
     });
-    await fc.assert(property, { seed, numRuns: 10 });
+    await fc.assert(property, { seed: SEED, numRuns: 10 });
   });
 
   test(`another parser of ${format} reads an export alike`, () => {
@@ -83,7 +83,7 @@ for (const format of FORMATS) {
     const property = fc.property(pairsFor(format), (pairs) => {
       assert.deepEqual(normalized(parsers[format](write(format, pairs))), normalized(pairs));
     });
-    fc.assert(property, { seed, numRuns: 500 });
+    fc.assert(property, { seed: SEED, numRuns: 500 });
   });
 }
 
@@ -101,7 +101,7 @@ test("the fast path reads a section as the library does", () => {
     const field = isHandledEarlier ? null : parseSimpleSection(section, 1);
     if (field !== null) assert.deepEqual([field], new SectionParser().parse(section, 1));
   });
-  fc.assert(property, { seed, numRuns: 10_000 });
+  fc.assert(property, { seed: SEED, numRuns: 10_000 });
 });
 
 test("a value of 1.5 MiB is kept in each style", async () => {
