@@ -27,9 +27,13 @@ export interface RangeReaderOptions extends ReadOptions {
   /** The revision to read; 0: the store's revision when the first chunk is read. */
   readonly revision: number;
   readonly keysOnly: boolean;
+  /** Streams the first chunk too, so that the member does not count the range. Needs a `revision`. Default: false. */
+  readonly streamsFromStart?: boolean;
 }
 
 const FIRST_LIMIT = 100;
+/** The most keys that a unary Range asks for after a skip, because the caller may skip most of them again. */
+const LIMIT_AFTER_SKIP = 2000;
 /** The target response size of a unary Range. */
 const CHUNK_BYTES = 1024 * 1024;
 /** The delay before a retry after a member has failed. */
@@ -73,7 +77,8 @@ export class RangeReader {
   async next(): Promise<readonly KeyValue[]> {
     const deadline = new Deadline(this.#cluster, this.#options);
     for (;;) {
-      const streams = this.#isBegun && this.#canStream;
+      const wantsStream = this.#isBegun || this.#options.streamsFromStart === true;
+      const streams = wantsStream && this.#canStream;
       try {
         const kvs = streams ? await this.#readStream(deadline) : await this.#read(deadline);
         if (kvs.length > 0 || this.isAtEnd) return kvs;
@@ -81,6 +86,13 @@ export class RangeReader {
         await this.#failed(error, deadline);
       }
     }
+  }
+
+  /** Continues at `key`, which must be in the range and after the keys that were read. */
+  skipTo(key: Uint8Array): void {
+    this.close();
+    this.#key = key;
+    this.#limit = Math.min(this.#limit, LIMIT_AFTER_SKIP);
   }
 
   close(): void {

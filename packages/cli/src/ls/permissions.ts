@@ -1,0 +1,50 @@
+/** Tells a user whose list was refused which prefixes their roles allow. */
+import { PermissionType, prefixEnd } from "@quorate/api";
+import { StoreError } from "@quorate/client";
+import { methods } from "@quorate/client/cluster";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { errorKindOf, failureOf } from "../ctl/command.ts";
+import type { Session } from "../ctl/session.ts";
+import { displayText } from "../history/output-format.ts";
+
+/** True if the member refused a request because the user's roles do not allow it. */
+export function isDenied(error: unknown): boolean {
+  return errorKindOf(error) === "PermissionDenied";
+}
+
+/** A `catch` handler that returns null if the user lacks a permission. */
+export function nullIfDenied(error: unknown): null {
+  if (isDenied(error)) return null;
+  throw error;
+}
+
+/** Returns the error to show for `denial`, for which {@link isDenied} holds. */
+export async function explainDenial(session: Session, denial: unknown): Promise<CommandError> {
+  const prefixes = await readablePrefixes(session);
+  const rule = "ls needs permission to read the whole prefix";
+  const advice = prefixes.length === 0 ? rule : `${rule}. You may list: ${prefixes.join(" ")}`;
+  return new CommandError(EXIT.error, `${failureOf(denial).message}\n${advice}`);
+}
+
+/** Users may read their own roles, but must ask by name. Returns no prefixes without --user, or if a call fails. */
+async function readablePrefixes(session: Session): Promise<string[]> {
+  const name = session.values.text("user").split(":")[0]!;
+  if (name === "") return [];
+
+  const prefixes = new Set<string>();
+  try {
+    const { roles } = await session.call(methods.userGet, { name });
+    for (const role of roles) {
+      const { perm } = await session.call(methods.roleGet, { role });
+      for (const { permType, key, rangeEnd } of perm) {
+        const isPrefix = prefixEnd(key).equals(rangeEnd);
+        if (isPrefix && permType !== PermissionType.WRITE) prefixes.add(displayText(key));
+      }
+    }
+  } catch (error) {
+    if (error instanceof StoreError) return [];
+    throw error;
+  }
+
+  return [...prefixes].sort();
+}
