@@ -1,5 +1,5 @@
 /**
- * Runs the admin commands `history`, `diff`, `undelete`, `top`, `backup`, `space` and `exec`. They accept the same flags,
+ * Runs the admin commands, such as `ls`, `import`, `history`, `top` and `exec`. They accept the same flags,
  * environment variables and client file (a kubeconfig-like credentials file) as `quorate ctl`. If none of these names a
  * cluster, all but `exec` connect to this machine's cluster, as `quorate cluster status` does.
  */
@@ -13,6 +13,10 @@ import { type CommandIo, outputOf } from "./ctl/session.ts";
 import type { AdminCommand } from "./subcommands.ts";
 
 const COMMANDS: Readonly<Record<AdminCommand, () => Promise<CtlCommand | CtlGroup>>> = {
+  ls: async () => (await import("./ls/command.ts")).ls,
+  export: async () => (await import("./desired-state/export-command.ts")).exportCommand,
+  import: async () => (await import("./desired-state/import-command.ts")).importCommand,
+  revert: async () => (await import("./desired-state/revert-command.ts")).revert,
   history: async () => (await import("./history/history-command.ts")).history,
   diff: async () => (await import("./history/diff-command.ts")).diff,
   undelete: async () => (await import("./history/undelete-command.ts")).undelete,

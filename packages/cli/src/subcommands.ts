@@ -15,6 +15,10 @@ export const SUBCOMMANDS: readonly (readonly [words: string, does: string])[] = 
   ["cluster status", "show a cluster's members and health"],
   ["console", "serve a remote cluster's web console on this machine"],
   ["top", "show which clients, methods and prefixes keep the members busy"],
+  ["ls", "list one level of keys"],
+  ["export", "print the keys under a prefix as YAML, JSON or .env"],
+  ["import", "load such a file under a prefix, after a diff"],
+  ["revert", "take a prefix back to a past moment"],
   ["history", "show when a key was changed, and by whom"],
   ["diff", "show what has changed under a prefix since some time"],
   ["undelete", "show who deleted keys and when, and put them back"],
@@ -28,7 +32,19 @@ export const SUBCOMMANDS: readonly (readonly [words: string, does: string])[] = 
 ];
 
 /** The subcommands that admin-commands.ts runs. */
-export const ADMIN_COMMANDS = ["top", "history", "undelete", "diff", "space", "backup", "exec"] as const;
+export const ADMIN_COMMANDS = [
+  "ls",
+  "export",
+  "import",
+  "revert",
+  "top",
+  "history",
+  "undelete",
+  "diff",
+  "space",
+  "backup",
+  "exec",
+] as const;
 export type AdminCommand = (typeof ADMIN_COMMANDS)[number];
 
 /** The commands of `quorate ctl` that also work without the word `ctl`. */

@@ -19,7 +19,7 @@ test("an unknown command gets a suggestion", () => {
     mem: "quorate member",
     us: "quorate ctl user",
     alarm: "quorate ctl alarm",
-    ls: "quorate get --prefix --keys-only",
+    list: "quorate ls",
     session: "quorate lease",
     frobnicate: null,
     "": null,

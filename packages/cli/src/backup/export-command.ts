@@ -12,6 +12,7 @@ import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
 import { identitiesOf } from "../history/backup-reader.ts";
 import { Output } from "../history/output-format.ts";
+import { momentOf } from "../time/time-arguments.ts";
 import { askCluster, errorOfLines, gatherCatalog, noDestinationText, placesOf } from "./cluster-catalog.ts";
 import { selectionOf, sourceOf } from "./source-arguments.ts";
 
@@ -39,7 +40,7 @@ quorate backup export before.db --to 5119 --from s3://backups/quorate`,
     if (path === "" || lstatSync(path, { throwIfNoEntry: false }) !== undefined)
       throw badArguments(path === "" ? "the file's name is empty" : `${path} exists already`);
 
-    const { momentOf, writePointInTime } = await import("./point-in-time.ts");
+    const { writePointInTime } = await import("./point-in-time.ts");
     const { environment } = io;
     const moment = momentOf(values.text("to"), Date.now());
     const { place, name } = selectionOf(values.isSet("from") ? sourceOf(values.text("from"), environment) : null);

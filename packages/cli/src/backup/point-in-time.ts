@@ -2,7 +2,7 @@
 import type { Moment } from "@quorate/backups/catalog/archive";
 import type { Catalog } from "@quorate/backups/catalog/catalog";
 import { caveatLines, positionText, refusalLines } from "@quorate/backups/catalog/explanations";
-import type { Refusal } from "@quorate/backups/catalog/outcomes";
+import type { Caveat, Refusal } from "@quorate/backups/catalog/outcomes";
 import { planRestore, type RestorePlan } from "@quorate/backups/catalog/restore-plan";
 import { type FileAddress, UnusableFileError } from "@quorate/backups/reading/backup-files";
 import { type PastStore, storeAt } from "@quorate/backups/reading/past-store";
@@ -11,7 +11,6 @@ import { isSharedByAll } from "@quorate/server/backups";
 import { DestinationFiles, type DestinationFilesOptions } from "@quorate/server/destination-files";
 import { printable } from "../ctl/terminal.ts";
 import type { Output } from "../history/output-format.ts";
-import { pastTimeOf } from "../time/time-arguments.ts";
 
 export interface PointInTimeRequest extends Pick<DestinationFilesOptions, "directory" | "environment" | "identities"> {
   readonly catalog: Catalog;
@@ -27,6 +26,8 @@ export type PointInTime =
       readonly kind: "written";
       /** The snapshot file. */
       readonly path: string;
+      readonly revision: number;
+      readonly caveats: readonly Caveat[];
       /** The Unix time of its newest change, in ms. */
       readonly timeMs: number;
       /** The full backup that it is based on. */
@@ -38,14 +39,6 @@ export type PointInTime =
 
 /** A number is taken for a mistyped Unix time if that is at most this far from now. */
 const PLAUSIBLE_AGE_MS = 5 * 365 * 86_400_000;
-
-/** Parses --to. A number is a revision, so a Unix time needs an "@". Throws CommandError. */
-export function momentOf(typed: string, nowMs: number): Moment {
-  const text = typed.trim();
-  if (text.toLowerCase() === "latest") return {};
-  if (/^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text))) return { revision: Number(text) };
-  return { timeMs: pastTimeOf("to", text, nowMs) };
-}
 
 /** Writes the new file `newPath`, or else an unlinked one that also has the backup's CA. Rejects with file system errors. */
 export async function writePointInTime(request: PointInTimeRequest, newPath?: string): Promise<PointInTime> {
@@ -67,6 +60,8 @@ export async function writePointInTime(request: PointInTimeRequest, newPath?: st
     return {
       kind: "written",
       path,
+      revision: store.revision,
+      caveats: store.caveats,
       timeMs: store.timeMs,
       backup: store.backup,
       lines: planLines(catalog, plan, store),

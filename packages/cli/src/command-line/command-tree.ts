@@ -17,6 +17,8 @@ export const EXIT = {
   badInput: 3,
   badFeature: 4,
   interrupted: 5,
+  /** A dry run has found keys that differ. */
+  drift: 6,
   badArguments: 128,
 } as const;
 

@@ -11,6 +11,7 @@ import {
   type KeyValue,
   MomentRequest,
   MomentResponse,
+  type RangeResponse,
   type ResponseHeader,
   STAMPS_MAX,
   type Stamp,
@@ -55,6 +56,8 @@ const VERSIONS = ownMethod("History/Versions", VersionsRequest, VersionsResponse
 export const TXN_OPERATIONS = 128;
 /** Reads are batched into one transaction until the response reaches about this size. */
 const RESPONSE_BYTES = 1024 * 1024;
+/** Short keys take far more memory as objects than in a response. */
+const PAGE_KEYS_MAX = 10_000;
 
 /** With --from, a command goes on without a member once all endpoints have refused connections for this long. */
 const REFUSED_MS = 2000;
@@ -152,12 +155,24 @@ export class HistoryReader {
   /** Yields the range's keys at `revision`, in pages that shrink when values are large. Rejects with CompactedError. */
   async *keysAt(revision: number): AsyncGenerator<readonly KeyValue[]> {
     for (let { key } = this.range, limit = 16; ; ) {
-      const { kvs, more } = await this.cluster.call(methods.range, { ...this.range, key, revision, limit });
+      const { kvs, more } = await this.#readPage({ key, revision }, limit);
       yield kvs;
       if (!more) return;
+
       const sizeBytes = kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 1);
-      limit = Math.min(2 * limit, Math.ceil((4 * RESPONSE_BYTES * limit) / sizeBytes));
+      const fitting = Math.ceil((4 * RESPONSE_BYTES * kvs.length) / sizeBytes);
+      limit = Math.min(2 * kvs.length, fitting, PAGE_KEYS_MAX);
       key = Buffer.concat([kvs.at(-1)!.key, Buffer.of(0)]);
+    }
+  }
+
+  /** Asks for fewer keys after a timeout, which a slow link or a run of large values causes. */
+  async #readPage(start: KeyAt, limit: number): Promise<RangeResponse> {
+    try {
+      return await this.cluster.call(methods.range, { ...this.range, ...start, limit });
+    } catch (error) {
+      if (!(error instanceof TimeoutError) || limit === 1) throw error;
+      return this.#readPage(start, Math.ceil(limit / 16));
     }
   }
 
@@ -205,7 +220,7 @@ export async function withHistoryReader(
   work: (reader: HistoryReader | null, output: Output) => Promise<void>,
   isOnlyShown = false,
 ): Promise<void> {
-  const from = session.values.text("from");
+  const from = session.values.isSet("from") ? session.values.text("from") : "";
   const hasBackups = from !== "" && from !== "none";
   const cluster = await session.connect(undefined, hasBackups ? (isOnlyShown ? 0 : REFUSED_MS) : undefined);
   const { printer } = session;
@@ -237,6 +252,26 @@ export async function withHistoryReader(
     }
   }
   return work(reader, output);
+}
+
+const READINGS_MAX = 3;
+
+/** Runs `read`, and again if a concurrent compaction interrupts it. Rejects with CommandError if that keeps happening. */
+export async function retryIfCompacted<Result>(output: Output, read: () => Promise<Result>): Promise<Result> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await read();
+    } catch (error) {
+      output.endProgress();
+      if (!(error instanceof CompactedError)) throw error;
+
+      if (attempt === READINGS_MAX) {
+        const cause = new Error("a longer prefix has fewer keys to read");
+        throw new CommandError(EXIT.error, "the history is compacted faster than it can be read", { cause });
+      }
+      output.notice("a compaction has removed history while it was read: retrying");
+    }
+  }
 }
 
 /** True if the member or gRPC rejected a transaction because it has too many operations or too many bytes. */

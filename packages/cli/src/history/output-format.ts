@@ -72,6 +72,7 @@ export function bytesJson(name: string, bytes: Uint8Array): object {
 }
 
 const PROGRESS_MS = { terminal: 500, log: 10_000 } as const;
+const KEYS_PER_PROGRESS = 100;
 
 /** The output of one command. Results go to stdout; notices and progress go to stderr. */
 export class Output {
@@ -89,6 +90,11 @@ export class Output {
   lines(lines: readonly string[]): void {
     this.endProgress();
     if (lines.length > 0) this.#io.out(Buffer.from(`${lines.join("\n")}\n`));
+  }
+
+  /** Prints text as it is, and leaves the progress line alone. */
+  text(text: string): void {
+    this.#io.out(Buffer.from(text));
   }
 
   /** Prints each object as one line of JSON. */
@@ -131,6 +137,16 @@ export class Output {
     this.#progressAtMs = nowMs;
     this.#isProgressShown = columns !== null;
     write(columns === null ? `${text()}\n` : `\r${text().slice(0, (columns || 80) - 1)}\x1b[K`);
+  }
+
+  /** Returns a function to call for each key, which reports the progress of `activity`. */
+  counter(activity: string): () => void {
+    let count = 0;
+    const text = (): string => `${activity}: ${counted(count)}`;
+    return () => {
+      count++;
+      if (count % KEYS_PER_PROGRESS === 0) this.progress(text);
+    };
   }
 
   endProgress(): void {

@@ -1,26 +1,27 @@
 /**
  * `quorate undelete PREFIX --since …`: builds a plan (undelete-plan.ts), prints it (undelete-report.ts), asks for
- * confirmation, and applies it (undelete-writer.ts). With `-w yaml` it is kubernetes/undelete-objects.ts.
+ * confirmation, and applies it (desired-state/writer.ts). With `-w yaml` it is kubernetes/undelete-objects.ts.
  */
-import { CompactedError, NoSpaceError } from "@quorate/client";
-import { methods, pause } from "@quorate/client/cluster";
 import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
 import { shellQuote } from "../cluster/suggested-commands.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../command-line/flags.ts";
-import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
-import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
+import { badArguments, type CtlCommand } from "../ctl/command.ts";
+import { rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
+import { ALL_KEYS_FLAG, placeText, prefixOf } from "../desired-state/prefix-operand.ts";
+import { Tallies } from "../desired-state/tallies.ts";
+import type { Change, WriteOutcome } from "../desired-state/transaction.ts";
+import { runWrites, type WriteRun } from "../desired-state/write-run.ts";
+import { writeChanges } from "../desired-state/writer.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
 import { unambiguousTimeText } from "../time/time-arguments.ts";
 import { noticeUnusedSource, SOURCE_FLAGS } from "./backup-selection.ts";
-import type { Row } from "./external-sort.ts";
-import { type HistoryReader, withHistoryReader } from "./history-reader.ts";
+import { type HistoryReader, retryIfCompacted, withHistoryReader } from "./history-reader.ts";
 import { counted, displayText, type Output } from "./output-format.ts";
 import { boundariesOf, PERIOD_FLAGS } from "./time-range.ts";
-import { LEASED, type Plan, planOf, Tallies, type UndeleteOptions } from "./undelete-plan.ts";
+import { type KeyOutcome, LEASED, type Plan, planOf, type UndeleteOptions } from "./undelete-plan.ts";
 import { listKeys, noticeOmissions, objectAdvice, reportJson, showPlan, showSkipped } from "./undelete-report.ts";
-import { restoreKeys } from "./undelete-writer.ts";
 
 export const undelete: CtlCommand = {
   name: "undelete",
@@ -60,17 +61,17 @@ quorate undelete /registry/ --namespace shop --since 2h -w yaml | kubectl apply 
     flag("namespace", "string", "with -w yaml: only this Kubernetes namespace and its objects"),
     ENCRYPTION_FLAG,
     flag("list", "bool", "list every key with what becomes of it", "false"),
-    flag("all-keys", "bool", "all keys of the store, in place of a prefix", "false"),
+    ALL_KEYS_FLAG,
   ],
   async run(session, operands) {
-    const prefix = prefixOf(session.values, operands);
+    const prefix = prefixOf(session.values, operands, "undelete takes one prefix");
     const typed = session.values;
     const options = { ...optionsOf(session.values), range: rangeOfPrefix(prefix) };
     if ((typed.isSet("write-out") ? typed.text("write-out") : session.io.environment.ETCDCTL_WRITE_OUT) === "yaml")
       return (await import("../kubernetes/undelete-objects.ts")).undeleteObjects(session, operands[0] ?? "");
     if (typed.isSet("namespace")) throw badArguments("--namespace needs -w yaml, whose output is for kubectl apply");
     await withHistoryReader(session, options.range, async (reader, output) => {
-      let plan = await planWithRetries(session, reader, options, output);
+      let plan = await retryIfCompacted(output, () => planOf(session, reader, options, output));
       try {
         // All keys of an API server begin with a slash.
         if (prefix.length === 0 || operands[0]!.startsWith("/")) {
@@ -78,7 +79,7 @@ quorate undelete /registry/ --namespace shop --since 2h -w yaml | kubectl apply 
           plan = await refuseBeingDeleted(session, reader, plan, output);
         }
         if (plan.backups === null) await noticeUnusedSource(session, output);
-        const subject = `${prefix.length === 0 ? "in the store" : `under ${displayText(prefix)}`}${options.by === null ? "" : ` by ${displayText(options.by)}`}`;
+        const subject = `${placeText(prefix)}${options.by === null ? "" : ` by ${displayText(options.by)}`}`;
         if (session.values.isTrue("list")) listKeys(plan, output);
         if (output.isJson) noticeOmissions(plan, output);
         else await showPlan(reader, plan, subject, output);
@@ -94,17 +95,6 @@ quorate undelete /registry/ --namespace shop --since 2h -w yaml | kubectl apply 
   },
 };
 
-function prefixOf(values: FlagValues, operands: readonly string[]): Uint8Array {
-  if (values.isTrue("all-keys")) {
-    if (operands.length > 0) throw badArguments("--all-keys takes the place of the prefix");
-    return bytesOf("");
-  }
-  const prefix = bytesOf(onlyOperand(operands, "undelete takes one prefix"));
-  // An empty prefix may come from a shell variable that is unset by mistake.
-  if (prefix.length === 0) throw badArguments("the prefix is empty", "--all-keys, in its place, means the whole store");
-  return prefix;
-}
-
 function optionsOf(values: FlagValues): Omit<UndeleteOptions, "range"> {
   const leased = LEASED.find((each) => each === values.text("leased"));
   if (leased === undefined) throw badArguments(`--leased takes ${LEASED.join(", ")}`);
@@ -114,35 +104,11 @@ function optionsOf(values: FlagValues): Omit<UndeleteOptions, "range"> {
   return { boundaries: boundariesOf(values, Date.now()), by, leased };
 }
 
-const PLANS_MAX = 3;
-
-/** Builds the plan, and retries if a concurrent compaction interrupts it. */
-async function planWithRetries(
-  session: Session,
-  reader: HistoryReader | null,
-  options: UndeleteOptions,
-  output: Output,
-): Promise<Plan> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await planOf(session, reader, options, output);
-    } catch (error) {
-      output.endProgress();
-      if (!(error instanceof CompactedError)) throw error;
-      if (attempt === PLANS_MAX) {
-        const cause = new Error("a longer prefix has fewer keys to read");
-        throw new CommandError(EXIT.error, "the history is compacted faster than it can be read", { cause });
-      }
-      output.notice("a compaction has removed history while it was read: retrying");
-    }
-  }
-}
-
 /**
  * Asks for confirmation and restores the keys. Rejects with CommandError if the command did less than was requested.
  */
 async function finish(session: Session, reader: HistoryReader, plan: Plan, output: Output): Promise<void> {
-  let done: Tallies | null = null;
+  let done: Tallies<KeyOutcome> | null = null;
   try {
     const count = plan.tallies.count("put-back");
     if (output.isJson && count > 0) session.notice(`To put back: ${counted(count)}`);
@@ -168,55 +134,35 @@ async function finish(session: Session, reader: HistoryReader, plan: Plan, outpu
   throw new CommandError(EXIT.error, text);
 }
 
-const PAUSE_MS = 500;
-const SIGNALS = ["SIGINT", "SIGTERM"] as const;
+const OUTCOMES: Readonly<Record<WriteOutcome, KeyOutcome>> = {
+  applied: "put-back",
+  already: "back-already",
+  conflict: "written-since",
+  "lease-ended": "lease-ended",
+  "too-large": "too-large",
+};
 
-/**
- * Restores the keys and counts the outcomes in `done`. The first signal lets in-flight transactions finish, so that the
- * count is accurate. A second signal terminates the process.
- */
-async function applyPlan(
+/** Restores the keys, and counts the outcomes in `done`. Rejects like `runWrites`. */
+function applyPlan(
   { cluster }: HistoryReader,
   plan: Plan,
-  done: Tallies,
-  again: string,
+  done: Tallies<KeyOutcome>,
+  resumeHint: string,
   output: Output,
 ): Promise<void> {
-  const total = plan.tallies.count("put-back");
-  const state = (): string => `${done.count("put-back").toLocaleString("en-US")} of ${counted(total)} are back`;
-  let isStopped = false;
-  const stop = (): void => {
-    isStopped = true;
+  const total = counted(plan.tallies.count("put-back"));
+  const run: WriteRun = {
+    cluster,
+    output,
+    resumeHint,
+    settled: (change, outcome) => done.add(OUTCOMES[outcome], change),
+    state: () => `${done.count("put-back").toLocaleString("en-US")} of ${total} are back`,
   };
-  for (const signal of SIGNALS) process.once(signal, stop);
-  try {
-    await restoreKeys(keysToRestore(plan), {
-      txn: (request) => cluster.call(methods.txn, request),
-      pause: () => pause(cluster.platform.timers, PAUSE_MS),
-      settled(row, outcome) {
-        done.add(outcome, row);
-        output.progress(state);
-      },
-      isStopped: () => isStopped,
-    });
-  } catch (error) {
-    output.notice(`Stopped: ${state()}, perhaps a few more. ${again}`);
-    if (!(error instanceof NoSpaceError)) throw error;
-    const cause = new Error(
-      "`quorate space` shows what fills the quota. Freeing space compacts the history that has the other keys, so first run\n" +
-        "`quorate snapshot save FILE`, and continue with --from FILE",
-    );
-    throw new CommandError(EXIT.error, error.message, { cause });
-  } finally {
-    for (const signal of SIGNALS) process.off(signal, stop);
-  }
-  if (!isStopped) return;
-  output.notice(`Stopped: ${state()}. ${again}`);
-  throw new CommandError(EXIT.interrupted, "");
+  return runWrites(run, (target) => writeChanges(keysToRestore(plan), target, "creation"));
 }
 
-function* keysToRestore({ keys }: Plan): Generator<Row> {
-  for (const row of keys) if (row.tag === "put-back") yield row;
+function* keysToRestore({ keys }: Plan): Generator<Change> {
+  for (const row of keys) if (row.tag === "put-back") yield { ...row, modRevision: 0 };
 }
 
 /**

@@ -14,6 +14,7 @@ import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { methods } from "@quorate/client/cluster";
 import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
+import { Tallies } from "../desired-state/tallies.ts";
 import type { StoredFile } from "./backup-reader.ts";
 import { selectBackups, selectPeriod, UNSEEN_TEXT } from "./backup-selection.ts";
 import { changesOf } from "./change-stream.ts";
@@ -50,27 +51,6 @@ export type KeyOutcome =
   | "maybe-stale"
   | "too-large";
 
-/** The number of deleted keys that have the same outcome. */
-export interface Tally {
-  count: number;
-  /** The first few keys with this outcome. */
-  readonly examples: Pick<Row, "key" | "modRevision">[];
-}
-
-const EXAMPLES = 10;
-
-export class Tallies extends Map<KeyOutcome, Tally> {
-  add(outcome: KeyOutcome, { key, modRevision }: Pick<Row, "key" | "modRevision">): void {
-    if (!this.has(outcome)) this.set(outcome, { count: 0, examples: [] });
-    const tally = this.get(outcome)!;
-    if (tally.count++ < EXAMPLES) tally.examples.push({ key: Buffer.from(key), modRevision });
-  }
-
-  count(outcome: KeyOutcome): number {
-    return this.get(outcome)?.count ?? 0;
-  }
-}
-
 export interface BackupsRead {
   /**
    * The backups that were read, oldest first, and then all increments as one. A row that came from one has a 1-based
@@ -106,7 +86,7 @@ export interface Plan {
    * write.
    */
   readonly keys: ExternalSorter<KeyOutcome>;
-  readonly tallies: Tallies;
+  readonly tallies: Tallies<KeyOutcome>;
   /**
    * Totals over the keys to restore. `leased` is the number of keys whose lease is still alive, and `unleased` the
    * number whose lease has expired or was revoked. `young` is the number of keys, excluding those from backups, that
@@ -350,7 +330,7 @@ export function withRefusals(plan: Plan, isRefused: (row: Row) => boolean): Plan
   return { ...plan, keys };
 }
 
-export function outcomeOfExistingKey(now: Pick<Row, "value">, before: Pick<Row, "value">): KeyOutcome {
+function outcomeOfExistingKey(now: Pick<Row, "value">, before: Pick<Row, "value">): KeyOutcome {
   return Buffer.compare(now.value, before.value) === 0 ? "back-already" : "written-since";
 }
 

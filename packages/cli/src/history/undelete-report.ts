@@ -4,13 +4,14 @@ import { localTimeText, sizeText } from "@quorate/platform/formats";
 import { ownCommand, shellQuote, typedConnectionFlags } from "../cluster/suggested-commands.ts";
 import type { FlagValues } from "../command-line/flags.ts";
 import { printable } from "../ctl/terminal.ts";
+import type { Tallies } from "../desired-state/tallies.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
 import { gapText } from "./backup-reader.ts";
 import type { DeletionRun, Deletions } from "./deletion-summary.ts";
 import type { HistoryReader } from "./history-reader.ts";
 import { bytesJson, Columns, counted, displayText, type Output, STAMP_HEADINGS, stampJson } from "./output-format.ts";
 import { periodText } from "./time-range.ts";
-import type { KeyOutcome, Plan, Tallies } from "./undelete-plan.ts";
+import type { KeyOutcome, Plan } from "./undelete-plan.ts";
 
 /** The reason for skipping keys, by outcome. Each text is printed after the number of keys. */
 const REASONS: Readonly<Record<Exclude<KeyOutcome, "put-back">, string>> = {
@@ -110,7 +111,7 @@ async function compactionLines(reader: HistoryReader, { bounds, backups }: Plan)
 }
 
 /** Prints the keys that are not restored, grouped by reason. */
-export async function showSkipped(reader: HistoryReader, tallies: Tallies, output: Output): Promise<void> {
+export async function showSkipped(reader: HistoryReader, tallies: Tallies<KeyOutcome>, output: Output): Promise<void> {
   for (const [outcome, reason] of Object.entries(REASONS)) {
     const tally = tallies.get(outcome as KeyOutcome);
     if (tally === undefined) continue;
@@ -178,19 +179,21 @@ function omissionsOf(backups: Plan["backups"]): readonly string[] {
 }
 
 /** Returns the report for `-w json`. `done` is null if the plan was not applied. */
-export function reportJson({ chosen, unsure, backups, bounds, tallies }: Plan, done: Tallies | null): object {
+export function reportJson(
+  { chosen, unsure, backups, bounds, tallies }: Plan,
+  done: Tallies<KeyOutcome> | null,
+): object {
   const runJson = ({ firstRevision, lastRevision, stamp, keyCount, firstKey }: DeletionRun): object => {
     return { firstRevision, lastRevision, ...stampJson(stamp), keys: keyCount, ...bytesJson("firstKey", firstKey) };
   };
-  const counts = (of: Tallies): object => Object.fromEntries([...of].map(([outcome, { count }]) => [outcome, count]));
   const omissions = omissionsOf(backups);
   return {
     deletions: chosen.largest().map(runJson),
     deletionsWithoutTime: unsure.largest().map(runJson),
     compactedUpTo: backups === null ? null : bounds.compactRevision,
     backups: (backups?.read ?? []).map(({ name, revision, keyCount }) => ({ name, revision, keys: keyCount })),
-    plan: counts(tallies),
-    done: done === null ? null : counts(done),
+    plan: tallies.counts,
+    done: done?.counts ?? null,
     ...(omissions.length > 0 && { omissions }),
   };
 }

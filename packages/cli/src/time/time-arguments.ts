@@ -1,5 +1,6 @@
 /** Parses the time arguments of --since and --until, and formats times for suggested commands. Both use the local time zone. */
 
+import type { Moment } from "@quorate/backups/catalog/archive";
 import { MONTHS_OR_MINUTES, mayMeanMonths, SPAN_UNIT_MS } from "@quorate/platform";
 import { localTimeText } from "@quorate/platform/formats";
 import { badArguments } from "../ctl/command.ts";
@@ -69,6 +70,14 @@ export function pastSpanOf(flagName: string, text: string, nowMs: number): TimeS
 /** Returns the Unix time (ms) at which the time that `text` denotes begins. Throws like {@link pastSpanOf}. */
 export function pastTimeOf(flagName: string, text: string, nowMs: number): number {
   return pastSpanOf(flagName, text, nowMs).firstMs;
+}
+
+/** Parses one moment. A number is a revision, so a Unix time needs an "@". Throws like {@link pastSpanOf}. */
+export function momentOf(typed: string, nowMs: number, flagName = "to"): Moment {
+  const text = typed.trim();
+  if (text.toLowerCase() === "latest") return {};
+  if (/^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text))) return { revision: Number(text) };
+  return { timeMs: pastTimeOf(flagName, text, nowMs) };
 }
 
 /**

@@ -4,8 +4,9 @@ import { CompareResult, ERRORS, type ErrorKind } from "@quorate/api";
 import { type KeyValue, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { StoreError, UnknownOutcomeError } from "@quorate/client";
 import { RpcError } from "@quorate/rpc";
-import type { Row } from "./external-sort.ts";
-import { restoreKeys, type Target } from "./undelete-writer.ts";
+import type { Row } from "../history/external-sort.ts";
+import type { Target } from "./transaction.ts";
+import { writeChanges } from "./writer.ts";
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
@@ -42,15 +43,16 @@ class FakeStore implements Target {
     this.keys.set(text(key), { value, createRevision: revision, modRevision: revision });
   }
 
-  apply({ compare, success, failure }: TxnRequest): TxnResponse {
+  apply({ compare, success }: TxnRequest): TxnResponse {
+    const reads = success.filter(({ requestRange }) => requestRange);
     const succeeded = compare.every(({ key, result, createRevision = 0 }) => {
       const own = this.keys.get(text(key))?.createRevision ?? 0;
       return result === CompareResult.EQUAL ? own === createRevision : own > createRevision;
     });
-    if (succeeded) this.#revision++;
-    for (const { requestPut } of succeeded ? success : [])
-      this.write(requestPut!.key, requestPut!.value, this.#revision);
-    const responses = (succeeded ? [] : failure).map(({ requestRange }) => {
+    const writes = succeeded && reads.length === 0;
+    if (writes) this.#revision++;
+    for (const { requestPut } of writes ? success : []) this.write(requestPut!.key, requestPut!.value, this.#revision);
+    const responses = reads.map(({ requestRange }) => {
       const present = this.keys.get(text(requestRange!.key));
       return { responseRange: { kvs: present === undefined ? [] : [present] } };
     });
@@ -85,15 +87,15 @@ class FakeStore implements Target {
 
 test("1,000 keys take about a dozen rounds, and each key gets its own create revision", async () => {
   const [bench, rows] = [new FakeStore(), rowsOf(1000)];
-  await restoreKeys(rows, bench);
+  await writeChanges(rows, bench, "creation");
   bench.assertInOrder(rows);
-  assert.deepEqual([bench.fates, bench.waveCount], [{ "put-back": 1000 }, 11]);
+  assert.deepEqual([bench.fates, bench.waveCount], [{ applied: 1000 }, 11]);
 });
 
 test("creation order is preserved even if transactions are reordered", async () => {
   const [bench, rows] = [new FakeStore(), rowsOf(200)];
   bench.arrange = (round) => (bench.waveCount % 3 === 0 ? round.reverse() : round);
-  await restoreKeys(rows, bench);
+  await writeChanges(rows, bench, "creation");
   bench.assertInOrder(rows);
 });
 
@@ -105,8 +107,8 @@ test("keys written concurrently keep their values, and keys created together wit
     bench.write(rows[200]!.key, rows[200]!.value);
     return round;
   };
-  await restoreKeys(rows, bench);
-  assert.deepEqual(bench.fates, { "put-back": 297, "written-since": 2, "back-already": 1 });
+  await writeChanges(rows, bench, "creation");
+  assert.deepEqual(bench.fates, { applied: 297, conflict: 2, already: 1 });
 });
 
 test("lost requests and responses lose no key and preserve the order, and each key is counted once", async () => {
@@ -118,9 +120,9 @@ test("lost requests and responses lose no key and preserve the order, and each k
     if (count % 7 === 0) throw lost();
     return response;
   };
-  await restoreKeys(rows, bench);
+  await writeChanges(rows, bench, "creation");
   bench.assertInOrder(rows);
-  assert.deepEqual(bench.fates, { "put-back": 200 });
+  assert.deepEqual(bench.fates, { applied: 200 });
 });
 
 test("size limits and expired leases affect only the keys concerned", async () => {
@@ -131,11 +133,11 @@ test("size limits and expired leases affect only the keys concerned", async () =
     bench.serve = (request) => {
       if (request.compare.length > operationsMax) throw refusal("TooManyOperations");
       if (TxnRequest.encode(request).length > 1000) throw refusal("RequestTooLarge");
-      if (request.success.some(({ requestPut }) => requestPut!.lease !== 0n)) throw refusal("LeaseNotFound");
+      if (request.success.some(({ requestPut }) => requestPut?.lease)) throw refusal("LeaseNotFound");
       return bench.apply(request);
     };
-    await restoreKeys(rows, bench);
-    assert.deepEqual(bench.fates, { "put-back": 98, "lease-ended": 1, "too-large": 1 });
+    await writeChanges(rows, bench, "creation");
+    assert.deepEqual(bench.fates, { applied: 98, "lease-ended": 1, "too-large": 1 });
   }
 });
 
@@ -148,12 +150,12 @@ test("a full quota, an unresponsive cluster or a stop request ends the restore w
       return bench.apply(request);
     };
     assert.equal(
-      await restoreKeys(rows, bench).then(
+      await writeChanges(rows, bench, "creation").then(
         () => null,
         (thrown) => thrown,
       ),
       error,
     );
-    assert.deepEqual(bench.fates, { "put-back": 15 });
+    assert.deepEqual(bench.fates, { applied: 15 });
   }
 });

@@ -1,0 +1,134 @@
+/** Reads the input of `quorate import` as a desired state: with whole keys, sorted, and each key once. */
+import { throwIfBroken } from "@quorate/platform";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { reasonOf } from "../command-line/go-formatting.ts";
+import { badArguments } from "../ctl/command.ts";
+import { printable } from "../ctl/terminal.ts";
+import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
+import { displayText } from "../history/output-format.ts";
+import { type Format, KeyFileError } from "../key-files/key-file.ts";
+import { type FileEntry, readKeyFile } from "../key-files/reader.ts";
+import { isOpenEnded, placeText } from "./prefix-operand.ts";
+
+export interface FileOptions {
+  /** Null for standard input. */
+  readonly path: string | null;
+  readonly format: Format | null;
+  readonly prefix: Uint8Array;
+  /** What every key in the file begins with, and `prefix` replaces. Null means `prefix` for whole keys, else nothing. */
+  readonly strippedPrefix: Uint8Array | null;
+  readonly includesLeased: boolean;
+}
+
+/** Stands for a lease of the cluster that the file comes from. */
+const FOREIGN_LEASE = -1n;
+
+export class FileState {
+  /** The number of keys without a lease. */
+  permanentCount = 0;
+  /** Printable sentences for the plan. */
+  readonly notes: string[] = [];
+  readonly #options: FileOptions;
+  /** A row's `modRevision` is its line. */
+  readonly #rows = new ExternalSorter<"">(byKeyAndRevision);
+  #relativeCount = 0;
+  /** The number of relative keys that begin with the prefix once more. */
+  #prefixedCount = 0;
+
+  /** Call `close` after use. */
+  constructor(options: FileOptions) {
+    this.#options = options;
+  }
+
+  /** Reads the whole input, and calls `onKey` for each key. Rejects with CommandError. */
+  async read(chunks: AsyncIterable<Uint8Array>, onKey: () => void): Promise<void> {
+    const { path, format } = this.#options;
+    const visit = (entry: FileEntry): void => {
+      this.#add(entry);
+      onKey();
+    };
+
+    try {
+      const { exportedPrefix } = await readKeyFile(chunks, { format, name: path ?? "" }, visit);
+      this.#checkPrefix(exportedPrefix);
+    } catch (error) {
+      throwIfBroken(error);
+      if (error instanceof KeyFileError) throw this.#errorAt(error.line, error.message);
+
+      const cause = error as NodeJS.ErrnoException;
+      throw cause.syscall === undefined ? error : this.#errorAt(null, reasonOf(cause));
+    }
+  }
+
+  /** Yields the keys in ascending order. Throws CommandError at a duplicate. */
+  *keys(): Generator<Version> {
+    let previous: Version | undefined;
+    for (const row of this.#rows) {
+      if (previous !== undefined && Buffer.compare(previous.key, row.key) === 0) {
+        throw this.#errorAt(row.modRevision, `the key ${displayText(row.key)} is in line ${previous.modRevision} too`);
+      }
+      previous = row;
+      yield row;
+    }
+  }
+
+  close(): void {
+    this.#rows.close();
+  }
+
+  #add({ key: name, value, line, isAbsolute, isLeased }: FileEntry): void {
+    const { prefix, strippedPrefix, includesLeased } = this.#options;
+    const stripped = strippedPrefix ?? (isAbsolute ? prefix : null);
+    if (stripped === null) {
+      this.#relativeCount++;
+      if (startsWith(name, prefix)) this.#prefixedCount++;
+    } else if (!startsWith(name, stripped)) {
+      const hint = '--strip-prefix names the beginning of the keys that the prefix replaces, and "" replaces nothing';
+      throw this.#errorAt(line, `the key ${displayText(name)} is not ${placeText(stripped)}`, hint);
+    }
+
+    const key = Buffer.concat([prefix, stripped === null ? name : name.subarray(stripped.length)]);
+    if (key.length === 0) throw this.#errorAt(line, "the key is empty");
+
+    const lease = isLeased && !includesLeased ? FOREIGN_LEASE : 0n;
+    if (lease === 0n) this.permanentCount++;
+    this.#rows.add({ key, value, lease, modRevision: line, createRevision: 0 }, "");
+  }
+
+  /** Refuses the two usual mistakes, after which --prune would delete every key and create it under another name. */
+  #checkPrefix(exportedPrefix: Uint8Array | null): void {
+    const { prefix } = this.#options;
+    const isOwnExport = exportedPrefix !== null && Buffer.compare(exportedPrefix, prefix) === 0;
+    if (isOwnExport) return;
+
+    if (exportedPrefix !== null) this.notes.push(`The input is an export of the keys ${placeText(exportedPrefix)}.`);
+    if (this.#relativeCount === 0) return;
+
+    const shown = displayText(prefix);
+    const otherwise = 'or pass --strip-prefix "" if that is meant';
+    const wasOpenEnded = exportedPrefix !== null && isOpenEnded(exportedPrefix);
+    if (isOpenEnded(prefix) && !wasOpenEnded) {
+      throw badArguments(`the names would follow ${shown} without a separator`, `end the prefix with /, ${otherwise}`);
+    }
+    if (wasOpenEnded && !isOpenEnded(prefix)) {
+      const message = `the input was exported from ${displayText(exportedPrefix)}, so its names may begin with a separator`;
+      throw badArguments(message, `export a prefix that ends with /, ${otherwise}`);
+    }
+    if (prefix.length > 0 && this.#prefixedCount === this.#relativeCount) {
+      const message = `all names in the input begin with ${shown}, which they would then have twice`;
+      throw badArguments(message, `name that beginning in --strip-prefix, ${otherwise}`);
+    }
+  }
+
+  #errorAt(line: number | null, clause: string, hint?: string): CommandError {
+    const place = `${this.#options.path ?? "the input"}${line === null ? "" : `, line ${line}`}`;
+    return new CommandError(EXIT.badInput, printable(`${place}: ${clause}`), hint ? { cause: new Error(hint) } : {});
+  }
+}
+
+function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
+  for (let i = 0; i < prefix.length; i++) {
+    if (bytes[i] !== prefix[i]) return false;
+  }
+  return true;
+}

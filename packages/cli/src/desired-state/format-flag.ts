@@ -1,0 +1,19 @@
+/** The --format flag of `export` and `import`. */
+import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
+import { badArguments } from "../ctl/command.ts";
+import { FORMATS, type Format } from "../key-files/key-file.ts";
+
+export const FORMAT_FLAG: Flag = {
+  ...flag("format", "string", `the file's format, if its name does not tell: ${FORMATS.join(", ")}`),
+  choices: FORMATS,
+};
+
+/** Returns null if the flag is not given. Throws CommandError. */
+export function typedFormat(values: FlagValues): Format | null {
+  if (!values.isSet("format")) return null;
+
+  const typed = values.text("format").toLowerCase().replace(/^\./, "").replace(/^yml$/, "yaml");
+  const format = FORMATS.find((each) => each === typed);
+  if (format === undefined) throw badArguments(`--format takes ${FORMATS.join(", ")}`);
+  return format;
+}

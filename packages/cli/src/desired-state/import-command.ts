@@ -1,0 +1,77 @@
+/** `quorate import PREFIX FILE`: makes a file (file-state.ts) the desired state (reconcile.ts). */
+import { createReadStream } from "node:fs";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { flag } from "../command-line/flags.ts";
+import { badArguments, type CtlCommand } from "../ctl/command.ts";
+import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
+import type { Session } from "../ctl/session.ts";
+import { withHistoryReader } from "../history/history-reader.ts";
+import { Output } from "../history/output-format.ts";
+import { FileState } from "./file-state.ts";
+import { FORMAT_FLAG, typedFormat } from "./format-flag.ts";
+import { prefixAndPathOf } from "./prefix-operand.ts";
+import { checkPlanFlags, PLAN_FLAGS, reconcile } from "./reconcile.ts";
+
+const USAGE = "import takes a prefix and a file, as in: quorate import app/ app.yaml";
+
+export const importCommand: CtlCommand = {
+  name: "import",
+  operands: "<prefix> [file]",
+  summary: "Loads a YAML, JSON or .env file under a prefix",
+  description: `Makes the keys under a prefix match a file, or else standard input. It shows a diff, asks, and writes only what
+differs. Locks and other keys with a lease are left alone, and so is a key that somebody writes after the diff.
+
+It reads flat and nested YAML and JSON, .env, and the output of "consul kv export" and "etcdctl get -w json".`,
+  examples: `quorate import app/ app.yaml --prune
+quorate import app/ app.yaml --prune --dry-run --exit-code   # has anything drifted?
+quorate export staging/ | quorate import production/ --yes`,
+  flags: [
+    flag("prune", "bool", "also delete the keys under the prefix that are not in the file", "false"),
+    ...PLAN_FLAGS,
+    FORMAT_FLAG,
+    flag("strip-prefix", "string", "the beginning of the file's keys that the prefix replaces"),
+    flag("include-leased", "bool", "write the keys that have a lease in etcdctl's output, as permanent keys", "false"),
+  ],
+  async run(session, operands) {
+    const typed = session.values;
+    const { prefix, path } = prefixAndPathOf(typed, operands, USAGE);
+    const prunes = typed.isTrue("prune");
+    checkPlanFlags(typed);
+
+    const file = new FileState({
+      path,
+      prefix,
+      format: typedFormat(typed),
+      strippedPrefix: typed.isSet("strip-prefix") ? bytesOf(typed.text("strip-prefix")) : null,
+      includesLeased: typed.isTrue("include-leased"),
+    });
+    try {
+      await readInput(session, path, file);
+
+      // That is what a failed export leaves in a pipe or a file.
+      if (file.permanentCount === 0) {
+        throw new CommandError(EXIT.badInput, "the input has no permanent keys, so nothing was imported or pruned");
+      }
+
+      const desire = { desired: () => file.keys(), prunes, notes: file.notes, resumeHint: "A rerun finishes it." };
+      await withHistoryReader(session, rangeOfPrefix(prefix), (reader, output) =>
+        reconcile({ session, typed, reader: reader!, output, prefix, ...desire }),
+      );
+    } finally {
+      file.close();
+    }
+  },
+};
+
+async function readInput(session: Session, path: string | null, file: FileState): Promise<void> {
+  const { io } = session;
+  const isTyped = path === null && (io.stdin as NodeJS.ReadStream).isTTY === true;
+  if (isTyped) throw badArguments(USAGE);
+
+  const output = new Output(io, false);
+  try {
+    await file.read(path === null ? io.stdin : createReadStream(path), output.counter("reading"));
+  } finally {
+    output.endProgress();
+  }
+}

@@ -1,0 +1,127 @@
+/** Prints a plan as a diff, or as a line of JSON for each key. */
+import { isUtf8 } from "node:buffer";
+import { sizeText } from "@quorate/platform/formats";
+import { printable } from "../ctl/terminal.ts";
+import { batchesOf, bytesJson, counted, displayText, type Output } from "../history/output-format.ts";
+import type { Plan } from "./plan.ts";
+
+export interface DiffOptions {
+  /** If true, no key and no part of a text is left out. */
+  readonly isComplete: boolean;
+  readonly hasValues: boolean;
+}
+
+/** Deletions come last, so that they are still on the screen at the question. */
+const SIGNS = { leased: " ", blocked: "!", create: "+", update: "~", delete: "-" } as const;
+type Shown = keyof typeof SIGNS;
+
+const DESCRIPTIONS: Readonly<Record<Shown, string>> = {
+  leased: "left alone because of a lease",
+  blocked: "left alone: has a lease now, and should be permanent",
+  create: "to create",
+  update: "to change",
+  delete: "to delete",
+};
+
+const KEYS_SHOWN = 200;
+const LEASED_KEYS_SHOWN = 5;
+const LINES_SHOWN = 20;
+const CHARACTERS_SHOWN = 200;
+/** Of the beginning that two long lines share, this much is shown. */
+const CONTEXT_CHARACTERS = 40;
+const INLINE_BYTES_MAX = 60;
+
+interface Entry {
+  readonly action: Shown;
+  readonly key: Uint8Array;
+  readonly before: Uint8Array | undefined;
+  readonly after: Uint8Array | undefined;
+}
+
+export function showDiff(plan: Plan, options: DiffOptions, output: Output): void {
+  for (const action of Object.keys(SIGNS) as Shown[]) {
+    const usualLimit = action === "leased" ? LEASED_KEYS_SHOWN : KEYS_SHOWN;
+    const limit = options.isComplete || output.isJson ? Infinity : usualLimit;
+    const textOf = output.isJson ? jsonText : entryText;
+    const texts = entriesOf(plan, action, limit, (entry) => textOf(entry, options));
+    for (const batch of batchesOf(texts)) output.lines(batch);
+
+    const hiddenCount = plan.counts[action] - limit;
+    if (hiddenCount <= 0) continue;
+
+    const rest = `${counted(hiddenCount, "more key")} ${DESCRIPTIONS[action]}`;
+    output.lines([`${SIGNS[action]} ... and ${rest}; --list shows every key`]);
+  }
+}
+
+function* entriesOf(plan: Plan, action: Shown, limit: number, textOf: (entry: Entry) => string): Generator<string> {
+  const replaced = plan.list("replaced");
+  let count = 0;
+  for (const { key, value } of plan.list(action)) {
+    if (count === limit) return;
+    count++;
+
+    if (action === "create") yield textOf({ action, key, before: undefined, after: value });
+    else if (action === "update") yield textOf({ action, key, before: replaced.next().value!.value, after: value });
+    else yield textOf({ action, key, before: action === "delete" ? value : undefined, after: undefined });
+  }
+}
+
+function jsonText({ action, key, before, after }: Entry, { hasValues }: DiffOptions): string {
+  return JSON.stringify({
+    ...bytesJson("key", key),
+    action,
+    ...(hasValues && before && bytesJson("before", before)),
+    ...(hasValues && after && bytesJson("after", after)),
+  });
+}
+
+function entryText({ action, key, before, after }: Entry, { hasValues, isComplete }: DiffOptions): string {
+  const heading = `${SIGNS[action]} ${displayText(key)}`;
+  const values = [before, after].filter((value) => value !== undefined);
+  if (values.length === 0) return `${heading}  (${DESCRIPTIONS[action]})`;
+  if (!hasValues) return heading;
+
+  const fitsOneLine = values.every(({ length }) => length <= INLINE_BYTES_MAX);
+  if (fitsOneLine) return `${heading}  ${values.map(displayText).join(" -> ")}`;
+
+  const isText = values.every((value) => isUtf8(value));
+  if (!isText) return `${heading}  (binary, ${values.map(({ length }) => sizeText(length)).join(" -> ")})`;
+
+  return [heading, ...changedLines(linesOf(before), linesOf(after), isComplete)].join("\n    ");
+}
+
+function linesOf(value: Uint8Array | undefined): string[] {
+  return value === undefined ? [] : Buffer.from(value).toString().split("\n");
+}
+
+/** Formats all lines from the first difference to the last. */
+function changedLines(before: readonly string[], after: readonly string[], isComplete: boolean): string[] {
+  const start = sharedLength(before, after);
+  const sharedAtEnd = sharedLength(before.slice(start).reverse(), after.slice(start).reverse());
+  const column = Math.max(0, sharedLength(before[start] ?? "", after[start] ?? "") - CONTEXT_CHARACTERS);
+
+  const format = (sign: string, all: readonly string[]): string[] => {
+    const changed = all.slice(start, all.length - sharedAtEnd);
+    return (isComplete ? changed : shortened(changed, column)).map((line) => `${sign} ${printable(line)}`);
+  };
+  return [...format("-", before), ...format("+", after)];
+}
+
+/** If the first line is long, it is shown from `column` on. */
+function shortened(lines: readonly string[], column: number): string[] {
+  const shown = lines.slice(0, LINES_SHOWN).map((line, i) => {
+    const skipsBeginning = i === 0 && column > 0 && line.length > CHARACTERS_SHOWN;
+    const rest = skipsBeginning ? `...${line.slice(column)}` : line;
+    return rest.length > CHARACTERS_SHOWN ? `${rest.slice(0, CHARACTERS_SHOWN)}...` : rest;
+  });
+
+  const hiddenCount = lines.length - shown.length;
+  return hiddenCount === 0 ? shown : [...shown, `... and ${counted(hiddenCount, "more line")}; --list shows all`];
+}
+
+function sharedLength(a: ArrayLike<string>, b: ArrayLike<string>): number {
+  let length = 0;
+  while (length < a.length && a[length] === b[length]) length++;
+  return length;
+}

@@ -1,0 +1,230 @@
+/**
+ * The common part of `import` and `revert`:
+ *
+ *     desired state ──┐
+ *     current keys ───┴─▶ plan ─▶ diff ─▶ question ─▶ one transaction, or several ─▶ the command that takes it back
+ */
+import { isUtf8 } from "node:buffer";
+import { methods } from "@quorate/client/cluster";
+import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
+import { ownCommand, shellQuote, typedConnectionFlags } from "../cluster/suggested-commands.ts";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
+import { badArguments } from "../ctl/command.ts";
+import type { Session } from "../ctl/session.ts";
+import { printable } from "../ctl/terminal.ts";
+import type { Version } from "../history/external-sort.ts";
+import { type HistoryReader, isTxnTooLarge, retryIfCompacted } from "../history/history-reader.ts";
+import { counted, displayText, type Output } from "../history/output-format.ts";
+import { joinStates } from "./comparison.ts";
+import { refuseKubernetesObject, refuseKubernetesPrefix } from "./kubernetes-guard.ts";
+import { Plan } from "./plan.ts";
+import { showDiff } from "./plan-diff.ts";
+import { ALL_KEYS_FLAG, isOpenEnded, placeText } from "./prefix-operand.ts";
+import { Tallies } from "./tallies.ts";
+import { guardOf, type WriteOutcome, writeAtomically } from "./transaction.ts";
+import { runWrites, type WriteRun } from "./write-run.ts";
+
+export const PLAN_FLAGS: readonly Flag[] = [
+  ...CONFIRMATION_FLAGS,
+  flag("exit-code", "bool", `with --dry-run: exit with ${EXIT.drift} if any key differs`, "false"),
+  flag("list", "bool", "show the whole diff, however long", "false"),
+  flag("keys-only", "bool", "show no values in the diff", "false"),
+  ALL_KEYS_FLAG,
+];
+
+/** Throws CommandError if {@link PLAN_FLAGS} contradict each other. */
+export function checkPlanFlags(values: FlagValues): void {
+  if (values.isTrue("exit-code") && !values.isTrue("dry-run")) throw badArguments("--exit-code needs --dry-run");
+}
+
+export interface Reconciliation {
+  readonly session: Session;
+  /** The flags without the environment's. */
+  readonly typed: FlagValues;
+  /** Its range is that of `prefix`. */
+  readonly reader: HistoryReader;
+  readonly output: Output;
+  readonly prefix: Uint8Array;
+  /** Returns the desired keys in ascending order. May be called again. */
+  desired(): Iterable<Version>;
+  readonly prunes: boolean;
+  /** Printable sentences that say where the desired state comes from. */
+  readonly notes: readonly string[];
+  /** A sentence that says how to finish after an interruption. */
+  readonly resumeHint: string;
+}
+
+/** The default of --max-request-bytes, less the header of a Raft entry. Members do not tell their limit. */
+const ATOMIC_BYTES_MAX = 1.5 * 1024 * 1024 - 1024;
+
+const FAILURES: Readonly<Partial<Record<WriteOutcome, string>>> = {
+  conflict: "Written since the plan",
+  "too-large": "Too large for the members' --max-request-bytes",
+};
+
+/** Rejects with CommandError or StoreError unless the prefix ends up as desired, or this is a dry run. */
+export async function reconcile(task: Reconciliation): Promise<void> {
+  const { session, reader, prefix, output } = task;
+  await refuseKubernetesPrefix(reader, prefix);
+
+  const plan = await retryIfCompacted(output, () => planOf(task));
+  try {
+    const isAtomic = await fitsOneTransaction(plan, reader);
+    showPlan(task, plan, isAtomic);
+
+    const hasDrift = plan.changeCount + plan.counts.blocked > 0;
+    if (session.values.isTrue("exit-code") && hasDrift) throw new CommandError(EXIT.drift, "");
+    if (session.values.isTrue("dry-run")) return;
+
+    if (plan.changeCount > 0) await apply(task, plan, isAtomic);
+    if (plan.counts.blocked > 0) {
+      throw new CommandError(EXIT.error, `not written because of a lease: ${counted(plan.counts.blocked)}`);
+    }
+  } finally {
+    plan.close();
+  }
+}
+
+async function planOf({ reader, desired, prunes, output }: Reconciliation): Promise<Plan> {
+  const { revision } = await reader.header();
+  const plan = new Plan(prunes);
+  const count = output.counter("comparing");
+  try {
+    await joinStates(desired(), reader.keysAt(revision), (wanted, current) => {
+      refuseKubernetesObject(wanted);
+      refuseKubernetesObject(current);
+      plan.add(wanted, current);
+      count();
+    });
+    return plan;
+  } catch (error) {
+    plan.close();
+    throw error;
+  }
+}
+
+/** Tests the members' --max-txn-ops with a transaction that only has the compares. */
+async function fitsOneTransaction(plan: Plan, { cluster }: HistoryReader): Promise<boolean> {
+  if (plan.changeCount <= 1) return true;
+  if (plan.requestBytes > ATOMIC_BYTES_MAX) return false;
+
+  try {
+    await cluster.call(methods.txn, { compare: Array.from(plan.list("create", "update", "delete"), guardOf) });
+    return true;
+  } catch (error) {
+    if (isTxnTooLarge(error)) return false;
+    throw error;
+  }
+}
+
+function showPlan(task: Reconciliation, plan: Plan, isAtomic: boolean): void {
+  const { session, prefix, output, notes, prunes } = task;
+  const { values } = session;
+  const { counts } = plan;
+  showDiff(plan, { isComplete: values.isTrue("list"), hasValues: !values.isTrue("keys-only") }, output);
+  if (output.isJson) output.json([{ plan: counts, atomic: isAtomic }]);
+
+  const lines = [...notes];
+  if (counts.extra > 0) lines.push(`Not in the input, and kept without --prune: ${counted(counts.extra)}.`);
+  if (prunes && isOpenEnded(prefix)) lines.push(`The prefix also matches longer names than ${displayText(prefix)}.`);
+
+  const where = `${placeText(prefix)} at ${printable(values.text("endpoints"))}`;
+  if (plan.changeCount === 0) return say(output, [...lines, `Nothing to change ${where}.`]);
+
+  const [created, changed, deleted, same] = [counts.create, counts.update, counts.delete, counts.same].map((count) =>
+    count.toLocaleString("en-US"),
+  );
+  lines.push(`Plan ${where}: ${created} to create, ${changed} to change, ${deleted} to delete, ${same} unchanged.`);
+  lines.push(isAtomic ? "It is applied in one transaction." : notAtomicText(task));
+  say(output, ["", ...lines]);
+}
+
+function notAtomicText({ resumeHint }: Reconciliation): string {
+  return `It is too large for one transaction, so clients see it in parts, and it may stop halfway. ${resumeHint}`;
+}
+
+async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promise<void> {
+  const { session, reader, output, resumeHint } = task;
+  await confirmInSession(session);
+
+  // Unlike the plan's revision, this one keeps what others have written during the question.
+  const { revision } = await reader.header();
+  const undo = undoCommand(task, revision);
+  if (!isAtomic) say(output, [`Writing after revision ${revision}.`]);
+
+  const done = new Tallies<WriteOutcome>();
+  const run: WriteRun = {
+    cluster: reader.cluster,
+    output,
+    resumeHint,
+    settled: (change, outcome) => done.add(outcome, change),
+    state: () =>
+      `${done.count("applied").toLocaleString("en-US")} of ${counted(plan.changeCount, "change")} are applied`,
+  };
+  const outcome = await runWrites(run, async (target) => {
+    // A single key cannot be split, and `writeInParts` names it if it is too large.
+    if (isAtomic && plan.changeCount > 1) return writeAtomically([...plan.list("create", "update", "delete")], target);
+
+    await plan.writeInParts(target);
+    return "done";
+  }).catch((error: unknown) => {
+    showResult(done, undo, output);
+    throw error;
+  });
+
+  if (outcome === "too-large") {
+    say(output, ["The members' --max-request-bytes is below the default.", notAtomicText(task)]);
+    return apply(task, plan, false);
+  }
+
+  const mayHaveWritten = outcome === "unknown" || done.count("applied") > 0;
+  showResult(done, mayHaveWritten ? undo : null, output);
+
+  const leftCount = plan.changeCount - done.count("applied") - done.count("already");
+  if (leftCount === 0) return;
+
+  const cause = new Error("a rerun shows a new plan, which may overwrite what was written since");
+  const messages = {
+    done: `not applied: ${counted(leftCount, "change")}`,
+    refused: "nothing was changed, because keys were written since the plan",
+    unknown: "the transaction may have been applied: its response was lost, and keys were written since",
+  };
+  throw new CommandError(EXIT.error, messages[outcome], done.has("conflict") ? { cause } : {});
+}
+
+function showResult(done: Tallies<WriteOutcome>, undo: string | null, output: Output): void {
+  for (const [outcome, { count, examples }] of done) {
+    const failure = FAILURES[outcome];
+    if (failure === undefined) continue;
+
+    say(output, [`${failure}: ${counted(count)}`, ...examples.map(({ key }) => `  ${displayText(key)}`)]);
+  }
+  if (output.isJson) return output.json([{ done: done.counts, undo }]);
+
+  if (done.has("already")) output.lines([`Somebody else has applied ${counted(done.count("already"), "change")}.`]);
+  if (done.has("applied")) output.lines([`Applied ${counted(done.count("applied"), "change")}.`]);
+  if (undo !== null) output.lines(["To take it back:", `  ${undo}`]);
+}
+
+function undoCommand({ prefix, typed }: Reconciliation, revision: number): string {
+  const flags = [`--to ${revision}`, ...typedConnectionFlags(typed)];
+  const operand = prefix.length === 0 ? "--all-keys" : shellWordOf(prefix);
+
+  const looksLikeFlag = prefix[0] === "-".charCodeAt(0);
+  const words = looksLikeFlag ? [...flags, "--", operand] : [operand, ...flags];
+  return [ownCommand(), "revert", ...words].join(" ");
+}
+
+function shellWordOf(bytes: Uint8Array): string {
+  const buffer = Buffer.from(bytes);
+  const text = buffer.toString();
+  const isPrintable = isUtf8(buffer) && printable(text) === text;
+  return isPrintable ? shellQuote(text) : `$'${buffer.toString("hex").replace(/../g, "\\x$&")}'`;
+}
+
+/** With `-w json`, sentences go to stderr. */
+function say(output: Output, lines: readonly string[]): void {
+  if (output.isJson) output.notice(lines.join("\n"));
+  else output.lines(lines);
+}

@@ -1,0 +1,54 @@
+/** `quorate revert PREFIX --to …`: makes a past moment (past-state.ts) the desired state (reconcile.ts). */
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { flag } from "../command-line/flags.ts";
+import { badArguments, type CtlCommand } from "../ctl/command.ts";
+import { rangeOfPrefix } from "../ctl/input-parsing.ts";
+import { SOURCE_FLAGS } from "../history/backup-selection.ts";
+import { withHistoryReader } from "../history/history-reader.ts";
+import { stateAt } from "./past-state.ts";
+import { prefixOf } from "./prefix-operand.ts";
+import { checkPlanFlags, PLAN_FLAGS, reconcile } from "./reconcile.ts";
+import { namesBackups, typedMoment } from "./state-request.ts";
+
+export const revert: CtlCommand = {
+  name: "revert",
+  operands: "<prefix> --to <time>",
+  summary: "Takes a prefix back to a past moment",
+  description: `Takes the keys under a prefix back to a past moment: changed and deleted keys get their old values, and
+keys that were created since are deleted. It shows a diff, and asks. Locks and other keys with a lease are
+left alone, and so is a key that somebody writes after the diff.
+
+Where the history is compacted it reads the members' backups. With --from it reads only what that names.`,
+  examples: `quorate revert app/ --to 14:05
+quorate revert app/ --to 1h --dry-run
+quorate revert app/ --to 5119            # a revision
+quorate revert app/ --from snapshot.db`,
+  flags: [
+    flag("to", "string", 'the moment: a time such as 14:05, 1h or "2026-12-24 18:00:30", or a revision'),
+    ...PLAN_FLAGS,
+    ...SOURCE_FLAGS,
+  ],
+  async run(session, operands) {
+    const typed = session.values;
+    const prefix = prefixOf(typed, operands, "revert takes one prefix");
+    const moment = typedMoment(typed, "to");
+    if (moment === null && !namesBackups(typed)) throw badArguments("say to which moment, as in --to 14:05 or --to 1h");
+    checkPlanFlags(typed);
+
+    const range = rangeOfPrefix(prefix);
+    await withHistoryReader(session, range, async (reader, output) => {
+      if (reader === null)
+        throw new CommandError(EXIT.error, "nothing was changed, because that needs a running member");
+
+      const past = await stateAt({ session, reader, output, range, moment, flagName: "to" });
+      try {
+        // A relative time would mean another moment later.
+        const resumeHint = `The same command with --to ${past.revision} finishes it.`;
+        const desire = { desired: past.keys, prunes: true, notes: past.notes, resumeHint };
+        await reconcile({ session, typed, reader, output, prefix, ...desire });
+      } finally {
+        past.close();
+      }
+    });
+  },
+};

@@ -1,0 +1,47 @@
+/** Which moment `export` and `revert` ask for, and what they get. */
+import type { Moment } from "@quorate/backups/catalog/archive";
+import type { FlagValues } from "../command-line/flags.ts";
+import { badArguments } from "../ctl/command.ts";
+import type { KeyRange } from "../ctl/input-parsing.ts";
+import type { Session } from "../ctl/session.ts";
+import type { Version } from "../history/external-sort.ts";
+import type { HistoryReader } from "../history/history-reader.ts";
+import type { Output } from "../history/output-format.ts";
+import { momentOf } from "../time/time-arguments.ts";
+
+export interface StateRequest {
+  readonly session: Session;
+  /** Null if no member answers, which needs --from. */
+  readonly reader: HistoryReader | null;
+  readonly output: Output;
+  readonly range: KeyRange;
+  /** Null means now, or the last revision of the file that --from names. */
+  readonly moment: Moment | null;
+  /** The flag that takes the moment, for messages. */
+  readonly flagName: "at" | "to";
+}
+
+export interface PastState {
+  readonly revision: number;
+  /** Printable sentences that say which moment it is, and where it was read. */
+  readonly notes: readonly string[];
+  /** Returns the keys in ascending order. May be called again, until `close`. */
+  keys(): Iterable<Version>;
+  close(): void;
+}
+
+/** Parses the moment's flag; null if it is not given. Throws CommandError. */
+export function typedMoment(values: FlagValues, flagName: StateRequest["flagName"]): Moment | null {
+  if (values.isSet("from") && values.text("from") === "") throw badArguments("--from is empty");
+  if (!values.isSet(flagName)) return null;
+
+  const moment = momentOf(values.text(flagName), Date.now(), flagName);
+  const isLatest = moment.revision === undefined && moment.timeMs === undefined;
+  if (isLatest && !namesBackups(values))
+    throw badArguments(`--${flagName} latest means the end of the backups, and needs --from`);
+  return moment;
+}
+
+export function namesBackups(values: FlagValues): boolean {
+  return values.isSet("from") && values.text("from") !== "none";
+}

@@ -1,0 +1,125 @@
+/**
+ * Applies changes in one transaction, which requires that each key is as the plan has seen it. That also makes it safe to
+ * repeat a transaction whose response was lost. A key that was created and deleted since the plan counts as unchanged.
+ */
+import { CompareResult, CompareTarget } from "@quorate/api";
+import type { Compare, Init, KeyValue, RequestOp, TxnRequest, TxnResponse } from "@quorate/api/messages";
+import { StoreError, UnknownOutcomeError } from "@quorate/client";
+import type { Row } from "../history/external-sort.ts";
+import { isTxnTooLarge } from "../history/history-reader.ts";
+
+/** A put, or a deletion if its tag is "delete". `modRevision` is the key's at the time of the plan; 0 if it was absent. */
+export type Change = Row;
+
+/** "already" and "conflict" mean that somebody has written the key since the plan: as desired, or otherwise. */
+export type WriteOutcome = "applied" | "already" | "conflict" | "lease-ended" | "too-large";
+
+export interface Target {
+  /** Sends one transaction. Rejects with StoreError. */
+  txn(request: Init<TxnRequest>): Promise<TxnResponse>;
+  /** Waits before a retry. */
+  pause(): Promise<void>;
+  /** Called at most once per key. After somebody else's write, `change` has the key's new `modRevision`. */
+  settled(change: Change, outcome: WriteOutcome): void;
+  /** True if nothing more should be sent. */
+  isStopped(): boolean;
+}
+
+export interface Attempt {
+  readonly revision: number;
+  /** Null if the transaction was applied. Otherwise each change's key as it is now; undefined if it is absent. */
+  readonly present: readonly (KeyValue | undefined)[] | null;
+}
+
+/** Writing fails after this many attempts in a row without a response, which take longer than a leader election. */
+export const ATTEMPTS_MAX = 5;
+
+/** Sends the transaction once, with the additional `condition`. Rejects with StoreError. */
+export async function attempt(changes: readonly Change[], target: Target, condition?: Init<Compare>): Promise<Attempt> {
+  const compare = changes.map(guardOf);
+  if (condition !== undefined) compare.push(condition);
+
+  const written = await target.txn({ compare, success: changes.map(operationOf) });
+  if (written.succeeded) return { revision: written.header!.revision, present: null };
+
+  const { header, responses } = await target.txn({ success: changes.map(({ key }) => ({ requestRange: { key } })) });
+  return { revision: header!.revision, present: responses.map(({ responseRange }) => responseRange!.kvs[0]) };
+}
+
+/**
+ * Judges a key after a failed attempt. Returns null if it is still as the plan has seen it. `isInDoubt` means that an
+ * earlier attempt may have been applied.
+ */
+export function outcomeOf(change: Change, present: KeyValue | undefined, isInDoubt: boolean): WriteOutcome | null {
+  if ((present?.modRevision ?? 0) === change.modRevision) return null;
+  if (!isAsDesired(change, present)) return "conflict";
+
+  return isInDoubt ? "applied" : "already";
+}
+
+/**
+ * - "done": all keys are as desired.
+ * - "refused": nothing was changed, because of the keys that were settled as conflicts.
+ * - "too-large": nothing was changed, because of the members' limits.
+ * - "unknown": the response was lost, and later writes or a stop hide whether the transaction was applied.
+ */
+export type AtomicOutcome = "done" | "refused" | "too-large" | "unknown";
+
+/** Applies all changes or none. Rejects with StoreError, after which either may be the case. */
+export async function writeAtomically(changes: readonly Change[], target: Target): Promise<AtomicOutcome> {
+  let isInDoubt = false;
+  for (let count = 1; !target.isStopped(); count++) {
+    try {
+      const { present } = await attempt(changes, target);
+      const outcomes = changes.map((change, i) => (present ? outcomeOf(change, present[i], isInDoubt) : "applied"));
+      if (outcomes.some((outcome) => outcome !== null)) return settleAll(changes, outcomes, isInDoubt, target);
+    } catch (error) {
+      if (isTxnTooLarge(error) && !isInDoubt) return "too-large";
+      if (!isTransient(error) || count >= ATTEMPTS_MAX) throw error;
+      if (error instanceof UnknownOutcomeError) isInDoubt = true;
+    }
+    await target.pause();
+  }
+  return "unknown";
+}
+
+function settleAll(
+  changes: readonly Change[],
+  outcomes: readonly (WriteOutcome | null)[],
+  isInDoubt: boolean,
+  target: Target,
+): AtomicOutcome {
+  const isDone = outcomes.every((outcome) => outcome === "applied" || outcome === "already");
+  for (const [i, outcome] of outcomes.entries()) {
+    if (outcome !== null) target.settled(changes[i]!, isDone ? outcome : "conflict");
+  }
+  if (isDone) return "done";
+
+  const hasUntouchedKey = changes.some(({ modRevision }, i) => modRevision > 0 && outcomes[i] === null);
+  return isInDoubt && !hasUntouchedKey ? "unknown" : "refused";
+}
+
+/** Returns an upper bound for what a change adds to a request. The key is in the compare too. */
+export function requestBytesOf({ key, value, tag }: Pick<Change, "key" | "value" | "tag">): number {
+  return FRAMING_BYTES + 2 * key.length + (tag === "delete" ? 0 : value.length);
+}
+
+const FRAMING_BYTES = 48;
+
+export function isTransient(error: unknown): boolean {
+  return error instanceof StoreError && (error.retryable || error instanceof UnknownOutcomeError);
+}
+
+export function guardOf({ key, modRevision }: Change): Init<Compare> {
+  return { key, target: CompareTarget.MOD, result: CompareResult.EQUAL, modRevision };
+}
+
+function operationOf({ key, value, lease, tag }: Change): Init<RequestOp> {
+  return tag === "delete" ? { requestDeleteRange: { key } } : { requestPut: { key, value, lease } };
+}
+
+function isAsDesired({ tag, value, lease }: Change, present: KeyValue | undefined): boolean {
+  if (tag === "delete") return present === undefined;
+
+  return present?.lease === lease && Buffer.compare(present.value, value) === 0;
+}

@@ -1,0 +1,58 @@
+/** Connects the writer with a cluster, the progress line and the process's signals. */
+import { NoSpaceError } from "@quorate/client";
+import { type Cluster, methods, pause } from "@quorate/client/cluster";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import type { Output } from "../history/output-format.ts";
+import type { Target } from "./transaction.ts";
+
+export interface WriteRun extends Pick<Target, "settled"> {
+  readonly cluster: Cluster;
+  readonly output: Output;
+  /** Returns a clause that says how far the writing has got. */
+  state(): string;
+  /** A sentence that says how to resume. */
+  readonly resumeHint: string;
+}
+
+const PAUSE_MS = 500;
+const SIGNALS = ["SIGINT", "SIGTERM"] as const;
+
+/**
+ * Runs `write`. The first signal lets the transactions in flight finish, so that the count is accurate. A second signal
+ * terminates the process. Rejects with CommandError or StoreError, after it has said how far the writing has got.
+ */
+export async function runWrites<Result>(run: WriteRun, write: (target: Target) => Promise<Result>): Promise<Result> {
+  const { cluster, output, state, resumeHint } = run;
+  let isStopped = false;
+  const stop = (): void => {
+    isStopped = true;
+  };
+
+  for (const signal of SIGNALS) process.once(signal, stop);
+  try {
+    const result = await write({
+      txn(request) {
+        output.progress(state);
+        return cluster.call(methods.txn, request);
+      },
+      pause: () => pause(cluster.platform.timers, PAUSE_MS),
+      settled: run.settled,
+      isStopped: () => isStopped,
+    });
+    if (!isStopped) return result;
+  } catch (error) {
+    output.notice(`Stopped: ${state()}, perhaps a few more. ${resumeHint}`);
+    if (!(error instanceof NoSpaceError)) throw error;
+
+    const cause = new Error(
+      "`quorate space` shows what fills the quota. Freeing space compacts the history that has the old values, so first run\n" +
+        "`quorate snapshot save FILE`. `undelete` and `revert` read it with --from FILE",
+    );
+    throw new CommandError(EXIT.error, error.message, { cause });
+  } finally {
+    for (const signal of SIGNALS) process.off(signal, stop);
+  }
+
+  output.notice(`Stopped: ${state()}. ${resumeHint}`);
+  throw new CommandError(EXIT.interrupted, "");
+}

@@ -1,0 +1,169 @@
+/** `quorate export`, `import` and `revert` at one member, each test under a prefix of its own. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { prefixEnd } from "@quorate/api";
+import { type CommandResult, runQuorate, ServerProcess, sleep, until, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
+import { without } from "./harness/programs.ts";
+
+const root = mkdtempSync(join(tmpdir(), "quorate-revert-"));
+let member: ServerProcess;
+
+before(async () => {
+  const backups = [`--backup-to=${join(root, "backups")}`, "--backup-continuous=1s"];
+  member = await ServerProcess.quorate({ flags: ["--max-txn-ops=20", "--max-request-bytes=100000", ...backups] });
+  await untilBackedUp();
+});
+after(async () => {
+  await member.dispose();
+  rmSync(root, { recursive: true });
+});
+
+async function run(words: string, { input = "", code = 0, at = member } = {}): Promise<CommandResult> {
+  const flags = [`--endpoints=${at.endpoint}`, `--command-timeout=${WAIT_TIMEOUT_MS}ms`];
+  const result = await runQuorate([...words.split(" "), ...flags], { input });
+  assert.equal(result.code, code, result.stdout + result.stderr);
+  return result;
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: the responses are JSON, of which each caller knows the shape.
+async function call(path: string, body: object, at = member): Promise<any> {
+  const response = await fetch(`http://${at.endpoint}/v3/${path}`, { method: "POST", body: JSON.stringify(body) });
+  assert.ok(response.ok);
+  return response.json();
+}
+
+async function put(key: string, value: string, lease = 0): Promise<number> {
+  return Number((await call("kv/put", { key: btoa(key), value: btoa(value), lease })).header.revision);
+}
+
+async function stateOf(prefix: string, at = member): Promise<Record<string, string>> {
+  const range = { key: btoa(prefix), range_end: Buffer.from(prefixEnd(Buffer.from(prefix))).toString("base64") };
+  const { kvs = [] }: { kvs?: { key: string; value?: string }[] } = await call("kv/range", range, at);
+  return Object.fromEntries(kvs.map(({ key, value = "" }) => [atob(key).slice(prefix.length), atob(value)]));
+}
+
+async function untilBackedUp(): Promise<void> {
+  const metrics = async () => (await fetch(`http://${member.endpoint}/metrics`)).text();
+  await until("all writes are backed up", async () => /^quorate_backup_lag_seconds 0$/m.test(await metrics()));
+}
+
+function runLastLine({ stdout }: CommandResult): void {
+  execFileSync("bash", ["-c", `node() { "$0" "$@"; }; ${stdout.trim().split("\n").at(-1)} --yes`, process.execPath]);
+}
+
+const AWKWARD = { "": "root", a: "007", "a/b": "line\n", empty: "", "\xff\0": "\xfe\r\n" };
+
+test("an export is imported with the same bytes, and a second import writes nothing", async () => {
+  for (const [name, value] of Object.entries(AWKWARD)) await put(`from/${name}`, value);
+  const { stdout: input } = await run("export from/");
+
+  await run("import to/ --dry-run --exit-code", { input, code: 6 });
+  assert.deepEqual(await stateOf("to/"), {});
+
+  const revision = await put("tick", "");
+  await run("import to/ --yes", { input });
+  await run("import to/ --prune", { input });
+  assert.deepEqual(await stateOf("to/"), AWKWARD);
+  assert.equal(await put("tick", ""), revision + 2);
+
+  const refused = await run("export from/ --format json", { code: 1 });
+  assert.match(refused.stderr, /--format yaml holds any/);
+  assert.equal(refused.stdout, "");
+});
+
+test("keys are copied to etcd and back, and the import is taken back there", { skip: without("etcd") }, async (t) => {
+  const at = await ServerProcess.etcd();
+  t.after(() => at.dispose());
+  for (const [name, value] of Object.entries(AWKWARD)) await put(`copy/${name}`, value);
+  const { stdout: input } = await run("export copy/");
+
+  const imported = await run("import copy/ --yes", { input, at });
+  assert.deepEqual(await stateOf("copy/", at), AWKWARD);
+  assert.equal((await run("export copy/", { at })).stdout, input);
+
+  runLastLine(imported);
+  assert.deepEqual(await stateOf("copy/", at), {});
+});
+
+test("--prune leaves leased keys and neighbors alone, and its last line takes it back", async () => {
+  await call("lease/grant", { ID: 7, TTL: 1000 });
+  await put("it's/lock/7", "", 7);
+  await put("it's/old", "1");
+  await put("it's0", "neighbor");
+  assert.match((await run("export it's/")).stderr, /Left out: 1 key with a lease/);
+
+  const imported = await run("import it's/ --prune --yes", { input: "db:\n  port: 1.10\n" });
+  assert.deepEqual(await stateOf("it's"), { "/db/port": "1.10", "/lock/7": "", 0: "neighbor" });
+
+  runLastLine(imported);
+  await run("import it's/ --yes", { input: "lock/7: taken", code: 1 });
+  assert.deepEqual(await stateOf("it's/"), { "lock/7": "", old: "1" });
+});
+
+test("an empty, truncated or mistaken input prunes nothing", async () => {
+  await put("safe/a", "1");
+  await put("safe/b", "2");
+  const { stdout } = await run("export safe/");
+
+  const cases: [string, string, number, RegExp][] = [
+    ["safe/", "", 3, /no permanent keys/],
+    ["safe/", stdout.slice(0, stdout.indexOf("\nb:") + 1), 3, /cut off/],
+    ["safe/", "x/y: 1\nx:\n  y: 2\n", 3, /line 3: the key safe\/x\/y is in line 1 too/],
+    ["safe/", "safe/a: 1\n", 128, /twice/],
+    ["safe", stdout, 128, /without a separator/],
+    ["safe/", '[{"key":"other/a","flags":0,"value":"MQ=="}]', 3, /other\/a is not under safe\//],
+  ];
+  for (const [prefix, input, code, message] of cases) {
+    assert.match((await run(`import ${prefix} --prune --yes`, { input, code })).stderr, message);
+  }
+  assert.deepEqual(await stateOf("safe"), { "/a": "1", "/b": "2" });
+});
+
+test("a plan beyond the members' limits says that it is not atomic, and is applied", async () => {
+  const many = Object.fromEntries(Array.from({ length: 21 }, (_, i) => [`k${i}`, "v"]));
+  const large = { a: "a".repeat(60_000), b: "b".repeat(60_000) };
+  for (const [name, state] of Object.entries({ many, large })) {
+    const { stdout } = await run(`import ${name}/ --yes`, { input: JSON.stringify(state) });
+    assert.match(stdout, /too large for one transaction/);
+    assert.deepEqual(await stateOf(`${name}/`), state);
+  }
+});
+
+test("Kubernetes' prefix is refused, but not another program's /registry/", async () => {
+  await run("import /registry/services/ --yes", { input: "web: 10.0.0.1" });
+
+  await put("/registry/namespaces/kube-system", "k8s\0object");
+  for (const words of ["import /registry/configmaps/shop/ --yes", "revert --all-keys --to 1 --yes"]) {
+    assert.match((await run(words, { input: "a: 1", code: 1 })).stderr, /belongs to Kubernetes/);
+  }
+});
+
+test("revert reaches a compacted moment through the backups or a snapshot, and guesses none", async () => {
+  const good = { changed: "1", deleted: "2" };
+  for (const [name, value] of Object.entries(good)) await put(`past/${name}`, value);
+  const snapshot = join(root, "good.db");
+  await run(`snapshot save ${snapshot}`);
+  const time = new Date().toISOString();
+  await sleep(2);
+
+  for (const source of [`--to ${time}`, `--from ${snapshot}`]) {
+    await put("past/changed", "bad");
+    await call("kv/deleterange", { key: btoa("past/deleted") });
+    const revision = await put("past/created", "3");
+    await untilBackedUp();
+    await call("kv/compaction", { revision, physical: true });
+
+    await run(`revert past/ ${source} --yes`);
+    assert.deepEqual(await stateOf("past/"), good);
+  }
+  assert.deepEqual(JSON.parse((await run(`export past/ --at ${time} -w json`)).stdout), good);
+
+  for (const moment of [`${time} --from none`, "30d", "999999", `now --from ${join(root, "backups")}`]) {
+    await run(`revert past/ --to ${moment} --yes`, { code: 1 });
+  }
+  assert.deepEqual(await stateOf("past/"), good);
+});
