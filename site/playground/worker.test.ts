@@ -133,6 +133,19 @@ describe("the playground's worker", { skip: without("chromium") }, () => {
       assert.deepEqual(verdictOf(await worker.after(0)), [null, 3, 0]);
     }));
 
+  it("lists a level, reverts a prefix, and runs the command that takes that back", () =>
+    withWorker(url, "members", async (worker) => {
+      const enter = (line: string) => worker.enter(line, { kind: "advance", byMs: 3000 });
+      await enter("put app/color green");
+      await enter("put app/db/host one");
+
+      const reverted = await enter("revert app/ --to 4s --yes");
+      assert.equal(await enter("ls app/"), "app/color\n", reverted);
+
+      await enter(`${reverted.trim().split("\n").at(-1)} --yes`);
+      assert.equal(await enter("ls app/"), "app/color\napp/db/\n");
+    }));
+
   it("runs the cluster status that its errors advise, and the command that status advises", () =>
     withWorker(url, "members", async (worker) => {
       assert.match(await worker.enter("quorate cluster status"), /^NAME .*\nm1 .*Everything is well/s);

@@ -1,4 +1,4 @@
-/** Replaces what `history` and `undelete` need for backups, temporary files and Kubernetes' objects. */
+/** Replaces what `history`, `revert` and `undelete` need for backups, temporary files and Kubernetes' objects. */
 function absent(): never {
   throw new Error("the playground has no files, backups or Kubernetes objects");
 }
@@ -12,6 +12,7 @@ export {
   // The commands import these when they need them.
   absent as decoderOf,
   absent as readIdentities,
+  absent as stateInBackups,
   absent as undeleteObjects,
 };
 

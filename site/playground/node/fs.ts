@@ -6,8 +6,13 @@ function missing(path: string): never {
   });
 }
 
-export function existsSync(): boolean {
-  return false;
+/** The program is on PATH, so that the commands which it suggests begin with "quorate". */
+export function existsSync(path: string): boolean {
+  return path === "/quorate";
+}
+
+export function realpathSync(path: string): string {
+  return existsSync(path) ? path : missing(path);
 }
 
 const CONSTANTS = {};
@@ -20,7 +25,6 @@ export {
   missing as readFileSync,
   missing as readlinkSync,
   missing as readSync,
-  missing as realpathSync,
   missing as statSync,
   missing as writeSync,
 };

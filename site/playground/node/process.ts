@@ -3,7 +3,7 @@ import { Buffer } from "./buffer.ts";
 import { currentCommand } from "./current-command.ts";
 import * as timers from "./timers.ts";
 
-const ENV: Record<string, string> = {};
+const ENV: Record<string, string> = { PATH: "/" };
 const PPID = 0;
 
 const ARGV: readonly string[] = ["node", "/quorate"];

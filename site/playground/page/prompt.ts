@@ -11,6 +11,8 @@ const EXAMPLES: readonly (readonly string[])[] = [
   ["del color"],
   ["history color"],
   ["undelete color --since 1h --yes"],
+  ["ls -l"],
+  ["revert color --to 5s --yes"],
   ['watch "" --prefix'],
   ["txn -i", 'value("color") = "green"', "", "put color blue", "", "get color", ""],
   ["lease grant 10"],

@@ -13,8 +13,10 @@ import { watch } from "../../../packages/cli/src/ctl/commands/watch.ts";
 import { SHARED_FLAGS } from "../../../packages/cli/src/ctl/global-flags.ts";
 import { ctlFormatter } from "../../../packages/cli/src/ctl/help-and-errors.ts";
 import { type CommandIo, outputOf } from "../../../packages/cli/src/ctl/session.ts";
+import { revert } from "../../../packages/cli/src/desired-state/revert-command.ts";
 import { history } from "../../../packages/cli/src/history/history-command.ts";
 import { undelete } from "../../../packages/cli/src/history/undelete-command.ts";
+import { ls } from "../../../packages/cli/src/ls/command.ts";
 import type { Cluster } from "../../../packages/sim/src/cluster/cluster.ts";
 import { SimProcess } from "../../../packages/sim/src/cluster/process.ts";
 import type { CommandContext } from "../node/current-command.ts";
@@ -142,7 +144,7 @@ export class CommandProcess extends SimProcess implements CommandContext {
 }
 
 async function runLine(line: string, io: CommandIo, cluster: CtlCommand): Promise<number> {
-  const all = [put, get, del, watch, txn, lease, lock, history, undelete, cluster, options];
+  const all = [put, get, del, watch, txn, lease, lock, ls, history, undelete, revert, cluster, options];
   const commands = all.map((each) => inSession(each, io));
   const root = { name: "ctl", summary: "These commands have the syntax of etcdctl.", commands };
   const names = commands.map(({ name }) => name).join(", ");
