@@ -11,7 +11,9 @@ import {
   RangeResponse,
   RangeStreamResponse,
 } from "@quorate/api/messages";
+import { UnknownOutcomeError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
+import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../../command-line/flags.ts";
 import { parseInt64, quoted, saturated } from "../../command-line/go-formatting.ts";
@@ -23,12 +25,24 @@ import type { Session } from "../session.ts";
 import { leaseIdOf } from "./lease.ts";
 import { BOUND_FLAGS, boundOf, isLinearizable, revisionWithin } from "./staleness-flags.ts";
 
-/** The flags that `get` lacks inside a transaction. */
-export const FILE_FLAGS: readonly Flag[] = [
+const FILE_FLAGS: readonly Flag[] = [
   flag("from", "string", "Read this snapshot or backup file instead of a cluster"),
   flag("identity", "strings", "Files with the age private keys that decrypt the file of --from"),
   ENCRYPTION_FLAG,
 ].map((each) => ({ ...each, isAdded: true }));
+
+const RAW_FLAG: Flag = {
+  ...flag("raw", "bool", "Write only the exact bytes of one key's value, and fail if there is no such key"),
+  isAdded: true,
+};
+
+const TTL_FLAG: Flag = {
+  ...flag("ttl", "string", "delete the key after this time, such as 30 (seconds) or 5m, by attaching a new lease"),
+  isAdded: true,
+};
+
+/** The flags that `get` and `put` lack inside a transaction. */
+export const STANDALONE_FLAGS: readonly Flag[] = [...FILE_FLAGS, RAW_FLAG, TTL_FLAG];
 
 export const get: CtlCommand = {
   name: "get",
@@ -59,11 +73,13 @@ export const get: CtlCommand = {
     flag("stream", "bool", "Use the RangeStream RPC"),
     ...BOUND_FLAGS,
     ...FILE_FLAGS,
+    RAW_FLAG,
   ],
   async run(session, operands) {
     const { values } = session;
     const request = getRequest(values, operands);
     if (values.isSet("identity") && !values.isSet("from")) throw badArguments("--identity is only for --from");
+    if (values.isTrue("raw")) checkRawArguments(values, operands);
     const read = values.isSet("from") ? rangeOfFile : rangeOfCluster;
     const response = await read(session, request).catch(async (error: unknown) => {
       if (errorKindOf(error) !== "Compacted") throw error;
@@ -78,6 +94,7 @@ export const get: CtlCommand = {
     if (values.isTrue("count-only") && session.printer.format !== "fields") {
       throw badArguments("--count-only is only for `--write-out=fields`");
     }
+    if (values.isTrue("raw")) return printRawValue(session, response, operands[0]!);
     if (values.isTrue("print-value-only")) {
       if (session.printer.format !== "simple") throw badArguments("print-value-only is only for `--write-out=simple`");
       session.printer.isValueOnly = true;
@@ -87,6 +104,18 @@ export const get: CtlCommand = {
     if (response.count === 0 && !values.isTrue("count-only")) session.notice(nothingAt(values, operands));
   },
 };
+
+/** `values` are the typed flags alone, so --raw overrides an output format that comes from the environment. */
+function checkRawArguments(values: FlagValues, operands: readonly Word[]): void {
+  for (const other of ["prefix", "from-key", "keys-only", "count-only", "hex"]) rejectBoth(values, "raw", other);
+  if (operands.length > 1) throw badArguments("--raw takes one key, not a range");
+  if (values.text("write-out") !== "simple") throw badArguments("--raw is only for `--write-out=simple`");
+}
+
+function printRawValue({ io }: Session, { kvs: [found] }: RangeResponse, key: Word): void {
+  if (found === undefined) throw new CommandError(EXIT.error, `there is no key ${quoted(bytesOf(key))}`);
+  io.out(found.value);
+}
 
 async function rangeOfCluster(session: Session, request: ReturnType<typeof getRequest>): Promise<RangeResponse> {
   const { values } = session;
@@ -226,18 +255,51 @@ export const put: CtlCommand = {
     flag("prev-kv", "bool", "return the previous key-value pair before modification"),
     flag("ignore-value", "bool", "updates the key using its current value"),
     flag("ignore-lease", "bool", "updates the key using its current lease"),
+    TTL_FLAG,
   ],
   async run(session, operands) {
     const { stdin } = session.io;
+    const ttlSeconds = ttlSecondsOf(session.values);
     const request = await putRequest(session.values, operands, () => {
       session.notice("type the value and end it with Ctrl-D, or use put KEY VALUE");
       return process.getBuiltinModule("node:stream/consumers").buffer(stdin);
     });
-    session.print(putResult(await session.call(methods.put, request)));
+
+    const written = ttlSeconds === null ? session.call(methods.put, request) : putWithTtl(session, request, ttlSeconds);
+    session.print(putResult(await written));
+
     const [, value, ...more] = operands;
     if (more.length > 0) session.notice(`the value is "${value}" alone: several words need quotes around them`);
   },
 };
+
+/** Returns --ttl, rounded up to the whole seconds of a lease, or null if it is not given. Throws CommandError. */
+function ttlSecondsOf(values: FlagValues): number | null {
+  if (!values.isSet("ttl")) return null;
+  if (values.isSet("lease") || values.isTrue("ignore-lease")) {
+    throw badArguments("--ttl creates a lease, so it does not go with --lease or --ignore-lease");
+  }
+
+  const text = values.text("ttl");
+  const ttlMs = parseDurationMs(/^[\d.]+$/.test(text) ? `${text}s` : text);
+  if (ttlMs === null || ttlMs <= 0) {
+    throw badArguments(`--ttl takes a positive time, such as 30 (seconds), 5m or 24h, not ${quoted(text)}`);
+  }
+  return Math.ceil(ttlMs / 1000);
+}
+
+async function putWithTtl(session: Session, request: Init<PutRequest>, ttlSeconds: number): Promise<PutResponse> {
+  const { ID } = await session.call(methods.leaseGrant, { TTL: ttlSeconds });
+  try {
+    return await session.call(methods.put, { ...request, lease: ID });
+  } catch (error) {
+    // Revoking the lease of an applied put would delete the key. A lease that is not revoked expires by itself.
+    const mayBeApplied = error instanceof UnknownOutcomeError || errorKindOf(error) === "NoSpace";
+    const wasRefused = errorKindOf(error) !== undefined && !mayBeApplied;
+    if (wasRefused) await session.call(methods.leaseRevoke, { ID }).catch(() => {});
+    throw error;
+  }
+}
 
 const NEEDS = "put command needs 1 argument and input from stdin or 2 arguments";
 

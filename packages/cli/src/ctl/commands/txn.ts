@@ -23,13 +23,13 @@ import {
   del,
   deleteRequest,
   deleteResult,
-  FILE_FLAGS,
   get,
   getRequest,
   getResult,
   put,
   putRequest,
   putResult,
+  STANDALONE_FLAGS,
 } from "./key-value.ts";
 
 const DESCRIPTION = `Txn reads multiple etcd requests from standard input and applies them as a single atomic transaction.
@@ -134,13 +134,17 @@ type RequestOf = (values: FlagValues, words: readonly Word[], err: (text: string
 
 const REQUESTS: readonly (readonly [CtlCommand, RequestOf])[] = [
   // Inside a transaction, `put` must have its value on the line, and cannot read it from stdin.
-  [put, async (values, words) => ({ requestPut: await putRequest(values, words, async () => Buffer.alloc(0)) })],
   [
-    { ...get, flags: get.flags!.filter((each) => !FILE_FLAGS.includes(each)) },
-    async (values, words) => ({ requestRange: getRequest(values, words) }),
+    inTransaction(put),
+    async (values, words) => ({ requestPut: await putRequest(values, words, async () => Buffer.alloc(0)) }),
   ],
+  [inTransaction(get), async (values, words) => ({ requestRange: getRequest(values, words) })],
   [del, async (values, words, err) => ({ requestDeleteRange: await deleteRequest(values, words, err) })],
 ];
+
+function inTransaction(command: CtlCommand): CtlCommand {
+  return { ...command, flags: command.flags!.filter((each) => !STANDALONE_FLAGS.includes(each)) };
+}
 
 const PLAIN = ctlFormatter([], "", [], false);
 /**
