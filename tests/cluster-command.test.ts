@@ -3,6 +3,7 @@
  * Multi-member tests also run on etcd, which shows that the commands rely only on a member's flags, log output and API.
  */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { test } from "node:test";
@@ -32,6 +33,19 @@ test("a cluster stops with its command, and restarts with the same data and port
   assert.equal(second.endpoints, endpoints);
   assert.equal(await calls.get("k"), "v");
   assert.equal((await second.stop("SIGTERM")).code, 0);
+});
+
+test("global flags may precede a command, whose arguments keep their bytes", {
+  skip: process.platform !== "linux",
+}, async (t) => {
+  const up = new ClusterUpProcess(freshDirectory(t), ["--members=1", "--base-port=0"]);
+  await up.untilReady();
+
+  const quorate = `"${NODE}" "${MAIN}" --endpoints ${up.endpoints} --command-timeout=30s`;
+  const script = String.raw`key=$(printf 'k\377') &&
+    ${quorate} put "$key" "$(printf '\376')" --ttl 1h && ${quorate} get "$key" --raw`;
+  assert.equal(execFileSync("sh", ["-c", script], { encoding: "latin1" }), "OK\n\xfe");
+  await up.stop("SIGTERM");
 });
 
 test("observers start with the cluster, also on a restart, and exit with its last member", async (t) => {

@@ -74,16 +74,25 @@ const NAMES = [process.argv[1] ?? "", process.argv0].map((path) => basename(path
 const IS_ETCDCTL = NAMES.includes("etcdctl");
 const IS_ETCD = NAMES.includes("etcd");
 
-function commandLineArguments(): string[] {
+async function commandLineArguments(): Promise<string[]> {
   const words = process.argv.slice(2);
   if (IS_ETCDCTL) return ["ctl", ...words];
   if (IS_ETCD && words[0] !== COMPLETION_REQUEST && (words[0] ?? "-").startsWith("-")) return ["serve", ...words];
-  if (words[0] !== COMPLETION_REQUEST) return expandShortcuts(words);
-  // Each subcommand supplies its own completions.
-  const [subcommand, ...rest] = expandShortcuts(words.slice(1)) as [string, ...string[]];
-  return rest.length === 0 || ["version", "help"].includes(subcommand)
-    ? words
-    : [subcommand, COMPLETION_REQUEST, ...rest];
+  if (words[0] !== COMPLETION_REQUEST) return expandShortcuts(await commandFirst(words));
+
+  // Each subcommand supplies its own completions. The last word is still being typed, so it stays last.
+  const typed = words.slice(1);
+  const finished = await commandFirst(typed.slice(0, -1));
+  const [subcommand = "", ...rest] = expandShortcuts([...finished, ...typed.slice(-1)]);
+  const isTopLevel = rest.length === 0 || subcommand.startsWith("-") || ["version", "help"].includes(subcommand);
+  return isTopLevel ? words : [subcommand, COMPLETION_REQUEST, ...rest];
+}
+
+/** Moves the command before any global flags. The flag parser is loaded only if there may be some. */
+async function commandFirst(words: string[]): Promise<string[]> {
+  const commandWord = words[0] === "cluster" ? words[1] : words[0];
+  if (!commandWord?.startsWith("-")) return words;
+  return (await import("./leading-flags.ts")).withCommandFirst(words);
 }
 
 function expandShortcuts(words: string[]): string[] {
@@ -115,7 +124,7 @@ async function terminalForServe(): Promise<Terminal | null> {
   return { program: ownCommand(), columns: stderr.columns, write: (text) => stderr.write(text) };
 }
 
-const [command, ...args] = commandLineArguments();
+const [command, ...args] = await commandLineArguments();
 if (process.platform === "win32") {
   const reason = (await import("./windows-restrictions.ts")).unsupportedOnWindowsReason(command, args);
   if (reason !== null) {

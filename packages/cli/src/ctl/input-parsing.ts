@@ -14,12 +14,23 @@ import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { losslessText } from "../command-line/go-formatting.ts";
 
 /**
- * Restores the raw bytes of `args`, which must be the last arguments of this process. Outside Linux, returns them as
- * Node decoded them.
+ * Restores the raw bytes of `args`, which must be the last arguments of this process, in their order. Only the
+ * command's name may have been moved or removed. Outside Linux, returns them as Node decoded them.
  */
 export function exactArguments(args: readonly string[]): readonly string[] {
-  if (!args.some((arg) => arg.includes("\ufffd"))) return args;
-  return nullOnError(() => lastArguments(readFileSync("/proc/self/cmdline"), args.length)) ?? args;
+  const lossyCount = args.filter(mayBeLossy).length;
+  if (lossyCount === 0) return args;
+
+  const line = nullOnError(() => readFileSync("/proc/self/cmdline"));
+  if (line === null) return args;
+
+  const exact = lastArguments(line, process.argv.length).filter(mayBeLossy).slice(-lossyCount);
+  return args.map((arg) => (mayBeLossy(arg) ? (exact.shift() ?? arg) : arg));
+}
+
+/** True if Node's decoding of the argument has U+FFFD. `arg` is that decoding, or the lossless one. */
+function mayBeLossy(arg: string): boolean {
+  return arg.toWellFormed().includes("\ufffd");
 }
 
 /** Returns the last `count` arguments of `line`, a command line in which each argument ends with a NUL byte. */
