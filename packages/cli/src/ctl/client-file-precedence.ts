@@ -7,6 +7,9 @@
  * So a forgotten environment variable cannot redirect a command away from the cluster that the command line names.
  */
 import { clientFileIn } from "@quorate/client/client-file";
+import { readEndpoints } from "@quorate/client/cluster";
+import { nullOnError } from "@quorate/platform";
+import { printable } from "@quorate/platform/terminal-text";
 
 const OVERRIDDEN_BY_CLIENT_FILE: readonly string[] = [
   "ETCDCTL_ENDPOINTS",
@@ -29,4 +32,27 @@ export function chooseClientFile(flag: string | undefined, environment: NodeJS.P
   if (flag === undefined) return { given: clientFileIn(environment), environment };
   const others = Object.entries(environment).filter(([name]) => !OVERRIDDEN_BY_CLIENT_FILE.includes(name));
   return { given: flag, environment: Object.fromEntries(others) };
+}
+
+/**
+ * Returns a warning line if ETCDCTL_ENDPOINTS leads to an address that is not among `fileEndpoints`, the URLs in the chosen
+ * client file. Otherwise returns null. The line does not quote QUORATE_CLIENT_FILE, which may hold a private key.
+ */
+export function endpointConflictWarning(
+  { environment }: ClientFileChoice,
+  fileEndpoints: readonly string[],
+): string | null {
+  const used = environment.ETCDCTL_ENDPOINTS;
+  if (!used) return null;
+
+  const listed = addressesOf(fileEndpoints);
+  const isAmongListed = nullOnError(() => addressesOf(used))?.every((address) => listed.includes(address));
+  if (isAmongListed) return null;
+
+  const effect = printable(`this command goes to ${used}, not to ${fileEndpoints.join()}`);
+  return `Warning: ETCDCTL_ENDPOINTS overrides the endpoints of QUORATE_CLIENT_FILE: ${effect}. Unset one of them, or use --client-file.\n`;
+}
+
+function addressesOf(endpoints: string | readonly string[]): string[] {
+  return readEndpoints(endpoints).map(({ host, port, path }) => path ?? `${host}:${port}`);
 }

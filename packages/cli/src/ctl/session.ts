@@ -10,7 +10,7 @@ import { nullOnError, parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT, type Output } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, readFlags } from "../command-line/flags.ts";
 import { messageResult, Printer, type Result } from "../command-line/result-printer.ts";
-import { chooseClientFile } from "./client-file-precedence.ts";
+import { type ClientFileChoice, chooseClientFile, endpointConflictWarning } from "./client-file-precedence.ts";
 import type { Screen } from "./commands/progress-bar.ts";
 import { clientFileAt, clusterAt, withFlagNames } from "./connection-options.ts";
 import { SHARED_FLAGS } from "./global-flags.ts";
@@ -121,6 +121,7 @@ export class Session {
     if (this.#cluster !== null) return this.#cluster;
     const { err } = this.io;
     this.#readSettings();
+    this.#warnOfEndpointConflict();
     await this.#useLocalCluster();
     if (this.#values.isTrue("debug")) err(variablesOf(SHARED_FLAGS, this.#values));
     this.#printer = this.#newPrinter();
@@ -198,13 +199,23 @@ export class Session {
    * credentials file).
    */
   #readSettings(): void {
-    const flag = this.#values.isSet("client-file") ? this.#values.text("client-file") : undefined;
-    const { given, environment } = chooseClientFile(flag, this.io.environment);
+    const { given, environment } = this.#clientFileChoice;
     this.#values = withEnvironment(SHARED_FLAGS, this.#values, environment, this.#variables, this.io.err);
     if (given === undefined) return;
     this.#clientFile = clientFileAt(given);
     const endpoints = `--endpoints=${this.#clientFile.file.endpoints.join()}`;
     this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, [endpoints]).values);
+  }
+
+  get #clientFileChoice(): ClientFileChoice {
+    const flag = this.#values.isSet("client-file") ? this.#values.text("client-file") : undefined;
+    return chooseClientFile(flag, this.io.environment);
+  }
+
+  #warnOfEndpointConflict(): void {
+    if (this.#clientFile === null) return;
+    const warning = endpointConflictWarning(this.#clientFileChoice, this.#clientFile.file.endpoints);
+    if (warning !== null) this.io.err(warning);
   }
 
   async #useLocalCluster(): Promise<void> {

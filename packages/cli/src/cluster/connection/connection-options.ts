@@ -11,7 +11,7 @@ import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
 import { TlsDialer, type TlsOptions } from "@quorate/client/machine";
 import { ClientTls } from "@quorate/server/client-tls";
 import { directoryWithCa, divergedDirectory, ownCertificates } from "@quorate/server/local-ca";
-import { type ClientFileChoice, chooseClientFile } from "../../ctl/client-file-precedence.ts";
+import { type ClientFileChoice, chooseClientFile, endpointConflictWarning } from "../../ctl/client-file-precedence.ts";
 import { endpointsOf, readClusterConfig } from "../local/cluster-config.ts";
 import { connectToSupervisor } from "../local/control-api.ts";
 import { type OptionTable, type OptionValues, textOf, UsageError } from "../option-parser.ts";
@@ -187,17 +187,21 @@ const CLIENT_FILES: WeakMap<OptionValues, ClientFileSource> = new WeakMap();
 
 /**
  * Returns the client file (a kubeconfig-like credentials file) that a flag or environment variable names, or null.
- * Throws {@link UsageError}.
+ * The first call warns if $ETCDCTL_ENDPOINTS conflicts with the file. Throws {@link UsageError}.
  */
 export function clientFileOf(values: OptionValues): ClientFileSource | null {
-  const { given } = choiceOf(values);
+  const choice = choiceOf(values);
+  const { given } = choice;
   if (given === undefined) return null;
-  if (!CLIENT_FILES.has(values))
-    CLIENT_FILES.set(
-      values,
-      asUsage(() => new ClientFileSource(given)),
-    );
-  return CLIENT_FILES.get(values)!;
+  if (CLIENT_FILES.has(values)) return CLIENT_FILES.get(values)!;
+
+  const source = asUsage(() => new ClientFileSource(given));
+  CLIENT_FILES.set(values, source);
+
+  const hasEndpointsFlag = textOf(values, "endpoints") !== undefined;
+  const warning = hasEndpointsFlag ? null : endpointConflictWarning(choice, source.file.endpoints);
+  if (warning !== null) process.stderr.write(warning);
+  return source;
 }
 
 function choiceOf(values: OptionValues): ClientFileChoice {
