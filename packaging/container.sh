@@ -56,14 +56,16 @@ value_of() {
   printf %s "$value"
 }
 
-# is_mistyped_address ARGUMENT...: a prefix length shows that ETCD_ADDRESS is meant for the member, which rejects it at its
-# first start, unless it has etcd's flags for its addresses.
+# is_mistyped_address ARGUMENT...: a prefix length or the peer port shows that ETCD_ADDRESS is meant for the member, which
+# rejects it at its first start, unless it has etcd's flags for its addresses.
 is_mistyped_address() {
   directory=$(value_of data-dir "$ETCD_DATA_DIR" "$@")
   addresses='(listen|advertise|initial.advertise).(client|peer).urls|initial.cluster|discovery.(srv|endpoints)'
   [ ! -d "${directory:-$(value_of name "${ETCD_NAME:-default}" "$@").etcd}/member" ] &&
     ! { echo "$flags" && env; } | grep -Eiq "^ (.* )?($addresses) |^ETCD_($addresses)=." &&
-    printf '%s\n' "$ETCD_ADDRESS" | grep -Eiq '^[^0-9a-z:]*([0-9.]+|[0-9a-f]*:[0-9a-f]*:[0-9a-f:.]*)/[0-9.]+[^0-9a-z/]*$'
+    printf '%s\n' "$ETCD_ADDRESS" | grep -Eiq \
+      -e '^[^0-9a-z:]*(https?://)?([0-9a-z_.-]+|\[[0-9a-f:.]+\]):2380/?[^0-9a-z/,]*$' \
+      -e '^[^0-9a-z:]*([0-9.]+|[0-9a-f]*:[0-9a-f]*:[0-9a-f:.]*)/[0-9.]+[^0-9a-z/]*$'
 }
 
 # Keeps V8's compiled code in the volume, for faster starts. The image cannot include it: it differs by CPU and from run to run.

@@ -172,6 +172,11 @@ describe("the standalone archive", { skip: !isPossible || without("tar"), timeou
       }
     });
 
+    it("starts no new member with the peer port in ETCD_ADDRESS", () => {
+      const variables = { ETCD_ADDRESS: "10.0.0.1:2380", ETCD_DATA_DIR: join(volumes, "port") };
+      assert.match(String(enter(["quorate", "serve"], variables).stderr), /no port or scheme: set it to 10.0.0.1/);
+    });
+
     it("uses the data path of etcd's image if a volume is mounted there", () => {
       mkdirSync(join(volumes, "etcd"));
       try {

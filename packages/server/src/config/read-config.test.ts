@@ -76,6 +76,21 @@ test("a prefix length in ETCD_ADDRESS stops a first start, unless the variable i
   }
 });
 
+test("the peer port in ETCD_ADDRESS stops a first start, unless the member has other addresses", async () => {
+  for (const ETCD_ADDRESS of ["10.0.0.1:2380\r", "a.example:2380", '"https://10.0.0.1:2380/"', "http://[::1]:2380"]) {
+    await assert.rejects(start(WITHOUT_DATA, { ETCD_ADDRESS }), /no port .* set it to (10.0.0.1|a.example|\[::1\])$/);
+    await start(WITH_DATA, { ETCD_ADDRESS });
+    await start(`${WITHOUT_DATA} --address=10.0.0.2`, { ETCD_ADDRESS });
+    await start(`${WITHOUT_DATA} --listen-peer-urls=http://localhost:1`, { ETCD_ADDRESS });
+  }
+});
+
+test("a client's endpoint in ETCD_ADDRESS is ignored, and a warning says why", async () => {
+  for (const ETCD_ADDRESS of ["etcd:2379", "etcd:23800", "etcd:12380", "a:2379,a:2380", "a:2380,a:2381"]) {
+    assert.match((await start(WITHOUT_DATA, { ETCD_ADDRESS })).warnings, /ETCD_ADDRESS is ignored: .* port/);
+  }
+});
+
 async function passwordIn(contents: string | Buffer): Promise<[password: string | undefined, warnings: string]> {
   const path = join(directory, "password");
   writeFileSync(path, contents);

@@ -27,8 +27,8 @@ export interface FoundSettings {
   readonly file: string | null;
   /** The variable, flag or key that set each setting, unless it is the setting's own flag, or its own key in the file. */
   readonly origins: ReadonlyMap<string, string>;
-  /** ETCD_ADDRESS without its prefix length, if that is the only reason why it is ignored. */
-  readonly meantAddress?: string | undefined;
+  /** How to correct an ETCD_ADDRESS that is meant for this member, and is ignored only because of its form. */
+  readonly addressProblem?: string | undefined;
 }
 
 /** A logger that also has the fatal level. */
@@ -81,9 +81,15 @@ export async function findSettings(given: Settings, log: StartLog): Promise<Foun
   const settings = new Map([...environment.settings, ...given]);
   const origins = new Map([...environment.settings.keys()].map((name) => [name, environmentName(name)]));
   adapt(settings, origins, strayVariables(environment.unrecognized, process.env, settings), log);
+
   const hasAddress = settings.has("address") || hasAny(OWN_ADDRESSES, process.env, given);
-  const meantAddress = hasAddress ? undefined : WITH_PREFIX_LENGTH.exec(process.env.ETCD_ADDRESS ?? "")?.[1];
-  return { settings, file: null, origins, meantAddress };
+  const ignoredAddress = hasAddress ? "" : cleanValue(process.env.ETCD_ADDRESS ?? "");
+  if (ignoredAddress !== "") {
+    log.warn(
+      "ETCD_ADDRESS is ignored: a member takes one IP address or DNS name, without a scheme, port or prefix length",
+    );
+  }
+  return { settings, file: null, origins, addressProblem: addressProblemOf(ignoredAddress) };
 }
 
 /** Applies the stray protective settings and the flags of older versions to `settings`, and logs the warnings. */
@@ -95,10 +101,10 @@ function adapt(settings: Settings, origins: Map<string, string>, strays: readonl
 /**
  * Builds the configuration and checks it against the directories on disk. Throws {@link ConfigError} if it is invalid.
  */
-export function configFrom({ settings, file, meantAddress }: FoundSettings): Config {
+export function configFrom({ settings, file, addressProblem }: FoundSettings): Config {
   const config = configOf(settings, file !== null, defaultHost);
   const problems = old.droppedFlagProblems(settings);
-  if (meantAddress !== undefined) problems.push(`ETCD_ADDRESS takes no prefix length: set it to ${meantAddress}`);
+  if (addressProblem !== undefined) problems.push(addressProblem);
   // Without these settings, a first start would make a cluster of one. A member that has data does not need them.
   // Data that cannot be seen excuses nothing.
   if (problems.length > 0 && !existsSync(`${config.dataDirectory}/member`)) throw new ConfigError(problems.join("; "));
@@ -334,6 +340,20 @@ const OWN_ADDRESSES =
   /^((listen|advertise|initial-advertise)-(client|peer)-urls|initial-cluster|discovery-(srv|endpoints))$/;
 /** Matches an address as `ip address` prints it, or with a netmask. No client takes that for an endpoint. */
 const WITH_PREFIX_LENGTH = /^[\s"']*([\d.]+|[\da-f]*:[\da-f]*:[\da-f:.]*)\/[\d.]+(?![^\s"'])/i;
+/** Matches an address or URL with the peer port, to which no client connects. */
+const WITH_PEER_PORT = /^[\s"']*(?:https?:\/\/)?([\w.-]+|\[[\da-f:.]+\]):2380\/?(?![^\s"'])/i;
+
+/**
+ * Returns the correction for an ignored ETCD_ADDRESS, or undefined if the value may be a client's endpoint.
+ * packaging/container.sh recognizes the same forms.
+ */
+function addressProblemOf(value: string): string | undefined {
+  const beforePrefixLength = WITH_PREFIX_LENGTH.exec(value)?.[1];
+  if (beforePrefixLength !== undefined) return `ETCD_ADDRESS takes no prefix length: set it to ${beforePrefixLength}`;
+
+  const beforePort = WITH_PEER_PORT.exec(value)?.[1];
+  return beforePort === undefined ? undefined : `ETCD_ADDRESS takes no port or scheme: set it to ${beforePort}`;
+}
 
 /**
  * True if ETCD_ADDRESS should be ignored. Many scripts and applications around etcd define that variable for their own
