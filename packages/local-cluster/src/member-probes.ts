@@ -14,6 +14,11 @@ export async function isServing(clientUrl: string, query = ""): Promise<boolean>
   return (await httpGet(`${clientUrl}/health${query}`)) !== null;
 }
 
+/** Resolves with true if the member serves the web console. etcd has none, and a flag or variable may disable it. */
+export async function servesConsole(clientUrl: string): Promise<boolean> {
+  return (await httpGet(`${clientUrl}/ui/`)) !== null;
+}
+
 /** A member's view of who the Raft leader is. */
 export interface RaftStatus {
   readonly name: string;

@@ -21,7 +21,7 @@
 
 import { setTimeout as delay } from "node:timers/promises";
 import { countVotes, PRESUMED_WITNESS } from "@quorate/health";
-import { isServing, type ListedMember, membersAt } from "@quorate/local-cluster/member-probes";
+import { isServing, type ListedMember, membersAt, servesConsole } from "@quorate/local-cluster/member-probes";
 import {
   type MemberExit,
   MemberProcess,
@@ -427,7 +427,9 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
         `other commands cannot reach this one, so members that exit cannot be restarted: ${(error as Error).message}`,
       );
     }
-    await observerStarts;
+
+    const consoleUrl = clientUrl(running[0]!.config);
+    const [hasConsole] = await Promise.all([servesConsole(consoleUrl), observerStarts]);
     if (!this.#isRunning()) return;
     const serving = this.observers.filter(({ isReady }) => isReady).map(({ config }) => config);
     const observed =
@@ -442,7 +444,8 @@ export class ClusterSupervisor extends Supervisor<Member> implements ControlHand
       `\n${some}${counted(this.members.length, "member")}${and} ready after ${seconds} s. Ctrl-C stops them; the data stays in ${shownDirectory(directory)}.\n\n` +
         `  export ETCDCTL_ENDPOINTS=${endpoints}\n` +
         `  ${this.#ownCommand} put greeting hello\n${observed}` +
-        `  ${this.#ownCommand} cluster status\n\n`,
+        `  ${this.#ownCommand} cluster status\n\n` +
+        (hasConsole ? `Console: ${consoleUrl}/\n\n` : ""),
     );
   }
 
