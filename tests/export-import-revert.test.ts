@@ -6,7 +6,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { prefixEnd } from "@quorate/api";
-import { type CommandResult, runQuorate, ServerProcess, sleep, until, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
+import {
+  type CommandResult,
+  MAIN,
+  NODE,
+  RunningCommand,
+  runQuorate,
+  ServerProcess,
+  sleep,
+  until,
+  WAIT_TIMEOUT_MS,
+} from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 
 const root = mkdtempSync(join(tmpdir(), "quorate-revert-"));
@@ -94,7 +104,7 @@ test("--prune leaves leased keys and neighbors alone, and its last line takes it
   await put("it's/lock/7", "", 7);
   await put("it's/old", "1");
   await put("it's0", "neighbor");
-  assert.match((await run("export it's/")).stderr, /Left out: 1 key with a lease/);
+  assert.match((await run("export it's/")).stderr, /Left out 1 key with a lease/);
 
   const imported = await run("import it's/ --prune --yes", { input: "db:\n  port: 1.10\n" });
   assert.deepEqual(await stateOf("it's"), { "/db/port": "1.10", "/lock/7": "", 0: "neighbor" });
@@ -114,6 +124,8 @@ test("an empty, truncated or mistaken input prunes nothing", async () => {
     ["safe/", stdout.slice(0, stdout.indexOf("\nb:") + 1), 3, /cut off/],
     ["safe/", "x/y: 1\nx:\n  y: 2\n", 3, /line 3: the key safe\/x\/y is in line 1 too/],
     ["safe/", "safe/a: 1\n", 128, /twice/],
+    ["safe/", '{"/a": "1"}', 128, /second separator/],
+    ["safe", '[{"key":"safe/a","flags":0,"value":"MQ=="}]', 128, /without a separator/],
     ["safe", stdout, 128, /without a separator/],
     ["safe/", '[{"key":"other/a","flags":0,"value":"MQ=="}]', 3, /other\/a is not under safe\//],
   ];
@@ -121,6 +133,29 @@ test("an empty, truncated or mistaken input prunes nothing", async () => {
     assert.match((await run(`import ${prefix} --prune --yes`, { input, code })).stderr, message);
   }
   assert.deepEqual(await stateOf("safe"), { "/a": "1", "/b": "2" });
+});
+
+test("an export that lacks its password prints nothing that could be imported", async () => {
+  const { stdout, stderr } = await run("export safe/ --user bob", { code: 1 });
+  assert.match(stderr, /set ETCDCTL_PASSWORD/);
+  assert.equal(stdout, "");
+});
+
+test("the last line names the cluster that a variable has selected", async () => {
+  const environment = { ETCDCTL_ENDPOINTS: member.endpoint };
+  const imported = await runQuorate(["import", "env/", "--yes"], { input: "a: 1", environment });
+  assert.ok(imported.stdout.includes(`\n  ETCDCTL_ENDPOINTS=${member.endpoint} `), imported.stdout);
+
+  runLastLine(imported);
+  assert.deepEqual(await stateOf("env/"), {});
+});
+
+test("an import goes on when the reader of its diff has left", async () => {
+  using command = new RunningCommand(NODE, [MAIN, "import", "head/", "--yes", `--endpoints=${member.endpoint}`]);
+  command.child.stdout!.destroy();
+  command.child.stdin!.end("a: 1");
+  assert.equal((await command.end()).code, 0);
+  assert.deepEqual(await stateOf("head/"), { a: "1" });
 });
 
 test("a plan beyond the members' limits says that it is not atomic, and is applied", async () => {

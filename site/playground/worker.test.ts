@@ -137,9 +137,10 @@ describe("the playground's worker", { skip: without("chromium") }, () => {
     withWorker(url, "members", async (worker) => {
       const enter = (line: string) => worker.enter(line, { kind: "advance", byMs: 3000 });
       await enter("put app/color green");
+      await worker.after(30_000);
       await enter("put app/db/host one");
 
-      const reverted = await enter("revert app/ --to 4s --yes");
+      const reverted = await enter("revert app/ --to 20s --yes");
       assert.equal(await enter("ls app/"), "app/color\n", reverted);
 
       await enter(`${reverted.trim().split("\n").at(-1)} --yes`);

@@ -210,8 +210,11 @@ switch (command) {
     if (ADMIN_COMMANDS.includes(command as AdminCommand)) {
       const { runAdminCommand } = await import("./admin-commands.ts");
       const { terminal } = await import("./ctl/terminal.ts");
+      const carriesKeyFile = ["export", "import"].includes(command);
+      // After `| head`, the exit code must still say whether the keys were written.
+      const outlivesReader = ["import", "revert", "undelete"].includes(command);
       // These commands have no etcdctl output to match, so they always show hints.
-      const io = Object.assign(terminal({ showsHints: true }), { certificatesFor });
+      const io = Object.assign(terminal({ showsHints: true, carriesKeyFile, outlivesReader }), { certificatesFor });
       process.exitCode = await runAdminCommand(command as AdminCommand, args, io);
       break;
     }

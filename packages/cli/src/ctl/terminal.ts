@@ -14,9 +14,14 @@ interface TerminalOptions {
    * that terminal (`docker exec -t`). Default: false.
    */
   readonly isExact?: boolean;
+  /** If true, stdin or stdout may be a key file, which a password prompt must stay out of. Default: false. */
+  readonly carriesKeyFile?: boolean;
+  /** If true, the command goes on when the reader of stdout has closed the pipe. Default: it exits with 0. */
+  readonly outlivesReader?: boolean;
 }
 
-export function terminal({ isExact = false, showsHints = isatty(2) && !isExact }: TerminalOptions = {}): CommandIo {
+export function terminal(options: TerminalOptions = {}): CommandIo {
+  const { isExact = false, showsHints = isatty(2) && !isExact, carriesKeyFile, outlivesReader } = options;
   const [isOutShown, isErrShown] = [isatty(1) && !isExact, isatty(2) && !isExact];
   return {
     environment: process.env,
@@ -33,24 +38,25 @@ export function terminal({ isExact = false, showsHints = isatty(2) && !isExact }
       // Not escaped: a progress bar needs the carriage return, which is escaped in all other output.
       write: (text) => writeAll(2, Buffer.from(text)),
     },
-    out: (bytes) => writeAll(1, isOutShown ? Buffer.from(escapeForTerminal(bytes)) : bytes),
+    out: (bytes) => writeAll(1, isOutShown ? Buffer.from(escapeForTerminal(bytes)) : bytes, outlivesReader),
     err: (text) => writeAll(2, Buffer.from(isErrShown ? escapeForTerminal(text) : text)),
-    askPassword,
+    askPassword: carriesKeyFile ? askPasswordOnStderr : askPassword,
   };
 }
 
 /**
  * Writes synchronously, because the process may exit right afterwards. If the reader of stdout has closed the pipe, the
- * process exits; write errors on stderr are ignored. Throws CommandError if stdout cannot be written, for example on a
+ * process exits, unless it `outlivesReader`; write errors on stderr are ignored. Throws CommandError if stdout cannot be written, for example on a
  * full disk.
  */
-function writeAll(descriptor: number, bytes: Uint8Array): void {
+function writeAll(descriptor: number, bytes: Uint8Array, outlivesReader = false): void {
   for (let at = 0; at < bytes.length; ) {
     try {
       at += writeSync(descriptor, bytes, at);
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       if (descriptor === 2 && code !== "EAGAIN") return;
+      if (code === "EPIPE" && outlivesReader) return;
       if (code === "EPIPE") process.exit(0);
       // EAGAIN means that the pipe is full because its reader is slow: wait and retry.
       if (code !== "EAGAIN") {
@@ -77,6 +83,16 @@ export async function askPassword(prompt: string): Promise<string> {
   const password = isTyped ? await typedLine() : pipedLine();
   report(isTyped, "\n");
   if (password === null) throw new CommandError(INTERRUPTED, "");
+  return password;
+}
+
+/** Like {@link askPassword}, but a piped password gets no prompt. Rejects with CommandError if there is none. */
+async function askPasswordOnStderr(prompt: string): Promise<string> {
+  if (isatty(0)) return askPassword(prompt);
+
+  const password = pipedLine();
+  if (password === "")
+    throw new CommandError(EXIT.error, "there is no terminal to ask for the password: set ETCDCTL_PASSWORD");
   return password;
 }
 

@@ -49,7 +49,7 @@ quorate export app/ --from snapshot.db`,
         if (moment !== null || typed.isSet("from")) output.notice(state.notes.join("\n"));
 
         const { printedCount, leasedCount } = print(state, selection, session.io.isOutShown === true, output);
-        if (leasedCount > 0) output.notice(`Left out: ${counted(leasedCount)} with a lease (see --include-leased).`);
+        if (leasedCount > 0) output.notice(`Left out ${counted(leasedCount)} with a lease (see --include-leased).`);
         else if (printedCount === 0) output.notice(`There are no keys ${placeText(prefix)}.`);
       } finally {
         state.close();

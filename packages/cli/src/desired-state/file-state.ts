@@ -22,6 +22,7 @@ export interface FileOptions {
 
 /** Stands for a lease of the cluster that the file comes from. */
 const FOREIGN_LEASE = -1n;
+const SLASH = 0x2f;
 
 export class FileState {
   /** The number of keys without a lease. */
@@ -31,7 +32,10 @@ export class FileState {
   readonly #options: FileOptions;
   /** A row's `modRevision` is its line. */
   readonly #rows = new ExternalSorter<"">(byKeyAndRevision);
+  #count = 0;
   #relativeCount = 0;
+  /** The number of relative keys that begin with the slash that the prefix ends with. */
+  #doubledSlashCount = 0;
   /** The number of relative keys that begin with the prefix once more. */
   #prefixedCount = 0;
 
@@ -79,9 +83,11 @@ export class FileState {
   #add({ key: name, value, line, isAbsolute, isLeased }: FileEntry): void {
     const { prefix, strippedPrefix, includesLeased } = this.#options;
     const stripped = strippedPrefix ?? (isAbsolute ? prefix : null);
+    this.#count++;
     if (stripped === null) {
       this.#relativeCount++;
       if (startsWith(name, prefix)) this.#prefixedCount++;
+      if (name[0] === SLASH && prefix.at(-1) === SLASH) this.#doubledSlashCount++;
     } else if (!startsWith(name, stripped)) {
       const hint = '--strip-prefix names the beginning of the keys that the prefix replaces, and "" replaces nothing';
       throw this.#errorAt(line, `the key ${displayText(name)} is not ${placeText(stripped)}`, hint);
@@ -95,26 +101,29 @@ export class FileState {
     this.#rows.add({ key, value, lease, modRevision: line, createRevision: 0 }, "");
   }
 
-  /** Refuses the two usual mistakes, after which --prune would delete every key and create it under another name. */
+  /** Refuses the usual mistakes, after which --prune would delete every key and create it under another name. */
   #checkPrefix(exportedPrefix: Uint8Array | null): void {
-    const { prefix } = this.#options;
+    const { prefix, strippedPrefix } = this.#options;
     const isOwnExport = exportedPrefix !== null && Buffer.compare(exportedPrefix, prefix) === 0;
     if (isOwnExport) return;
 
     if (exportedPrefix !== null) this.notes.push(`The input is an export of the keys ${placeText(exportedPrefix)}.`);
-    if (this.#relativeCount === 0) return;
+    const isLiteral = strippedPrefix?.length === 0;
+    if (isLiteral || this.#count === 0) return;
 
     const shown = displayText(prefix);
     const otherwise = 'or pass --strip-prefix "" if that is meant';
-    const wasOpenEnded = exportedPrefix !== null && isOpenEnded(exportedPrefix);
+    const source = strippedPrefix ?? exportedPrefix;
+    const wasOpenEnded = source !== null && isOpenEnded(source);
     if (isOpenEnded(prefix) && !wasOpenEnded) {
-      throw badArguments(`the names would follow ${shown} without a separator`, `end the prefix with /, ${otherwise}`);
+      const hint = `end it with /, ${this.#relativeCount > 0 ? otherwise : "or repeat it in --strip-prefix"}`;
+      throw badArguments(`the prefix ${shown} ends without a separator, and so also matches longer names`, hint);
     }
-    if (wasOpenEnded && !isOpenEnded(prefix)) {
-      const message = `the input was exported from ${displayText(exportedPrefix)}, so its names may begin with a separator`;
-      throw badArguments(message, `export a prefix that ends with /, ${otherwise}`);
+    if (this.#doubledSlashCount === this.#count || (wasOpenEnded && !isOpenEnded(prefix))) {
+      const hint = `export or strip a prefix that ends with /, ${otherwise}`;
+      throw badArguments(`the names in the input would follow ${shown} with a second separator`, hint);
     }
-    if (prefix.length > 0 && this.#prefixedCount === this.#relativeCount) {
+    if (prefix.length > 0 && this.#prefixedCount === this.#count) {
       const message = `all names in the input begin with ${shown}, which they would then have twice`;
       throw badArguments(message, `name that beginning in --strip-prefix, ${otherwise}`);
     }

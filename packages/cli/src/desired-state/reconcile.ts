@@ -4,10 +4,8 @@
  *     desired state ──┐
  *     current keys ───┴─▶ plan ─▶ diff ─▶ question ─▶ one transaction, or several ─▶ the command that takes it back
  */
-import { isUtf8 } from "node:buffer";
 import { methods } from "@quorate/client/cluster";
 import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
-import { ownCommand, shellQuote, typedConnectionFlags } from "../cluster/suggested-commands.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
 import { badArguments } from "../ctl/command.ts";
@@ -23,6 +21,7 @@ import { showDiff } from "./plan-diff.ts";
 import { ALL_KEYS_FLAG, isOpenEnded, placeText } from "./prefix-operand.ts";
 import { Tallies } from "./tallies.ts";
 import { guardOf, type WriteOutcome, writeAtomically } from "./transaction.ts";
+import { undoCommand } from "./undo-command.ts";
 import { runWrites, type WriteRun } from "./write-run.ts";
 
 export const PLAN_FLAGS: readonly Flag[] = [
@@ -130,7 +129,8 @@ function showPlan(task: Reconciliation, plan: Plan, isAtomic: boolean): void {
   if (prunes && isOpenEnded(prefix)) lines.push(`The prefix also matches longer names than ${displayText(prefix)}.`);
 
   const where = `${placeText(prefix)} at ${printable(values.text("endpoints"))}`;
-  if (plan.changeCount === 0) return say(output, [...lines, `Nothing to change ${where}.`]);
+  const nothing = counts.blocked === 0 ? "Nothing to change" : "Only keys with a lease differ";
+  if (plan.changeCount === 0) return say(output, [...lines, `${nothing} ${where}.`]);
 
   const [created, changed, deleted, same] = [counts.create, counts.update, counts.delete, counts.same].map((count) =>
     count.toLocaleString("en-US"),
@@ -150,7 +150,7 @@ async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promi
 
   // Unlike the plan's revision, this one keeps what others have written during the question.
   const { revision } = await reader.header();
-  const undo = undoCommand(task, revision);
+  const undo = undoCommand(task.prefix, revision, task.typed, session.io.environment);
   if (!isAtomic) say(output, [`Writing after revision ${revision}.`]);
 
   const done = new Tallies<WriteOutcome>();
@@ -204,23 +204,7 @@ function showResult(done: Tallies<WriteOutcome>, undo: string | null, output: Ou
 
   if (done.has("already")) output.lines([`Somebody else has applied ${counted(done.count("already"), "change")}.`]);
   if (done.has("applied")) output.lines([`Applied ${counted(done.count("applied"), "change")}.`]);
-  if (undo !== null) output.lines(["To take it back:", `  ${undo}`]);
-}
-
-function undoCommand({ prefix, typed }: Reconciliation, revision: number): string {
-  const flags = [`--to ${revision}`, ...typedConnectionFlags(typed)];
-  const operand = prefix.length === 0 ? "--all-keys" : shellWordOf(prefix);
-
-  const looksLikeFlag = prefix[0] === "-".charCodeAt(0);
-  const words = looksLikeFlag ? [...flags, "--", operand] : [operand, ...flags];
-  return [ownCommand(), "revert", ...words].join(" ");
-}
-
-function shellWordOf(bytes: Uint8Array): string {
-  const buffer = Buffer.from(bytes);
-  const text = buffer.toString();
-  const isPrintable = isUtf8(buffer) && printable(text) === text;
-  return isPrintable ? shellQuote(text) : `$'${buffer.toString("hex").replace(/../g, "\\x$&")}'`;
+  if (undo !== null) output.lines(["To take it back, with any later change under the prefix:", `  ${undo}`]);
 }
 
 /** With `-w json`, sentences go to stderr. */

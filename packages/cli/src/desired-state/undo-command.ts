@@ -1,0 +1,48 @@
+/** Builds the `quorate revert` command that takes an applied plan back. */
+import { isUtf8 } from "node:buffer";
+import { ownCommand, shellQuote, typedConnectionFlags } from "../cluster/suggested-commands.ts";
+import type { FlagValues } from "../command-line/flags.ts";
+import { printable } from "../ctl/terminal.ts";
+
+/** These may have been set for one command only, and without them the revision would be another cluster's. */
+const CLUSTER_VARIABLES = [
+  "ETCDCTL_ENDPOINTS",
+  "QUORATE_CLIENT_FILE",
+  "ETCD_DATA_DIR",
+  "ETCDCTL_CACERT",
+  "ETCDCTL_CERT",
+  "ETCDCTL_KEY",
+];
+
+/** `typed` are the flags without the environment's. The result has no secret. */
+export function undoCommand(
+  prefix: Uint8Array,
+  revision: number,
+  typed: FlagValues,
+  environment: NodeJS.ProcessEnv,
+): string {
+  const flags = [`--to ${revision}`, ...typedConnectionFlags(typed)];
+  const operand = prefix.length === 0 ? "--all-keys" : shellWordOf(prefix);
+
+  const looksLikeFlag = prefix[0] === "-".charCodeAt(0);
+  const words = looksLikeFlag ? [...flags, "--", operand] : [operand, ...flags];
+  return [...assignmentsOf(environment), ownCommand(), "revert", ...words].join(" ");
+}
+
+function assignmentsOf(environment: NodeJS.ProcessEnv): string[] {
+  return CLUSTER_VARIABLES.flatMap((name) => {
+    const value = environment[name];
+    if (!value) return [];
+
+    // A variable may hold a client file's text, with its private key.
+    const isPem = value.includes("-----BEGIN");
+    return isPem ? `${name}="\${${name}:?}"` : `${name}=${shellQuote(value)}`;
+  });
+}
+
+function shellWordOf(bytes: Uint8Array): string {
+  const buffer = Buffer.from(bytes);
+  const text = buffer.toString();
+  const isPrintable = isUtf8(buffer) && printable(text) === text;
+  return isPrintable ? shellQuote(text) : `$'${buffer.toString("hex").replace(/../g, "\\x$&")}'`;
+}
