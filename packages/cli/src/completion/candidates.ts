@@ -85,8 +85,8 @@ export function formatCandidates(
 
 /**
  * Returns the candidates for the last of `words`, which are the arguments after the program name. The last word is ""
- * if the user has not started typing it. `isExtended` adds the candidates that etcdctl omits: global flags,
- * Quorate's own flags, and flags at positions where nothing else can follow.
+ * if the user has not started typing it. `isExtended` adds two kinds of candidates that etcdctl omits: global flags,
+ * and flags at positions where nothing else can follow.
  */
 export function candidatesFor(
   root: CompletableGroup,
@@ -130,7 +130,7 @@ export function candidatesFor(
   if (dashAt === null) {
     if (pendingFlag !== undefined) return { lines: pendingFlag.choices ?? [], takesFiles: true };
     if (last.startsWith("-") && !last.includes("=")) {
-      const offered = isExtended ? [inherited, own, globalFlags] : [inherited, own.filter(({ isAdded }) => !isAdded)];
+      const offered = [inherited, own, isExtended ? globalFlags : []];
       return { lines: offered.flatMap((each) => flagsIn(each, values, last)), takesFiles: false };
     }
     if (isExtended && !("commands" in node) && (node.operands ?? "") === "") {

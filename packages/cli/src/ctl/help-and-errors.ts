@@ -62,7 +62,7 @@ export function ctlFormatter(
     commandHelp(command, path, flags) {
       const operands = command.operands === undefined ? "" : ` ${command.operands}`;
       const more = command.hidesFlags === true ? "" : " [flags]";
-      const added = program === "etcdctl" ? [] : (command.flags?.filter(({ isAdded }) => isAdded) ?? []);
+      const added = command.flags?.filter(({ isAdded }) => isAdded) ?? [];
       const alike = command.flags?.filter(({ isAdded }) => !isAdded) ?? [];
       const listed = flagUsages([...alike, helpFlagOf(command.name)]);
       const usage = `Usage:\n  ${path}${operands}${more}\n${examplesOf(command)}\nFlags:\n${listed}${inherited(flags)}`;
