@@ -29,3 +29,23 @@ test("Bun takes no certificate for one that it quotes", { skip: without("bun 1.5
   assert.equal(code, 0, stderr);
   assert.match(stderr, /\b2 pass/);
 });
+
+test("a TestCluster injects faults under bun test", { skip: without("bun 1.5") }, async () => {
+  const words = ["test", "--timeout=80000", "./tests/client/bun-test-cluster.ts"];
+  using bun = new RunningCommand(pathOf("bun"), words, { cwd: ROOT });
+  const { code, stderr } = await bun.end();
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /\b1 pass/);
+});
+
+test("Bun waits for a TestCluster to start, and exits although it is not closed", {
+  skip: without("bun 1.5"),
+}, async () => {
+  const program = `import("./packages/library/src/testing.ts")
+    .then(({ TestCluster }) => TestCluster.start({ members: 1 }))
+    .then(() => console.log("started"))`;
+  using bun = new RunningCommand(pathOf("bun"), ["-e", program], { cwd: ROOT });
+  const { code, stdout, stderr } = await bun.end();
+  assert.equal(code, 0, stderr);
+  assert.equal(stdout, "started\n");
+});

@@ -3,7 +3,7 @@
  * supervisor and exchanges JSON messages over Node's IPC channel. The first request starts the cluster, and each
  * request gets exactly one response.
  *
- * The channel keeps the test's process alive only while a response is pending, so a test that forgets to close its
+ * The child keeps the test's process alive only while a response is pending, so a test that forgets to close its
  * cluster still exits. If the supervisor exits unexpectedly, this client kills the members and removes their directory.
  */
 import { type ChildProcess, fork } from "node:child_process";
@@ -87,7 +87,8 @@ export class SupervisorClient {
     });
     this.#child = child;
     child.unref();
-    child.channel?.unref();
+    // Bun's channel has no unref(): it keeps the process alive only as long as the child does.
+    child.channel?.unref?.();
     child.on("message", (response: SupervisorMessage) => this.#onMessage(response));
     const exited = once(child, "exit").then(
       ([code, signal]) =>
@@ -115,7 +116,7 @@ export class SupervisorClient {
     if (this.#end !== null) return Promise.resolve({ error: this.#end });
     const id = ++this.#lastId;
     return new Promise((resolve) => {
-      if (this.#waiting.size === 0) this.#child.channel?.ref();
+      if (this.#waiting.size === 0) this.#child.ref();
       this.#waiting.set(id, resolve);
       // Send errors are ignored, because the supervisor's exit fails all pending requests.
       this.#child.send({ id, operation, argument } satisfies RequestMessage, () => {});
@@ -130,9 +131,7 @@ export class SupervisorClient {
 
   async #close(): Promise<void> {
     if (this.#end !== null) return;
-    const closed = this.request("close").catch(() => {});
-    this.#child.ref();
-    await closed;
+    await this.request("close").catch(() => {});
     await this.#ended;
   }
 
@@ -143,7 +142,8 @@ export class SupervisorClient {
     }
     const resolve = this.#waiting.get(response.id);
     this.#waiting.delete(response.id);
-    if (this.#waiting.size === 0) this.#child.channel?.unref();
+    const isIdle = this.#waiting.size === 0 && this.#closing === null;
+    if (isIdle) this.#child.unref();
     resolve?.(response);
   }
 
