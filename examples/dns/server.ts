@@ -24,7 +24,11 @@ const { zone, address, port } = parseArgs({
 }).values;
 
 const store = connect(process.env.ETCDCTL_ENDPOINTS ?? "http://localhost:2379");
-const names = await store.replica(PREFIX, { codec: json(readService) });
+// After a mistyped record, the name keeps its last valid one.
+const names = await store.replica(PREFIX, {
+  codec: json(readService),
+  onInvalid: (error) => console.error(error.message),
+});
 const directory = new ServiceDirectory(names);
 // Start following before the port opens, so that the index never has a key that the replica has dropped.
 const following = follow();
@@ -37,18 +41,5 @@ console.log(`answers for ${zone.join(", ")} at ${address}, port ${port}`);
 await following;
 
 async function follow(): Promise<void> {
-  for (const key of names.keys()) check(names.entry(key)!);
-  for await (const changed of names.changes()) {
-    directory.changed(changed);
-    changed.forEach(check);
-  }
-}
-
-/** Logs an invalid value, since queries that need it fail. */
-function check(entry: { readonly value: unknown }): void {
-  try {
-    entry.value;
-  } catch (error) {
-    console.error((error as Error).message);
-  }
+  for await (const changed of names.changes()) directory.changed(changed);
 }

@@ -10,7 +10,7 @@ export { type ConnectOptions, connect } from "./connect.ts";
 export * from "./errors.ts";
 export type { DeleteOptions, Key, WriteOptions } from "./key.ts";
 export { bytes, type Codec, json, text } from "./keys/codec.ts";
-export type { Entry } from "./keys/entry.ts";
+export type { Entry, InvalidValueHandler } from "./keys/entry.ts";
 export type { KeyName, KeyRange, KeySelection } from "./keys/key-space.ts";
 export type { CallOptions, Duration, ReadOptions } from "./keys/options.ts";
 export type { StandardSchema } from "./keys/standard-schema.ts";

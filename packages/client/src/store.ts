@@ -60,6 +60,8 @@ const DELETE_ALL_OPTIONS: OptionNames<CallOptions & RemoveOptions, "codec"> = {
 const WATCH_OPTIONS: OptionNames<WatchOptions, "codec"> = { ...KEY_WATCH_OPTIONS, codec: true };
 const REPLICA_OPTIONS: OptionNames<ReplicaOptions, "codec"> = {
   signal: true,
+  onInvalid: true,
+  onApplied: false,
   checkEvery: true,
   maxAge: true,
   minReadRevision: true,

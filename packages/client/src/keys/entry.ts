@@ -6,6 +6,7 @@
  * only when it is read.
  */
 import type { KeyValue } from "@quorate/api/messages";
+import type { CodecError } from "../errors.ts";
 import { INSPECT } from "../visible-fields.ts";
 import { type Codec, decodeValue } from "./codec.ts";
 import type { KeySpace } from "./key-space.ts";
@@ -94,6 +95,26 @@ export function setValue<Value>(target: { value: Value }, codec: Codec<Value>, s
 /** True if the entry's value was decoded. */
 export function isReadable(entry: Entry<unknown>): boolean {
   return Object.prototype.propertyIsEnumerable.call(entry, "value");
+}
+
+/**
+ * Receives a stored value that cannot be decoded. `error` names the key and the reason, and `entry` has the revision and
+ * the raw bytes. An exception that it throws is an unhandled rejection.
+ */
+export type InvalidValueHandler = (error: CodecError, entry: Omit<Entry<unknown>, "value">) => void;
+
+/** Throws TypeError at the call, rather than at the first invalid value. */
+export function checkInvalidValueHandler(onInvalid: InvalidValueHandler | undefined): void {
+  if (onInvalid !== undefined && typeof onInvalid !== "function") throw new TypeError("onInvalid has to be a function");
+}
+
+/** Reports that `codec` cannot decode `entry`. The handler runs in a microtask, so it never sees half a revision. */
+export function reportInvalid(entry: Entry<unknown>, codec: Codec<unknown>, onInvalid: InvalidValueHandler): void {
+  try {
+    decodeValue(codec, entry.bytes, entry.key);
+  } catch (error) {
+    void Promise.resolve().then(() => onInvalid(error as CodecError, entry));
+  }
 }
 
 const TO_JSON: PropertyDescriptor = {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sweep } from "@quorate/platform/testing";
 import { ClosedError, TimeoutError, UnavailableError } from "../errors.ts";
+import { json } from "../keys/codec.ts";
 import { FakeStore } from "../testing/fake-store.ts";
 import type { Replica, ReplicaOptions } from "./replica.ts";
 
@@ -143,4 +144,25 @@ test("a replica whose initial listing fails reports the error", async () => {
   scene.cluster.isDown = true;
   await assert.rejects(scene.replica(), UnavailableError);
   await assert.rejects(scene.replica({ signal: AbortSignal.abort(new Error("enough")) }), /enough/);
+});
+
+test("with onInvalid, a replica keeps the last valid value, and reports the others", async () => {
+  const scene = new Scene();
+  const reported: string[] = [];
+  scene.cluster.write({ a: "1", b: "{" });
+  const opening = scene.store.replica("", {
+    codec: json(),
+    onInvalid: ({ name }, { key }) => reported.push(`${name} ${key}`),
+  });
+  await scene.settle();
+  const replica = await opening;
+
+  scene.cluster.write({ a: "{", c: "3" });
+  await scene.settle();
+  assert.deepEqual(Object.fromEntries(replica), { a: 1, c: 3 });
+  assert.deepEqual(reported, ["CodecError b", "CodecError a"]);
+
+  scene.cluster.write({ a: null, b: "2" });
+  await scene.settle();
+  assert.deepEqual(replica.toJSON(), { b: 2, c: 3 });
 });

@@ -16,7 +16,13 @@ import type { CallLimits } from "../cluster/unary-call.ts";
 import type { ClientCore } from "../core.ts";
 import { ClosedError } from "../errors.ts";
 import type { Codec } from "../keys/codec.ts";
-import { type Entry, isReadable } from "../keys/entry.ts";
+import {
+  checkInvalidValueHandler,
+  type Entry,
+  type InvalidValueHandler,
+  isReadable,
+  reportInvalid,
+} from "../keys/entry.ts";
 import type { ByteRange, KeySelection, KeySpace } from "../keys/key-space.ts";
 import {
   atCaller,
@@ -52,6 +58,17 @@ export interface ReplicaOptions {
   readonly maxAge?: Duration | undefined;
   /** Open at this revision or later, or fail with OUT_OF_RANGE. Default: the client's `minReadRevision`, if any. */
   readonly minReadRevision?: number | undefined;
+  /**
+   * Receives each value that the codec cannot decode. The replica then keeps the key's last valid entry, or lacks the
+   * key if it has seen none. Default: reading such a value throws CodecError.
+   */
+  readonly onInvalid?: InvalidValueHandler | undefined;
+  /**
+   * Called with each change as it is applied, from the first listing on. Unlike `changes()`, it skips none.
+   *
+   * @internal
+   */
+  readonly onApplied?: ((event: WatchEvent<unknown>) => void) | undefined;
 }
 
 const CHECK_EVERY_MS = 5_000;
@@ -76,7 +93,7 @@ const MapOfValues: new () => object = Map;
 
 /**
  * A read-only Map of keys and values that follows the store. Reads never block. Keys exclude the client's namespace and
- * are unordered. Reading an undecodable value throws CodecError.
+ * are unordered. Reading an undecodable value throws CodecError, unless the replica has the option `onInvalid`.
  *
  * A replica resyncs automatically after a compaction. It holds all its keys and values in memory, both raw and decoded,
  * plus about 850 bytes per key. structuredClone copies its decodable values into a Map, and JSON.stringify writes them
@@ -94,6 +111,8 @@ export class Replica<Value = string> extends MapOfValues implements ReadonlyMap<
   readonly #keys: ByteRange;
   readonly #space: KeySpace;
   readonly #codec: Codec<Value>;
+  readonly #onInvalid: InvalidValueHandler | undefined;
+  readonly #onApplied: ReplicaOptions["onApplied"];
   readonly #signal: AbortSignal | undefined;
   readonly #checkEveryMs: number;
   readonly #feed: Feed;
@@ -134,11 +153,14 @@ export class Replica<Value = string> extends MapOfValues implements ReadonlyMap<
     const bound = boundOf(options, core.bound);
     const halfAgeMs = Math.max((bound?.maxAgeMs ?? Number.POSITIVE_INFINITY) / 2, CHECK_EVERY_MS_MIN);
     const { signal, checkEvery = Math.min(CHECK_EVERY_MS, halfAgeMs) } = options;
+    checkInvalidValueHandler(options.onInvalid);
     checkSignal(signal);
     this.#core = core;
     this.#space = space;
     this.#codec = codec;
     this.#keys = space.range(selection);
+    this.#onInvalid = options.onInvalid;
+    this.#onApplied = options.onApplied;
     this.#signal = signal;
     this.#checkEveryMs = durationMs(checkEvery, "checkEvery");
     this.#opened = opened;
@@ -296,6 +318,11 @@ export class Replica<Value = string> extends MapOfValues implements ReadonlyMap<
   }
 
   #apply(event: WatchEvent<Value>): void {
+    if (this.#onInvalid !== undefined && !isReadable(event)) {
+      reportInvalid(event, this.#codec, this.#onInvalid);
+      return;
+    }
+
     const { key } = event;
     this.#changedRevision = Math.max(this.#changedRevision, event.revision);
     const existed = this.#entries.has(key);
@@ -304,6 +331,7 @@ export class Replica<Value = string> extends MapOfValues implements ReadonlyMap<
     else this.#entries.delete(key);
     if (event.type === "put" && isReadable(event)) Map.prototype.set.call(this, key, event.value);
     else Map.prototype.delete.call(this, key);
+    this.#onApplied?.(event);
   }
 
   #progressed(revision: number, isListed: boolean): void {

@@ -5,6 +5,7 @@ import { type Init, WatchResponse } from "@quorate/api/messages";
 import { sweep } from "@quorate/platform/testing";
 import type { StreamHandler } from "../cluster/cluster-stream.ts";
 import { AccessError, ClosedError, CompactedError, TimeoutError } from "../errors.ts";
+import { json } from "../keys/codec.ts";
 import type { FakeCluster } from "../testing/fake-cluster.ts";
 import { FakeStore } from "../testing/fake-store.ts";
 import type { Batch, Event, Watch, WatchOptions } from "./watch.ts";
@@ -425,4 +426,22 @@ test("`only` delivers only puts, or only deletions", async () => {
     assert.deepEqual(told(puts.items), ["2 put a 1"]);
     assert.deepEqual(told(deletions.items), ["3 delete a "]);
   }
+});
+
+test("with onInvalid, events and batches have only valid values, and the others are reported", async () => {
+  const fake = new FakeStore();
+  const reported: string[] = [];
+  const watch = () =>
+    fake.store.watch("", { codec: json(), previous: true, onInvalid: (_, { key }) => reported.push(key) });
+  const event = watch().next();
+  const batch = watch().batches().next();
+  await fake.settle();
+
+  fake.cluster.write({ a: "{" });
+  fake.cluster.write({ a: "2" });
+  await fake.settle();
+  for (const first of [(await event).value!, (await batch).value[0]]) {
+    assert.deepEqual([first.value, first.previous], [2, undefined]);
+  }
+  assert.deepEqual(reported, ["a", "a"]);
 });

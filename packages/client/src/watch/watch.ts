@@ -10,7 +10,14 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { ClientCore } from "../core.ts";
 import { ClosedError } from "../errors.ts";
 import type { Codec } from "../keys/codec.ts";
-import { type Entry, toEntry } from "../keys/entry.ts";
+import {
+  checkInvalidValueHandler,
+  type Entry,
+  type InvalidValueHandler,
+  isReadable,
+  reportInvalid,
+  toEntry,
+} from "../keys/entry.ts";
 import type { KeySelection, KeySpace } from "../keys/key-space.ts";
 import { boundOf, CALL_OPTIONS, type CallOptions, checkSignal, type Duration, limitsOf } from "../keys/options.ts";
 import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
@@ -57,6 +64,11 @@ export interface WatchOptions {
    * the buffer drains. Default: 16 MiB.
    */
   readonly bufferBytes?: number | undefined;
+  /**
+   * Receives each put that the codec cannot decode, in place of the loop, which thus keeps the last valid value. A
+   * `previous` that cannot be decoded is left out. Default: the loop gets the event, whose `value` throws CodecError.
+   */
+  readonly onInvalid?: InvalidValueHandler | undefined;
 }
 
 export const KEY_WATCH_OPTIONS: OptionNames<WatchOptions> = {
@@ -68,6 +80,7 @@ export const KEY_WATCH_OPTIONS: OptionNames<WatchOptions> = {
   only: true,
   resync: true,
   bufferBytes: true,
+  onInvalid: true,
 };
 
 /** All changes to the watched keys at one revision, in transaction order. */
@@ -114,6 +127,7 @@ const BUFFER_BYTES = 16 * 1024 * 1024;
 export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<Value>> {
   readonly #space: KeySpace;
   readonly #codec: Codec<Value>;
+  readonly #onInvalid: InvalidValueHandler | undefined;
   readonly #signal: AbortSignal | undefined;
   readonly #cluster: Cluster;
   readonly #bufferBytes: number;
@@ -132,12 +146,14 @@ export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<V
     const { from = 0, signal, previous, only, resync, bufferBytes = BUFFER_BYTES } = options;
     if (!Number.isSafeInteger(from) || from < 0) throw new RangeError(`from is ${from}: it has to be a revision`);
     if (!(bufferBytes > 0)) throw new RangeError(`bufferBytes is ${bufferBytes}: it has to be above 0`);
+    checkInvalidValueHandler(options.onInvalid);
     checkSignal(signal);
     const bound = boundOf(options, core.bound);
     const keys = space.range(selection);
     this.#space = space;
     this.#codec = codec;
     this.#cluster = core.cluster;
+    this.#onInvalid = options.onInvalid;
     this.#signal = signal;
     this.#bufferBytes = bufferBytes;
     this.#events = new Reader({ take: () => this.#takeEvent(), close: () => this.close() });
@@ -235,18 +251,40 @@ export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<V
   }
 
   #takeEvent(): WatchEvent<Value> | undefined {
-    const event = this.#backlog.take();
-    this.#makeRoom();
-    return event === undefined ? undefined : eventOf(this.#space, this.#codec, event);
+    for (;;) {
+      const message = this.#backlog.take();
+      this.#makeRoom();
+      if (message === undefined) return undefined;
+
+      const event = this.#decode(message);
+      if (event !== null) return event;
+    }
   }
 
   #takeBatch(): Batch<Value> | undefined {
-    const taken = this.#backlog.takeRevision();
-    this.#makeRoom();
-    if (taken === undefined) return undefined;
-    const { revision, isListed: isResync, isWhole } = taken;
-    const events = taken.events.map((event) => eventOf(this.#space, this.#codec, event));
-    return Object.assign(events, { revision, isResync, isWhole });
+    for (;;) {
+      const taken = this.#backlog.takeRevision();
+      this.#makeRoom();
+      if (taken === undefined) return undefined;
+
+      const { revision, isListed: isResync, isWhole } = taken;
+      const events = taken.events.map((message) => this.#decode(message)).filter((event) => event !== null);
+      if (events.length > 0 || isWhole) return Object.assign(events, { revision, isResync, isWhole });
+    }
+  }
+
+  /** Returns null for an event that goes to `onInvalid` instead of the loop. */
+  #decode(message: EventMessage): WatchEvent<Value> | null {
+    const event = eventOf(this.#space, this.#codec, message);
+    if (this.#onInvalid === undefined) return event;
+
+    if (!isReadable(event)) {
+      reportInvalid(event, this.#codec, this.#onInvalid);
+      return null;
+    }
+
+    const followsInvalid = event.previous !== undefined && !isReadable(event.previous);
+    return followsInvalid ? Object.assign(event, { previous: undefined }) : event;
   }
 
   #makeRoom(): void {
