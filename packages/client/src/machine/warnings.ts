@@ -9,5 +9,10 @@ const emitted = new Set<string>();
 export function warnOnce(text: string): void {
   if (emitted.has(text) || emitted.size === WARNINGS_MAX) return;
   emitted.add(text);
+  warn(text);
+}
+
+/** Emits a warning each time, for a mistake that is new each time. */
+export function warn(text: string): void {
   process.emitWarning(text, "QuorateWarning");
 }

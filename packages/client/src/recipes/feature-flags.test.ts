@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { FakeStore } from "../testing/fake-store.ts";
 import { featureFlags, shareOf } from "./feature-flags.ts";
+import { settingCodec } from "./feature-flags-format.ts";
 
 const DEFAULTS = { dark: false, size: 20, theme: "light" };
 
@@ -9,7 +10,7 @@ test("a flag has its default unless the store has a value of its type", async ()
   const fake = new FakeStore();
   const { cluster } = fake;
   cluster.write({ "flags/dark": "true", "flags/size": '"large"', "flags/theme": "{no JSON", "flags/other": "1" });
-  const flags = featureFlags(fake.store, "flags", DEFAULTS);
+  const flags = featureFlags(fake.store, "flags", DEFAULTS, { onInvalid() {} });
   const see = (): unknown[] => [flags.get("dark"), flags.get("size"), flags.get("theme")];
   assert.deepEqual(see(), [false, 20, "light"]);
   await fake.settle();
@@ -162,4 +163,55 @@ test("a rollout gives the value to a percentage of users, who keep it as the per
 
 test("a user's rollout bucket is the same in every version", () => {
   assert.deepEqual(["theme/user-1", "theme/user-2", "größe/ü"].map(shareOf), [52.7, 15.69, 64.34]);
+});
+
+test("a flag takes the usual spellings and bare strings, and nothing doubtful", () => {
+  const read = (initial: boolean | number | string, typed: string) =>
+    settingCodec(initial).decode(Buffer.from(typed)).value;
+  for (const typed of ["off", "\uFEFFFalse\r\n", "NO", "0", '"false"', "disabled", '{"value":"off","by":"ann"}']) {
+    assert.equal(read(true, typed), false, typed);
+  }
+  for (const typed of ["on", "TRUE", "yes", "1", "enabled"]) assert.equal(read(false, typed), true, typed);
+  for (const typed of ["new", "1.10", "off"]) assert.equal(read("old", `${typed}\n`), typed);
+  for (const typed of ["7", "007", '"7"', "+7.0"]) assert.equal(read(1, typed), 7, typed);
+  assert.equal(read("old", "null"), "old");
+
+  for (const typed of ["of", "", "2", "[true]", '{"vaule":true}']) assert.throws(() => read(true, typed), typed);
+  for (const typed of ["1,5", "10s", "1e999", "on"]) assert.throws(() => read(1, typed), typed);
+  for (const typed of ['"new', "{value:new}"]) assert.throws(() => read("old", typed), typed);
+  for (const field of ['"precent":5', '"percentage":5', '"Percent":5', '"perent":5', '"percent":500']) {
+    assert.throws(() => read(false, `{"value":true,${field}}`), /percent/, field);
+  }
+});
+
+test("a typo warns and flips no flag: not in a running process, a new one, or at an earlier revision", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  const fake = new FakeStore();
+  const flags = featureFlags(fake.store, "flags", { dark: true });
+  await fake.settle();
+  for (const typed of ["off", "flase", "fasle"]) fake.cluster.write({ "flags/dark": typed });
+
+  const reported: string[] = [];
+  const late = featureFlags(fake.store, "flags", { dark: true }, { onInvalid: (_, { key }) => reported.push(key) });
+  await fake.settle();
+  assert.deepEqual([flags.get("dark"), late.get("dark")], [false, false]);
+  assert.deepEqual(reported, ["dark"]);
+  assert.equal(warn.mock.callCount(), 2);
+
+  const { revisions } = flags;
+  fake.cluster.write({ "flags/dark": null });
+  await fake.settle();
+  const earlier = late.at(revisions);
+  await fake.settle();
+  assert.deepEqual([late.get("dark"), (await earlier).get("dark")], [true, false]);
+});
+
+test("a process that starts after the last valid value is compacted has the default", async () => {
+  const fake = new FakeStore();
+  for (const typed of ["on", "onn"]) fake.cluster.write({ "flags/dark": typed, "flags/size": "30" });
+  fake.cluster.compact(fake.cluster.revision);
+
+  const flags = featureFlags(fake.store, "flags", DEFAULTS, { onInvalid() {} });
+  await fake.settle();
+  assert.deepEqual(flags.values, { ...DEFAULTS, size: 30 });
 });

@@ -6,25 +6,37 @@
  *
  *     flags/dark-mode    true
  *     flags/checkout     {"value":"new","percent":25}
+ *
+ * People may also type `off` or a bare string (feature-flags-format.ts). An invalid value leaves the last valid one in
+ * force. A process that has not seen that one reads it from the key's history, so that all processes agree.
  */
 
+import { nullOnError } from "@quorate/platform";
 import { type Abortable, listen, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, CompactedError, TimeoutError } from "../errors.ts";
-import { type Codec, json } from "../keys/codec.ts";
-import { type Entry, isReadable } from "../keys/entry.ts";
+import { bytes, type Codec, json } from "../keys/codec.ts";
+import { checkInvalidValueHandler, type Entry, type InvalidValueHandler, reportInvalid } from "../keys/entry.ts";
 import { CALL_OPTIONS, type CallOptions, upToDate } from "../keys/options.ts";
-import { checkOptions } from "../keys/unknown-options.ts";
+import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
+import { warn } from "../machine/warnings.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
 import { showGetters } from "../visible-fields.ts";
-import { Reader } from "../watch/watch.ts";
+import { Reader, type WatchEvent } from "../watch/watch.ts";
+import { type FlagValue, type Rollout, type Setting, settingCodec } from "./feature-flags-format.ts";
 import { lifetimeOf, pause, SIGNAL_OPTIONS, withinTimeout } from "./timeouts-and-retries.ts";
+
+export type { FlagValue, Rollout };
 
 /** The options of `featureFlags`. */
 export interface FlagsOptions {
   /** Stops the updates. */
   readonly signal?: AbortSignal | undefined;
+  /** Receives each stored value that is not valid for its flag, and is ignored. Default: emits a QuorateWarning. */
+  readonly onInvalid?: InvalidValueHandler | undefined;
 }
+
+const FLAGS_OPTIONS: OptionNames<FlagsOptions> = { ...SIGNAL_OPTIONS, onInvalid: true };
 
 /**
  * Returns typed feature flags under the prefix `name`. They have their `defaults` until the stored values are loaded,
@@ -44,7 +56,8 @@ export function featureFlags<Defaults extends Readonly<Record<string, FlagValue>
   defaults: Defaults,
   options: FlagsOptions = {},
 ): FeatureFlags<Defaults> {
-  checkOptions("featureFlags()", options, SIGNAL_OPTIONS);
+  checkOptions("featureFlags()", options, FLAGS_OPTIONS);
+  checkInvalidValueHandler(options.onInvalid);
   return new FeatureFlags(store, name, defaults, options);
 }
 
@@ -59,6 +72,9 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   readonly #closing: AbortController;
   readonly #signal: AbortSignal | undefined;
   readonly #waiting: Abortable = { aborted: () => this.close() };
+  readonly #onInvalid: InvalidValueHandler;
+  /** The last valid setting of each stored flag, as of the revision of `#replica`. */
+  #settings: ReadonlyMap<string, Setting | null> = new Map();
   #replica: Replica<unknown> | null = null;
   /** The error of the last attempt to open a replica, if it failed. */
   #problem: unknown = null;
@@ -68,7 +84,10 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   #opening: Promise<Replica<unknown>>;
 
   /** @internal */
-  constructor(store: Store, name: string, defaults: Defaults, { signal }: FlagsOptions) {
+  constructor(store: Store, name: string, defaults: Defaults, { signal, onInvalid }: FlagsOptions) {
+    const prefix = JSON.stringify(`${name}/`);
+    this.#onInvalid =
+      onInvalid ?? ((error) => warn(`the feature flags under ${prefix} ignore a write: ${error.message}`));
     this.#store = store;
     this.#closing = lifetimeOf(store);
     this.#flags = store.namespace(`${name}/`);
@@ -82,12 +101,12 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   }
 
   /**
-   * Returns the stored value, or the default if there is none or it has the wrong type. A percentage rollout applies by
+   * Returns the last valid stored value, or the default if there is none. A percentage rollout applies by
    * `user`, a stable ID; without `user`, it applies only at 100 %. The assignment depends only on the flag's name and
    * `user`, so all processes agree, and each flag reaches different users first.
    */
   get<Flag extends keyof Defaults & string>(flag: Flag, user?: string): FlagType<Defaults[Flag]> {
-    return valueFor(this.#defaults, flag, this.#replica?.entry(flag), user);
+    return valueFor(this.#defaults, flag, this.#settings.get(flag), user);
   }
 
   /** What {@link get} returns for each flag without a user. */
@@ -148,18 +167,16 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     if (last < this.#unchangedSince) {
       try {
         // Read at the last revision of the requested range, since the first revision may have been compacted long ago.
-        const entries = await this.#flags.getAll("", { ...upToDate(options), revision: last, codec: JSON_VALUE });
-        return new FlagsAtRevision(this.#defaults, entries);
+        const entries = await this.#flags.getAll("", { ...upToDate(options), revision: last, codec: bytes });
+        const settings = new Map<string, Setting | null>();
+        for (const entry of entries) settings.set(entry.key, await this.#lastValid(entry, options));
+        return new FlagsAtRevision(this.#defaults, settings);
       } catch (error) {
         // After a compaction the old values are lost, so fall back to the current ones.
         if (!(error instanceof CompactedError)) throw error;
       }
     }
-    const replica = this.#replica!;
-    return new FlagsAtRevision(
-      this.#defaults,
-      [...replica.keys()].map((flag) => replica.entry(flag)!),
-    );
+    return new FlagsAtRevision(this.#defaults, this.#settings);
   }
 
   /**
@@ -240,9 +257,10 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     const { signal } = this.#closing;
     for (;;) {
       try {
-        const replica = await this.#flags.replica("", { codec: JSON_VALUE, signal });
+        const { replica, settings } = await this.#load(signal);
         this.#problem = null;
         this.#replica = replica;
+        this.#settings = settings;
         for (const [reader, names] of this.#readers) this.#notify(reader, names, replica.keys());
         void this.#follow(replica);
         return replica;
@@ -255,6 +273,69 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
         await pause(this.#store, REOPEN_MS, signal);
       }
     }
+  }
+
+  /** Opens a replica, and returns it with the settings that it keeps up to date. */
+  async #load(signal: AbortSignal): Promise<{ replica: Replica<unknown>; settings: Map<string, Setting | null> }> {
+    const settings = new Map<string, Setting | null>();
+    const onApplied = (event: WatchEvent<unknown>): void => this.#apply(event, settings);
+    const replica = await this.#flags.replica("", { codec: bytes, signal, onApplied });
+
+    try {
+      for (const flag of Object.keys(this.#defaults)) {
+        const entry = replica.entry(flag);
+        if (entry === undefined || settings.has(flag)) continue;
+
+        const setting = await this.#lastValid(entry, { signal });
+        // The flag may have been corrected or deleted meanwhile.
+        if (!settings.has(flag)) settings.set(flag, setting);
+      }
+    } catch (error) {
+      replica.close();
+      throw error;
+    }
+    return { replica, settings };
+  }
+
+  #apply(event: WatchEvent<unknown>, settings: Map<string, Setting | null>): void {
+    const codec = this.#codecOf(event.key);
+    if (codec === null) return;
+
+    if (event.type === "delete") {
+      settings.set(event.key, null);
+      return;
+    }
+
+    const setting = nullOnError(() => codec.decode(event.bytes));
+    if (setting === null) reportInvalid(event, codec, this.#onInvalid);
+    else settings.set(event.key, setting);
+  }
+
+  /**
+   * Returns the setting of `newest`, or of the last valid version before it; null if the key never had one. If the
+   * history does not tell, returns the setting that this process has.
+   */
+  async #lastValid(newest: Entry<unknown>, options: CallOptions): Promise<Setting | null> {
+    const codec = this.#codecOf(newest.key);
+    if (codec === null) return null;
+
+    let entry = newest;
+    try {
+      for (let count = 0; count < VERSIONS_MAX; count++) {
+        const setting = nullOnError(() => codec.decode(entry.bytes));
+        if (setting !== null || entry.version <= 1) return setting;
+
+        entry = await this.#flags.get(entry.key, { ...upToDate(options), revision: entry.revision - 1, codec: bytes });
+      }
+    } catch (error) {
+      if (!(error instanceof CompactedError)) throw error;
+    }
+    return this.#settings.get(newest.key) ?? null;
+  }
+
+  /** Returns null for a flag that this program does not have. */
+  #codecOf(flag: string): Codec<Setting> | null {
+    return Object.hasOwn(this.#defaults, flag) ? settingCodec(this.#defaults[flag]!) : null;
   }
 
   async #follow(replica: Replica<unknown>): Promise<void> {
@@ -285,18 +366,8 @@ function readRevisions(revisions: string): readonly [first: number, last: number
 
 const JSON_VALUE: Codec<unknown> = json();
 const REOPEN_MS = 1000;
-
-/** The values that a feature flag can have. */
-export type FlagValue = boolean | number | string;
-
-/** A percentage rollout of a feature flag. Users outside it get the default. */
-export interface Rollout<Value> {
-  readonly value: Value;
-  /**
-   * The percentage of users who get the value, from 0 to 100. Users who have the value keep it as the percentage grows.
-   */
-  readonly percent: number;
-}
+/** The search for the last valid value costs a request for each version of the key. */
+const VERSIONS_MAX = 20;
 
 /** The type of a flag: its default's literal type, widened to boolean, number or string. */
 export type FlagType<Value> = Value extends boolean ? boolean : Value extends number ? number : string;
@@ -311,18 +382,18 @@ export class FlagsAtRevision<Defaults extends Readonly<Record<string, FlagValue>
   /** What {@link get} returns for each flag without a user. */
   readonly values: FlagValues<Defaults>;
   readonly #defaults: Defaults;
-  readonly #entries: ReadonlyMap<string, Entry<unknown>>;
+  readonly #settings: ReadonlyMap<string, Setting | null>;
 
   /** @internal */
-  constructor(defaults: Defaults, entries: Iterable<Entry<unknown>>) {
+  constructor(defaults: Defaults, settings: Iterable<readonly [string, Setting | null]>) {
     this.#defaults = defaults;
-    this.#entries = new Map([...entries].map((entry) => [entry.key, entry]));
+    this.#settings = new Map(settings);
     this.values = valuesOf(defaults, this);
   }
 
   /** Returns the value that the flag had for `user` at the revision of this snapshot. */
   get<Flag extends keyof Defaults & string>(flag: Flag, user?: string): FlagType<Defaults[Flag]> {
-    return valueFor(this.#defaults, flag, this.#entries.get(flag), user);
+    return valueFor(this.#defaults, flag, this.#settings.get(flag), user);
   }
 }
 
@@ -333,23 +404,18 @@ function valuesOf<Defaults extends Readonly<Record<string, FlagValue>>>(
   return Object.fromEntries(Object.keys(defaults).map((flag) => [flag, flags.get(flag)])) as FlagValues<Defaults>;
 }
 
-/** Returns the value of `entry` for `user`, or the default. */
+/** Returns the value of `setting` for `user`, or the default. */
 function valueFor<Defaults extends Readonly<Record<string, FlagValue>>, Flag extends keyof Defaults & string>(
   defaults: Defaults,
   flag: Flag,
-  entry: Entry<unknown> | undefined,
+  setting: Setting | null | undefined,
   user: string | undefined,
 ): FlagType<Defaults[Flag]> {
-  const initial = defaults[flag] as FlagValue;
-  const stored = entry !== undefined && isReadable(entry) ? entry.value : undefined;
-  const isRollout = typeof stored === "object" && stored !== null && "value" in stored;
-  const value = isRollout ? stored.value : stored;
-  const isMeant = !isRollout || isIncluded((stored as Partial<Rollout<unknown>>).percent ?? 100, flag, user);
-  return (isMeant && typeof value === typeof initial ? value : initial) as FlagType<Defaults[Flag]>;
+  const isMeant = setting && isIncluded(setting.percent, flag, user);
+  return (isMeant ? setting.value : defaults[flag]) as FlagType<Defaults[Flag]>;
 }
 
-function isIncluded(percent: unknown, flag: string, user: string | undefined): boolean {
-  if (typeof percent !== "number") return false;
+function isIncluded(percent: number, flag: string, user: string | undefined): boolean {
   return percent >= 100 || (user !== undefined && shareOf(`${flag}/${user}`) < percent);
 }
 
