@@ -27,7 +27,7 @@ export class RebootSlots {
     const { places, down } = value;
     if (down.length >= places) return false;
     try {
-      await this.#key.put({ places, down: [...down, machine] }, { ifRevision: revision });
+      await this.#key.put({ ...value, down: [...down, machine] }, { ifRevision: revision });
       return true;
     } catch (error) {
       if (error instanceof ConflictError) return false;
@@ -36,7 +36,7 @@ export class RebootSlots {
   }
 
   async leave(machine: string): Promise<void> {
-    const without = ({ places, down }: Taken): Taken => ({ places, down: down.filter((name) => name !== machine) });
+    const without = (taken: Taken): Taken => ({ ...taken, down: taken.down.filter((name) => name !== machine) });
     await this.#key.update(without, { initial: INITIAL });
   }
 }

@@ -3,7 +3,7 @@
 import { Backoff, type Random } from "@quorate/platform";
 import type { ClientCore } from "./core.ts";
 import { NotFoundError, TimeoutError } from "./errors.ts";
-import { checkUpdate, encodedNow } from "./keys/codec.ts";
+import { encodedUpdate } from "./keys/codec.ts";
 import type { Entry } from "./keys/entry.ts";
 import { shown } from "./keys/key-space.ts";
 import { type CallOptions, Deadline, type ReadOptions } from "./keys/options.ts";
@@ -47,9 +47,9 @@ export async function updateKey<Value>(
     }
     const value = await change(isNew ? (initial as Value) : (current.value as Value));
     const { name, space, stored } = key;
-    checkUpdate(key.codec, isNew ? null : current.bytes, value, name);
+    const codec = encodedUpdate(key.codec, isNew ? null : current.bytes, value, name);
     const isExpiring = expires(options);
-    const target = isExpiring ? { name, space, stored, codec: encodedNow(key.codec, value, name) } : key;
+    const target = { name, space, stored, codec };
     const swap = (lease: PutOptions["lease"], limits: CallOptions) =>
       begin
         .if(unchangedSince(key, current.revision))

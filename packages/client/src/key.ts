@@ -140,6 +140,9 @@ export class Key<Value = string> implements TypedKey<Value> {
    * again with the new value, so it should have no side effects. If it throws, nothing is written and the call rejects
    * with that error. The key keeps its lease unless another, or a `ttl`, is given.
    *
+   * Stored fields that the schema of `json()` strips are kept, at any depth. If one cannot be, as in an edited element
+   * of an array without an `id`, `key` or `name`, a QuorateWarning names it.
+   *
    * Conflicts are retried until the call's `timeout`. Concurrent updates of one key take turns, but a client with a
    * slow connection may starve, so update a heavily contended key under a lock.
    *

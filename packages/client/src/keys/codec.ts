@@ -3,8 +3,10 @@
 import { isUtf8 } from "node:buffer";
 import { asBuffer } from "@quorate/platform/bytes";
 import { CodecError } from "../errors.ts";
+import { warn } from "../machine/warnings.ts";
 import { isBytes } from "../realms.ts";
 import { checkUpdated, checkWritten, isSchema, type StandardSchema, validated } from "./standard-schema.ts";
+import { keepStrippedFields } from "./stripped-fields.ts";
 
 /** Converts values to and from bytes. Programs may implement their own. */
 export interface Codec<Value> {
@@ -18,6 +20,8 @@ export interface Codec<Value> {
 
 /** The property in which a codec of `json()` has its schema. It is the same in every copy of this package. */
 const SCHEMA = Symbol.for("@quorate/client schema");
+/** Likewise for the function that checks its reads, whether that was given or calls the schema. */
+const CHECK = Symbol.for("@quorate/client check");
 
 /** The default codec, which stores strings as UTF-8. It rejects stored bytes that are not valid UTF-8. */
 export const text: Codec<string> = {
@@ -78,11 +82,11 @@ export function json<Value>(given?: StandardSchema<Value> | ((stored: unknown) =
       return Buffer.from(written, "utf8");
     },
     decode(stored) {
-      // Some editors write a byte order mark before JSON.
-      const value = parseJson(decodeText(stored).replace(/^\uFEFF/, ""));
+      const value = parseJson(jsonText(stored));
       return check === undefined ? (value as Value) : check(value);
     },
   };
+  if (check !== undefined) Object.defineProperty(codec, CHECK, { value: check });
   return schema === null ? codec : Object.assign(codec, { [SCHEMA]: schema });
 }
 
@@ -96,6 +100,11 @@ function parseJson(written: string): unknown {
   } catch {
     throw new SyntaxError(written === "" ? "it is empty, which is not valid JSON" : "it is not valid JSON");
   }
+}
+
+/** Decodes UTF-8 without the byte order mark that some editors write before JSON. */
+function jsonText(stored: Uint8Array): string {
+  return decodeText(stored).replace(/^\uFEFF/, "");
 }
 
 /** Decodes UTF-8, or throws TypeError. Avoids TextDecoder, which Jest's jsdom environment lacks. */
@@ -124,7 +133,7 @@ export function encodeValue<Value>(codec: Codec<Value>, value: Value, key: strin
 export function checkUpdate<Value>(codec: Codec<Value>, stored: Uint8Array | null, next: Value, key: string): void {
   if (!(SCHEMA in codec)) return;
   try {
-    checkUpdated(codec[SCHEMA] as StandardSchema, stored === null ? null : new TextDecoder().decode(stored), next);
+    checkUpdated(codec[SCHEMA] as StandardSchema, stored === null ? null : jsonText(stored), next);
   } catch (cause) {
     throw codecError(`the value for ${JSON.stringify(key)} cannot be stored`, cause);
   }
@@ -134,6 +143,31 @@ export function checkUpdate<Value>(codec: Codec<Value>, stored: Uint8Array | nul
 export function encodedNow<Value>(codec: Codec<Value>, value: Value, key: string): Codec<Value> {
   const encoded = Buffer.from(encodeValue(codec, value, key));
   return { encode: () => encoded, decode: (stored) => codec.decode(stored) };
+}
+
+/**
+ * Like {@link encodedNow}, for the result of an `update`. It keeps the fields of `stored` that the codec's schema strips,
+ * and warns of any that it cannot keep. `stored` is null for a new key.
+ */
+export function encodedUpdate<Value>(
+  codec: Codec<Value>,
+  stored: Uint8Array | null,
+  next: Value,
+  key: string,
+): Codec<Value> {
+  checkUpdate(codec, stored, next, key);
+  const plain = encodedNow(codec, next, key);
+  if (stored === null || !(CHECK in codec)) return plain;
+
+  const check = codec[CHECK] as (value: unknown) => unknown;
+  const merged = keepStrippedFields(check, jsonText(stored), jsonText(plain.encode(next)));
+  if (merged.lost.length > 0) {
+    const fields = merged.lost.map((path) => JSON.stringify(path)).join(", ");
+    warn(
+      `update() of ${JSON.stringify(key)} cannot preserve ${fields}, which the schema strips. Declare such fields, or let unknown ones pass, as looseObject() does.`,
+    );
+  }
+  return { ...plain, encode: () => Buffer.from(merged.json, "utf8") };
 }
 
 /** Decodes `stored`. Throws CodecError. */

@@ -4,7 +4,8 @@ import { type } from "arktype";
 import * as valibot from "valibot";
 import { z } from "zod";
 import { CodecError } from "../errors.ts";
-import { type Codec, checkUpdate, decodeValue, encodeValue, json } from "./codec.ts";
+import { ContendedStore } from "../testing/fake-store.ts";
+import { type Codec, checkUpdate, decodeValue, encodedUpdate, encodeValue, json } from "./codec.ts";
 
 const CODECS = {
   Zod: json(z.object({ limits: z.object({ port: z.number() }) })),
@@ -121,4 +122,66 @@ test("a message has three issues, and the cause has all", () => {
     () => json(z.array(z.number())).decode(Buffer.from('["","","","",""]')),
     ({ message, cause }: Error) => /^0: .*; 1: .*; 2: .*; 2 more$/.test(message) && (cause as unknown[]).length === 5,
   );
+});
+
+/** Returns the JSON that is stored after an update of `stored` through `codec`. */
+async function afterUpdate<Value>(
+  codec: Codec<Value>,
+  stored: unknown,
+  change: (old: Value) => Value,
+): Promise<unknown> {
+  const fake = new ContendedStore();
+  const store = fake.connected();
+  const run = async (): Promise<unknown> => {
+    await store.key("k", json()).create(stored);
+    await store.key("k", codec).update(change);
+    return (await store.key("k", json()).get()).value;
+  };
+  const [result] = await Promise.all([run(), fake.passes(100)]);
+  return result;
+}
+
+for (const [library, codec] of Object.entries({
+  Zod: CODECS.Zod,
+  Valibot: CODECS.Valibot,
+  ArkType: json(type({ limits: { port: "number" } }).onDeepUndeclaredKey("delete")),
+  "a function": json(z.object({ limits: z.object({ port: z.number() }) }).parse),
+})) {
+  test(`an update keeps the fields that ${library} strips, at any depth`, async () => {
+    const stored = (port: number) => ({ region: "eu", limits: { port, burst: [1] } });
+    assert.deepEqual(await afterUpdate(codec, stored(1), () => ({ limits: { port: 2 } })), stored(2));
+  });
+}
+
+test("an update deletes a field that it saw, and keeps one of any name that it did not", async () => {
+  const codec = json(z.object({ tls: z.object({}).optional() }));
+  const odd = JSON.parse('{"__proto__":{"a":1},"constructor":2}');
+  assert.deepEqual(await afterUpdate(codec, { ...odd, tls: { ca: "x" } }, () => ({})), odd);
+});
+
+test("stripped fields follow their element of an array, or a warning names them", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  const codec = json(z.array(z.object({ name: z.string(), port: z.number() })));
+  const a = { name: "a", port: 1, zone: "x" };
+  const b = { name: "b", port: 1, zone: "y" };
+  const c = { name: "c", port: 1 };
+  assert.deepEqual(await afterUpdate(codec, [a, b], (old) => [c, ...old.reverse()]), [c, b, a]);
+  assert.deepEqual(await afterUpdate(codec, [a, b], () => [{ name: "b", port: 2 }]), [{ ...b, port: 2 }]);
+  assert.equal(warn.mock.callCount(), 0);
+
+  assert.deepEqual(await afterUpdate(codec, [a, b], (old) => old.with(0, c)), [c, b]);
+  assert.match(String(warn.mock.calls[0]!.arguments[0]), /"k" cannot preserve "\[\]\.zone"/);
+});
+
+test("a field that the schema migrates does not come back to undo an update", async (t) => {
+  t.mock.method(process, "emitWarning", () => {});
+  const fields = z.object({ size: z.number(), pool: z.number() }).partial();
+  const codec = json(fields.transform(({ size, pool }) => ({ pool: size ?? pool })));
+  assert.deepEqual(await afterUpdate(codec, { size: 1, region: "eu" }, () => ({ pool: 2 })), { pool: 2, region: "eu" });
+});
+
+test("an update warns if it rounds a stripped integer", (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  encodedUpdate(json(z.object({})), Buffer.from('{"a":9007199254740993,"b":10000000000000000}'), {}, "k");
+  assert.match(String(warn.mock.calls[0]!.arguments[0]), /cannot preserve "a", which/);
 });

@@ -114,7 +114,8 @@ function readingOf(schema: StandardSchema, written: string): Reading {
   return { input: JSON.parse(written), output: JSON.parse(text ?? "null") };
 }
 
-function differences(a: unknown, b: unknown, path: Path = []): Path[] {
+/** Returns the paths at which two JSON values differ. */
+export function differences(a: unknown, b: unknown, path: Path = []): Path[] {
   if (!isContainer(a) || !isContainer(b)) return a === b ? [] : [path];
   return Object.keys({ ...a, ...b }).flatMap((key) => differences(a[key], b[key], [...path, key]));
 }
@@ -123,7 +124,8 @@ function at(value: unknown, path: Path): unknown {
   return path.reduce((outer, key) => (isContainer(outer) ? outer[key] : undefined), value);
 }
 
-function isContainer(value: unknown): value is Record<string, unknown> {
+/** True for an object or an array. */
+export function isContainer(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null;
 }
 

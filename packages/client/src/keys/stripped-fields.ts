@@ -1,0 +1,173 @@
+/**
+ * Carries the stored fields that a schema strips over to the result of an `update`. The update's function never saw
+ * them, so it cannot have meant to delete them; usually a newer version of the program wrote them.
+ *
+ * Three JSON values are walked together: what is `stored`, what the function has `seen` of it, and its result, `next`.
+ * A field is kept only if it does not change what this program reads from the result.
+ */
+import { nullOnError } from "@quorate/platform";
+import { differences, isContainer } from "./standard-schema.ts";
+
+/** The fields that identify an element of an array after it is edited. */
+const ID_FIELDS = ["id", "key", "name"];
+/** Each trial of a single field validates the whole value. */
+const TRIALS_MAX = 100;
+
+interface StrippedField {
+  /** Such as `servers[].zone`. */
+  readonly path: string;
+  readonly name: string;
+  readonly value: unknown;
+  /** The object within `next` that the field belongs to; null if that is uncertain. */
+  readonly owner: Record<string, unknown> | null;
+}
+
+/** Stands for a part of `next` that may exist, but cannot be identified. */
+const UNCERTAIN = Symbol("uncertain");
+
+/**
+ * Returns the JSON `nextJson` with the fields of `storedJson` that `check` strips, and the paths of those that could
+ * not be kept exactly. Throws if `check` rejects `storedJson`.
+ */
+export function keepStrippedFields(
+  check: (value: unknown) => unknown,
+  storedJson: string,
+  nextJson: string,
+): { readonly json: string; readonly lost: readonly string[] } {
+  // A check may edit its input, so each call gets its own.
+  const read = (json: string): unknown => check(JSON.parse(json));
+  const next: unknown = JSON.parse(nextJson);
+  const fields = strippedFields(JSON.parse(storedJson), asJson(read(storedJson)), next, "");
+  if (fields.length === 0) return { json: nextJson, lost: [] };
+
+  const readNext = (): unknown => nullOnError(() => asJson(read(JSON.stringify(next))));
+  const intended = readNext();
+  const kept = new Set<StrippedField>();
+  const tryToKeep = (group: readonly StrippedField[]): void => {
+    for (const { owner, name, value } of group) {
+      // An assignment would not create a field named __proto__.
+      Object.defineProperty(owner, name, { value, enumerable: true, configurable: true });
+    }
+
+    const isHarmless = differences(readNext(), intended).length === 0;
+    for (const field of group) {
+      if (isHarmless) kept.add(field);
+      else delete field.owner![field.name];
+    }
+  };
+
+  const placed = fields.filter(({ owner }) => owner !== null);
+  tryToKeep(placed);
+  if (kept.size === 0) {
+    // The schema reads one of the fields after all, as when it migrates an old name.
+    for (const field of placed.slice(0, TRIALS_MAX)) tryToKeep([field]);
+  }
+
+  const lost = fields.filter((field) => !kept.has(field) || isRounded(field.value, storedJson));
+  return { json: JSON.stringify(next), lost: [...new Set(lost.map(({ path }) => path))] };
+}
+
+/** Finds the fields that only `stored` has, except within the parts that the update has deleted. */
+function strippedFields(stored: unknown, seen: unknown, next: unknown, path: string): StrippedField[] {
+  const isDeleted = next !== UNCERTAIN && !isContainer(next);
+  if (isDeleted) return [];
+
+  if (Array.isArray(stored) && Array.isArray(seen)) {
+    const successors = successorsOf(seen, Array.isArray(next) ? next : []);
+    return stored.flatMap((element, index) => {
+      // A schema may sort or filter an array.
+      const isTraceable = Array.isArray(next) && stored.length === seen.length && agree(element, seen[index]);
+      return strippedFields(element, seen[index] ?? seen[0], isTraceable ? successors[index] : UNCERTAIN, `${path}[]`);
+    });
+  }
+  if (!isObject(stored) || !isObject(seen)) return [];
+
+  const owner = isObject(next) ? next : null;
+  const mayBeRenamed = owner === null || Object.keys(owner).some((name) => !Object.hasOwn(seen, name));
+  return Object.entries(stored).flatMap(([name, value]) => {
+    const inner = path === "" ? name : `${path}.${name}`;
+    const isWritten = owner !== null && Object.hasOwn(owner, name);
+    if (!Object.hasOwn(seen, name)) return isWritten ? [] : [{ path: inner, name, value, owner }];
+    if (isWritten) return strippedFields(value, seen[name], owner[name], inner);
+    return mayBeRenamed ? strippedFields(value, seen[name], UNCERTAIN, inner) : [];
+  });
+}
+
+/**
+ * Returns what has become of each element of `seen`: an element of `next`, UNCERTAIN, or undefined if it was deleted.
+ * Positions prove nothing, because an update may insert, replace and reorder.
+ */
+function successorsOf(seen: readonly unknown[], next: readonly unknown[]): unknown[] {
+  const successors = new Map<unknown, unknown>();
+  const unmatched = new Set(next.filter(isContainer));
+
+  for (const identify of [contentOf, idOf]) {
+    const candidates = groupBy(unmatched, identify);
+    const open = seen.filter((element) => isContainer(element) && !successors.has(element));
+    for (const [identity, elements] of groupBy(open, identify)) {
+      const matches = candidates.get(identity);
+      if (matches === undefined) continue;
+
+      const isCertain = matches.length === elements.length && (identify === contentOf || matches.length === 1);
+      for (const [index, element] of elements.entries())
+        successors.set(element, isCertain ? matches[index] : UNCERTAIN);
+      for (const match of matches) unmatched.delete(match);
+    }
+  }
+
+  const otherwise = unmatched.size > 0 ? UNCERTAIN : undefined;
+  return seen.map((element) => successors.get(element) ?? otherwise);
+}
+
+function contentOf(element: unknown): string {
+  return JSON.stringify(element);
+}
+
+function idOf(element: unknown): string | null {
+  if (!isObject(element)) return null;
+  const field = ID_FIELDS.find((name) => Object.hasOwn(element, name));
+  return field === undefined ? null : JSON.stringify([field, element[field]]);
+}
+
+/** Leaves out the items whose identity is null. */
+function groupBy<Item>(items: Iterable<Item>, identify: (item: Item) => string | null): Map<string, Item[]> {
+  const groups = new Map<string, Item[]>();
+  for (const item of items) {
+    const identity = identify(item);
+    if (identity === null) continue;
+
+    const group = groups.get(identity) ?? [];
+    group.push(item);
+    groups.set(identity, group);
+  }
+  return groups;
+}
+
+/** True if the two have the same ID, or else the same value in every field that both have. */
+function agree(stored: unknown, seen: unknown): boolean {
+  if (!isContainer(stored) || !isContainer(seen)) return stored === seen;
+  if (stored.id !== undefined && stored.id === seen.id) return true;
+  return Object.keys(seen).every((name) => !Object.hasOwn(stored, name) || agree(stored[name], seen[name]));
+}
+
+/** JSON.parse rounds integers beyond 2^53, which programs in other languages write. */
+function isRounded(value: unknown, storedJson: string): boolean {
+  if (isContainer(value)) return Object.values(value).some((each) => isRounded(each, storedJson));
+
+  const isUnsafe = typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER;
+  return isUnsafe && !storedJson.includes(String(value));
+}
+
+/** Returns `value` as JSON would hold it, with bigints as text and collections as arrays; null if that fails. */
+function asJson(value: unknown): unknown {
+  const replace = (_name: string, each: unknown): unknown => {
+    if (each instanceof Promise) return null;
+    if (each instanceof Map || each instanceof Set) return [...each];
+    return typeof each === "bigint" ? String(each) : each;
+  };
+  return nullOnError(() => JSON.parse(JSON.stringify(value, replace)));
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return isContainer(value) && !Array.isArray(value);
+}
