@@ -1,11 +1,12 @@
 /** `quorate export`, `import` and `revert` at one member, each test under a prefix of its own. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { prefixEnd } from "@quorate/api";
+import { TIME_SLACK_MS } from "@quorate/backups/catalog/archive";
 import {
   type CommandResult,
   MAIN,
@@ -56,8 +57,8 @@ async function stateOf(prefix: string, at = member): Promise<Record<string, stri
   return Object.fromEntries(kvs.map(({ key, value = "" }) => [atob(key).slice(prefix.length), atob(value)]));
 }
 
-async function untilBackedUp(): Promise<void> {
-  const metrics = async () => (await fetch(`http://${member.endpoint}/metrics`)).text();
+async function untilBackedUp(at = member): Promise<void> {
+  const metrics = async () => (await fetch(`http://${at.endpoint}/metrics`)).text();
   await until("all writes are backed up", async () => /^quorate_backup_lag_seconds 0$/m.test(await metrics()));
 }
 
@@ -143,7 +144,7 @@ test("an export that lacks its password prints nothing that could be imported", 
 
 test("the last line names the cluster that a variable has selected", async () => {
   const environment = { ETCDCTL_ENDPOINTS: member.endpoint };
-  const imported = await runQuorate(["import", "env/", "--yes"], { input: "a: 1", environment });
+  const imported = await runQuorate(["import", "env/", "--yes"], { input: "export A=1\r\n", environment });
   assert.ok(imported.stdout.includes(`\n  ETCDCTL_ENDPOINTS=${member.endpoint} `), imported.stdout);
 
   runLastLine(imported);
@@ -201,4 +202,39 @@ test("revert reaches a compacted moment through the backups or a snapshot, and g
     await run(`revert past/ --to ${moment} --yes`, { code: 1 });
   }
   assert.deepEqual(await stateOf("past/"), good);
+});
+
+test("a time is refused if a wrong clock hides its revision, or if it is before the first write", async (t) => {
+  const marker = join(root, "clock-is-ahead");
+  const preload = join(root, "clock.cjs");
+  const offset = `require("node:fs").existsSync(${JSON.stringify(marker)}) ? 600_000 : 0`;
+  writeFileSync(preload, `const { now } = Date; Date.now = () => now() + (${offset});`);
+  const flags = [`--backup-to=${join(root, "skewed")}`, "--backup-continuous=1s"];
+  const at = await ServerProcess.quorate({ flags, environment: { NODE_OPTIONS: `--require=${preload}` } });
+  t.after(() => at.dispose());
+
+  const putAndBackUp = async (key: string): Promise<number> => {
+    await sleep(2);
+    const { revision } = (await call("kv/put", { key: btoa(key) }, at)).header;
+    await untilBackedUp(at);
+    return revision;
+  };
+  await untilBackedUp(at);
+  const whileEmpty = new Date().toISOString();
+  await putAndBackUp("app/first");
+  writeFileSync(marker, "");
+  await putAndBackUp("other");
+  rmSync(marker);
+  await putAndBackUp("app/keep");
+  await sleep(TIME_SLACK_MS);
+  const time = new Date().toISOString();
+  await call("kv/compaction", { revision: await putAndBackUp("other"), physical: true }, at);
+
+  const from = `--from=${join(root, "skewed")}`;
+  assert.match((await run(`revert app/ --to ${time} ${from} --yes`, { at, code: 1 })).stderr, /out of order/);
+  assert.match(
+    (await run(`revert app/ --to ${whileEmpty} ${from} --yes`, { at, code: 1 })).stderr,
+    /no write from before/,
+  );
+  assert.deepEqual(await stateOf("app/", at), { first: "", keep: "" });
 });

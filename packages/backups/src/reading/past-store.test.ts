@@ -467,3 +467,8 @@ test("a time before a restart in a quiet moment is restored, although only incre
   archive.chain([9, 14], { chain: B });
   assert.equal((await archive.restore({ timeMs: at(9.5) })).revision, 9);
 });
+
+test("the next moment after a gap is not the empty store of a backup that was never compacted", async () => {
+  const archive = new Destination().backup(4).backup(18, { chain: B, timeOf: () => 0 });
+  await assert.rejects(archive.restore({ timeMs: at(11.5) }), /--to 4\nThe next moment is revision 18,/);
+});

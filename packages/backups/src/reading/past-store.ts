@@ -171,7 +171,9 @@ class Restore {
     }
 
     if (revision === null || revision < base.compactRevision) {
-      return this.#refuse("the increments end before it", { revision: base.compactRevision, name: backup.name });
+      const isCompactedLater = base.compactRevision > Math.max(1, readRevision);
+      const nextRevision = isCompactedLater ? base.compactRevision : backup.revision;
+      return this.#refuse("the increments end before it", { revision: nextRevision, name: backup.name });
     }
     if (revision < readRevision) return this.#refuse(`the cluster was set back before it made ${backup.name}`);
 

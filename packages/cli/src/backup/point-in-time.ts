@@ -4,7 +4,7 @@ import type { Catalog } from "@quorate/backups/catalog/catalog";
 import { caveatLines, positionText, refusalLines } from "@quorate/backups/catalog/explanations";
 import type { Caveat, Refusal } from "@quorate/backups/catalog/outcomes";
 import { planRestore, type RestorePlan } from "@quorate/backups/catalog/restore-plan";
-import { type FileAddress, UnusableFileError } from "@quorate/backups/reading/backup-files";
+import { UnusableFileError } from "@quorate/backups/reading/backup-files";
 import { type PastStore, storeAt } from "@quorate/backups/reading/past-store";
 import { zonedTimeText } from "@quorate/platform/formats";
 import { isSharedByAll } from "@quorate/server/backups";
@@ -31,7 +31,7 @@ export type PointInTime =
       /** The Unix time of its newest change, in ms. */
       readonly timeMs: number;
       /** The full backup that it is based on. */
-      readonly backup: FileAddress;
+      readonly backup: PastStore["backup"];
       /** Sentences that say which revision it is, and what it lacks. */
       readonly lines: readonly string[];
     }

@@ -1,7 +1,7 @@
 /** Reads the keys of a range at one moment from a snapshot file, or from what the backup catalog restores. */
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Moment } from "@quorate/backups/catalog/archive";
+import { type Moment, TIME_SLACK_MS } from "@quorate/backups/catalog/archive";
 import type { Catalog } from "@quorate/backups/catalog/catalog";
 import { positionText } from "@quorate/backups/catalog/explanations";
 import { backupOf } from "@quorate/backups/format/backup-names";
@@ -10,7 +10,7 @@ import { throwIfBroken } from "@quorate/platform";
 import { isSharedByAll } from "@quorate/server/backups";
 import { visitSnapshotRecords } from "@quorate/server/offline-tools";
 import { askCluster, errorOfLines, gatherCatalog, noDestinationText } from "../backup/cluster-catalog.ts";
-import { writePointInTime } from "../backup/point-in-time.ts";
+import { type PointInTime, writePointInTime } from "../backup/point-in-time.ts";
 import { selectionOf, sourceOf } from "../backup/source-arguments.ts";
 import { CommandError } from "../command-line/command-tree.ts";
 import { badArguments } from "../ctl/command.ts";
@@ -81,16 +81,32 @@ async function restoreMoment(
   if (result.kind === "failed")
     throw errorOfLines(result.lines.map((line) => line.replace("  --to ", `  --${flagName} `)));
 
-  // A restore has no better choice than the end of the backups. Here it would undo writes from before the moment.
-  if (result.caveats.some(({ kind }) => kind === "ends-early")) {
-    throw errorOfLines([
-      "the backups end before that moment, so they may lack some of its writes",
-      `They reach to ${positionText(result)}:  --${flagName} ${result.revision}`,
-    ]);
+  const doubt = doubtAbout(result, wanted.catalog, wanted.moment);
+  if (doubt !== null) {
+    const offer = `The last certain moment before it is ${positionText(result)}:  --${flagName} ${result.revision}`;
+    throw errorOfLines(result.revision === 1 ? [doubt] : [doubt, offer]);
   }
 
   const notes = [`The keys are read from the backups in ${result.backup.place}.`, ...result.lines];
   return { path: result.path, revision: result.revision, notes };
+}
+
+/**
+ * Returns why a restored store may lack writes from before the moment, as a clause, or null. A restore has no better
+ * choice, but a revert would undo those writes.
+ */
+function doubtAbout(store: PointInTime & { kind: "written" }, { archive }: Catalog, { timeMs }: Moment): string | null {
+  if (timeMs === undefined) return null;
+  if (store.revision === 1) return "the backups have no write from before that moment";
+  if (store.caveats.some(({ kind }) => kind === "ends-early")) return "the backups end before that moment";
+
+  const unread = archive.incrementsAfter(store.backup).filter(({ afterRevision }) => afterRevision >= store.revision);
+  const hasEarlierWrite = unread.some(
+    (each) => each.timeMs + TIME_SLACK_MS < timeMs && each.revision > each.afterRevision,
+  );
+  return hasEarlierWrite
+    ? 'the times in the backups are out of order, as after a wrong clock; "quorate history" shows the revisions'
+    : null;
 }
 
 async function readSnapshot(

@@ -1,6 +1,6 @@
 /**
  * Reads the keys of a range at one moment, for `export` and `revert`: from the member's history if that has the moment, and
- * otherwise from the backups (backup-state.ts). The result is exact, or the moment is refused.
+ * otherwise from the backups (backup-state.ts). A time that is known to be ambiguous is refused.
  */
 import { CompactedError } from "@quorate/client";
 import { zonedTimeText } from "@quorate/platform/formats";

@@ -8,7 +8,7 @@ import { methods } from "@quorate/client/cluster";
 import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
-import { badArguments } from "../ctl/command.ts";
+import { badArguments, errorKindOf } from "../ctl/command.ts";
 import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
 import type { Version } from "../history/external-sort.ts";
@@ -169,7 +169,8 @@ async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promi
     await plan.writeInParts(target);
     return "done";
   }).catch((error: unknown) => {
-    showResult(done, undo, output);
+    const wasDeniedAll = errorKindOf(error) === "PermissionDenied" && !done.has("applied");
+    showResult(done, wasDeniedAll ? null : undo, output);
     throw error;
   });
 
