@@ -12,7 +12,7 @@
  */
 
 import { pauseAfter } from "../compare-and-swap.ts";
-import { AccessError, CompactedError, StoreError, TimeoutError, UnknownOutcomeError } from "../errors.ts";
+import { AccessError, ClosedError, StoreError, UnknownOutcomeError } from "../errors.ts";
 import type { Key } from "../key.ts";
 import type { Codec } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
@@ -80,8 +80,8 @@ export class Counter {
    * Adds `amount`, which may be negative, and resolves with the sum. If all additions are positive, sums are unique
    * across all processes, so they can serve as sequence numbers.
    *
-   * A call that fails with UnknownOutcomeError, TimeoutError or an abort may have been counted. Its number is then
-   * skipped.
+   * A call that fails with UnknownOutcomeError, ClosedError or an abort may have been counted. Its number is then
+   * skipped. After a TimeoutError it is not counted.
    *
    * Concurrent additions from one process are batched, so they do not contend. Sums are issued in commit order, which
    * may differ from call order. While the cluster elects a leader, additions wait.
@@ -89,9 +89,12 @@ export class Counter {
   add(amount = 1, options: WaitOptions = {}): Promise<number> {
     checkOptions("add()", options, CALL_OPTIONS);
     if (!Number.isSafeInteger(amount)) return Promise.reject(new RangeError(`${amount} is not an integer`));
-    return withWaitLimits(this.#store, options, [], (signal) => {
+
+    let addition: Addition;
+    const mayBeApplied = (): boolean => !this.#waiting.includes(addition);
+    return withWaitLimits(this.#store, { ...options, mayBeApplied }, [], (signal) => {
       const sum = new Promise<number>((resolve, reject) => {
-        const addition = { amount, timeout: options.timeout, resolve, reject };
+        addition = { amount, timeout: options.timeout, resolve, reject };
         this.#waiting.push(addition);
         signal.addEventListener("abort", () => {
           const at = this.#waiting.indexOf(addition);
@@ -189,8 +192,7 @@ export class Counter {
         return false;
       });
     } catch (error) {
-      if (error instanceof CompactedError || error instanceof TimeoutError) throw unsure(error);
-      throw error;
+      throw error instanceof ClosedError ? error : unsure(error);
     }
   }
 }

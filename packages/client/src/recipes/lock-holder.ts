@@ -1,6 +1,6 @@
 /** The common part of locks, semaphores and elections: waiting for, holding, releasing and losing ownership. */
 
-import { LeaseLostError, StoreError } from "../errors.ts";
+import { LeaseLostError, StoreError, UnknownOutcomeError } from "../errors.ts";
 import { CALL_OPTIONS, type CallOptions, type Duration, durationMs } from "../keys/options.ts";
 import type { OptionNames } from "../keys/unknown-options.ts";
 import type { LeaseState } from "../lease/lease.ts";
@@ -135,8 +135,17 @@ export class Hold {
   }
 
   /** Changes the value of the holder's key. @internal */
-  write(value: Uint8Array, options?: CallOptions): Promise<void> {
-    return this.#position.write(value, options);
+  async write(value: Uint8Array, options?: CallOptions): Promise<void> {
+    try {
+      await this.#position.write(value, options);
+    } catch (error) {
+      const claimsNoChange = error instanceof StoreError && error.retryable && error !== options?.signal?.reason;
+      if (!claimsNoChange) throw error;
+
+      // The write is retried like a read, so its error does not tell whether an attempt was applied.
+      const { code, endpoint } = error;
+      throw new UnknownOutcomeError("the value may have been written, or not", { code, endpoint, cause: error });
+    }
   }
 }
 

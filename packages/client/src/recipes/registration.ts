@@ -66,7 +66,8 @@ export class Registration<Value> {
   async begin(options: CallOptions, isHealthy = true): Promise<this> {
     this.#isHealthy = isHealthy;
     try {
-      await this.#change(options);
+      // A registration that fails to start is withdrawn, so its timeout leaves nothing behind.
+      await withinTimeout(this.#store, options, () => this.#reconciled());
       void this.#watchOver();
     } catch (error) {
       this.close().catch(() => {});
@@ -105,7 +106,10 @@ export class Registration<Value> {
     return this.#isWanted && this.#isHealthy;
   }
 
-  /** Publishes a new value. On timeout the call rejects, and the value is written as soon as the store responds. */
+  /**
+   * Publishes a new value. On timeout the call rejects with UnknownOutcomeError, and the value is written as soon as
+   * the store responds.
+   */
   update(value: Value, options: CallOptions = {}): Promise<void> {
     checkOptions("update()", options, CALL_OPTIONS);
     this.#value = value;
@@ -165,12 +169,19 @@ export class Registration<Value> {
   }
 
   async #change(options: CallOptions): Promise<void> {
+    const reconciled = this.#reconciled();
+    // A call whose signal is already aborted never awaits the write.
+    reconciled.catch(() => {});
+    await withinTimeout(this.#store, { ...options, mayBeApplied: () => true }, () => reconciled);
+  }
+
+  /** Resolves when the store has the current desired state. */
+  #reconciled(): Promise<void> {
     this.#desiredVersion++;
     this.#reconciling ??= this.#reconcile().finally(() => {
       this.#reconciling = null;
     });
-    const reconciling = this.#reconciling;
-    await withinTimeout(this.#store, options, () => reconciling);
+    return this.#reconciling;
   }
 
   /** Writes the desired state of the key, and repeats until the store has the latest desired state. */

@@ -15,13 +15,22 @@ export interface WaitOptions {
   readonly timeout?: Duration | undefined;
 }
 
+/** The limits of a wait that may include a write. */
+interface WaitLimits extends WaitOptions {
+  /**
+   * Asked at the timeout. If the write may have been applied, or may be later, the call rejects with
+   * UnknownOutcomeError, since TimeoutError promises that nothing changed. Default: nothing is written.
+   */
+  readonly mayBeApplied?: (() => boolean) | undefined;
+}
+
 /**
  * Runs `wait` with a signal that aborts on timeout, when the store closes, or when the caller's signal or one of
  * `others` aborts. Rejects with the abort reason. `why` supplies details for the timeout message.
  */
 export async function withWaitLimits<Result>(
   store: Store,
-  { signal, timeout }: WaitOptions,
+  { signal, timeout, mayBeApplied }: WaitLimits,
   others: readonly AbortSignal[],
   wait: (signal: AbortSignal) => Promise<Result>,
   why: () => string = () => "",
@@ -29,6 +38,12 @@ export async function withWaitLimits<Result>(
   const own = new AbortController();
   const timeoutMs = timeout === undefined ? Number.POSITIVE_INFINITY : durationMs(timeout, "timeout");
   const late = (): void => {
+    if (mayBeApplied?.()) {
+      const text = `the write was not confirmed within ${timeoutMs} ms: it may have been applied, or may be later`;
+      own.abort(new UnknownOutcomeError(text, { code: "DEADLINE_EXCEEDED" }));
+      return;
+    }
+
     const text = `the wait took longer than ${timeoutMs} ms${why()}`;
     own.abort(new TimeoutError(text, { code: "DEADLINE_EXCEEDED", retryable: true }));
   };
@@ -69,10 +84,10 @@ const OVER = "the wait is over";
 /** Like {@link withWaitLimits}, but `timeout` defaults to the client's call timeout. */
 export function withinTimeout<Result>(
   store: Store,
-  { signal, timeout = store.core.cluster.timeoutMs }: WaitOptions,
+  { signal, timeout = store.core.cluster.timeoutMs, mayBeApplied }: WaitLimits,
   wait: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
-  return withWaitLimits(store, { signal, timeout }, [], wait);
+  return withWaitLimits(store, { signal, timeout, mayBeApplied }, [], wait);
 }
 
 /** Resolves after `delayMs`, or as soon as `signal` aborts. By default, the signal aborts when the store is closed. */
