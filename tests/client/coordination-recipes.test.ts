@@ -205,7 +205,7 @@ onBothStores({ size: 3, flags: [LONG_RAFT_LOG] }, (clusters) => {
       await assert.rejects(failing, /the job fails/);
       const item = await jobs.take();
       const comeBack = goAway(store);
-      await assert.rejects(item.close({ timeout: 1 }), { name: "TimeoutError" });
+      await assert.rejects(item.close({ timeout: 1 }), { name: "UnknownOutcomeError" });
       await assert.rejects(item.done(), { name: "LeaseLostError" });
       comeBack();
       assert.equal(await nextValue(others), "job");
@@ -229,6 +229,8 @@ onBothStores({ size: 3, flags: [LONG_RAFT_LOG] }, (clusters) => {
 
       await urgent.add("ours, later", { priority: 7 });
       await urgent.add("ours", { priority: 3 });
+      // Go derives its next name from that of a requeued item.
+      await (await urgent.take()).close();
       for (const [priority, value] of Object.entries({ 3: "Go's", 1: "Go's first" })) {
         using other = go(cluster, "prioritize", "urgent", priority, value);
         await other.untilLineStartsWith("enqueued");

@@ -29,7 +29,7 @@ const RUN_EXAMPLE = `
   await store.close();
 `;
 /** A loop over changes that goes on until Ctrl-C. */
-const LOOPS = /for await \((?![^)]*\.list\()(?!.*\bbreak;)/s;
+const LOOPS = /for await \((?![^)]*\.(?:list|deadLetters)\()(?!.*\bbreak;)/s;
 
 async function tryExample({ language, text }: Step & { kind: "program" }, terminal: Terminal): Promise<void> {
   exampleCount++;

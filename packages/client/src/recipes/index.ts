@@ -46,7 +46,16 @@ export {
   watchService,
 } from "./membership.ts";
 export { type LastRun, type OncePerResult, oncePer } from "./once-per-period.ts";
-export { type AddOptions, priorityQueue, type Queue, type QueueItem, queue } from "./queue.ts";
+export {
+  type AddOptions,
+  type DeadLetter,
+  priorityQueue,
+  type Queue,
+  type QueueItem,
+  type QueueOptions,
+  queue,
+} from "./queue.ts";
+export type { RedeliveryOptions } from "./queue-deliveries.ts";
 export type { Registration } from "./registration.ts";
 export type { SharedLeaseOptions, WaitOptions } from "./timeouts-and-retries.ts";
 export type { Ahead } from "./wait-queue.ts";

@@ -7,15 +7,16 @@ import { bytes } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
 import { upToDate } from "../keys/options.ts";
 import type { Store } from "../store.ts";
-import { absent, unchangedSince } from "../txn/condition.ts";
-import { put, remove } from "../txn/operation.ts";
+import { get } from "../txn/operation.ts";
+import { attemptsOf, type Deliveries, HELD, TAKEN } from "./queue-deliveries.ts";
 import { lifetimeOf, pause, withRetries } from "./timeouts-and-retries.ts";
+import { isWaiterKey } from "./wait-queue.ts";
 
 export type QueueOrder = "created" | "key";
 
 const PAGE_SIZE = 100;
 /** Item names begin with a digit. Other keys belong to queues nested under this queue's name. */
-const ITEMS = { from: "0", to: ":" } as const;
+export const ITEMS = { from: "0", to: ":" } as const;
 
 /**
  * An in-memory cache of the first entries of a queue, updated by a watch. It lets a consumer take an item without a
@@ -62,9 +63,14 @@ export class QueueHeadCache {
     return this.#entries[Math.min(index, this.#entries.length - 1)];
   }
 
-  /** Removes an entry that a consumer has taken. */
-  drop(key: string): void {
-    const at = this.#entries.findIndex((entry) => entry.key === key);
+  /** Returns the first cached entry that has been delivered fewer than `attempts` times. */
+  firstBelow(attempts: number): Entry<Uint8Array> | undefined {
+    return this.#entries.find(({ key }) => attemptsOf(key) < attempts);
+  }
+
+  /** Removes an entry that a consumer has taken, unless its key was written again after `revision`. */
+  drop(key: string, revision: number = Number.POSITIVE_INFINITY): void {
+    const at = this.#entries.findIndex((entry) => entry.key === key && entry.revision <= revision);
     if (at >= 0) this.#entries.splice(at, 1);
     if (this.#entries.length > 0 || !this.#hasMore || !this.#isKnown) return;
     this.#isKnown = false;
@@ -106,7 +112,7 @@ export class QueueHeadCache {
         try {
           for await (const event of this.#store.watch(ITEMS, { from, codec: bytes, signal: round.signal })) {
             this.drop(event.key);
-            if (event.type === "put") this.#add(event as Entry<Uint8Array>);
+            if (event.type === "put" && !isWaiterKey(event)) this.#add(event as Entry<Uint8Array>);
             this.#notify();
           }
         } catch (error) {
@@ -123,10 +129,18 @@ export class QueueHeadCache {
   /** Reads the first page. Returns its revision. */
   async #read(signal: AbortSignal): Promise<number> {
     const sortBy = this.#order === "key" ? "key" : "createRevision";
-    const first = await this.#store.getAll(ITEMS, upToDate({ codec: bytes, sortBy, limit: PAGE_SIZE, signal }));
-    this.#entries = [...first];
-    this.#hasMore = first.total > first.length;
-    return first.readRevision;
+    // The waiters of a lock or election of the same name may fill a page. The read then grows, instead of continuing
+    // after a create revision, which several items may share.
+    for (let limit = PAGE_SIZE; ; limit *= 2) {
+      const first = await this.#store.getAll(ITEMS, upToDate({ codec: bytes, sortBy, limit, signal }));
+      const items = first.filter((entry) => !isWaiterKey(entry));
+      const isPartial = first.total > first.length;
+      if (items.length === 0 && isPartial) continue;
+
+      this.#entries = items.slice(0, PAGE_SIZE);
+      this.#hasMore = isPartial || items.length > PAGE_SIZE;
+      return first.readRevision;
+    }
   }
 
   #add(entry: Entry<Uint8Array>): void {
@@ -151,31 +165,22 @@ export class QueueHeadCache {
   }
 }
 
-/** The prefix of the keys that store the values of items that consumers have taken from the queue but not finished. */
-export const TAKEN = "taken/";
-/**
- * The prefix of the keys that mark an item as being processed. Each such key is attached to its consumer's lease, so it
- * disappears if the consumer dies.
- */
-export const HELD = "held/";
-
 const PAUSE_MAX_MS = 500;
 const AGAIN_MS = 5000;
 
 /**
- * Requeues the items of dead consumers. Every consumer watches for such items, and tries to requeue them after a random
- * delay; the first attempt wins.
+ * Handles the items of dead consumers, and those whose backoff is over. Every consumer watches for such items, and
+ * tries to move them after a random delay; the first attempt wins.
  */
 export class QueueRequeuer {
-  readonly #items: Store;
+  readonly #deliveries: Deliveries;
   readonly #taken: Store;
   readonly #closing: AbortController;
 
-  /** `items` is the namespace of queued items, and `taken` that of taken items. */
-  constructor(items: Store, taken: Store) {
-    this.#items = items;
-    this.#taken = taken;
-    this.#closing = lifetimeOf(items);
+  constructor(deliveries: Deliveries) {
+    this.#deliveries = deliveries;
+    this.#taken = deliveries.taken;
+    this.#closing = lifetimeOf(this.#taken);
     void this.#run();
   }
 
@@ -188,7 +193,7 @@ export class QueueRequeuer {
     while (!signal.aborted) {
       // Errors are ignored here. If the cause is a lack of permission, the consumer's call to `take` reports it.
       await this.#follow().catch(() => {});
-      await pause(this.#items, AGAIN_MS, signal);
+      await pause(this.#taken, AGAIN_MS, signal);
     }
   }
 
@@ -196,7 +201,8 @@ export class QueueRequeuer {
     const { signal } = this.#closing;
     const { readRevision } = await withRetries(this.#taken, signal, () => this.#taken.get(HELD, upToDate({ signal })));
     const range = { from: HELD, to: `${TAKEN}\u{10ffff}` };
-    const ends = this.#taken.watch(range, { from: readRevision + 1, only: "delete", resync: true, signal });
+    // A compaction fails the watch, and the next round lists the taken items again.
+    const ends = this.#taken.watch(range, { from: readRevision + 1, only: "delete", signal });
     for await (const page of this.#taken.list(TAKEN, upToDate({ codec: bytes, signal }))) {
       for (const { key } of page) void this.#requeue(key.slice(TAKEN.length));
     }
@@ -215,18 +221,22 @@ export class QueueRequeuer {
   /** Requeues an item, unless it is finished, still held, or already requeued. */
   async #requeue(name: string): Promise<void> {
     const { signal } = this.#closing;
-    const { random } = this.#items.core.cluster.platform;
+    const { random } = this.#taken.core.cluster.platform;
     const key = this.#taken.key(TAKEN + name, bytes);
     try {
-      await pause(this.#items, random.below(PAUSE_MAX_MS), signal);
-      await withRetries(this.#items, signal, async () => {
-        const { revision, bytes: value } = await key.get(upToDate({ signal }));
-        if (revision === 0) return;
-        await this.#items
+      await pause(this.#taken, random.below(PAUSE_MAX_MS), signal);
+      await withRetries(this.#taken, signal, async () => {
+        const { results } = await this.#taken
           .txn()
-          .if(unchangedSince(key, revision), absent(this.#taken.key(HELD + name)))
-          .then(remove(key), put(this.#items.key(name, bytes), value))
-          .commit();
+          .then(get(key), get(HELD + name))
+          .commit({ signal });
+        const [taken, held] = results;
+        if (taken.revision === 0 || held.revision !== 0) return;
+
+        const delivery = { name, value: taken.bytes, token: taken.revision };
+        const isBackoffOver = taken.version > 1;
+        if (isBackoffOver) await this.#deliveries.requeue(delivery, attemptsOf(name), signal);
+        else await this.#deliveries.fail(delivery, signal);
       });
     } catch {
       // The queue was closed. The next consumer that opens the queue requeues the item.

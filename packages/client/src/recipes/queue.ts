@@ -6,37 +6,65 @@
  *     NAME/1766527200123456789            the queued item
  *              │ a consumer takes the item          ▲ the consumer releases the item, or its lease expires
  *              ▼ (in one transaction)               │
- *     __NAME/taken/1766527200123456789    the item's value
- *     __NAME/held/1766527200123456789     a marker attached to the consumer's lease
+ *     __NAME/taken/1766527200123456789~…  the item's value
+ *     __NAME/held/1766527200123456789~…   a marker attached to the consumer's lease
  *
  * The revision of the `taken` key is the consumer's fencing token. Only the last consumer to take an item can finish
- * it.
+ * it. `queue-deliveries.ts` explains the end of the name, and what happens to an item that fails.
  */
 
 import { ClosedError, LeaseLostError, NotFoundError, UnknownOutcomeError } from "../errors.ts";
 import { bytes, type Codec, encodeValue, text } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
 import { setValue } from "../keys/entry.ts";
-import { CALL_OPTIONS, type CallOptions, callOptionsOf } from "../keys/options.ts";
+import { CALL_OPTIONS, type CallOptions, callOptionsOf, upToDate } from "../keys/options.ts";
 import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
-import { absent, unchangedSince } from "../txn/condition.ts";
-import { get, type Operation, put, remove, type TypedKey } from "../txn/operation.ts";
-import { HELD, QueueHeadCache, type QueueOrder, QueueRequeuer, TAKEN } from "./queue-maintenance.ts";
+import { absent, compare, exists, unchangedSince } from "../txn/condition.ts";
+import { count, get, put, remove } from "../txn/operation.ts";
+import {
+  attemptsOf,
+  DEAD,
+  Deliveries,
+  type Delivery,
+  HELD,
+  type RedeliveryOptions,
+  TAKEN,
+} from "./queue-deliveries.ts";
+import { ITEMS, QueueHeadCache, type QueueOrder, QueueRequeuer } from "./queue-maintenance.ts";
 import {
   endLease,
   LEASE_AND_CODEC_OPTIONS,
   leaseFor,
   pause,
   type SharedLeaseOptions,
-  uniqueId,
   type WaitOptions,
   withinTimeout,
   withRetries,
   withWaitLimits,
 } from "./timeouts-and-retries.ts";
-import { joinWaitQueue, type QueuePosition } from "./wait-queue.ts";
+import { isWaiterKey, joinWaitQueue, type QueuePosition } from "./wait-queue.ts";
+
+/** The options of `queue` and `priorityQueue`. Give all consumers of a queue the same limit and backoff. */
+export interface QueueOptions extends SharedLeaseOptions, RedeliveryOptions {}
+
+const QUEUE_OPTIONS: OptionNames<QueueOptions, "codec"> = {
+  ...LEASE_AND_CODEC_OPTIONS,
+  maxAttempts: true,
+  backoff: true,
+  maxBackoff: true,
+};
+
+/** An item that has failed `maxAttempts` times. It is kept until it is retried or discarded. */
+export interface DeadLetter<Value> {
+  /** Identifies it for `retry` and `discard`. */
+  readonly id: string;
+  /** How often it was delivered. */
+  readonly attempts: number;
+  /** The decoded value. Throws CodecError if the codec cannot decode it. */
+  readonly value: Value;
+}
 
 /** The options of `queue.add`. */
 export interface AddOptions extends CallOptions {
@@ -64,18 +92,18 @@ const ADD_OPTIONS: OptionNames<AddOptions> = { ...CALL_OPTIONS, priority: true }
  * }
  * ```
  */
-export function queue(store: Store, name: string, options?: SharedLeaseOptions): Queue<string>;
+export function queue(store: Store, name: string, options?: QueueOptions): Queue<string>;
 export function queue<Value>(
   store: Store,
   name: string,
-  options: SharedLeaseOptions & { readonly codec: Codec<Value> },
+  options: QueueOptions & { readonly codec: Codec<Value> },
 ): Queue<Value>;
 export function queue(
   store: Store,
   name: string,
-  options: SharedLeaseOptions & { readonly codec?: Codec<unknown> } = {},
+  options: QueueOptions & { readonly codec?: Codec<unknown> } = {},
 ): Queue<unknown> {
-  checkOptions("queue()", options, LEASE_AND_CODEC_OPTIONS);
+  checkOptions("queue()", options, QUEUE_OPTIONS);
   return new Queue(store, name, options.codec ?? text, "created", options);
 }
 
@@ -92,18 +120,18 @@ export function queue(
  * await letter.done();
  * ```
  */
-export function priorityQueue(store: Store, name: string, options?: SharedLeaseOptions): Queue<string>;
+export function priorityQueue(store: Store, name: string, options?: QueueOptions): Queue<string>;
 export function priorityQueue<Value>(
   store: Store,
   name: string,
-  options: SharedLeaseOptions & { readonly codec: Codec<Value> },
+  options: QueueOptions & { readonly codec: Codec<Value> },
 ): Queue<Value>;
 export function priorityQueue(
   store: Store,
   name: string,
-  options: SharedLeaseOptions & { readonly codec?: Codec<unknown> } = {},
+  options: QueueOptions & { readonly codec?: Codec<unknown> } = {},
 ): Queue<unknown> {
-  checkOptions("priorityQueue()", options, LEASE_AND_CODEC_OPTIONS);
+  checkOptions("priorityQueue()", options, QUEUE_OPTIONS);
   return new Queue(store, name, options.codec ?? text, "key", options);
 }
 
@@ -111,6 +139,8 @@ export function priorityQueue(
 const OVERDUE_MS = 1000;
 /** After losing a race, a consumer picks at random among up to this many items at the head. */
 const SPREAD_MAX = 32;
+/** An item that has failed this often takes turns with the other items, whatever its priority. */
+const FAILING_ATTEMPTS = 2;
 const PRIORITY_MAX = 65_535;
 
 /** A work queue with at-least-once delivery. Created by `queue` and `priorityQueue`. */
@@ -119,7 +149,8 @@ export class Queue<Value> {
   readonly #name: string;
   readonly #codec: Codec<Value>;
   readonly #order: QueueOrder;
-  readonly #options: SharedLeaseOptions;
+  readonly #options: QueueOptions;
+  readonly #deliveries: Deliveries;
   readonly #items: Store;
   readonly #taken: Store;
   readonly #closing: AbortController = new AbortController();
@@ -131,16 +162,19 @@ export class Queue<Value> {
    */
   #taking: Promise<unknown> = Promise.resolve();
   #lastMicros = 0;
+  /** True if the item that was taken last had failed FAILING_ATTEMPTS times. */
+  #wasLastFailing = false;
 
   /** @internal */
-  constructor(store: Store, name: string, codec: Codec<Value>, order: QueueOrder, options: SharedLeaseOptions) {
+  constructor(store: Store, name: string, codec: Codec<Value>, order: QueueOrder, options: QueueOptions) {
     this.#store = store;
     this.#name = name;
     this.#codec = codec;
     this.#order = order;
     this.#options = options;
-    this.#items = store.namespace(`${name}/`);
-    this.#taken = store.namespace(`__${name}/`);
+    this.#deliveries = new Deliveries(store, name, options);
+    this.#items = this.#deliveries.items;
+    this.#taken = this.#deliveries.taken;
   }
 
   /** Adds an item. After an UnknownOutcomeError the item may be in the queue, so adding it again may duplicate it. */
@@ -178,7 +212,7 @@ export class Queue<Value> {
       });
     } catch (error) {
       // The caller has canceled. If the pending attempt still takes an item, requeue that item.
-      (taking as Promise<QueueItem<Value>> | null)?.then((item) => item.close()).catch(() => {});
+      (taking as Promise<QueueItem<Value>> | null)?.then((item) => item.putBack()).catch(() => {});
       throw error;
     }
   }
@@ -205,6 +239,71 @@ export class Queue<Value> {
     }
   }
 
+  /** Counts the unfinished items at one revision: queued, taken or in a backoff. Dead letters do not count. */
+  async size(options: CallOptions = {}): Promise<number> {
+    checkOptions("size()", options, CALL_OPTIONS);
+    const limits = callOptionsOf(options);
+    const queued = itemsUnder(`${this.#name}/`);
+    const counts = [count(queued), count(itemsUnder(`__${this.#name}/${TAKEN}`))] as const;
+    const {
+      succeeded: hasNoLeases,
+      results,
+      revision,
+    } = await this.#store
+      .txn()
+      .if(compare(queued, "lease", "=", 0n))
+      .then(...counts)
+      .else(...counts)
+      .commit(limits);
+    const keyCount = results[0] + results[1];
+    if (hasNoLeases) return keyCount;
+
+    let waiterCount = 0;
+    for await (const page of this.#items.list(ITEMS, upToDate({ ...limits, codec: bytes, revision }))) {
+      waiterCount += page.filter(isWaiterKey).length;
+    }
+    return keyCount - waiterCount;
+  }
+
+  /** Yields the dead letters as of one revision, by priority and then by the time at which they were added. */
+  async *deadLetters(options: CallOptions = {}): AsyncGenerator<DeadLetter<Value>, void, undefined> {
+    checkOptions("deadLetters()", options, CALL_OPTIONS);
+    const pages = this.#taken.list(itemsUnder(DEAD), upToDate({ ...callOptionsOf(options), codec: bytes }));
+    for await (const page of pages) {
+      for (const entry of page) {
+        const id = entry.key.slice(DEAD.length);
+        const letter = { id, attempts: attemptsOf(id), value: undefined as Value };
+        setValue(letter, this.#codec, entry.bytes, id);
+        yield letter;
+      }
+    }
+  }
+
+  /**
+   * Requeues the dead letter `id` with its priority, and counts its attempts anew. Resolves with false if there is no
+   * such dead letter, so the call is safe to repeat after an UnknownOutcomeError.
+   */
+  async retry(id: string, options: CallOptions = {}): Promise<boolean> {
+    checkOptions("retry()", options, CALL_OPTIONS);
+    const limits = callOptionsOf(options);
+    const dead = this.#taken.key(deadLetterKey(id), bytes);
+    const letter = await dead.get(upToDate(limits));
+    if (letter.revision === 0) return false;
+
+    const { succeeded } = await this.#store
+      .txn()
+      .if(exists(dead))
+      .then(remove(dead), this.#deliveries.enqueue(id, letter.bytes, 0))
+      .commit(limits);
+    return succeeded;
+  }
+
+  /** Deletes the dead letter `id`. Resolves with false if there is none. */
+  async discard(id: string, options: CallOptions = {}): Promise<boolean> {
+    checkOptions("discard()", options, CALL_OPTIONS);
+    return this.#taken.delete(deadLetterKey(id), callOptionsOf(options));
+  }
+
   /** Stops consuming, and releases the items that are taken but not done. */
   async close(): Promise<void> {
     this.#closing.abort(new ClosedError("the queue was closed"));
@@ -222,7 +321,7 @@ export class Queue<Value> {
 
   async #take(signal: AbortSignal): Promise<QueueItem<Value>> {
     signal.throwIfAborted();
-    this.#requeuer ??= new QueueRequeuer(this.#items, this.#taken);
+    this.#requeuer ??= new QueueRequeuer(this.#deliveries);
     this.#front ??= new QueueHeadCache(this.#items, this.#order);
     const front = this.#front;
     for (;;) {
@@ -247,11 +346,16 @@ export class Queue<Value> {
     try {
       for (let losses = 0; ; ) {
         signal.throwIfAborted();
-        const entry = front.at(random.below(Math.min(losses + 1, SPREAD_MAX)));
+        // A backoff alone is not enough: failing items may take longer to fail than their pauses last.
+        const preferred = this.#wasLastFailing ? front.firstBelow(FAILING_ATTEMPTS) : undefined;
+        const entry = preferred ?? front.at(random.below(Math.min(losses + 1, SPREAD_MAX)));
         if (entry !== undefined) {
           const item = await this.#claim(entry, lease);
-          if (item !== null) return item;
-          front.drop(entry.key);
+          front.drop(entry.key, entry.revision);
+          if (item !== null) {
+            this.#wasLastFailing = item.attempts > FAILING_ATTEMPTS;
+            return item;
+          }
           losses++;
         } else if (!front.isEmpty) await front.changed(signal);
         else {
@@ -282,20 +386,20 @@ export class Queue<Value> {
 
   /** Takes the item for this process; null if another consumer took it first. */
   async #claim(entry: Entry<Uint8Array>, lease: Lease): Promise<QueueItem<Value> | null> {
-    const id = uniqueId(this.#store);
+    const name = this.#deliveries.renamed(entry.key, attemptsOf(entry.key) + 1);
     const item = this.#items.key(entry.key, bytes);
-    const taken = this.#taken.key(TAKEN + entry.key, bytes);
-    const held = this.#taken.key(HELD + entry.key);
+    const taken = this.#taken.key(TAKEN + name, bytes);
+    const held = this.#taken.key(HELD + name);
     const claim = this.#store
       .txn()
       .if(unchangedSince(item, entry.revision))
-      .then(remove(item), put(taken, entry.bytes), put(held, id, { lease }))
+      .then(remove(item), put(taken, entry.bytes), put(held, "", { lease }))
       .else(get(held));
     const result = await withRetries(this.#store, lease.signal, () => claim.commit());
     // An earlier attempt may have succeeded although its response was lost.
-    if (!result.succeeded && result.results[0].value !== id) return null;
+    if (!result.succeeded && result.results[0].lease !== lease.id) return null;
     const token = result.succeeded ? result.revision : result.results[0].revision;
-    return new QueueItem(this.#store, this.#codec, entry.bytes, lease, { item, taken, held }, token);
+    return new QueueItem(this.#deliveries, this.#codec, lease, { name, value: entry.bytes, token });
   }
 
   async #liveLease(signal: AbortSignal): Promise<Lease> {
@@ -329,14 +433,14 @@ export class Queue<Value> {
   }
 }
 
-/**
- * The three keys of one queue item: its key while queued, its key while a consumer processes it, and a marker attached
- * to that consumer's lease.
- */
-interface ItemKeys {
-  readonly item: TypedKey<Uint8Array>;
-  readonly taken: TypedKey<Uint8Array>;
-  readonly held: TypedKey<string>;
+/** Returns the range of the item names under `prefix`. */
+function itemsUnder(prefix: string): { readonly from: string; readonly to: string } {
+  return { from: prefix + ITEMS.from, to: prefix + ITEMS.to };
+}
+
+function deadLetterKey(id: string): string {
+  if (typeof id !== "string") throw new TypeError("id is not a string: pass the `id` of a dead letter");
+  return DEAD + id;
 }
 
 /**
@@ -352,21 +456,28 @@ export class QueueItem<Value> {
   /** The decoded value. Throws CodecError if the codec cannot decode it. */
   readonly value!: Value;
   readonly #store: Store;
-  readonly #bytes: Uint8Array;
+  readonly #deliveries: Deliveries;
   readonly #lease: Lease;
-  readonly #keys: ItemKeys;
+  readonly #delivery: Delivery;
   #isDone = false;
+  /** True if an attempt to delete the item got no response. */
+  #mayBeDone = false;
   /** Settles when the item has been requeued. */
   #returning: Promise<void> | null = null;
 
   /** @internal */
-  constructor(store: Store, codec: Codec<Value>, stored: Uint8Array, lease: Lease, keys: ItemKeys, token: number) {
-    this.#store = store;
-    this.#bytes = stored;
+  constructor(deliveries: Deliveries, codec: Codec<Value>, lease: Lease, delivery: Delivery) {
+    this.#store = deliveries.items;
+    this.#deliveries = deliveries;
     this.#lease = lease;
-    this.#keys = keys;
-    this.token = token;
-    setValue(this, codec, stored, keys.item.name);
+    this.#delivery = delivery;
+    this.token = delivery.token;
+    setValue(this, codec, delivery.value, delivery.name);
+  }
+
+  /** How often the item has been delivered, including this time: 1 at first. */
+  get attempts(): number {
+    return attemptsOf(this.#delivery.name);
   }
 
   /** Aborts when the item may be redelivered to another consumer. Pass it to the work. */
@@ -376,16 +487,17 @@ export class QueueItem<Value> {
 
   /**
    * Acknowledges the item, which deletes it. Rejects with LeaseLostError if it was already requeued; another consumer
-   * then repeats the work.
+   * then repeats the work. On timeout it rejects with UnknownOutcomeError, and is safe to call again.
    */
   async done(options: CallOptions = {}): Promise<void> {
     checkOptions("done()", options, CALL_OPTIONS);
     if (this.#isDone) return;
     const isGivenBack = this.#returning !== null;
-    const end = (given: AbortSignal): Promise<boolean> => this.#end(given, []);
-    if (isGivenBack || !(await withinTimeout(this.#store, options, end))) {
+    const end = (given: AbortSignal): Promise<boolean> => this.#finish(given);
+    if (isGivenBack || !(await withinTimeout(this.#store, { ...options, mayBeApplied: () => true }, end))) {
       const reason = isGivenBack ? "it was closed" : "its lease was lost";
-      throw new LeaseLostError(`the item went back to the queue before it was done, since ${reason}`, {
+      const went = this.#mayBeDone ? "may have gone" : "went";
+      throw new LeaseLostError(`the item ${went} back to the queue before it was done, since ${reason}`, {
         code: "NOT_FOUND",
       });
     }
@@ -393,52 +505,48 @@ export class QueueItem<Value> {
   }
 
   /**
-   * Requeues the item, unless it is done. On timeout the call rejects, and the item is requeued as soon as the store
-   * responds.
+   * Unless the item is done, requeues it after its backoff, or makes it a dead letter at `maxAttempts`. On timeout the
+   * call rejects with UnknownOutcomeError, and the item moves as soon as the store responds.
    */
   async close(options: CallOptions = {}): Promise<void> {
     checkOptions("close()", options, CALL_OPTIONS);
     if (this.#isDone) return;
-    this.#returning ??= this.#requeue();
+    this.#returning ??= this.#release((signal) => this.#deliveries.fail(this.#delivery, signal));
     const returning = this.#returning;
-    await withinTimeout(this.#store, options, () => returning);
+    await withinTimeout(this.#store, { ...options, mayBeApplied: () => true }, () => returning);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  async #requeue(): Promise<void> {
+  /** Requeues an item that the program never got, without counting the attempt. @internal */
+  putBack(): Promise<void> {
+    return this.#release((signal) => this.#deliveries.requeue(this.#delivery, this.attempts - 1, signal));
+  }
+
+  async #release(move: (signal: AbortSignal) => Promise<boolean>): Promise<void> {
     const { signal } = this.#lease;
     try {
-      await this.#end(signal, [put(this.#keys.item, this.#bytes)]);
+      await withRetries(this.#store, signal, () => move(signal));
     } catch (error) {
       // If the lease is lost, the item is requeued automatically.
       if (!signal.aborted) throw error;
     }
   }
 
-  /**
-   * Deletes the two keys that mark the item as in progress (`taken` and `held`), and runs the operations `more` in the
-   * same transaction. Returns false if the item was already requeued.
-   */
-  async #end(signal: AbortSignal, more: readonly Operation<unknown>[]): Promise<boolean> {
-    const { taken, held } = this.#keys;
-    const end = this.#store
-      .txn()
-      .if(unchangedSince(taken, this.token))
-      .then(remove(taken), remove(held), ...more);
-    let isUnsure = false;
+  /** Deletes the item. Returns false if it was already requeued. */
+  async #finish(signal: AbortSignal): Promise<boolean> {
     const succeeded = await withRetries(this.#store, signal, async () => {
       try {
-        return (await end.commit({ signal })).succeeded;
+        return await this.#deliveries.finish(this.#delivery, signal);
       } catch (error) {
-        isUnsure ||= error instanceof UnknownOutcomeError;
+        this.#mayBeDone ||= error instanceof UnknownOutcomeError || signal.aborted;
         throw error;
       }
     });
     // Also report success if an earlier attempt's response was lost and the lease is still alive. In that case the
     // earlier attempt must have deleted the item's keys, because no other client may delete them while the lease lives.
-    return succeeded || (isUnsure && !this.#lease.signal.aborted);
+    return succeeded || (this.#mayBeDone && !this.#lease.signal.aborted);
   }
 }

@@ -392,6 +392,13 @@ function takeName({ space }: Store, { waitQueueKeys }: Lease, name: string): str
   return free;
 }
 
+/** True if the key is a waiter's or a holder's: it is named after its own lease, as by {@link takeName}. */
+export function isWaiterKey({ key, lease }: { readonly key: string; readonly lease: bigint }): boolean {
+  if (lease === 0n) return false;
+  const name = key.slice(key.lastIndexOf("/") + 1);
+  return name.replace(/-\d+$/, "") === lease.toString(16);
+}
+
 function freeName(key: Uint8Array, { waitQueueKeys }: Lease): void {
   waitQueueKeys.delete(latin1Text(key));
 }
