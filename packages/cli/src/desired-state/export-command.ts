@@ -13,6 +13,7 @@ import { counted, displayText, type Output } from "../history/output-format.ts";
 import { FORMATS, type Format } from "../key-files/key-file.ts";
 import { KeyFileWriter, refusalOf } from "../key-files/writer.ts";
 import { FORMAT_FLAG, typedFormat } from "./format-flag.ts";
+import { limitHeapGrowth } from "./heap-growth.ts";
 import { stateAt } from "./past-state.ts";
 import { ALL_KEYS_FLAG, placeText, prefixOf } from "./prefix-operand.ts";
 import { type PastState, typedMoment } from "./state-request.ts";
@@ -36,6 +37,8 @@ quorate export app/ --from snapshot.db`,
     ...SOURCE_FLAGS,
   ],
   async run(session, operands) {
+    limitHeapGrowth();
+
     const typed = session.values;
     const prefix = prefixOf(typed, operands, "export takes one prefix, as in: quorate export app/ > app.yaml");
     const moment = typedMoment(typed, "at");

@@ -9,6 +9,7 @@ import { withHistoryReader } from "../history/history-reader.ts";
 import { Output } from "../history/output-format.ts";
 import { FileState } from "./file-state.ts";
 import { FORMAT_FLAG, typedFormat } from "./format-flag.ts";
+import { limitHeapGrowth } from "./heap-growth.ts";
 import { prefixAndPathOf } from "./prefix-operand.ts";
 import { checkPlanFlags, PLAN_FLAGS, reconcile } from "./reconcile.ts";
 
@@ -33,6 +34,8 @@ quorate export staging/ | quorate import production/ --yes`,
     flag("include-leased", "bool", "write the keys that have a lease in etcdctl's output, as permanent keys", "false"),
   ],
   async run(session, operands) {
+    limitHeapGrowth();
+
     const typed = session.values;
     const { prefix, path } = prefixAndPathOf(typed, operands, USAGE);
     const prunes = typed.isTrue("prune");

@@ -14,6 +14,7 @@ export interface WriteRun extends Pick<Target, "settled"> {
   readonly resumeHint: string;
 }
 
+const LARGE_OPERATIONS = 32;
 const PAUSE_MS = 500;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
@@ -23,6 +24,7 @@ const SIGNALS = ["SIGINT", "SIGTERM"] as const;
  */
 export async function runWrites<Result>(run: WriteRun, write: (target: Target) => Promise<Result>): Promise<Result> {
   const { cluster, output, state, resumeHint } = run;
+  const send = senderTo(cluster);
   let isStopped = false;
   const stop = (): void => {
     isStopped = true;
@@ -33,7 +35,7 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
     const result = await write({
       txn(request) {
         output.progress(state);
-        return cluster.call(methods.txn, request);
+        return send(request);
       },
       pause: () => pause(cluster.platform.timers, PAUSE_MS),
       settled: run.settled,
@@ -55,4 +57,18 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
 
   output.notice(`Stopped: ${state()}. ${resumeHint}`);
   throw new CommandError(EXIT.interrupted, "");
+}
+
+/**
+ * Sends transactions in order. The socket is written at the end of a turn, so a large one ends the turn: the member then
+ * applies it while the next is encoded (bench/export-import.ts).
+ */
+function senderTo(cluster: Cluster): Target["txn"] {
+  const nextTurn = (): Promise<void> => new Promise((resolve) => cluster.platform.timers.nextTurn(resolve));
+  let sent = Promise.resolve();
+  return (request) => {
+    const response = sent.then(() => cluster.call(methods.txn, request));
+    if (request.success!.length >= LARGE_OPERATIONS) sent = sent.then(nextTurn);
+    return response;
+  };
 }

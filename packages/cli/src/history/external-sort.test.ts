@@ -71,3 +71,18 @@ test("the error for an unwritable temporary directory names the directory", (t) 
     /temporary file in .*missing: no such file/,
   );
 });
+
+test("rows that were added in order stay sorted when a smaller one follows", (t) => {
+  const sorter = new ExternalSorter((a, b) => a.modRevision - b.modRevision, { memoryBytes: 1000 });
+  t.after(() => sorter.close());
+  const add = (modRevision: number) =>
+    sorter.add({ key: Buffer.of(1), value: Buffer.of(2), modRevision, createRevision: 1, lease: 0n }, "");
+  const revisions = () => Array.from(sorter, ({ modRevision }) => modRevision);
+
+  const ascending = Array.from({ length: 1500 }, (_, i) => i + 1);
+  ascending.forEach(add);
+  assert.deepEqual(revisions(), ascending);
+
+  [2000, 0].forEach(add);
+  assert.deepEqual(revisions(), [0, ...ascending, 2000]);
+});

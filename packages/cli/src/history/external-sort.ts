@@ -69,6 +69,9 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   #runs: Run[] = [];
   #held: Row<Tag>[] = [];
   #heldBytes = 0;
+  /** True while all rows were added in order, and so form one run. A thinned sorter needs separate runs. */
+  #isAscending: boolean;
+  #last: Row<Tag> | null = null;
   #descriptor: number | null = null;
   #fileBytes = 0;
 
@@ -76,6 +79,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   constructor(order: Order, { memoryBytes = MEMORY_BYTES, isThinned = false }: SortOptions = {}) {
     this.#order = order;
     this.#isThinned = isThinned;
+    this.#isAscending = !isThinned;
     this.#memoryBytes = memoryBytes;
   }
 
@@ -84,9 +88,16 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
     const { key, value, modRevision, createRevision, lease } = version;
     if (!this.#tags.includes(tag)) this.#tags.push(tag);
     const copies = { key: Buffer.from(key), value: value.length === 0 ? NOTHING : Buffer.from(value) };
-    this.#held.push({ key: copies.key, value: copies.value, modRevision, createRevision, lease, tag, source, stamp });
+    const row = { key: copies.key, value: copies.value, modRevision, createRevision, lease, tag, source, stamp };
+    this.#held.push(row);
     this.#heldBytes += OBJECT_BYTES + key.length + value.length;
-    if (this.#heldBytes < this.#memoryBytes) return;
+    this.#isAscending &&= this.#last === null || this.#order(this.#last, row) <= 0;
+    this.#last = row;
+
+    // Rows that only extend the run are written before V8 promotes them (bench/export-import.ts).
+    const extendsRun = this.#isAscending && this.#runs.length > 0;
+    if (this.#heldBytes < (extendsRun ? 2 * BLOCK_BYTES : this.#memoryBytes)) return;
+
     this.#spill();
     if (this.#isThinned && this.#fileBytes > 2 * this.#runs[0]!.end + 16 * this.#memoryBytes) this.#rewrite();
   }
@@ -95,6 +106,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   [Symbol.iterator](): Iterator<Row<Tag>> {
     if (this.#runs.length === 0) return this.#thinned(this.#held.sort(this.#order));
     this.#spill();
+    if (this.#isAscending) return this.#read(this.#descriptor!, this.#runs[0]!);
     return this.#thinned(this.#sorted());
   }
 
@@ -105,7 +117,8 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   }
 
   #spill(): void {
-    if (this.#held.length > 0) this.#write(this.#thinned(this.#held.sort(this.#order)));
+    if (this.#held.length > 0)
+      this.#write(this.#isAscending ? this.#held : this.#thinned(this.#held.sort(this.#order)));
     this.#held = [];
     this.#heldBytes = 0;
   }
@@ -146,7 +159,8 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   }
 
   #write(rows: Iterable<Row<Tag>>): void {
-    const start = this.#fileBytes;
+    const extended = this.#isAscending ? this.#runs.pop() : undefined;
+    const start = extended?.start ?? this.#fileBytes;
     let block = Buffer.allocUnsafe(BLOCK_BYTES);
     let at = 0;
     for (const { key, value, modRevision, createRevision, lease, tag, source, stamp } of rows) {
