@@ -127,6 +127,9 @@ test("an empty, truncated or mistaken input prunes nothing", async () => {
     ["safe/", "safe/a: 1\n", 128, /twice/],
     ["safe/", '{"/a": "1"}', 128, /second separator/],
     ["safe", '[{"key":"safe/a","flags":0,"value":"MQ=="}]', 128, /without a separator/],
+    ["safe/", 'A="x\nB=1\nCOLOR="#fff"\n', 3, /line 1: the quote is not closed/],
+    ["safe/", "db:\n  host:x\n  port:5432\n", 3, /with the space/],
+    ["safe/", '{"kvs":[{"key":"YQ==","mod_revision":2}],"count":1}', 3, /needs its "header"/],
     ["safe", stdout, 128, /without a separator/],
     ["safe/", '[{"key":"other/a","flags":0,"value":"MQ=="}]', 3, /other\/a is not under safe\//],
   ];

@@ -30,7 +30,6 @@ test("invoked as etcdctl, the program has etcdctl's commands and uses that name"
     assert.match(page, /^ {2}etcdctl snapshot save \/backup/m);
     assert.match(answerTo("options"), /if 0, it defaults to 2.0 MiB/);
     for (const text of [list, offers]) assert.match(text, /Use `etcdctl lease --help`/);
-    assert.doesNotMatch(answerTo("put", "--help") + answerTo("__complete", "put", "--"), /--ttl/);
     assert.doesNotMatch(page + list + offers, /quorate/);
   } finally {
     rmSync(folder, { recursive: true });

@@ -147,6 +147,8 @@ export function connectionFlags(values: OptionValues, endpoints: string | null):
   const flags = ["client-file", "endpoints", "cacert", "cert", "key", "user"].flatMap((name) => {
     const value = textOf(values, name) ?? (name === "endpoints" ? endpoints : null);
     if (value === null) return [];
+    // --client-file also takes the file's text, with its private key.
+    if (value.includes("-----BEGIN")) return [`--${name}=FILE`];
     return [`--${name}=${shellQuote(name === "user" ? value.split(":")[0]! : value)}`];
   });
   if (values["insecure-skip-tls-verify"] === true) flags.push("--insecure-skip-tls-verify");

@@ -108,20 +108,25 @@ export class FileState {
     if (isOwnExport) return;
 
     if (exportedPrefix !== null) this.notes.push(`The input is an export of the keys ${placeText(exportedPrefix)}.`);
-    const isLiteral = strippedPrefix?.length === 0;
+    const isLiteral = strippedPrefix !== null && (strippedPrefix.length === 0 || prefix.length === 0);
     if (isLiteral || this.#count === 0) return;
 
     const shown = displayText(prefix);
     const otherwise = 'or pass --strip-prefix "" if that is meant';
+    const hintOf = (usual: string): string =>
+      strippedPrefix === null ? usual : "end both the prefix and --strip-prefix with /";
     const source = strippedPrefix ?? exportedPrefix;
     const wasOpenEnded = source !== null && isOpenEnded(source);
     if (isOpenEnded(prefix) && !wasOpenEnded) {
       const hint = `end it with /, ${this.#relativeCount > 0 ? otherwise : "or repeat it in --strip-prefix"}`;
-      throw badArguments(`the prefix ${shown} ends without a separator, and so also matches longer names`, hint);
+      throw badArguments(
+        `the prefix ${shown} ends without a separator, and so also matches longer names`,
+        hintOf(hint),
+      );
     }
     if (this.#doubledSlashCount === this.#count || (wasOpenEnded && !isOpenEnded(prefix))) {
-      const hint = `export or strip a prefix that ends with /, ${otherwise}`;
-      throw badArguments(`the names in the input would follow ${shown} with a second separator`, hint);
+      const hint = `export a prefix that ends with /, ${otherwise}`;
+      throw badArguments(`the names in the input would follow ${shown} with a second separator`, hintOf(hint));
     }
     if (prefix.length > 0 && this.#prefixedCount === this.#count) {
       const message = `all names in the input begin with ${shown}, which they would then have twice`;

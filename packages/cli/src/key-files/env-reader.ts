@@ -64,7 +64,8 @@ export class EnvReader implements LineReader {
 
     const rest = text.slice(end + 1);
     const isEscaped = text[end - 1] === "\\" && rest.includes(quote);
-    if (isEscaped || !isBlankOrComment(rest)) {
+    // In `COLOR="#fff"`, the opening quote would otherwise close an earlier one.
+    if (isEscaped || rest.startsWith("#") || !isBlankOrComment(rest)) {
       throw new KeyFileError(
         "the quote is not closed, or occurs in the value (use the other kind around it)",
         this.#line,

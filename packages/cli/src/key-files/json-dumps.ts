@@ -62,7 +62,12 @@ export class EtcdctlOutput {
 
   /** Returns the remaining ordinary fields. Throws a `KeyFileError` if etcdctl left out keys or values. */
   end(): Field[] {
-    if (!this.isRecognized) return this.#held.fields;
+    if (!this.isRecognized) {
+      const hasKeyList = this.#held.fields.some(({ name, value }) => name === "kvs" && value.kind === "list");
+      if (hasKeyList) throw new KeyFileError(`etcdctl's output needs its "header" before "kvs"`);
+      return this.#held.fields;
+    }
+
     if (textOf(this.#held, "more") === "true") throw new KeyFileError("etcdctl's output was cut short by --limit");
 
     const count = Number(textOf(this.#held, "count"));

@@ -105,6 +105,12 @@ export class SectionParser {
       const hidesValue = node.anchor !== undefined || /^[ \t]*#\S/.test(this.#section.slice(node.range[0]));
       if (hidesValue) throw new KeyFileError('a value that starts with "#" or "&" needs quotes', line);
     }
+
+    // YAML folds the lines `host:x` and `port:5432` into one value.
+    const swallowsEntry =
+      isPlain && /\n[ \t]*[\w.-]+[:=](?!\/\/)/.test(this.#section.slice(node.range[0], node.range[1]));
+    if (swallowsEntry)
+      throw new KeyFileError('a name needs ": " after it, with the space, or the value needs quotes', line);
     if (!text.isWellFormed()) throw new KeyFileError("an escape is half of a surrogate pair", line);
 
     this.#weight += text.length;

@@ -17,10 +17,9 @@ export {
   type FlagsAtRevision,
   type FlagsOptions,
   type FlagType,
-  type FlagValue,
   featureFlags,
-  type Rollout,
 } from "./feature-flags.ts";
+export type { FlagValue, Rollout } from "./feature-flags-format.ts";
 export {
   acquire,
   type Lock,
