@@ -147,13 +147,15 @@ export function encodedNow<Value>(codec: Codec<Value>, value: Value, key: string
 
 /**
  * Like {@link encodedNow}, for the result of an `update`. It keeps the fields of `stored` that the codec's schema strips,
- * and warns of any that it cannot keep. `stored` is null for a new key.
+ * and warns of any that it cannot keep. `stored` is null for a new key. The attempts of one update share `reported`,
+ * the paths that it has warned of.
  */
 export function encodedUpdate<Value>(
   codec: Codec<Value>,
   stored: Uint8Array | null,
   next: Value,
   key: string,
+  reported: Set<string> = new Set(),
 ): Codec<Value> {
   checkUpdate(codec, stored, next, key);
   const plain = encodedNow(codec, next, key);
@@ -161,8 +163,11 @@ export function encodedUpdate<Value>(
 
   const check = codec[CHECK] as (value: unknown) => unknown;
   const merged = keepStrippedFields(check, jsonText(stored), jsonText(plain.encode(next)));
-  if (merged.lost.length > 0) {
-    const fields = merged.lost.map((path) => JSON.stringify(path)).join(", ");
+  const unreported = merged.lost.filter((path) => !reported.has(path));
+  for (const path of unreported) reported.add(path);
+
+  if (unreported.length > 0) {
+    const fields = unreported.map((path) => JSON.stringify(path)).join(", ");
     warn(
       `update() of ${JSON.stringify(key)} cannot preserve ${fields}, which the schema strips. Declare such fields, or let unknown ones pass, as looseObject() does.`,
     );

@@ -153,10 +153,12 @@ for (const [library, codec] of Object.entries({
   });
 }
 
-test("an update deletes a field that it saw, and keeps one of any name that it did not", async () => {
+test("an update deletes a field that it saw, and keeps one of any name that it did not", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
   const codec = json(z.object({ tls: z.object({}).optional() }));
   const odd = JSON.parse('{"__proto__":{"a":1},"constructor":2}');
   assert.deepEqual(await afterUpdate(codec, { ...odd, tls: { ca: "x" } }, () => ({})), odd);
+  assert.equal(warn.mock.callCount(), 0);
 });
 
 test("stripped fields follow their element of an array, or a warning names them", async (t) => {
@@ -184,4 +186,64 @@ test("an update warns if it rounds a stripped integer", (t) => {
   const warn = t.mock.method(process, "emitWarning", () => {});
   encodedUpdate(json(z.object({})), Buffer.from('{"a":9007199254740993,"b":10000000000000000}'), {}, "k");
   assert.match(String(warn.mock.calls[0]!.arguments[0]), /cannot preserve "a", which/);
+});
+
+test("stripped fields follow an element to another array, or a warning names them", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  const tasks = z.array(z.object({ id: z.number().optional(), text: z.string() }));
+  const codec = json(z.object({ pending: tasks, done: tasks }));
+  const move = (task: object, edit: object) =>
+    afterUpdate(codec, { pending: [task], done: [] }, (old) => ({
+      pending: [],
+      done: [{ ...old.pending[0]!, ...edit }],
+    }));
+
+  const task = { text: "a", by: "ann" };
+  assert.deepEqual(await move(task, {}), { pending: [], done: [task] });
+  assert.deepEqual(await move({ ...task, id: 1 }, { text: "b" }), {
+    pending: [],
+    done: [{ id: 1, text: "b", by: "ann" }],
+  });
+  assert.equal(warn.mock.callCount(), 0);
+
+  assert.deepEqual(await move(task, { text: "b" }), { pending: [], done: [{ text: "b" }] });
+  assert.equal(warn.mock.callCount(), 1);
+});
+
+test("swapped objects never get each other's stripped fields", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  const server = z.object({ id: z.number().optional(), host: z.string() });
+  const codec = json(z.object({ primary: server, standby: server }));
+  const swap = (primary: object, standby: object) =>
+    afterUpdate(codec, { primary, standby }, (old) => ({ primary: old.standby, standby: old.primary }));
+
+  const a = { host: "a", zone: "x" };
+  const b = { host: "b", zone: "y" };
+  assert.deepEqual(await swap({ ...a, id: 1 }, { ...b, id: 2 }), {
+    primary: { ...b, id: 2 },
+    standby: { ...a, id: 1 },
+  });
+  const edited = await afterUpdate(codec, { primary: a, standby: b }, (old) => ({ ...old, standby: { host: "a" } }));
+  assert.deepEqual(edited, { primary: a, standby: { ...b, host: "a" } });
+  assert.equal(warn.mock.callCount(), 0);
+
+  assert.deepEqual(await swap(a, b), { primary: { host: "b" }, standby: { host: "a" } });
+  assert.match(String(warn.mock.calls[0]!.arguments[0]), /"primary.zone", "standby.zone"/);
+});
+
+test("an update warns once, however often it conflicts", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  const fake = new ContendedStore();
+  const store = fake.connected();
+  const rival = store.key("k", json());
+  const run = async (): Promise<void> => {
+    await rival.create([{ port: 1, zone: "x" }]);
+    await store.key("k", json(z.array(z.object({ port: z.number() })))).update(async ([old]) => {
+      if (old!.port === 1) await rival.update(() => [{ port: 2, zone: "x" }]);
+      return [{ port: 3 }];
+    });
+  };
+
+  await Promise.all([run(), fake.passes(200)]);
+  assert.equal(warn.mock.callCount(), 1);
 });

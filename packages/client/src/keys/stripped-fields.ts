@@ -8,7 +8,7 @@
 import { nullOnError } from "@quorate/platform";
 import { differences, isContainer } from "./standard-schema.ts";
 
-/** The fields that identify an element of an array after it is edited. */
+/** The fields that identify an object after it is edited or moved. */
 const ID_FIELDS = ["id", "key", "name"];
 /** Each trial of a single field validates the whole value. */
 const TRIALS_MAX = 100;
@@ -25,6 +25,9 @@ interface StrippedField {
 /** Stands for a part of `next` that may exist, but cannot be identified. */
 const UNCERTAIN = Symbol("uncertain");
 
+/** Returns what has become of `seen`, given what is in its place: a part of `next`, UNCERTAIN, or undefined if deleted. */
+type Locate = (seen: unknown, inPlace: unknown) => unknown;
+
 /**
  * Returns the JSON `nextJson` with the fields of `storedJson` that `check` strips, and the paths of those that could
  * not be kept exactly. Throws if `check` rejects `storedJson`.
@@ -37,7 +40,8 @@ export function keepStrippedFields(
   // A check may edit its input, so each call gets its own.
   const read = (json: string): unknown => check(JSON.parse(json));
   const next: unknown = JSON.parse(nextJson);
-  const fields = strippedFields(JSON.parse(storedJson), asJson(read(storedJson)), next, "");
+  const seen = asJson(read(storedJson));
+  const fields = strippedFields(JSON.parse(storedJson), seen, next, "", locator(seen, next));
   if (fields.length === 0) return { json: nextJson, lost: [] };
 
   const readNext = (): unknown => nullOnError(() => asJson(read(JSON.stringify(next))));
@@ -68,16 +72,25 @@ export function keepStrippedFields(
 }
 
 /** Finds the fields that only `stored` has, except within the parts that the update has deleted. */
-function strippedFields(stored: unknown, seen: unknown, next: unknown, path: string): StrippedField[] {
+function strippedFields(
+  stored: unknown,
+  seen: unknown,
+  inPlace: unknown,
+  path: string,
+  locate: Locate,
+): StrippedField[] {
+  const next = locate(seen, inPlace);
+  // A deleted part is still searched, because something may have moved out of it.
   const isDeleted = next !== UNCERTAIN && !isContainer(next);
-  if (isDeleted) return [];
+  const untraced = isDeleted ? undefined : UNCERTAIN;
 
   if (Array.isArray(stored) && Array.isArray(seen)) {
-    const successors = successorsOf(seen, Array.isArray(next) ? next : []);
+    const successors = Array.isArray(next) ? successorsOf(seen, next) : seen.map(() => untraced);
     return stored.flatMap((element, index) => {
       // A schema may sort or filter an array.
-      const isTraceable = Array.isArray(next) && stored.length === seen.length && agree(element, seen[index]);
-      return strippedFields(element, seen[index] ?? seen[0], isTraceable ? successors[index] : UNCERTAIN, `${path}[]`);
+      const isTraceable = stored.length === seen.length && agree(element, seen[index]);
+      if (isTraceable) return strippedFields(element, seen[index], successors[index], `${path}[]`, locate);
+      return strippedFields(element, seen[index] ?? seen[0], untraced, `${path}[]`, () => untraced);
     });
   }
   if (!isObject(stored) || !isObject(seen)) return [];
@@ -87,10 +100,78 @@ function strippedFields(stored: unknown, seen: unknown, next: unknown, path: str
   return Object.entries(stored).flatMap(([name, value]) => {
     const inner = path === "" ? name : `${path}.${name}`;
     const isWritten = owner !== null && Object.hasOwn(owner, name);
-    if (!Object.hasOwn(seen, name)) return isWritten ? [] : [{ path: inner, name, value, owner }];
-    if (isWritten) return strippedFields(value, seen[name], owner[name], inner);
-    return mayBeRenamed ? strippedFields(value, seen[name], UNCERTAIN, inner) : [];
+    if (!Object.hasOwn(seen, name)) return isWritten || isDeleted ? [] : [{ path: inner, name, value, owner }];
+    if (isWritten) return strippedFields(value, seen[name], owner[name], inner, locate);
+    return strippedFields(value, seen[name], mayBeRenamed ? untraced : undefined, inner, locate);
   });
+}
+
+/** Indexes the objects that have left or taken a place, by content and by ID, to follow those that have moved. */
+function locator(seenRoot: unknown, nextRoot: unknown): Locate {
+  const pairs = [...pairsInPlace(seenRoot, nextRoot)];
+  const paired = new Set(pairs.flat());
+  const stayed = new Set(pairs.filter(([seen, next]) => isSame(seen, next)).flat());
+  const isDisplaced = (part: unknown): boolean => isObject(part) && part !== nextRoot && !stayed.has(part);
+
+  const before = [...containersOf(seenRoot)];
+  const after = [...containersOf(nextRoot)];
+  const elements = new Set<unknown>([...before, ...after].filter(Array.isArray).flat());
+  const indexes = [contentOf, idOf].map((identify) => ({
+    departed: indexBy(before.filter(isDisplaced), identify),
+    arrived: indexBy(after.filter(isDisplaced), identify),
+  }));
+  const hasMovedIn = (part: unknown): boolean => indexes.some(({ departed }) => departed(part).length > 0);
+  const hasNewObject = after.some((part) => isObject(part) && !paired.has(part) && !hasMovedIn(part));
+
+  return (seen, inPlace) => {
+    if (seen === seenRoot || !isObject(seen) || isSame(seen, inPlace)) return inPlace;
+
+    for (const { departed, arrived } of indexes) {
+      const matches = arrived(seen);
+      const [match] = matches;
+      if (!isObject(match)) continue;
+
+      const isUnique = matches.length === 1 && departed(seen).length === 1;
+      // Objects of different kinds may share an ID.
+      const isSameKind = Object.keys(seen).every((name) => Object.hasOwn(match, name));
+      // Without IDs, a swap of two named objects looks the same as an edit of both.
+      const isMove = idOf(seen) !== null || (elements.has(seen) && elements.has(match));
+      return isUnique && isSameKind && isMove ? match : UNCERTAIN;
+    }
+
+    if (isObject(inPlace)) return hasMovedIn(inPlace) ? UNCERTAIN : inPlace;
+    // A new object may be this one, moved and edited.
+    return hasNewObject ? UNCERTAIN : inPlace;
+  };
+}
+
+/** Yields each object and array of `seen` with the one that has its place in `next`. */
+function* pairsInPlace(seen: unknown, next: unknown): Generator<[unknown, unknown]> {
+  if (!isContainer(seen) || !isContainer(next)) return;
+  yield [seen, next];
+
+  const successors = Array.isArray(seen) && Array.isArray(next) ? successorsOf(seen, next) : next;
+  for (const [name, successor] of Object.entries(successors)) {
+    if (Object.hasOwn(seen, name)) yield* pairsInPlace(seen[name], successor);
+  }
+}
+
+function* containersOf(value: unknown): Generator<unknown> {
+  if (!isContainer(value)) return;
+  yield value;
+  for (const each of Object.values(value)) yield* containersOf(each);
+}
+
+/** True if the two have the same ID, or else the same content. */
+function isSame(seen: unknown, next: unknown): boolean {
+  const id = idOf(seen);
+  return id === null ? contentOf(seen) === contentOf(next) : id === idOf(next);
+}
+
+/** Returns a function that finds the `parts` with the identity of its argument. */
+function indexBy(parts: readonly unknown[], identify: (part: unknown) => string | null): (like: unknown) => unknown[] {
+  const groups: ReadonlyMap<string | null, unknown[]> = groupBy(parts, identify);
+  return (like) => groups.get(identify(like)) ?? [];
 }
 
 /**
