@@ -1,5 +1,5 @@
 /** Parses the stored value of a feature flag: the JSON that programs write, and what people type in its place. */
-import { editDistance } from "@quorate/platform";
+import { editDistance, nullOnError } from "@quorate/platform";
 import { type Codec, json, text } from "../keys/codec.ts";
 
 /** The values that a feature flag can have. */
@@ -22,12 +22,15 @@ const FALSE = /^(false|off|no|disabled?|0|f|n)$/i;
 const DECIMAL = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
 /** Text that begins like this is meant as JSON, so a syntax error does not make it a bare string. */
 const JSON_START = /^["{[]/;
-const PERCENT_SYNONYM = /^(percent.*|pct|rollout|%)$/i;
+const PERCENT_SYNONYM = /^(percent(age|s)?|pct|%)$/i;
+const PERCENT_RELATED = /^(percent.*|rollout)$/i;
+const AMOUNT = /^\s*[\d.,]+\s*(%|percent|pct)?\s*$/i;
+const BOOLEAN = /^(true|false)$/i;
 
 const JSON_VALUE: Codec<unknown> = json();
 
 /** Returns the codec of a flag with the default `initial`. Its errors never quote the value. */
-export function settingCodec(initial: FlagValue): Codec<Setting> {
+export function settingCodec(initial: FlagValue, percentMax = 100): Codec<Setting> {
   return {
     encode: JSON_VALUE.encode,
     decode(stored) {
@@ -35,14 +38,33 @@ export function settingCodec(initial: FlagValue): Codec<Setting> {
       if (typed === "") throw new TypeError("it is empty");
       if (typed === "null") return { value: initial, percent: 100 };
 
+      // The text "false" is truthy.
+      const isTextFlag = typeof initial === "string" && !BOOLEAN.test(initial);
+      if (isTextFlag && BOOLEAN.test(typed)) throw new TypeError("the flag is a string, so a boolean needs quotes");
+
       const given = JSON_START.test(typed) ? JSON_VALUE.decode(stored) : typed;
-      if (typeof given === "object" && given !== null) return readRollout(given, initial);
+      if (typeof given === "object" && given !== null) return readRollout(given, initial, percentMax);
       return { value: readValue(given, initial), percent: 100 };
     },
   };
 }
 
-function readRollout(given: { readonly value?: unknown; readonly percent?: unknown }, initial: FlagValue): Setting {
+/** Reads a rollout to more than 100 %. It is invalid, but reaches everyone if no valid value is known, as in release 1.2. */
+export function fallbackSetting(initial: FlagValue, stored: Uint8Array): Setting | null {
+  return nullOnError(() => settingCodec(initial, Number.POSITIVE_INFINITY).decode(stored));
+}
+
+/** Returns `known` if it is valid, or else the newer `fallback` if there is one. */
+export function preferValid(known: Setting | null, fallback: Setting | null): Setting | null {
+  const isValid = known !== null && known.percent <= 100;
+  return isValid ? known : (fallback ?? known);
+}
+
+function readRollout(
+  given: { readonly value?: unknown; readonly percent?: unknown },
+  initial: FlagValue,
+  percentMax: number,
+): Setting {
   if (given.value === undefined) throw new TypeError('a rollout needs a "value"');
 
   // Without its percentage, a rollout would reach everyone.
@@ -50,14 +72,18 @@ function readRollout(given: { readonly value?: unknown; readonly percent?: unkno
   if (isMisspelled) throw new TypeError('the percentage of a rollout is named "percent"');
 
   const percent = readNumber(given.percent ?? 100);
-  if (percent === null || percent < 0 || percent > 100) throw new TypeError('"percent" is a number from 0 to 100');
+  if (percent === null || percent < 0 || percent > percentMax)
+    throw new TypeError('"percent" is a number from 0 to 100');
   return { value: readValue(given.value, initial), percent };
 }
 
 /** True for a field that is probably meant as "percent". Other fields, such as a comment, are ignored. */
 function looksLikePercent([name, value]: readonly [string, unknown]): boolean {
-  const isSimilar = PERCENT_SYNONYM.test(name) || editDistance(name.slice(0, 64).toLowerCase(), "percent") <= 2;
-  return isSimilar && readNumber(value) !== null;
+  if (PERCENT_SYNONYM.test(name)) return true;
+
+  const isSimilar = PERCENT_RELATED.test(name) || editDistance(name.slice(0, 64).toLowerCase(), "percent") <= 2;
+  const isAmount = readNumber(value) !== null || (typeof value === "string" && AMOUNT.test(value));
+  return isSimilar && isAmount;
 }
 
 function readValue(given: unknown, initial: FlagValue): FlagValue {

@@ -215,3 +215,40 @@ test("a process that starts after the last valid value is compacted has the defa
   await fake.settle();
   assert.deepEqual(flags.values, { ...DEFAULTS, size: 30 });
 });
+
+test("a misnamed percentage is invalid also as text, and other fields are ignored", () => {
+  const read = (field: string) => settingCodec(false).decode(Buffer.from(`{"value":true,${field}}`));
+  for (const field of ['"percentage":"5%"', '"pct":"five"', '"precent":"0,5 %"', '"rollout":"5%"']) {
+    assert.throws(() => read(field), /named "percent"/, field);
+  }
+  assert.equal(read('"parent":"checkout","rollout":"2026-05-01"').percent, 100);
+});
+
+test("a string flag takes a bare boolean only if its default spells one", () => {
+  const read = (initial: string, typed: string) => settingCodec(initial).decode(Buffer.from(typed)).value;
+  for (const typed of ["true", "false"]) assert.throws(() => read("", typed), /is a string/);
+  assert.deepEqual([read("true", "false"), read("", '"false"')], ["false", "false"]);
+});
+
+test("a rollout beyond 100 % is reported, and reaches everyone unless a valid value is known", async (t) => {
+  const fake = new FakeStore();
+  const onInvalid = t.mock.fn();
+  const running = featureFlags(fake.store, "flags", DEFAULTS, { onInvalid });
+  await fake.settle();
+  const sizesAfter = async (typed: string, { compacts = false } = {}): Promise<number[]> => {
+    fake.cluster.write({ "flags/size": typed });
+    await fake.settle();
+    if (compacts) fake.cluster.compact(fake.cluster.revision);
+
+    await using late = featureFlags(fake.store, "flags", DEFAULTS, { onInvalid });
+    await fake.settle();
+    return [running.get("size"), late.get("size")];
+  };
+
+  assert.deepEqual(await sizesAfter('{"value":1,"percent":150}'), [1, 1]);
+  assert.equal(onInvalid.mock.callCount(), 2);
+  assert.deepEqual(await sizesAfter('{"value":2,"percent":150}', { compacts: true }), [2, 2]);
+  assert.deepEqual(await sizesAfter("typo"), [2, 2]);
+  assert.deepEqual(await sizesAfter("3"), [3, 3]);
+  assert.deepEqual(await sizesAfter('{"value":4,"percent":150}'), [3, 3]);
+});

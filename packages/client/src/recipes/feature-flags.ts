@@ -23,7 +23,14 @@ import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
 import { showGetters } from "../visible-fields.ts";
 import { Reader, type WatchEvent } from "../watch/watch.ts";
-import { type FlagValue, type Rollout, type Setting, settingCodec } from "./feature-flags-format.ts";
+import {
+  type FlagValue,
+  fallbackSetting,
+  preferValid,
+  type Rollout,
+  type Setting,
+  settingCodec,
+} from "./feature-flags-format.ts";
 import { lifetimeOf, pause, SIGNAL_OPTIONS, withinTimeout } from "./timeouts-and-retries.ts";
 
 export type { FlagValue, Rollout };
@@ -32,7 +39,7 @@ export type { FlagValue, Rollout };
 export interface FlagsOptions {
   /** Stops the updates. */
   readonly signal?: AbortSignal | undefined;
-  /** Receives each stored value that is not valid for its flag, and is ignored. Default: emits a QuorateWarning. */
+  /** Receives each stored value that is not valid for its flag. Default: emits a QuorateWarning. */
   readonly onInvalid?: InvalidValueHandler | undefined;
 }
 
@@ -87,7 +94,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   constructor(store: Store, name: string, defaults: Defaults, { signal, onInvalid }: FlagsOptions) {
     const prefix = JSON.stringify(`${name}/`);
     this.#onInvalid =
-      onInvalid ?? ((error) => warn(`the feature flags under ${prefix} ignore a write: ${error.message}`));
+      onInvalid ?? ((error) => warn(`the feature flags under ${prefix} have an invalid value: ${error.message}`));
     this.#store = store;
     this.#closing = lifetimeOf(store);
     this.#flags = store.namespace(`${name}/`);
@@ -284,9 +291,9 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     try {
       for (const flag of Object.keys(this.#defaults)) {
         const entry = replica.entry(flag);
-        if (entry === undefined || settings.has(flag)) continue;
+        if (settings.has(flag)) continue;
 
-        const setting = await this.#lastValid(entry, { signal });
+        const setting = entry === undefined ? null : await this.#lastValid(entry, { signal });
         // The flag may have been corrected or deleted meanwhile.
         if (!settings.has(flag)) settings.set(flag, setting);
       }
@@ -307,30 +314,42 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     }
 
     const setting = nullOnError(() => codec.decode(event.bytes));
-    if (setting === null) reportInvalid(event, codec, this.#onInvalid);
-    else settings.set(event.key, setting);
+    if (setting !== null) {
+      settings.set(event.key, setting);
+      return;
+    }
+
+    // A flag that is still being loaded gets its setting from the history.
+    const known = settings.get(event.key);
+    const fallback = fallbackSetting(this.#defaults[event.key]!, event.bytes);
+    if (known !== undefined) settings.set(event.key, preferValid(known, fallback));
+    reportInvalid(event, codec, this.#onInvalid);
   }
 
   /**
-   * Returns the setting of `newest`, or of the last valid version before it; null if the key never had one. If the
-   * history does not tell, returns the setting that this process has.
+   * Returns the setting of `newest`, or of the last valid version before it. If the history does not tell, returns
+   * the setting that this process has. Without a valid one, returns the newest {@link fallbackSetting}, or null.
    */
   async #lastValid(newest: Entry<unknown>, options: CallOptions): Promise<Setting | null> {
     const codec = this.#codecOf(newest.key);
     if (codec === null) return null;
 
     let entry = newest;
+    let fallback: Setting | null = null;
     try {
       for (let count = 0; count < VERSIONS_MAX; count++) {
         const setting = nullOnError(() => codec.decode(entry.bytes));
-        if (setting !== null || entry.version <= 1) return setting;
+        if (setting !== null) return setting;
+
+        fallback ??= fallbackSetting(this.#defaults[newest.key]!, entry.bytes);
+        if (entry.version <= 1) return fallback;
 
         entry = await this.#flags.get(entry.key, { ...upToDate(options), revision: entry.revision - 1, codec: bytes });
       }
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
     }
-    return this.#settings.get(newest.key) ?? null;
+    return preferValid(this.#settings.get(newest.key) ?? null, fallback);
   }
 
   /** Returns null for a flag that this program does not have. */
