@@ -1,7 +1,8 @@
 /** Tests what queues do with failing items and foreign keys, and what the recipes' timeouts say about a write. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { connect, put, type Store, TimeoutError, UnknownOutcomeError } from "@quorate/client";
+import { setTimeout } from "node:timers/promises";
+import { ClosedError, connect, put, type Store, TimeoutError, UnknownOutcomeError } from "@quorate/client";
 import {
   counter,
   type DeadLetter,
@@ -129,6 +130,61 @@ onBothStores({ size: 1 }, (clusters) => {
     assert.deepEqual((await finish(jobs, 3)).sort(), ["a", "b", "c"]);
   });
 
+  testStore("a FIFO queue delivers retried items in their order", async (store) => {
+    await using jobs = queue(store, "jobs");
+    for (const name of ["1", "2"]) await store.put(`jobs/${name}~5~${"0".repeat(24)}`, name);
+    await jobs.add("3");
+    assert.deepEqual(await finish(jobs, 3), ["1", "2", "3"]);
+  });
+
+  testStore("a pause lasts at most 5 s, or 5 min if the program sets a backoff", async (store) => {
+    const ttls: unknown[] = [];
+    for (const options of [{}, { backoff: 1000 }]) {
+      await using jobs = queue(store, "jobs", options);
+      await store.put(`jobs/1~20~${"0".repeat(24)}`, "bad");
+      const job = await jobs.take();
+      using _ = beforeCalls(store, (request) => {
+        if ("TTL" in request) ttls.push(request.TTL);
+      });
+      await job.close();
+    }
+    assert.deepEqual(ttls, [5, 300]);
+  });
+
+  testStore("closing a queue during a claim costs the item no attempt", async (store) => {
+    await using jobs = queue(store, "jobs", { maxAttempts: 1 });
+    await jobs.add("unseen");
+    let closing: Promise<void> | undefined;
+    using _ = beforeCalls(store, async (request) => {
+      if (!isConditional(request)) return;
+      // A slow return of the item must not be overtaken by the end of the lease.
+      if (closing !== undefined) await setTimeout(100);
+      closing ??= jobs.close();
+    });
+
+    await assert.rejects(jobs.take(), ClosedError);
+    await closing;
+    assert.equal(await store.count("jobs/"), 1);
+
+    await using next = queue(store, "jobs");
+    assert.equal((await next.take()).attempts, 1);
+  });
+
+  testStore("an abandoned item returns although the first attempt to requeue it is refused", async (store) => {
+    await store.put("__jobs/taken/1", "abandoned");
+    let isRefused = false;
+    using _ = beforeCalls(store, (request) => {
+      const isRequeue = isConditional(request) && Buffer.from(request.compare[0]!.key).includes("/taken/");
+      if (!isRequeue || isRefused) return;
+      isRefused = true;
+      throw new Error("refused");
+    });
+
+    await using jobs = queue(store, "jobs");
+    assert.deepEqual(await finish(jobs, 1), ["abandoned"]);
+    assert.ok(isRefused);
+  });
+
   testStore("a discarded dead letter is gone", async (store) => {
     await using jobs = queue(store, "jobs", { maxAttempts: 1 });
     await jobs.add("bad");
@@ -194,6 +250,24 @@ async function deadLettersOf(jobs: Queue<string>): Promise<DeadLetter<string>[]>
   const letters: DeadLetter<string>[] = [];
   for await (const letter of jobs.deadLetters()) letters.push(letter);
   return letters;
+}
+
+/** Runs `hook` before each call of `store`, until the result is disposed. */
+function beforeCalls({ core: { cluster } }: Store, hook: (request: object) => unknown): Disposable {
+  const { call } = cluster;
+  cluster.call = async (...args: Parameters<typeof call>): Promise<never> => {
+    await hook(args[1] as object);
+    return (await call.apply(cluster, args)) as never;
+  };
+  return {
+    [Symbol.dispose]() {
+      cluster.call = call;
+    },
+  };
+}
+
+function isConditional(request: object): request is { compare: { key: Uint8Array }[] } {
+  return "compare" in request && Array.isArray(request.compare) && request.compare.length > 0;
 }
 
 /** Applies the calls of `store`, but delays their responses until the returned function is called. */

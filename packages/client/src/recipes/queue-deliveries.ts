@@ -39,7 +39,7 @@ export interface RedeliveryOptions {
    * whole seconds, and to the cluster's minimum lease TTL. Default: none after the first failure, then "1s".
    */
   readonly backoff?: Duration | undefined;
-  /** The longest pause. Default: "5m", or `backoff` if that is longer. */
+  /** The longest pause. Default: "5s"; if `backoff` is given, the longer of that and "5m". */
   readonly maxBackoff?: Duration | undefined;
 }
 
@@ -53,7 +53,9 @@ export interface Delivery {
 }
 
 const BACKOFF_MS = 1000;
-const BACKOFF_MAX_MS = 300_000;
+/** Short, because a program that sets no backoff may close items only to pass them on, or to restart. */
+const DEFAULT_BACKOFF_MAX_MS = 5000;
+const GIVEN_BACKOFF_MAX_MS = 300_000;
 /** The longest lease that etcd grants. */
 const TTL_MAX_SECONDS = 9_000_000_000;
 const DELIVERY_SUFFIX = /~(\d+)~[0-9a-f]{24}$/;
@@ -80,7 +82,8 @@ export class Deliveries {
     this.#attemptsMax = maybeWhole(maxAttempts, "maxAttempts", 1) ?? Number.POSITIVE_INFINITY;
 
     const firstMs = durationMs(backoff ?? BACKOFF_MS, "backoff");
-    const maxMs = durationMs(maxBackoff ?? Math.max(firstMs, BACKOFF_MAX_MS), "maxBackoff");
+    const defaultMaxMs = backoff === undefined ? DEFAULT_BACKOFF_MAX_MS : Math.max(firstMs, GIVEN_BACKOFF_MAX_MS);
+    const maxMs = durationMs(maxBackoff ?? defaultMaxMs, "maxBackoff");
     const minMs = Math.min(firstMs, maxMs);
     this.#backoff = minMs === 0 ? null : new Backoff({ minMs, maxMs });
     this.#immediateRetryCount = backoff === undefined ? 1 : 0;

@@ -176,6 +176,8 @@ export class QueueRequeuer {
   readonly #deliveries: Deliveries;
   readonly #taken: Store;
   readonly #closing: AbortController;
+  /** The names of the items that wait for another attempt. Each has one timer, however often it is listed. */
+  readonly #postponed: Set<string> = new Set();
 
   constructor(deliveries: Deliveries) {
     this.#deliveries = deliveries;
@@ -239,7 +241,20 @@ export class QueueRequeuer {
         else await this.#deliveries.fail(delivery, signal);
       });
     } catch {
-      // The queue was closed. The next consumer that opens the queue requeues the item.
+      // No further event announces this item, and even a refusal may pass, as when the store is full.
+      void this.#requeueLater(name);
     }
+  }
+
+  /** Tries again after a pause. If the queue is closed, the next consumer that opens it requeues the item. */
+  async #requeueLater(name: string): Promise<void> {
+    const { signal } = this.#closing;
+    if (signal.aborted || this.#postponed.has(name)) return;
+
+    this.#postponed.add(name);
+    await pause(this.#taken, AGAIN_MS, signal);
+    this.#postponed.delete(name);
+
+    if (!signal.aborted) void this.#requeue(name);
   }
 }

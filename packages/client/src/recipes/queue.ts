@@ -158,7 +158,8 @@ export class Queue<Value> {
   #requeuer: QueueRequeuer | null = null;
   #lease: Lease | null = null;
   /**
-   * The promise of the latest `take` call. The next `take` waits for this promise, so calls are served one at a time.
+   * Resolves when the latest `take` call has delivered its item or put it back. The next `take` waits for this promise,
+   * so calls are served one at a time, and so does `close`, before it ends the lease.
    */
   #taking: Promise<unknown> = Promise.resolve();
   #lastMicros = 0;
@@ -203,18 +204,17 @@ export class Queue<Value> {
   async take(options: WaitOptions = {}): Promise<QueueItem<Value>> {
     checkOptions("take()", options, CALL_OPTIONS);
     let taking: Promise<QueueItem<Value>> | null = null;
-    try {
-      return await withWaitLimits(this.#store, options, [this.#closing.signal], (signal) => {
-        const before = this.#taking;
-        taking = before.then(() => this.#take(signal));
-        this.#taking = taking.catch(() => {});
-        return taking;
-      });
-    } catch (error) {
-      // The caller has canceled. If the pending attempt still takes an item, requeue that item.
-      (taking as Promise<QueueItem<Value>> | null)?.then((item) => item.putBack()).catch(() => {});
-      throw error;
-    }
+    const before = this.#taking;
+    const result = withWaitLimits(this.#store, options, [this.#closing.signal], (signal) => {
+      taking = before.then(() => this.#take(signal));
+      return taking;
+    });
+
+    // If the call is canceled and the pending attempt still takes an item, requeue that item.
+    const putBack = async (): Promise<void> => (await taking)?.putBack();
+    const settled = result.catch(putBack).catch(() => {});
+    this.#taking = settled.then(() => before);
+    return result;
   }
 
   /**
@@ -347,7 +347,9 @@ export class Queue<Value> {
       for (let losses = 0; ; ) {
         signal.throwIfAborted();
         // A backoff alone is not enough: failing items may take longer to fail than their pauses last.
-        const preferred = this.#wasLastFailing ? front.firstBelow(FAILING_ATTEMPTS) : undefined;
+        // In a FIFO queue they return to the end, and hold up nothing.
+        const mayStarveOthers = this.#order === "key" && this.#wasLastFailing;
+        const preferred = mayStarveOthers ? front.firstBelow(FAILING_ATTEMPTS) : undefined;
         const entry = preferred ?? front.at(random.below(Math.min(losses + 1, SPREAD_MAX)));
         if (entry !== undefined) {
           const item = await this.#claim(entry, lease);
