@@ -33,8 +33,6 @@ import {
 } from "./feature-flags-format.ts";
 import { lifetimeOf, pause, SIGNAL_OPTIONS, withinTimeout } from "./timeouts-and-retries.ts";
 
-export type { FlagValue, Rollout };
-
 /** The options of `featureFlags`. */
 export interface FlagsOptions {
   /** Stops the updates. */
