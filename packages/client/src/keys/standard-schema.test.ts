@@ -247,3 +247,20 @@ test("an update warns once, however often it conflicts", async (t) => {
   await Promise.all([run(), fake.passes(200)]);
   assert.equal(warn.mock.callCount(), 1);
 });
+
+test("stripped fields pass neither to a replacement with another ID, nor to a swapped namesake", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  const withId = json(z.object({ primary: z.object({ id: z.number() }) }));
+  const replacement = { primary: { id: 2 } };
+  assert.deepEqual(await afterUpdate(withId, { primary: { id: 1, zone: "x" } }, () => replacement), replacement);
+  assert.equal(warn.mock.callCount(), 1);
+
+  const server = z.object({ name: z.string(), host: z.string() });
+  const a = { name: "db", host: "a", zone: "x" };
+  const b = { name: "db", host: "b", zone: "y" };
+  const swapped = await afterUpdate(json(z.object({ a: server, b: server })), { a, b }, (old) => ({
+    a: old.b,
+    b: old.a,
+  }));
+  assert.deepEqual(swapped, { a: b, b: a });
+});

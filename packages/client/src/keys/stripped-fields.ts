@@ -110,7 +110,13 @@ function strippedFields(
 function locator(seenRoot: unknown, nextRoot: unknown): Locate {
   const pairs = [...pairsInPlace(seenRoot, nextRoot)];
   const paired = new Set(pairs.flat());
-  const stayed = new Set(pairs.filter(([seen, next]) => isSame(seen, next)).flat());
+
+  // Two objects may share a name, so one whose place has got another's content has not stayed.
+  const edited = pairs.filter(([seen, next]) => contentOf(seen) !== contentOf(next)).map(([seen]) => seen);
+  const formerly = indexBy(edited, contentOf);
+  const stays = (seen: unknown, next: unknown): boolean =>
+    contentOf(seen) === contentOf(next) || (isSame(seen, next) && formerly(next).length === 0);
+  const stayed = new Set(pairs.filter(([seen, next]) => stays(seen, next)).flat());
   const isDisplaced = (part: unknown): boolean => isObject(part) && part !== nextRoot && !stayed.has(part);
 
   const before = [...containersOf(seenRoot)];
@@ -124,7 +130,7 @@ function locator(seenRoot: unknown, nextRoot: unknown): Locate {
   const hasNewObject = after.some((part) => isObject(part) && !paired.has(part) && !hasMovedIn(part));
 
   return (seen, inPlace) => {
-    if (seen === seenRoot || !isObject(seen) || isSame(seen, inPlace)) return inPlace;
+    if (seen === seenRoot || !isObject(seen) || stays(seen, inPlace)) return inPlace;
 
     for (const { departed, arrived } of indexes) {
       const matches = arrived(seen);
@@ -139,7 +145,11 @@ function locator(seenRoot: unknown, nextRoot: unknown): Locate {
       return isUnique && isSameKind && isMove ? match : UNCERTAIN;
     }
 
-    if (isObject(inPlace)) return hasMovedIn(inPlace) ? UNCERTAIN : inPlace;
+    if (isObject(inPlace)) {
+      const isReplaced = seen.id !== undefined && contentOf(seen.id) !== contentOf(inPlace.id);
+      return isReplaced || hasMovedIn(inPlace) ? UNCERTAIN : inPlace;
+    }
+
     // A new object may be this one, moved and edited.
     return hasNewObject ? UNCERTAIN : inPlace;
   };

@@ -72,8 +72,8 @@ function readRollout(
   if (isMisspelled) throw new TypeError('the percentage of a rollout is named "percent"');
 
   const percent = readNumber(given.percent ?? 100);
-  if (percent === null || percent < 0 || percent > percentMax)
-    throw new TypeError('"percent" is a number from 0 to 100');
+  const limit = typeof given.percent === "number" ? percentMax : 100;
+  if (percent === null || percent < 0 || percent > limit) throw new TypeError('"percent" is a number from 0 to 100');
   return { value: readValue(given.value, initial), percent };
 }
 

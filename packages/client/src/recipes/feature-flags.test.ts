@@ -176,9 +176,9 @@ test("a flag takes the usual spellings and bare strings, and nothing doubtful", 
   for (const typed of ["7", "007", '"7"', "+7.0"]) assert.equal(read(1, typed), 7, typed);
   assert.equal(read("old", "null"), "old");
 
-  for (const typed of ["of", "", "2", "[true]", '{"vaule":true}']) assert.throws(() => read(true, typed), typed);
-  for (const typed of ["1,5", "10s", "1e999", "on"]) assert.throws(() => read(1, typed), typed);
-  for (const typed of ['"new', "{value:new}"]) assert.throws(() => read("old", typed), typed);
+  for (const typed of ["of", "", "2", "[true]", '{"vaule":true}']) assert.throws(() => read(true, typed), `"${typed}"`);
+  for (const typed of ["1,5", "10s", "1e999", "on"]) assert.throws(() => read(1, typed), `"${typed}"`);
+  for (const typed of ['"new', "{value:new}"]) assert.throws(() => read("old", typed), `"${typed}"`);
   for (const field of ['"precent":5', '"percentage":5', '"Percent":5', '"perent":5', '"percent":500']) {
     assert.throws(() => read(false, `{"value":true,${field}}`), /percent/, field);
   }
@@ -248,6 +248,7 @@ test("a rollout beyond 100 % is reported, and reaches everyone unless a valid va
   assert.deepEqual(await sizesAfter('{"value":1,"percent":150}'), [1, 1]);
   assert.equal(onInvalid.mock.callCount(), 2);
   assert.deepEqual(await sizesAfter('{"value":2,"percent":150}', { compacts: true }), [2, 2]);
+  assert.deepEqual(await sizesAfter('{"value":9,"percent":"500"}'), [2, 2]);
   assert.deepEqual(await sizesAfter("typo"), [2, 2]);
   assert.deepEqual(await sizesAfter("3"), [3, 3]);
   assert.deepEqual(await sizesAfter('{"value":4,"percent":150}'), [3, 3]);
