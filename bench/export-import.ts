@@ -11,7 +11,9 @@ import { roundsOr, scaled } from "./load/settings.ts";
 const KEY_COUNT = scaled(1_000_000);
 const KEYS_PER_WRITE = 1000;
 const PREFIX = "app/";
-const REPORT_RSS = "data:text/javascript,process.on('exit',()=>console.error('RSS',process.resourceUsage().maxRSS))";
+/** The peak of getrusage() would include this process's memory at the fork. */
+const REPORT_RSS =
+  "data:text/javascript,import fs from 'node:fs';process.on('exit',()=>console.error(fs.readFileSync('/proc/self/status','utf8')))";
 
 const root = newDirectory("quorate");
 const input = join(root, "input.yaml");
@@ -55,6 +57,6 @@ async function measure(port: number, command: string, ...more: string[]): Promis
   const stderr = chunks.join("");
   if (code !== 0) throw new Error(`${command} failed: ${stderr}`);
 
-  const megabytes = (Number(/^RSS (\d+)$/m.exec(stderr)![1]) * 1024) / 1e6;
+  const megabytes = (Number(/^VmHWM:\s+(\d+)/m.exec(stderr)![1]) * 1024) / 1e6;
   console.log(`${command} of ${KEY_COUNT} keys: ${seconds.toFixed(1)} s, ${megabytes.toFixed(0)} MB`);
 }
