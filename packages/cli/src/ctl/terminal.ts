@@ -40,7 +40,7 @@ export function terminal(options: TerminalOptions = {}): CommandIo {
     },
     out: (bytes) => writeAll(1, isOutShown ? Buffer.from(escapeForTerminal(bytes)) : bytes, outlivesReader),
     err: (text) => writeAll(2, Buffer.from(isErrShown ? escapeForTerminal(text) : text)),
-    askPassword: carriesKeyFile ? askPasswordOnStderr : askPassword,
+    askPassword: carriesKeyFile ? askPasswordWithoutStdout : askPassword,
   };
 }
 
@@ -87,7 +87,7 @@ export async function askPassword(prompt: string): Promise<string> {
 }
 
 /** Like {@link askPassword}, but a piped password gets no prompt. Rejects with CommandError if there is none. */
-async function askPasswordOnStderr(prompt: string): Promise<string> {
+async function askPasswordWithoutStdout(prompt: string): Promise<string> {
   if (isatty(0)) return askPassword(prompt);
 
   const password = pipedLine();

@@ -4,6 +4,7 @@
  */
 import { methods } from "@quorate/client/cluster";
 import { formatOf } from "@quorate/kubernetes/decoding/formats";
+import { asBuffer, latin1Text } from "@quorate/platform/bytes";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { errorKindOf } from "../ctl/command.ts";
 import type { Version } from "../history/external-sort.ts";
@@ -24,9 +25,9 @@ function isKubernetesObject({ key, value }: Version): boolean {
   if (format === null) return false;
   if (format === "protobuf" || format === "encrypted") return true;
 
-  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length);
+  const bytes = asBuffer(value);
   const hasMetadata = ["apiVersion", "creationTimestamp", "uid"].every((field) => bytes.includes(field));
-  const name = Buffer.from(key).toString("latin1");
+  const name = latin1Text(key);
   return hasMetadata && (name.includes("/registry/") || name.endsWith(`/${MARKER}`));
 }
 

@@ -27,7 +27,7 @@ const KEYS_SHOWN = 200;
 const LEASED_KEYS_SHOWN = 5;
 const LINES_SHOWN = 20;
 const CHARACTERS_SHOWN = 200;
-/** Of the beginning that two long lines share, this much is shown. */
+/** The diff of a long line shows this many characters before the first difference. */
 const CONTEXT_CHARACTERS = 40;
 const INLINE_BYTES_MAX = 60;
 

@@ -132,10 +132,13 @@ function showPlan(task: Reconciliation, plan: Plan, isAtomic: boolean): void {
   const nothing = counts.blocked === 0 ? "Nothing to change" : "Only keys with a lease differ";
   if (plan.changeCount === 0) return say(output, [...lines, `${nothing} ${where}.`]);
 
-  const [created, changed, deleted, same] = [counts.create, counts.update, counts.delete, counts.same].map((count) =>
-    count.toLocaleString("en-US"),
-  );
-  lines.push(`Plan ${where}: ${created} to create, ${changed} to change, ${deleted} to delete, ${same} unchanged.`);
+  const totals = [
+    `${counts.create.toLocaleString("en-US")} to create`,
+    `${counts.update.toLocaleString("en-US")} to change`,
+    `${counts.delete.toLocaleString("en-US")} to delete`,
+    `${counts.same.toLocaleString("en-US")} unchanged`,
+  ];
+  lines.push(`Plan ${where}: ${totals.join(", ")}.`);
   lines.push(isAtomic ? "It is applied in one transaction." : notAtomicText(task));
   say(output, ["", ...lines]);
 }

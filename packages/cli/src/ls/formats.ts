@@ -13,7 +13,7 @@ export type PrintEntries = (entries: readonly Entry[]) => Promise<void>;
 interface Details {
   readonly kv: KeyValue;
   readonly stamp: Stamp | undefined;
-  /** What is left of the key's lease; null without a lease, or if the user may not ask. */
+  /** The remaining TTL of the key's lease; null without a lease, or if the user may not read that lease. */
   readonly ttlSeconds: number | null;
 }
 
