@@ -131,6 +131,8 @@ export class SupervisorClient {
 
   async #close(): Promise<void> {
     if (this.#end !== null) return;
+
+    // The supervisor may exit before it responds.
     await this.request("close").catch(() => {});
     await this.#ended;
   }

@@ -210,7 +210,8 @@ export class Queue<Value> {
       return taking;
     });
 
-    // If the call is canceled and the pending attempt still takes an item, requeue that item.
+    // If the call is canceled and the pending attempt still takes an item, requeue that item. The caller gets the error from
+    // `result`. If the requeue is refused, the item returns when the lease ends.
     const putBack = async (): Promise<void> => (await taking)?.putBack();
     const settled = result.catch(putBack).catch(() => {});
     this.#taking = settled.then(() => before);
@@ -280,7 +281,7 @@ export class Queue<Value> {
   }
 
   /**
-   * Requeues the dead letter `id` with its priority, and counts its attempts anew. Resolves with false if there is no
+   * Requeues the dead letter `id` with its priority, and resets its attempts. Resolves with false if there is no
    * such dead letter, so the call is safe to repeat after an UnknownOutcomeError.
    */
   async retry(id: string, options: CallOptions = {}): Promise<boolean> {
