@@ -58,6 +58,28 @@ property("decompressing arbitrary bytes either fails or succeeds, but never thro
   assert.ok(rejectedCount > 12_000);
 });
 
+test("bytes that read as a NaN, an infinity, a subnormal or -0 keep their bits, also in optimized code", () => {
+  const floats = ["010000000000f07f", "fffff7fffffff7ff", "000000000000f0ff", "0100000000000000", "0000000000000080"];
+  const rng = new Rng(1);
+  const compressor = new Compressor(new Uint8Array(0));
+  const cases = Array.from({ length: 200 }, () => {
+    const words = Array.from({ length: 40 }, () => Buffer.from(floats[rng.below(floats.length)]!, "hex"));
+    const record = Buffer.concat([recordBytes(rng, rng.below(9)), ...words]);
+    const length = compressor.compress(record, 0, record.length);
+    return length < 0 ? [] : { record, stored: Buffer.from(compressor.output.subarray(0, length)) };
+  }).flat();
+  assert.ok(cases.length > 20);
+
+  const decompressor = new Decompressor(compressor.dictionary);
+  const start = decompressor.recordStart;
+  for (let round = 0; round < 100; round++) {
+    for (const { record, stored } of cases) {
+      const bytes = decompressor.decompress(stored, 0, stored.length, record.length)!;
+      assert.ok(bytes.subarray(start, start + record.length).equals(record));
+    }
+  }
+});
+
 test("a large record decompresses correctly", () => {
   const compressor = new Compressor(new Uint8Array(0));
   const record = Buffer.alloc(1_500_000, recordBytes(new Rng(1), 70_001));

@@ -59,7 +59,7 @@ const DICTIONARY_HASH_BITS = 16;
 const FIRST_DICTIONARY_HASH_BITS = 12;
 const RECORD_HASH_BITS = 13;
 /** From this length on, a native copy is faster than a word-by-word loop. */
-const NATIVE_BYTES_MIN = 128;
+const NATIVE_BYTES_MIN = 256;
 /** Buffer padding: word-by-word loops may read and write this many bytes past their end. */
 const SLACK_BYTES = 16;
 
@@ -353,49 +353,64 @@ export class Decompressor {
 /**
  * Decompresses the record that is stored in a decompressor's window, at least up to `neededEnd`. Returns false if it is
  * malformed. Varints have at most four bytes, which is enough for every number that the compressor writes.
+ *
+ * All offsets fit in 30 bits. Each `| 0` tells V8 so, which then omits a check for overflow.
  */
 function decode(window: Words, recordStart: number, recordEnd: number, neededEnd: number, storedEnd: number): boolean {
   const { bytes, view } = window;
-  let from = recordEnd + SLACK_BYTES;
-  let at = recordStart;
-  let shift = recordStart;
+  let from = (recordEnd + SLACK_BYTES) | 0;
+  let at = recordStart | 0;
+  let shift = at;
   while (from < storedEnd) {
-    const token = view.getUint8(from++);
+    const token = view.getUint8(from);
+    from = (from + 1) | 0;
+
     let count = token >> 4;
     if (count === 15) {
       const word = view.getInt32(from, true);
       const width = varintWidth(word);
-      count += varintValue(word, width);
-      from += width;
+      count = (count + varintValue(word, width)) | 0;
+      from = (from + width) | 0;
     }
-    if (count > storedEnd - from || count > recordEnd - at) return false;
-    copyWords(bytes, view, from, at, Math.min(count, neededEnd - at));
-    at += count;
-    from += count;
+
+    const literalsEnd = (at + count) | 0;
+    const storedLiteralsEnd = (from + count) | 0;
+    if (storedLiteralsEnd > storedEnd || literalsEnd > recordEnd) return false;
+    if (literalsEnd > neededEnd) count = (neededEnd - at) | 0;
+
+    copyWords(bytes, view, from, at, count);
+    at = literalsEnd;
+    from = storedLiteralsEnd;
     if (at >= neededEnd) return true;
     if (from === storedEnd) break;
+
     let length = MATCH_BYTES_MIN + (token & 15);
     if ((token & 15) === 15) {
       const word = view.getInt32(from, true);
       const width = varintWidth(word);
-      length += varintValue(word, width);
-      from += width;
+      length = (length + varintValue(word, width)) | 0;
+      from = (from + width) | 0;
     }
+
     const word = view.getInt32(from, true);
     const width = varintWidth(word);
     const code = varintValue(word, width);
-    from += width;
-    if (length > recordEnd - at) return false;
-    let source = at - (code >> 1);
+    from = (from + width) | 0;
+
+    let source = (at - (code >> 1)) | 0;
     if ((code & 1) === 0) {
-      shift -= (code >> 2) ^ -((code >> 1) & 1);
-      source = at - shift;
-      if (source < 0 || source + length > recordStart) return false;
+      shift = (shift - ((code >> 2) ^ ((code << 30) >> 31))) | 0;
+      source = (at - shift) | 0;
+      if (source < 0 || ((source + length) | 0) > recordStart) return false;
     } else if (source < recordStart || source === at) return false;
-    length = Math.min(length, neededEnd - at);
-    if (source + length <= at) copyWords(bytes, view, source, at, length);
+
+    const matchEnd = (at + length) | 0;
+    if (matchEnd > recordEnd) return false;
+    if (matchEnd > neededEnd) length = (neededEnd - at) | 0;
+
+    if (((source + length) | 0) <= at) copyWords(bytes, view, source, at, length);
     else repeat(bytes, source, at, length);
-    at += length;
+    at = matchEnd;
     if (at >= neededEnd) return from <= storedEnd;
   }
   return at === recordEnd && from === storedEnd;
@@ -414,19 +429,19 @@ function varintValue(word: number, width: number): number {
 
 /** Copies bytes that do not overlap their copy. May overwrite up to SLACK_BYTES after the copy. */
 function copyWords(bytes: Buffer, view: DataView, source: number, at: number, length: number): void {
-  if (length >= NATIVE_BYTES_MIN) {
-    bytes.copyWithin(at, source, source + length);
-    return;
+  // Floats are the only words of 64 bits that Node 20 does not allocate. Every float but a NaN keeps its bits.
+  for (let i = 0; length < NATIVE_BYTES_MIN; ) {
+    const first = view.getFloat64((source + i) | 0, true);
+    const second = view.getFloat64((source + i + 8) | 0, true);
+    if (Number.isNaN(first) || Number.isNaN(second)) break;
+
+    view.setFloat64((at + i) | 0, first, true);
+    view.setFloat64((at + i + 8) | 0, second, true);
+    i = (i + 16) | 0;
+    if (i >= length) return;
   }
-  // Words of 64 bits would be BigInts, which Node 20 allocates, or floats, whose NaNs may lose their bits.
-  let i = 0;
-  do {
-    view.setInt32(at + i, view.getInt32(source + i, true), true);
-    view.setInt32(at + i + 4, view.getInt32(source + i + 4, true), true);
-    view.setInt32(at + i + 8, view.getInt32(source + i + 8, true), true);
-    view.setInt32(at + i + 12, view.getInt32(source + i + 12, true), true);
-    i += 16;
-  } while (i < length);
+
+  bytes.copyWithin(at, source, source + length);
 }
 
 /** Copies a match that overlaps its own output, and so repeats a pattern. */
