@@ -101,6 +101,19 @@ test("a check of unchanged directories looks at no file, and a lock is renewed o
   assert.equal(looked.mock.callCount(), 0);
 });
 
+test("after a change in the WAL's directory, a check looks at the segments, but at no file of the database", async (t) => {
+  const { held, member } = started(t);
+  for (let round = 0; round < 6; round++) await held.check();
+  const changedMs = fs.statSync(`${member}/wal`).ctimeMs;
+  while (fs.statSync(`${member}/wal`).ctimeMs === changedMs) fs.chmodSync(`${member}/wal`, 0o700);
+
+  const looked = t.mock.method(fs, "stat");
+  assert.equal(await held.check(), false);
+  const paths = looked.mock.calls.map((call) => call.arguments[0]);
+  assert.ok(paths.includes(`${member}/wal/1.wal`));
+  assert.ok(!paths.includes(`${member}/db/1.rev`));
+});
+
 test("neither the checks nor the changes that are made in the background look at a file on the event loop", async (t) => {
   const { held, data, member } = started(t);
   const looks = [t.mock.method(fs, "statSync"), t.mock.method(fs, "fstatSync")];

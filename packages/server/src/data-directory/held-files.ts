@@ -10,7 +10,6 @@
  */
 import fs, { closeSync, constants, readdirSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { promisify } from "node:util";
 import type { MemberPaths } from "@quorate/lifecycle";
 import type { DatabaseHolder } from "../storage/storage-threads.ts";
 import { type OpenFile, reopen } from "../system/disk.ts";
@@ -18,10 +17,17 @@ import { exists } from "../system/file-lookup.ts";
 import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 import { type Fence, fences, firstLostOf, type Holdings } from "../system/write-fence.ts";
 
-/** The checks that look at every file after a change, because a further one within two seconds may leave the same time. */
+/** The checks that look at a directory's files after a change, because a further one within two seconds may leave the same time. */
 const CHECKS_AFTER_CHANGE = 5;
 /** Every so many checks look at every file regardless, because some file systems keep no times for directories. */
 const FULL_CHECK_EVERY = 20;
+
+interface DirectoryState {
+  /** The directory's identity and time. */
+  readonly stamp: string;
+  /** How many checks have found the stamp unchanged. */
+  readonly quietCount: number;
+}
 
 export class HeldFiles implements Fence, DatabaseHolder {
   readonly roots: readonly string[];
@@ -35,9 +41,8 @@ export class HeldFiles implements Fence, DatabaseHolder {
   readonly #paths: MemberPaths;
   readonly #openFile: OpenFile;
   readonly #databaseFilesMax: number = databaseFilesMax(descriptorLimit());
-  /** The identities and times of the files' directories, and how many checks have found them unchanged. */
-  #stamp = "";
-  #quietCount = 0;
+  /** What the last check saw of each of the files' directories. */
+  #directories = new Map<string, DirectoryState>();
 
   constructor(paths: MemberPaths, openFile: OpenFile) {
     this.roots = [paths.dataDirectory, paths.walDirectory].flatMap((path) => [path, resolve(path)]);
@@ -92,26 +97,44 @@ export class HeldFiles implements Fence, DatabaseHolder {
     return this.findLoss([...this.files.keys()].filter((path) => !path.endsWith(".rev")));
   }
 
-  /** Looks at one file at a time, so that no write of the WAL queues behind hundreds of calls in the thread pool. */
-  async areGoneInBackground(includesRevisions = false): Promise<boolean> {
-    for (const [path, descriptor] of [...this.files]) {
-      if (path.endsWith(".rev") && !includesRevisions) continue;
-      if ((await seemsLost(path, descriptor)) && this.files.has(path) && this.findLoss([path])) break;
-    }
-    return this.lostPath !== null;
+  areGoneInBackground(): Promise<boolean> {
+    return this.#findLossInBackground((path) => !path.endsWith(".rev"));
   }
 
   /**
-   * Looks for a loss, at each file only if a directory has changed lately. Resolves with true if it has
-   * found every file in place, and nothing has changed since the last call. Call it twice a second, one call at a time.
+   * Looks for a loss, at a file only if its directory has changed lately. Resolves with true if it has looked at files
+   * and found them in place, and nothing has changed since the last call. Call it twice a second, one call at a time.
    */
   async check(): Promise<boolean> {
-    const directories = new Set([...this.files.keys()].map((path) => dirname(path)));
-    const stamp = (await Promise.all([...directories].map(stampOf))).join();
-    this.#quietCount = stamp === this.#stamp ? this.#quietCount + 1 : 0;
-    this.#stamp = stamp;
-    const isDue = this.#quietCount < CHECKS_AFTER_CHANGE || this.#quietCount % FULL_CHECK_EVERY === 0;
-    return isDue && !(await this.areGoneInBackground(true)) && this.#quietCount > 0;
+    const paths = [...new Set(Array.from(this.files.keys(), dirname))];
+    const stamps = await Promise.all(paths.map(stampOf));
+
+    const before = this.#directories;
+    const due = new Set<string>();
+    let hasChanged = false;
+    this.#directories = new Map();
+    for (const [i, path] of paths.entries()) {
+      const stamp = stamps[i]!;
+      const known = before.get(path);
+      const quietCount = known?.stamp === stamp ? known.quietCount + 1 : 0;
+      this.#directories.set(path, { stamp, quietCount });
+
+      hasChanged ||= quietCount === 0;
+      if (quietCount < CHECKS_AFTER_CHANGE || quietCount % FULL_CHECK_EVERY === 0) due.add(path);
+    }
+    if (due.size === 0) return false;
+
+    const isLost = await this.#findLossInBackground((path) => due.has(dirname(path)));
+    return !isLost && !hasChanged;
+  }
+
+  /** Looks at one file at a time, so that no write of the WAL queues behind hundreds of calls in the thread pool. */
+  async #findLossInBackground(isIncluded: (path: string) => boolean): Promise<boolean> {
+    for (const [path, descriptor] of [...this.files]) {
+      if (!isIncluded(path)) continue;
+      if ((await seemsLost(path, descriptor)) && this.files.has(path) && this.findLoss([path])) break;
+    }
+    return this.lostPath !== null;
   }
 
   /** Returns true, and sets {@link lostPath}, if one of these files has been deleted, moved or replaced. */
@@ -141,11 +164,19 @@ export class HeldFiles implements Fence, DatabaseHolder {
 
 /** The member may close the descriptor meanwhile, so the result is only a suspicion. */
 function seemsLost(path: string, descriptor: number | null): Promise<boolean> {
-  const held = descriptor === null ? null : promisify(fs.fstat)(descriptor, { bigint: true });
-  return Promise.all([promisify(fs.stat)(path, { bigint: true }), held]).then(
-    ([named, open]) => open !== null && (named.ino !== open.ino || named.dev !== open.dev),
-    ({ code }) => code === "ENOENT" || code === "ENOTDIR",
-  );
+  return new Promise((resolve) => {
+    fs.stat(path, { bigint: true }, (error, named) => {
+      if (error !== null || descriptor === null) return resolve(isMissing(error));
+
+      fs.fstat(descriptor, { bigint: true }, (heldError, held) => {
+        resolve(heldError === null ? named.ino !== held.ino || named.dev !== held.dev : isMissing(heldError));
+      });
+    });
+  });
+}
+
+function isMissing(error: NodeJS.ErrnoException | null): boolean {
+  return error?.code === "ENOENT" || error?.code === "ENOTDIR";
 }
 
 function stampOf(directory: string): Promise<string> {
