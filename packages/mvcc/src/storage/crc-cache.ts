@@ -5,58 +5,107 @@
  * An entry is used only if the record still has the same fingerprint: a checksum of its stored bytes and of their
  * dictionary. So the cached CRC is the CRC of what is on disk, also after a file rewrite has moved the record.
  *
+ * The writer thread exits when the member stops or is idle, and leaves the entries in a file. The file needs no fsync: a
+ * torn one fails its checksum, and the fingerprints make an outdated one harmless.
+ *
+ *     file    entry │ entry │ … │ CRC-32, as of a block
+ *     entry   main, as a delta from the previous entry │ sub │ fingerprint │ CRC-32C       (varints)
+ *
  * Entries are added, and later looked up, in ascending revision order.
  */
+import { type Disk, NO_BYTES, nullOnError, withFile } from "@quorate/platform";
+import { Reader, Writer } from "@quorate/protobuf";
+import { appendChecksum, CHECKSUM_BYTES, isIntact } from "./block.ts";
+
+/** The name of the file in the database's directory. Another encoding needs another name. */
+export const CRC_CACHE = "crc-cache";
 
 /** Hashing a smaller record again costs little more than a cache lookup, so it is not worth an entry's memory. */
 export const CACHED_RECORD_BYTES_MIN = 1024;
 
-/** An entry's fields, in this order: main revision, sub revision, fingerprint, CRC-32C. */
-const FIELDS = 4;
-/** Entries are stored in chunks, so that the cache grows without copying. */
-const CHUNK_ENTRIES = 256;
-/** The limit of the cache: about half a million entries, in 16 MiB. Further records are hashed by every compaction. */
-const CHUNKS_MAX = 2048;
+/** The limit of the cache: about 700,000 entries. Further records are hashed by every compaction. */
+const CACHE_BYTES_MAX = 8 * 1024 * 1024;
+const ENTRY_BYTES_MAX = 32;
+/** Seeds the file's checksum, in place of a revision file's ID. */
+const FILE_ID = -1;
+
+/** Collects the entries of one compaction. */
+export class CrcCacheBuilder {
+  /** The last record that was passed to {@link add}; before all records if there is none. */
+  readonly last: { main: number; sub: number } = { main: -1, sub: 0 };
+  readonly #entries = new Writer();
+
+  get sizeBytes(): number {
+    return this.#entries.position;
+  }
+
+  /** Adds a record that is newer than {@link last}. Stores nothing once the cache is full. */
+  add(main: number, sub: number, fingerprint: number, crc: number): void {
+    const mainDelta = main - this.last.main;
+    this.last.main = main;
+    this.last.sub = sub;
+    if (this.sizeBytes + ENTRY_BYTES_MAX + CHECKSUM_BYTES > CACHE_BYTES_MAX) return;
+
+    const entries = this.#entries;
+    entries.varint(mainDelta);
+    entries.varint(sub);
+    entries.varint(fingerprint);
+    entries.varint(crc);
+  }
+
+  /** Returns the entries for lookups. The builder must not be used afterwards. */
+  finish(): CrcCache {
+    return new CrcCache(this.#entries.bytes());
+  }
+
+  /** Writes the entries to a new file. The builder must not be used afterwards. Throws the system's error. */
+  save(disk: Disk, path: string): void {
+    const entries = this.#entries;
+    appendChecksum(entries, 0, FILE_ID, 0);
+    withFile(disk.open(path, "create"), (file) => file.write(entries.buffer, 0, entries.position, 0));
+  }
+}
 
 export class CrcCache {
-  /** The chunks that lookups have not passed yet. The last is filled up to `#endAt`. */
-  readonly #chunks: Float64Array[] = [];
-  #endAt = CHUNK_ENTRIES * FIELDS;
-  /** The offset in the first chunk at which the next lookup starts. */
-  #nextAt = 0;
+  readonly #entries = new Reader();
+  /** The entry at which the last lookup has stopped. */
+  #main = -1;
+  #sub = 0;
+  #fingerprint = 0;
+  #crc = 0;
 
-  /** Adds a record that is newer than all records added before. Does nothing if the cache is full. */
-  add(main: number, sub: number, fingerprint: number, crc: number): void {
-    const chunks = this.#chunks;
-    if (this.#endAt === CHUNK_ENTRIES * FIELDS) {
-      if (chunks.length === CHUNKS_MAX) return;
-      chunks.push(new Float64Array(CHUNK_ENTRIES * FIELDS));
-      this.#endAt = 0;
-    }
-    const chunk = chunks[chunks.length - 1]!;
-    const at = this.#endAt;
-    chunk[at] = main;
-    chunk[at + 1] = sub;
-    chunk[at + 2] = fingerprint;
-    chunk[at + 3] = crc;
-    this.#endAt += FIELDS;
+  /** @param entries is borrowed for the life of the cache. */
+  constructor(entries: Uint8Array) {
+    this.#entries.reset(entries, 0, entries.length);
   }
 
-  /**
-   * Returns the CRC of a record with this fingerprint, or -1 if it is not cached. Discards the entries of older
-   * records. Nothing may be added after the first lookup.
-   */
+  /** Returns an empty cache if the file is missing, unreadable or corrupt. */
+  static load(disk: Disk, path: string): CrcCache {
+    const bytes = nullOnError(() => readCacheFile(disk, path));
+    const isUsable = bytes !== null && isIntact(bytes, FILE_ID, 0);
+    return new CrcCache(isUsable ? bytes.subarray(0, -CHECKSUM_BYTES) : NO_BYTES);
+  }
+
+  /** Returns the CRC of a record with this fingerprint, or -1 if it is not cached. Skips all older entries for good. */
   find(main: number, sub: number, fingerprint: number): number {
-    const chunks = this.#chunks;
-    for (; chunks.length > 0; chunks.shift(), this.#nextAt = 0) {
-      const chunk = chunks[0]!;
-      const endAt = chunks.length === 1 ? this.#endAt : chunk.length;
-      let at = this.#nextAt;
-      while (at < endAt && (chunk[at]! < main || (chunk[at] === main && chunk[at + 1]! < sub))) at += FIELDS;
-      if (at === endAt) continue;
-      this.#nextAt = at;
-      return chunk[at] === main && chunk[at + 1] === sub && chunk[at + 2] === fingerprint ? chunk[at + 3]! : -1;
+    const entries = this.#entries;
+    while (this.#main < main || (this.#main === main && this.#sub < sub)) {
+      if (entries.position === entries.end) return -1;
+
+      this.#main += entries.uint64();
+      this.#sub = entries.uint32();
+      this.#fingerprint = entries.uint32();
+      this.#crc = entries.uint32();
     }
-    return -1;
+
+    const isSameRecord = this.#main === main && this.#sub === sub && this.#fingerprint === fingerprint;
+    return isSameRecord ? this.#crc : -1;
   }
+}
+
+function readCacheFile(disk: Disk, path: string): Uint8Array {
+  return withFile(disk.open(path, "read"), (file) => {
+    const bytes = Buffer.allocUnsafeSlow(Math.min(file.sizeBytes(), CACHE_BYTES_MAX));
+    return bytes.subarray(0, file.read(bytes, bytes.length, 0));
+  });
 }

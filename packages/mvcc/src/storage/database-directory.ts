@@ -5,6 +5,7 @@
  *     version        "quorate-storage 2": the format of the other files
  *     manifest       the contents of the database (manifest.ts)
  *     <id>.rev       records of consecutive revisions (revision-file.ts); a file not in the manifest is a leftover
+ *     crc-cache      optional, and no part of the format: it speeds up the next compaction (crc-cache.ts)
  *     manifest.new   a manifest being written. If `manifest` is absent, the database is being built or removed, or a
  *                    failed rename has deleted its target, as on SMB if another program has that open
  */

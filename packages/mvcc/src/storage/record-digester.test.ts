@@ -1,18 +1,21 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { dirname } from "node:path";
+import { type TestContext, test } from "node:test";
 import { crc32c } from "@quorate/crc32c";
+import { property } from "@quorate/platform/testing";
 import { DIGEST_FIELDS, type Storage } from "../backend/storage.ts";
 import { Rng, recordBytes } from "../backend/testing/records.ts";
 import { record } from "../backend/testing/snapshot-suite.ts";
 import { batchOf, close, commit, defragment, dropsOf } from "../backend/testing/storage-suite.ts";
 import { Decompressor } from "./compression.ts";
+import { CRC_CACHE, CrcCache, CrcCacheBuilder } from "./crc-cache.ts";
 import { SimulatedStorages } from "./testing/simulated-storages.ts";
 
 const MAINS = Array.from({ length: 300 }, (_, i) => 2 + i);
 const ALL = { from: { main: 0, sub: 0 }, lastMain: 1_000_000, needsCrcs: true };
 
-async function filled() {
-  const storages = new SimulatedStorages(1, 2 ** 23);
+async function filled(fileBytes = 2 ** 23) {
+  const storages = new SimulatedStorages(1, fileBytes);
   const storage = storages.open();
   const rng = new Rng(1);
   const textOf = (): string => Buffer.from(recordBytes(rng, 150)).toString("hex") + "common text ".repeat(110);
@@ -56,6 +59,81 @@ test("a large record is hashed again only if a rewrite has recompressed it", asy
   assert.equal(await hashedCount(), 0);
   await defragment(storage);
   assert.equal(await hashedCount(), 120);
+});
+
+/** Returns a closed database that is large enough to have left its CRC cache in a file. */
+async function closedAfterCompaction() {
+  const { storages, storage } = await filled(2 ** 20);
+  await digestsOf(storage);
+  await close(storage);
+  return { storages, path: `${dirname(storages.files()[0]!)}/${CRC_CACHE}` };
+}
+
+/** Reopens the database, checks its digests, and returns how many records were decompressed for them. */
+async function hashedAfterRestart(t: TestContext, storages: SimulatedStorages): Promise<number> {
+  const storage = storages.open();
+  const expected = expectedOf(storage);
+  const { mock } = t.mock.method(Decompressor.prototype, "decompress");
+  assert.deepEqual(await digestsOf(storage), expected);
+
+  const count = mock.callCount();
+  mock.restore();
+  await close(storage);
+  return count;
+}
+
+test("no record is hashed again after a restart, unless the cache's file is corrupt or missing", async (t) => {
+  const { storages, path } = await closedAfterCompaction();
+  assert.equal(await hashedAfterRestart(t, storages), 0);
+
+  storages.flip(path, 9);
+  assert.equal(await hashedAfterRestart(t, storages), 300);
+  assert.equal(await hashedAfterRestart(t, storages), 0);
+
+  storages.disk.remove(path);
+  assert.equal(await hashedAfterRestart(t, storages), 300);
+});
+
+test("the cache of a database with other records at the same revisions is not believed", async (t) => {
+  const { storages, path } = await closedAfterCompaction();
+  const foreign = new CrcCacheBuilder();
+  for (const main of MAINS) foreign.add(main, 0, main, 1);
+  storages.disk.remove(path);
+  foreign.save(storages.disk, path);
+
+  assert.equal(await hashedAfterRestart(t, storages), 300);
+});
+
+test("a compaction that leaves a small database removes the cache's file", async () => {
+  const { storages, path } = await closedAfterCompaction();
+  assert.ok(storages.disk.exists(path));
+
+  const storage = storages.open();
+  await digestsOf(storage);
+  await commit(storage, { ...batchOf([]), drops: dropsOf(...MAINS.slice(10).map((main) => `${main}/0`)) });
+  await close(storage);
+  assert.ok(!storages.disk.exists(path));
+});
+
+property("a saved cache has the CRC of each record that was added, and of no other", (round) => {
+  const { disk } = new SimulatedStorages(1, 2 ** 20);
+  const rng = new Rng(round.seed);
+  const builder = new CrcCacheBuilder();
+  const records = [];
+  for (let main = 2; records.length < 1000; main += 1 + rng.below(2 ** rng.below(31))) {
+    const subCount = 1 + rng.below(3);
+    for (let sub = 0; sub < subCount; sub++) {
+      const fingerprint = crc32c(recordBytes(rng, 4));
+      const crc = rng.below(3) === 0 ? -1 : crc32c(recordBytes(rng, 4));
+      if (crc >= 0) builder.add(main, sub, fingerprint, crc);
+      records.push({ main, sub, fingerprint, crc });
+    }
+  }
+  builder.save(disk, `/${CRC_CACHE}`);
+
+  const cache = CrcCache.load(disk, `/${CRC_CACHE}`);
+  const kept = records.filter(() => rng.below(4) > 0);
+  for (const { main, sub, fingerprint, crc } of kept) assert.equal(cache.find(main, sub, fingerprint), crc);
 });
 
 test("digests end before a corrupt block, and the storage stays usable", async () => {

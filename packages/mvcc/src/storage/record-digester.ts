@@ -1,6 +1,6 @@
 /**
  * The writer thread's part of a compaction (Storage.digestRecords): reads and verifies the stored records, and computes
- * their CRCs for the compaction hash. It changes nothing. Hot path: see bench/pods.ts.
+ * their CRCs for the compaction hash. It changes no record. Hot path: see bench/pods.ts.
  */
 import { crc32 } from "node:zlib";
 import { crc32c } from "@quorate/crc32c";
@@ -8,37 +8,47 @@ import { throwIfBroken } from "@quorate/platform";
 import { comparePositions, type DigestRequest } from "../backend/storage.ts";
 import type { BlockCursor } from "./block.ts";
 import type { Decompressor } from "./compression.ts";
-import { CACHED_RECORD_BYTES_MIN, CrcCache } from "./crc-cache.ts";
+import { CACHED_RECORD_BYTES_MIN, CRC_CACHE, CrcCache, CrcCacheBuilder } from "./crc-cache.ts";
 import type { Catalog } from "./file-catalog.ts";
 import type { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
-import type { StorageDisk } from "./thread-protocol.ts";
+import type { StorageDisk, WriterSetup } from "./thread-protocol.ts";
 
 /** Apart from its bytes, a record takes as long to digest as this many bytes. */
 export const DIGEST_OVERHEAD_BYTES = 512;
+/**
+ * The CRC cache is saved only if the live records and the free space both exceed this fraction of a full revision file:
+ * 32 MiB by default. A smaller database is quickly hashed again, and a nearly full volume needs its space.
+ */
+const SAVED_CACHE_SHARE = 1 / 4;
+
+type DigesterSetup = Pick<WriterSetup, "directory" | "fileBytes">;
 
 export class RecordDigester {
   readonly #platform: StorageDisk;
   readonly #catalog: Catalog;
   readonly #reader: RecordReader;
-  /** The CRCs from the previous compaction, and those for the next one, which end with the record `#lastCached`. */
-  #earlierCrcs = new CrcCache();
-  #crcs = new CrcCache();
-  readonly #lastCached = { main: -1, sub: 0 };
+  readonly #setup: DigesterSetup;
+  readonly #cachePath: string;
+  /** The CRCs from the previous compaction, and those for the next one. */
+  #earlierCrcs: CrcCache;
+  #crcs = new CrcCacheBuilder();
 
-  constructor(platform: StorageDisk, catalog: Catalog, reader: RecordReader) {
+  constructor(platform: StorageDisk, setup: DigesterSetup, catalog: Catalog, reader: RecordReader) {
     this.#platform = platform;
     this.#catalog = catalog;
     this.#reader = reader;
+    this.#setup = setup;
+    this.#cachePath = `${setup.directory}/${CRC_CACHE}`;
+    this.#earlierCrcs = CrcCache.load(platform.disk, this.#cachePath);
   }
 
   /** Digests about `budgetBytes` of records. Stops before a record that is corrupt or cannot be read. */
   digest({ from, lastMain, needsCrcs }: DigestRequest, budgetBytes: number): Float64Array {
     // A request that goes back belongs to the next compaction.
-    if (needsCrcs && comparePositions(from, this.#lastCached) <= 0) {
-      this.#earlierCrcs = this.#crcs;
-      this.#crcs = new CrcCache();
-      this.#lastCached.main = -1;
+    if (needsCrcs && comparePositions(from, this.#crcs.last) <= 0) {
+      this.#earlierCrcs = this.#crcs.finish();
+      this.#crcs = new CrcCacheBuilder();
     }
     // Blocks that the previous compaction has read ahead may have become corrupt on the disk since.
     this.#reader.discardReadAhead();
@@ -66,6 +76,18 @@ export class RecordDigester {
     return new Float64Array(digests);
   }
 
+  /** Leaves the CRCs for the next writer thread. No request may follow. Throws the system's error. */
+  saveCache(): void {
+    const { disk, freeBytes } = this.#platform;
+    const { directory, fileBytes } = this.#setup;
+    if (disk.exists(this.#cachePath)) disk.remove(this.#cachePath);
+
+    const liveBytes = this.#catalog.total("sizeBytes") - this.#catalog.total("droppedBytes");
+    const isWorthwhile = this.#crcs.sizeBytes > 0 && liveBytes > fileBytes * SAVED_CACHE_SHARE;
+    const hasSpace = freeBytes(directory) > fileBytes * SAVED_CACHE_SHARE;
+    if (isWorthwhile && hasSpace) this.#crcs.save(disk, this.#cachePath);
+  }
+
   #cachedCrcOf(file: RevisionFile, record: BlockCursor, decompressor: Decompressor | null): number {
     const { main, sub, bytes, start, end } = record;
     if (record.sizeBytes < CACHED_RECORD_BYTES_MIN) return this.#crcOf(record, decompressor);
@@ -74,8 +96,6 @@ export class RecordDigester {
     if (crc < 0) crc = this.#crcOf(record, decompressor);
     if (crc < 0) return crc;
     this.#crcs.add(main, sub, fingerprint, crc);
-    this.#lastCached.main = main;
-    this.#lastCached.sub = sub;
     return crc;
   }
 

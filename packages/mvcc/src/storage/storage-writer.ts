@@ -171,6 +171,7 @@ export class StorageWriter {
   close(): void {
     try {
       this.#database?.close();
+      this.#database?.saveCrcCache();
     } catch (error) {
       serializeError(error);
     }
@@ -302,6 +303,10 @@ class WritableDatabase {
     }
   }
 
+  saveCrcCache(): void {
+    this.#digester?.saveCache();
+  }
+
   #commit(batch: StorageBatch): Change {
     unlessFull(() => this.#append(batch));
     this.#undigestedBytes = this.#committedBytes + batch.recordCount * DIGEST_OVERHEAD_BYTES;
@@ -313,7 +318,9 @@ class WritableDatabase {
   #digest(range: DigestRequest): Float64Array {
     const budgetBytes = Math.max(this.#fileBytes * DIGEST_SHARE, this.#undigestedBytes * DIGESTS_PER_WRITE);
     this.#undigestedBytes = 0;
-    this.#digester ??= new RecordDigester(this.#platform, this.#catalog, this.#reader);
+
+    const setup = { directory: this.#directory, fileBytes: this.#fileBytes };
+    this.#digester ??= new RecordDigester(this.#platform, setup, this.#catalog, this.#reader);
     return this.#digester.digest(range, budgetBytes);
   }
 
