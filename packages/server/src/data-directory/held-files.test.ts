@@ -101,7 +101,7 @@ test("a check of unchanged directories looks at no file, and a lock is renewed o
   assert.equal(looked.mock.callCount(), 0);
 });
 
-test("after a change in the WAL's directory, a check looks at the segments, but at no file of the database", async (t) => {
+test("after a change in the WAL's directory, a check looks at all but the revision files", async (t) => {
   const { held, member } = started(t);
   for (let round = 0; round < 6; round++) await held.check();
   const changedMs = fs.statSync(`${member}/wal`).ctimeMs;
@@ -111,6 +111,7 @@ test("after a change in the WAL's directory, a check looks at the segments, but 
   assert.equal(await held.check(), false);
   const paths = looked.mock.calls.map((call) => call.arguments[0]);
   assert.ok(paths.includes(`${member}/wal/1.wal`));
+  assert.ok(paths.includes(`${member}/db/manifest`));
   assert.ok(!paths.includes(`${member}/db/1.rev`));
 });
 

@@ -17,7 +17,7 @@ import { exists } from "../system/file-lookup.ts";
 import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 import { type Fence, fences, firstLostOf, type Holdings } from "../system/write-fence.ts";
 
-/** The checks that look at a directory's files after a change, because a further one within two seconds may leave the same time. */
+/** The checks that look at the files after a change, because a further one within two seconds may leave the same time. */
 const CHECKS_AFTER_CHANGE = 5;
 /** Every so many checks look at every file regardless, because some file systems keep no times for directories. */
 const FULL_CHECK_EVERY = 20;
@@ -102,8 +102,9 @@ export class HeldFiles implements Fence, DatabaseHolder {
   }
 
   /**
-   * Looks for a loss, at a file only if its directory has changed lately. Resolves with true if it has looked at files
-   * and found them in place, and nothing has changed since the last call. Call it twice a second, one call at a time.
+   * Looks for a loss, at the files only if a directory has changed lately, and at the many revision files only if theirs
+   * has. Resolves with true if it has looked and found them in place, and nothing has changed since the last call.
+   * Call it twice a second, one call at a time.
    */
   async check(): Promise<boolean> {
     const paths = [...new Set(Array.from(this.files.keys(), dirname))];
@@ -124,7 +125,7 @@ export class HeldFiles implements Fence, DatabaseHolder {
     }
     if (due.size === 0) return false;
 
-    const isLost = await this.#findLossInBackground((path) => due.has(dirname(path)));
+    const isLost = await this.#findLossInBackground((path) => !path.endsWith(".rev") || due.has(dirname(path)));
     return !isLost && !hasChanged;
   }
 
