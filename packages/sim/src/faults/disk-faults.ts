@@ -33,7 +33,7 @@ const FAILED_READS: Readonly<Record<string, RegExp>> = {
   recordReadsFailed: RECORDS,
   manifestReadsFailed: /manifest$/,
   snapshotReadsFailed: /\/snap\/|outgoing-|\/mending\//,
-  smallFileReadsFailed: /^(open|read) .*\/(?!manifest)[a-z-]+$/,
+  smallFileReadsFailed: /^(open|read) .*\/(?!manifest|crc-cache)[a-z-]+$/,
   listingsFailed: /^readDirectory /,
 };
 
