@@ -62,7 +62,15 @@ export class CrcCacheBuilder {
   save(disk: Disk, path: string): void {
     const entries = this.#entries;
     appendChecksum(entries, 0, FILE_ID, 0);
-    withFile(disk.open(path, "create"), (file) => file.write(entries.buffer, 0, entries.position, 0));
+
+    const file = disk.open(path, "create");
+    try {
+      withFile(file, () => file.write(entries.buffer, 0, entries.position, 0));
+    } catch (error) {
+      // The written part may have used up a disk quota, which the WAL needs.
+      disk.remove(path);
+      throw error;
+    }
   }
 }
 

@@ -115,6 +115,18 @@ test("a compaction that leaves a small database removes the cache's file", async
   assert.ok(!storages.disk.exists(path));
 });
 
+test("a cache that cannot be written leaves no file", (t) => {
+  const { disk } = new SimulatedStorages(1, 2 ** 20);
+  const file = disk.open(`/${CRC_CACHE}`, "create");
+  t.mock.method(disk, "open", () => file);
+  t.mock.method(file, "write", () => {
+    throw new Error("EDQUOT");
+  });
+
+  assert.throws(() => new CrcCacheBuilder().save(disk, `/${CRC_CACHE}`), /EDQUOT/);
+  assert.ok(!disk.exists(`/${CRC_CACHE}`));
+});
+
 property("a saved cache has the CRC of each record that was added, and of no other", (round) => {
   const { disk } = new SimulatedStorages(1, 2 ** 20);
   const rng = new Rng(round.seed);
