@@ -36,7 +36,7 @@ export class Catalog {
   }
 
   /** Returns the sum of one size field over all files. */
-  total(figure: "sizeBytes" | "droppedBytes" | "diskBytes"): number {
+  total(figure: "sizeBytes" | "droppedBytes" | "liveBytes" | "diskBytes"): number {
     let total = 0;
     for (const file of this.files) total += file[figure];
     return total;

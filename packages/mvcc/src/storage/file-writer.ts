@@ -146,7 +146,7 @@ export const FILE_BYTES: number = 128 * 1024 * 1024;
  * uses small files.
  */
 export function sealedBytesOf(catalog: Catalog, fileBytes: number): number {
-  const liveBytes = catalog.total("sizeBytes") - catalog.total("droppedBytes");
+  const liveBytes = catalog.total("liveBytes");
   return Math.min(Math.max(liveBytes / 4, fileBytes / 16), fileBytes);
 }
 

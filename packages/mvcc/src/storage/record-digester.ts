@@ -82,7 +82,7 @@ export class RecordDigester {
     const { directory, fileBytes } = this.#setup;
     if (disk.exists(this.#cachePath)) disk.remove(this.#cachePath);
 
-    const liveBytes = this.#catalog.total("sizeBytes") - this.#catalog.total("droppedBytes");
+    const liveBytes = this.#catalog.total("liveBytes");
     const isWorthwhile = this.#crcs.sizeBytes > 0 && liveBytes > fileBytes * SAVED_CACHE_SHARE;
     const hasSpace = freeBytes(directory) > fileBytes * SAVED_CACHE_SHARE;
     if (isWorthwhile && hasSpace) this.#crcs.save(disk, this.#cachePath);

@@ -94,7 +94,7 @@ function writeInto(
     : readManifest(disk, directory, task.manifestBytes).catalog;
   const checkFreeSpace = (neededBytes: number): void =>
     checkSpace(platform, volume, { purpose: "a snapshot", neededBytes, reserveBytes });
-  const liveBytes = catalog.total("sizeBytes") - catalog.total("droppedBytes");
+  const liveBytes = catalog.total("liveBytes");
   checkFreeSpace(catalog.tables.sizeBytes + (form === "files" ? catalog.total("diskBytes") : liveBytes));
   const check = periodicCheck(checkCancelled, () => {
     if (lifetime === "durable") file.sync();
