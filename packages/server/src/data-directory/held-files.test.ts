@@ -115,6 +115,20 @@ test("after a change in the WAL's directory, a check looks at all but the revisi
   assert.ok(!paths.includes(`${member}/db/1.rev`));
 });
 
+test("an idle member looks at its files once in twenty checks, whenever each directory has last changed", async (t) => {
+  const { held, member } = started(t);
+  for (let round = 0; round < 3; round++) await held.check();
+  const changedMs = fs.statSync(`${member}/wal`).ctimeMs;
+  while (fs.statSync(`${member}/wal`).ctimeMs === changedMs) fs.chmodSync(`${member}/wal`, 0o700);
+  for (let round = 0; round < 6; round++) await held.check();
+
+  const looked = t.mock.method(fs, "stat");
+  for (let round = 0; round < 40; round++) await held.check();
+  const countOf = (name: string) =>
+    looked.mock.calls.filter((call) => call.arguments[0] === `${member}/${name}`).length;
+  assert.deepEqual([countOf("wal/1.wal"), countOf("db/1.rev")], [2, 2]);
+});
+
 test("neither the checks nor the changes that are made in the background look at a file on the event loop", async (t) => {
   const { held, data, member } = started(t);
   const looks = [t.mock.method(fs, "statSync"), t.mock.method(fs, "fstatSync")];

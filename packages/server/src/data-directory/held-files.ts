@@ -13,7 +13,7 @@ import { dirname, resolve } from "node:path";
 import type { MemberPaths } from "@quorate/lifecycle";
 import type { DatabaseHolder } from "../storage/storage-threads.ts";
 import { type OpenFile, reopen } from "../system/disk.ts";
-import { exists } from "../system/file-lookup.ts";
+import { exists, isAbsence } from "../system/file-lookup.ts";
 import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 import { type Fence, fences, firstLostOf, type Holdings } from "../system/write-fence.ts";
 
@@ -43,6 +43,7 @@ export class HeldFiles implements Fence, DatabaseHolder {
   readonly #databaseFilesMax: number = databaseFilesMax(descriptorLimit());
   /** What the last check saw of each of the files' directories. */
   #directories = new Map<string, DirectoryState>();
+  #checkCount = 0;
 
   constructor(paths: MemberPaths, openFile: OpenFile) {
     this.roots = [paths.dataDirectory, paths.walDirectory].flatMap((path) => [path, resolve(path)]);
@@ -110,6 +111,8 @@ export class HeldFiles implements Fence, DatabaseHolder {
     const paths = [...new Set(Array.from(this.files.keys(), dirname))];
     const stamps = await Promise.all(paths.map(stampOf));
 
+    this.#checkCount++;
+    const isFullCheck = this.#checkCount % FULL_CHECK_EVERY === 0;
     const before = this.#directories;
     const due = new Set<string>();
     let hasChanged = false;
@@ -121,7 +124,7 @@ export class HeldFiles implements Fence, DatabaseHolder {
       this.#directories.set(path, { stamp, quietCount });
 
       hasChanged ||= quietCount === 0;
-      if (quietCount < CHECKS_AFTER_CHANGE || quietCount % FULL_CHECK_EVERY === 0) due.add(path);
+      if (isFullCheck || quietCount < CHECKS_AFTER_CHANGE) due.add(path);
     }
     if (due.size === 0) return false;
 
@@ -167,17 +170,13 @@ export class HeldFiles implements Fence, DatabaseHolder {
 function seemsLost(path: string, descriptor: number | null): Promise<boolean> {
   return new Promise((resolve) => {
     fs.stat(path, { bigint: true }, (error, named) => {
-      if (error !== null || descriptor === null) return resolve(isMissing(error));
+      if (error !== null || descriptor === null) return resolve(isAbsence(error));
 
       fs.fstat(descriptor, { bigint: true }, (heldError, held) => {
-        resolve(heldError === null ? named.ino !== held.ino || named.dev !== held.dev : isMissing(heldError));
+        resolve(heldError === null ? named.ino !== held.ino || named.dev !== held.dev : isAbsence(heldError));
       });
     });
   });
-}
-
-function isMissing(error: NodeJS.ErrnoException | null): boolean {
-  return error?.code === "ENOENT" || error?.code === "ENOTDIR";
 }
 
 function stampOf(directory: string): Promise<string> {
