@@ -5,8 +5,11 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { HashRequest, HashResponse, ReportRequest, ReportResponse } from "@quorate/api/messages";
+import type { SelfReport } from "@quorate/health";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
+import { idText } from "@quorate/membership";
 import { type ClusterMember, SharedCluster, withCluster, withoutMounts } from "./harness/cluster.ts";
 import { CHEAP_PASSWORDS, MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 import { enableUsers, throughElections } from "./harness/rpc.ts";
@@ -270,20 +273,32 @@ test("members that are emptied as by `kubeadm reset` leave the quorum, and their
     const ctl = (members: readonly ClusterMember[], ...words: string[]): Promise<string> =>
       quorate(leader, "ctl", `--endpoints=${members.map(({ clientUrl }) => clientUrl).join()}`, ...words);
     // The follower needs a snapshot, and all recycle WAL segments, rewrite revision files and replace the manifest.
-    let revision = 0;
-    // The leader trims its log only when its database is flushed, so the follower may still catch up without a snapshot.
-    await until("the follower has installed a snapshot", async () => {
-      await follower.stop();
-      await cluster.leader();
-      for (let i = 0; i < 100; i++) {
-        revision = await throughElections("a write", (options) =>
-          leader.calls.put("large", Buffer.alloc(100_000, i), options),
-        );
-      }
-      await follower.start();
-      await cluster.untilHealthy();
-      return readdirSync(join(follower.directory, "data/member")).some((name) => name.startsWith("db."));
+    const followerId = idText(await follower.id());
+    await follower.stop();
+    await until("the leader keeps no entries for the silent follower", async () => {
+      const { json } = await leader.calls.unary("quorate.Diagnosis/Report", ReportRequest, ReportResponse, {});
+      const { followers = [] }: SelfReport = JSON.parse(json);
+      return !followers.some(({ id, isActive }) => id === followerId && isActive);
     });
+
+    let revision = 0;
+    for (let i = 0; i < 100; i++) {
+      revision = await throughElections("a write", (options) =>
+        leader.calls.put("large", Buffer.alloc(100_000, i), options),
+      );
+    }
+    // A hash flushes the database, after which a member trims its log.
+    for (const { calls } of cluster.members.filter((each) => each !== follower)) {
+      await calls.unary("etcdserverpb.Maintenance/Hash", HashRequest, HashResponse, {});
+    }
+
+    await follower.start();
+    await cluster.untilHealthy();
+    const names = readdirSync(join(follower.directory, "data/member"));
+    assert.ok(
+      names.some((name) => name.startsWith("db.")),
+      "the follower has installed a snapshot",
+    );
     await ctl(cluster.members, "compact", "--physical", String(revision));
     await ctl(cluster.members, "defrag");
     for (const { log } of cluster.members) assert.doesNotMatch(log, NOTICED);
