@@ -27,7 +27,7 @@ export const BLOCK_RECORDS_MAX = 32;
  * unless they are large.
  */
 export function isFull(storedBytes: number, recordCount: number): boolean {
-  return storedBytes >= 4096 || (storedBytes >= 1024 && recordCount >= 4) || recordCount >= BLOCK_RECORDS_MAX;
+  return storedBytes >= 2048 || (storedBytes >= 1024 && recordCount >= 4) || recordCount >= BLOCK_RECORDS_MAX;
 }
 
 export const CHECKSUM_BYTES = 4;

@@ -44,6 +44,13 @@ const MATCH_BYTES_MIN = 4;
  */
 const FOUND_BYTES_MIN = 6;
 /**
+ * The same for the dictionary, in a large record that has so far compressed by SIMILAR_RATIO. There, a short match mostly
+ * spoils the prediction or hides a long one, and costs a CPU cache miss at each read.
+ */
+const SIMILAR_FOUND_BYTES_MIN = 12;
+const SIMILAR_RATIO = 3;
+const LARGE_RECORD_BYTES = 2048;
+/**
  * The match length that is good enough to stop searching. The compressor first tries the dictionary offset predicted
  * from the previous match, and tries no other candidate if the match there is this long.
  */
@@ -199,6 +206,7 @@ export class Compressor {
     const inRecord = this.#inRecord;
     const dictionaryEnd = this.#dictionaryBytes;
     const end = DICTIONARY_BYTES_MAX + sizeBytes;
+    let knownLengthMin = FOUND_BYTES_MIN;
     let written = 0;
     let literalStart = DICTIONARY_BYTES_MAX;
     /**
@@ -214,7 +222,7 @@ export class Compressor {
         const hash = hashAt(view, at);
         const known = inDictionary[hash >>> dictionaryShift]!;
         const knownLength = matchLength(view, known, at, Math.min(dictionaryEnd - known, end - at));
-        if (knownLength >= FOUND_BYTES_MIN && knownLength > length + 2) {
+        if (knownLength >= knownLengthMin && knownLength > length + 2) {
           source = known;
           length = knownLength;
         }
@@ -246,6 +254,9 @@ export class Compressor {
       at += length;
       literalStart = at;
       misses = 0;
+
+      const isSimilar = sizeBytes >= LARGE_RECORD_BYTES && written * SIMILAR_RATIO < at - DICTIONARY_BYTES_MAX;
+      knownLengthMin = isSimilar ? SIMILAR_FOUND_BYTES_MIN : FOUND_BYTES_MIN;
     }
     return literalStart < end ? writeLiterals(bytes, literalStart, end, 0, output, written) : written;
   }
@@ -326,8 +337,7 @@ export class Decompressor {
     const window = storedEnd > this.#window.capacity ? this.#largerWindow(storedEnd - recordStart) : this.#window;
     // Apart from its literals, a sequence has at most 13 bytes, and yields at least 4.
     copyBytes(bytes, start, Math.min(end, start + 4 * neededBytes + 32), window.bytes, storedStart);
-    const neededEnd = neededBytes < sizeBytes ? recordStart + neededBytes : recordEnd + 1;
-    return decode(window, recordStart, recordEnd, neededEnd, storedEnd) ? window.bytes : null;
+    return decode(window, recordStart, sizeBytes, neededBytes, end - start) ? window.bytes : null;
   }
 
   /**
@@ -351,15 +361,20 @@ export class Decompressor {
 }
 
 /**
- * Decompresses the record that is stored in a decompressor's window, at least up to `neededEnd`. Returns false if it is
+ * Decompresses the record that is stored in a decompressor's window, at least `neededBytes` of it. Returns false if it is
  * malformed. Varints have at most four bytes, which is enough for every number that the compressor writes.
  *
  * All offsets fit in 30 bits. Each `| 0` tells V8 so, which then omits a check for overflow.
  */
-function decode(window: Words, recordStart: number, recordEnd: number, neededEnd: number, storedEnd: number): boolean {
+function decode(window: Words, start: number, sizeBytes: number, neededBytes: number, storedBytes: number): boolean {
   const { bytes, view } = window;
+  const recordStart = start | 0;
+  const recordEnd = (recordStart + sizeBytes) | 0;
+  const neededEnd = (neededBytes < sizeBytes ? recordStart + neededBytes : recordEnd + 1) | 0;
+  const storedEnd = (recordEnd + SLACK_BYTES + storedBytes) | 0;
+
   let from = (recordEnd + SLACK_BYTES) | 0;
-  let at = recordStart | 0;
+  let at = recordStart;
   let shift = at;
   while (from < storedEnd) {
     const token = view.getUint8(from);
@@ -387,9 +402,15 @@ function decode(window: Words, recordStart: number, recordEnd: number, neededEnd
     let length = MATCH_BYTES_MIN + (token & 15);
     if ((token & 15) === 15) {
       const word = view.getInt32(from, true);
-      const width = varintWidth(word);
-      length = (length + varintValue(word, width)) | 0;
-      from = (from + width) | 0;
+      const isOneByte = (word & 0x80) === 0;
+      if (isOneByte) {
+        length = (length + (word & 0x7f)) | 0;
+        from = (from + 1) | 0;
+      } else {
+        const width = varintWidth(word);
+        length = (length + varintValue(word, width)) | 0;
+        from = (from + width) | 0;
+      }
     }
 
     const word = view.getInt32(from, true);
@@ -429,16 +450,17 @@ function varintValue(word: number, width: number): number {
 
 /** Copies bytes that do not overlap their copy. May overwrite up to SLACK_BYTES after the copy. */
 function copyWords(bytes: Buffer, view: DataView, source: number, at: number, length: number): void {
-  // Floats are the only words of 64 bits that Node 20 does not allocate. Every float but a NaN keeps its bits.
-  for (let i = 0; length < NATIVE_BYTES_MIN; ) {
-    const first = view.getFloat64((source + i) | 0, true);
-    const second = view.getFloat64((source + i + 8) | 0, true);
-    if (Number.isNaN(first) || Number.isNaN(second)) break;
+  if (length < NATIVE_BYTES_MIN) {
+    for (let i = 0; ; i = (i + 16) | 0) {
+      // Floats are the only words of 64 bits that Node 20 does not allocate. Every float but a NaN keeps its bits.
+      const first = view.getFloat64((source + i) | 0, true);
+      const second = view.getFloat64((source + i + 8) | 0, true);
+      if (Number.isNaN(first) || Number.isNaN(second)) break;
 
-    view.setFloat64((at + i) | 0, first, true);
-    view.setFloat64((at + i + 8) | 0, second, true);
-    i = (i + 16) | 0;
-    if (i >= length) return;
+      view.setFloat64((at + i) | 0, first, true);
+      view.setFloat64((at + i + 8) | 0, second, true);
+      if (((i + 16) | 0) >= length) return;
+    }
   }
 
   bytes.copyWithin(at, source, source + length);
