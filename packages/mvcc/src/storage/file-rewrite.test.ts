@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { collect, Rng, recordBytes } from "../backend/testing/records.ts";
 import { record } from "../backend/testing/snapshot-suite.ts";
 import { batchOf, close, commit, defragment, dropsOf } from "../backend/testing/storage-suite.ts";
+import { Compressor } from "./compression.ts";
 import { SimulatedStorages } from "./testing/simulated-storages.ts";
 
 const MAINS = Array.from({ length: 600 }, (_, i) => 2 + i);
@@ -58,4 +59,23 @@ test("a corrupt dictionary is reported and not inherited", async () => {
   storages.flip(before[0]!, 10);
   await dropMost();
   assert.deepEqual([storages.files(), storages.corruptions.length], [before, 1]);
+});
+
+test("a database that has many files because it is large rewrites them without compressing a record again", async (t) => {
+  const storages = new SimulatedStorages(1, 2 ** 20);
+  const storage = storages.open();
+  const rng = new Rng(1);
+  const textOf = (): string => `${Buffer.from(recordBytes(rng, 100)).toString("hex")}${"common text ".repeat(100)}`;
+  const mains = Array.from({ length: 7000 }, (_, i) => 2 + i);
+  await commit(storage, batchOf(mains.map((main) => [`${main}/0`, record(main, textOf())])));
+  const before = storages.files();
+  assert.ok(before.length > 16);
+
+  const { mock } = t.mock.method(Compressor.prototype, "compress");
+  const dropped = mains.filter((main) => main > 2500 && main < 6000 && main % 3 !== 0);
+  await commit(storage, { ...batchOf([]), drops: dropsOf(...dropped.map((main) => `${main}/0`)) });
+  await storages.idle();
+
+  assert.notDeepEqual(storages.files(), before);
+  assert.equal(mock.callCount(), 0);
 });

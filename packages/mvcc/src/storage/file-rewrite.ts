@@ -37,8 +37,18 @@ export function emptiestOf(files: readonly RevisionFile[], isDefragmenting: bool
   return worthwhile.sort((one, other) => shareOf(other) - shareOf(one));
 }
 
-/** A database with more files than this merges neighbors whenever it rewrites one. */
-export const FEW_FILES = 16;
+/** About this many files are written before a growing database's files reach their full size (`sealedBytesOf`). */
+const SMALL_FILES = 16;
+
+/**
+ * True if the database has so many more files than its size needs that a rewrite should merge neighbors, even if their
+ * records must then be recompressed.
+ */
+export function isFragmented(catalog: Catalog, fileBytes: number): boolean {
+  const fullFiles = Math.floor(catalog.total("liveBytes") / fileBytes);
+  return catalog.files.length > SMALL_FILES + 2 * fullFiles;
+}
+
 /** A dictionary is inherited only by records that take this many times its size on disk. */
 const BYTES_PER_INHERITED_BYTE = 2;
 

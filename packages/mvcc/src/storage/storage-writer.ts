@@ -35,8 +35,8 @@ import { removeUncommitted } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
 import {
   emptiestOf,
-  FEW_FILES,
   isDictionaryWorthKeeping,
+  isFragmented,
   isWasteful,
   neededBytesOf,
   Rewrite,
@@ -450,8 +450,8 @@ class WritableDatabase {
     if (files[0] === undefined) return null;
     const all = this.#catalog.files;
     let mayInherit = this.#defragmentedId === 0 && isDictionaryWorthKeeping(files[0]);
-    const mayMove = (other: RevisionFile): boolean =>
-      !this.#corruptFiles.has(other) && !(mayInherit && all.length <= FEW_FILES);
+    const mayMerge = !mayInherit || isFragmented(this.#catalog, this.#fileBytes);
+    const mayMove = (other: RevisionFile): boolean => mayMerge && !this.#corruptFiles.has(other);
     let sources = withNeighbors(all, files[0], sealedBytesOf(this.#catalog, this.#fileBytes), mayMove);
     if (this.#platform.freeBytes(this.#directory) < 2 * neededBytesOf(sources) + this.#fileBytes * RESERVE_SHARE) {
       sources = files.sort((one, other) => neededBytesOf([one]) - neededBytesOf([other])).slice(0, 1);
