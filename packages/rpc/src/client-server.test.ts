@@ -299,7 +299,7 @@ test("a connection writes only part of a large response per event-loop turn", ()
     peer.socket.emit("data", frame(FrameType.WindowUpdate, 0, 0, uint32(10 * MIB)));
   }
   platform.turn();
-  assert.equal(written.length, 2 * 6, "they alternate, 100 KB each");
+  assert.equal(written.length, 2 * 7, "they alternate, with at most 100 KB each");
   for (const peer of peers) assert.equal(peer.frames().filter(({ type }) => type === FrameType.Headers).length, 10);
 });
 

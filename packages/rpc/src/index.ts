@@ -19,6 +19,7 @@ export type { AcceptedHttp1 } from "./http1/connection.ts";
 export { LARGE_MESSAGE_BYTES, type Reader, ReadScheduler } from "./http2/connection-set.ts";
 export { clientPreface } from "./http2/frames.ts";
 export type { BodySource } from "./http2/output-buffer.ts";
+export { BURST_BYTES_MAX } from "./http2/output-buffer.ts";
 export { DEFAULT_LIMITS, type RpcLimits } from "./limits.ts";
 export { Inbox, type InboxSource } from "./server/message-inbox.ts";
 export type {

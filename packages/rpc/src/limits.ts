@@ -78,6 +78,7 @@ export interface RpcLimits {
   /**
    * The number of queued bytes written to the socket per event-loop turn, so that a large response never blocks the
    * event loop. While the socket is full and this much is pending, nothing is read from the peer.
+   * A long response may ask for more (`BodySource.burstBytes`).
    */
   readonly turnBytes: number;
 

@@ -10,7 +10,7 @@
 import { type RecordList, StorageCorruptError, type Store } from "@quorate/mvcc";
 import type { Timer } from "@quorate/platform";
 import { MESSAGE_SIZE_MAX, varintSize, Writer, writeVarint } from "@quorate/protobuf";
-import type { BodySource, ServerCall } from "@quorate/rpc";
+import { type BodySource, BURST_BYTES_MAX, type ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
 import { type LongRead, SLICE_RECORDS } from "./long-reads.ts";
 import { failTooLarge, respondWith } from "./respond.ts";
@@ -106,6 +106,10 @@ export const TURN_RECORDS = 1000;
 /** Copying and sending this many bytes takes as long as looking up one record. */
 const BYTES_PER_RECORD = 512;
 const CHUNK_BYTES = 64 * 1024;
+/** A chunk of this size takes no further record, so that the last one seldom outgrows its buffer. */
+const FULL_CHUNK_BYTES = CHUNK_BYTES / 2;
+/** A burst is at most this share of what was sent before it, so a client that stops reading early holds little memory. */
+const BURST_SHARE = 1 / 8;
 /** A response checks once per this many records whether the next ones are scattered over the files. */
 const SCATTER_CHECK_RECORDS = 1024;
 
@@ -143,6 +147,8 @@ class ChunkedBody implements BodySource {
   #sent = 0;
   /** The number of the writer's bytes that have been copied into chunks. */
   #copied = 0;
+  /** The bytes that were passed to the connection before the current chunk. */
+  #earlierBytes = 0;
   #nextList = 0;
   #nextRecord = 0;
   /** The record at which to check next for scattered records. The first are sent without the delay of a batch. */
@@ -151,7 +157,8 @@ class ChunkedBody implements BodySource {
   #batch: ScatteredRecords | null = null;
   /** How many more records may be copied in this event-loop turn; see {@link copyingCost}. */
   #recordsLeft = SLICE_RECORDS;
-  #isReleased = false;
+  /** The task that resumes copying when the scheduler gives this response time in a later event-loop turn. */
+  readonly #resumption: LongRead & { isWanted: boolean };
 
   constructor(member: MemberView, call: ServerCall, written: ChunkedWriter, revision: number) {
     this.#member = member;
@@ -165,6 +172,30 @@ class ChunkedBody implements BodySource {
     // If the client stalls, reset the stream. The response's length was already sent, so an error status cannot replace
     // the rest of the message.
     this.#pin = new ReadPin(member, revision, () => call.cutOff());
+
+    this.#resumption = {
+      caller: call,
+      // The connection already accounts for the response's memory.
+      heldBytes: 0,
+      isWanted: true,
+      step: () => {
+        this.#recordsLeft = member.longReads.sliceRecords;
+        call.resume();
+        return false;
+      },
+      abandon: (reason) => {
+        if (reason !== "gone") call.cutOff();
+      },
+    };
+  }
+
+  /**
+   * A busy member's long time slice is sent in one turn. Each further turn would split the concurrent writes into
+   * another batch, with its own fsync and messages (bench/control-plane.ts, three members).
+   */
+  get burstBytes(): number {
+    const sliceBytes = this.#recordsLeft * BYTES_PER_RECORD + 2 * CHUNK_BYTES;
+    return Math.min(sliceBytes, Math.floor(this.#earlierBytes * BURST_SHARE), BURST_BYTES_MAX);
   }
 
   /**
@@ -182,7 +213,7 @@ class ChunkedBody implements BodySource {
       }
       if (this.#batch?.isComplete === true && this.#recordsLeft > 0) return this.#takeFrom(this.#batch, maxBytes);
       try {
-        this.#fill(Math.min(maxBytes, CHUNK_BYTES));
+        this.#fill();
       } catch (error) {
         if (!(error instanceof StorageCorruptError)) throw error;
         // A record is corrupt, so reset the stream. The client retries, and then gets the corruption error
@@ -191,7 +222,7 @@ class ChunkedBody implements BodySource {
         return null;
       }
       if (chunk.position === 0) {
-        this.#member.longReads.resume(this.#nextRecords());
+        this.#member.longReads.resume(this.#resumption);
         return null;
       }
     }
@@ -202,7 +233,7 @@ class ChunkedBody implements BodySource {
 
   /** Called when the whole response was read, the client disconnected, or the response was aborted. */
   released(): void {
-    this.#isReleased = true;
+    this.#resumption.isWanted = false;
     this.#batch = null;
     this.#member.longReads.releaseBatch(this);
     // Add the copying time to the client's traffic accounting separately. The call is accounted as ended when its
@@ -212,37 +243,17 @@ class ChunkedBody implements BodySource {
     this.#pin.release();
   }
 
-  /** Returns the task that resumes copying when the scheduler gives this response time in a later event-loop turn. */
-  #nextRecords(): LongRead {
-    const body = this;
-    return {
-      caller: this.#call,
-      // The connection already accounts for the response's memory.
-      heldBytes: 0,
-      get isWanted() {
-        return !body.#isReleased;
-      },
-      step: () => {
-        this.#recordsLeft = this.#member.longReads.sliceRecords;
-        this.#call.resume();
-        return false;
-      },
-      abandon: (reason) => {
-        if (reason !== "gone") this.#call.cutOff();
-      },
-    };
-  }
-
   /**
-   * Copies encoded bytes and records into the chunk. Stops when the chunk has `goalBytes`, or when the response has
+   * Copies encoded bytes and records into the chunk. Stops when the chunk is full, or when the response has
    * copied as many records as one event-loop turn allows.
    */
-  #fill(goalBytes: number): void {
+  #fill(): void {
     const chunk = this.#chunk;
     const { buffer, lists, position: end } = this.#written;
+    this.#earlierBytes += chunk.position;
     chunk.reset();
     this.#sent = 0;
-    while (chunk.position < goalBytes && this.#recordsLeft > 0) {
+    while (chunk.position < FULL_CHUNK_BYTES && this.#recordsLeft > 0) {
       const list = lists[this.#nextList];
       const stop = Math.min(list?.at ?? end, this.#copied + CHUNK_BYTES);
       if (this.#copied < stop) {
@@ -280,6 +291,7 @@ class ChunkedBody implements BodySource {
   #takeFrom(batch: ScatteredRecords, maxBytes: number): Uint8Array {
     const bytes = batch.take(Math.min(maxBytes, CHUNK_BYTES));
     this.#recordsLeft -= copyingCost(bytes.length);
+    this.#earlierBytes += bytes.length;
     if (batch.isSent) {
       this.#nextRecord = batch.end;
       this.#beginBatch(this.#written.lists[this.#nextList]!, batch);

@@ -63,9 +63,10 @@ export class Output {
   }
 
   /** Enlarges the slab for up to `bytes` more in one step, instead of by repeated doubling. */
-  expect(bytes: number): void {
+  expect(bytes: number, slabBytesMax: number = FULL_SLAB_BYTES): void {
+    const neededBytes = Math.min(this.used + bytes, slabBytesMax);
     // Shared pieces seal the slab between frames, which would leave many large slabs nearly empty.
-    if (this.#parts.length === 0) this.reserve(Math.min(bytes, LARGEST_SLAB_BYTES - this.used));
+    if (this.#parts.length === 0 && neededBytes > this.slab.length) this.#resize(neededBytes);
   }
 
   /** Appends `bytes` without copying them. */
@@ -138,18 +139,18 @@ export class Output {
   }
 
   #grow(bytes: number): void {
-    const needed = this.used + bytes;
-    if (needed <= LARGEST_SLAB_BYTES || this.used === 0) {
-      let size = Math.max(this.#slabBytes, this.slab.length * 2);
-      while (size < needed) size *= 2;
-      const grown = this.#spares?.take(size) ?? Buffer.allocUnsafeSlow(size);
-      this.slab.copy(grown, 0, 0, this.used);
-      this.#spares?.give(this.slab);
-      this.slab = grown;
-      return;
-    }
-    this.#seal();
-    this.#grow(bytes);
+    if (this.used + bytes > FULL_SLAB_BYTES) this.#seal();
+    this.#resize(this.used + bytes);
+  }
+
+  #resize(neededBytes: number): void {
+    let size = Math.max(this.#slabBytes, this.slab.length * 2);
+    while (size < neededBytes) size *= 2;
+
+    const grown = this.#spares?.take(size) ?? Buffer.allocUnsafeSlow(size);
+    this.slab.copy(grown, 0, 0, this.used);
+    this.#spares?.give(this.slab);
+    this.slab = grown;
   }
 
   #seal(): void {
@@ -168,7 +169,7 @@ export class Output {
   #giveSlab(): Buffer {
     const bytes = this.slab.subarray(0, this.used);
     let size: number = SMALLEST_SLAB_BYTES;
-    while (size < this.used && size < LARGEST_SLAB_BYTES) size *= 2;
+    while (size < this.used && size < FULL_SLAB_BYTES) size *= 2;
     this.#slabBytes = size;
     this.slab = NO_BYTES;
     this.used = 0;
@@ -179,7 +180,9 @@ export class Output {
 const SMALLEST_SLAB_BYTES = 2048;
 const POOLED_SLAB_BYTES_MIN = 65_536;
 /** One slab holds a usual time slice of a large response, because a TLS socket copies several buffers into a new one. */
-const LARGEST_SLAB_BYTES = 262_144;
+const FULL_SLAB_BYTES = 262_144;
+/** The limit of {@link BodySource.burstBytes}, and of the slabs that are reused. */
+export const BURST_BYTES_MAX = 1_048_576;
 const COPIED_FLUSH_BYTES = 8192;
 /**
  * The maximum size of all free slabs (write buffers) in the pool. This is enough for the watch events of one event-loop
@@ -212,7 +215,7 @@ export class SlabPool {
    */
   give(slab: Buffer): boolean {
     const { length } = slab;
-    if (length < POOLED_SLAB_BYTES_MIN || length > LARGEST_SLAB_BYTES) return false;
+    if (length < POOLED_SLAB_BYTES_MIN || length > BURST_BYTES_MAX) return false;
     if (this.#spareBytes + length > SPARE_BYTES_MAX) return false;
     this.#spareBytes += length;
     const slabs = this.#slabs.get(length);
@@ -234,6 +237,11 @@ export class SlabPool {
 export interface BodySource {
   /** Bytes of memory that the source holds until it is released. Default: not counted. */
   readonly heldBytes?: number;
+  /**
+   * Lets the next flush exceed `RpcLimits.turnBytes`, up to this size, which is at most {@link BURST_BYTES_MAX}. A TLS
+   * socket keeps buffers of the size of its writes for as long as it is open. Default: 0.
+   */
+  readonly burstBytes?: number;
   /**
    * Returns the next chunk of the body, 1 to `maxBytes` long and valid until the next `read`. Returns null if no data
    * is ready; `read` is then called again after `ServerCall.resume`. An implementation may terminate its own gRPC call

@@ -10,7 +10,7 @@ import { assert, copyBytes } from "@quorate/platform";
 import type { BudgetShare } from "./connection-set.ts";
 import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameFlag, FrameType, writeFrameHeader } from "./frames.ts";
 import type { Output } from "./output-buffer.ts";
-import { type BodySource, SendQueue } from "./output-buffer.ts";
+import { type BodySource, BURST_BYTES_MAX, SendQueue } from "./output-buffer.ts";
 import type { Stream } from "./streams.ts";
 
 /**
@@ -21,6 +21,7 @@ import type { Stream } from "./streams.ts";
 const EFFICIENT_FRAME_BYTES = 1024;
 const LEAST_FRAME_BYTES = 64;
 const SMALL_FRAMES_MAX = 32;
+const FULL_FRAME_BYTES = FRAME_HEADER_BYTES + FRAME_BYTES_MAX;
 
 export interface SchedulerOwner {
   /**
@@ -147,12 +148,15 @@ export class SendScheduler {
   }
 
   /**
-   * Sends frames from the ready streams in round-robin order. Stops when `budgetBytes` are written, the connection's
-   * flow-control window is used up, or no stream has data left.
+   * Sends frames from the ready streams in round-robin order. Stops when the connection's flow-control window is used
+   * up, no stream has data left, or the output has about `turnBytes`; see {@link BodySource.burstBytes} for an exception.
    */
-  pump(budgetBytes: number): void {
-    let budget = budgetBytes;
-    while (budget > 0 && this.#head !== null) {
+  pump(turnBytes: number): void {
+    const flushBytes = Math.max(turnBytes, this.#head?.sending?.source?.burstBytes ?? 0);
+    // The last frame must fit too, because a TLS socket would copy two slabs into a new buffer.
+    let leftBytes = Math.max(flushBytes - this.#output.bytes, 2 * FULL_FRAME_BYTES);
+
+    while (leftBytes >= FULL_FRAME_BYTES && this.#head !== null) {
       // Stop if the connection's flow-control window is used up. Until it grows, no data is produced on demand and no
       // trailers are sent.
       if (this.window <= 0) return;
@@ -163,7 +167,7 @@ export class SendScheduler {
       stream.nextReady = null;
       stream.isReady = false;
       if (stream.isGone || stream.sending === null) continue;
-      budget -= this.#sendSome(stream, stream.sending);
+      leftBytes -= this.#sendSome(stream, stream.sending, leftBytes);
     }
   }
 
@@ -210,8 +214,11 @@ export class SendScheduler {
     return this.window < Math.min(stream.sendWindow, queue.bytes + queue.sourceBytes);
   }
 
-  /** Sends at most one frame and returns its size. Requeues the stream if it has more to send. */
-  #sendSome(stream: Stream, queue: SendQueue): number {
+  /**
+   * Sends at most one frame and returns its size. Requeues the stream if it has more to send. `leftBytes` is how much
+   * the current flush may still take.
+   */
+  #sendSome(stream: Stream, queue: SendQueue, leftBytes: number): number {
     const pending = queue.bytes + queue.sourceBytes;
     if (pending === 0) {
       this.#finish(stream, queue);
@@ -240,7 +247,7 @@ export class SendScheduler {
     }
     const length = queued + (piece === null ? 0 : piece.length);
     const output = this.#output;
-    if (piece !== null) output.expect(Math.min(pending, stream.sendWindow, this.window));
+    if (piece !== null) output.expect(Math.min(pending, stream.sendWindow, this.window, leftBytes), BURST_BYTES_MAX);
     output.reserve(FRAME_HEADER_BYTES);
     output.used = writeFrameHeader(output.slab, output.used, length, FrameType.Data, 0, stream.id);
     if (queued > 0) {
