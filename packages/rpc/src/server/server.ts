@@ -57,8 +57,11 @@ interface ClientConnection extends ManagedConnection {
 
 /** An HTTP/2 connection that the server has accepted. */
 interface AcceptedConnection extends ServerPeer, ConnectionUse {
-  /** Processes bytes that the caller has read in place of the socket's "data" event. `chunk` is borrowed until return. */
-  receive(chunk: Buffer): void;
+  /**
+   * Processes bytes that the caller has read in place of the socket's "data" event. `chunk` is borrowed until return,
+   * unless it `isTransferred`.
+   */
+  receive(chunk: Buffer, isTransferred?: boolean): void;
 }
 
 export class RpcServer {

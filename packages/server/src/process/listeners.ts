@@ -277,12 +277,19 @@ export function trafficHandlers(
     return { isTcp: !isTls, isTls, ...(isNamed ? { commonName: () => nameOfClient(socket as TLSSocket) } : {}) };
   };
   const readBuffer = new SharedReadBuffer();
+  // Node may read a TLS socket while a plain socket's chunk is still in use.
+  const tlsReadBuffer = new SharedReadBuffer();
   /** Creates the handler for a port's HTTP/2 connections. */
   const http2 =
     (traffic: "grpc" | "http" | "grpc+http") =>
     (socket: Socket, received: Buffer): ConnectionUse => {
       const options = { ...accepted(socket), traffic };
-      if (options.isTls === true) return rpc.accept(socket, received, options);
+      if (options.isTls === true) {
+        const connection = rpc.accept(socket, received, options);
+        tlsReadBuffer.attach(socket, { receive: (borrowed) => connection.receive(Buffer.from(borrowed), true) });
+        return connection;
+      }
+
       const connection = rpc.accept(socket, received, { ...options, directWrite: directWriter(socket) });
       readBuffer.attach(socket, connection);
       return connection;

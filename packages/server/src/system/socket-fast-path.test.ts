@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { PassThrough } from "node:stream";
 import { type TestContext, test } from "node:test";
+import { connect as connectTls, TLSSocket } from "node:tls";
 import { directWriter, SharedReadBuffer } from "./socket-fast-path.ts";
 
 async function socketPair(t: TestContext): Promise<{ client: Socket; accepted: Socket }> {
@@ -18,6 +19,16 @@ async function socketPair(t: TestContext): Promise<{ client: Socket; accepted: S
   return { client, accepted };
 }
 
+/** An anonymous cipher needs no certificate. */
+async function tlsPair(t: TestContext): Promise<{ client: Socket; accepted: Socket }> {
+  const plain = await socketPair(t);
+  const options = { ciphers: "aNULL:@SECLEVEL=0", maxVersion: "TLSv1.2", rejectUnauthorized: false } as const;
+  const accepted = new TLSSocket(plain.accepted, { ...options, isServer: true });
+  const client = connectTls({ ...options, socket: plain.client });
+  await once(client, "secureConnect");
+  return { client, accepted };
+}
+
 function patternOf(sizeBytes: number, salt: number): Buffer {
   const bytes = Buffer.allocUnsafe(sizeBytes);
   for (let i = 0; i < sizeBytes; i++) bytes[i] = (i % 251) + salt;
@@ -26,8 +37,8 @@ function patternOf(sizeBytes: number, salt: number): Buffer {
 
 test("sockets that share a read buffer get their own bytes in order, across pauses", async (t) => {
   const readBuffer = new SharedReadBuffer();
-  const transfers = [1, 2, 3].map(async (salt) => {
-    const { client, accepted } = await socketPair(t);
+  const transfers = [socketPair, socketPair, socketPair, tlsPair, tlsPair].map(async (pairOf, salt) => {
+    const { client, accepted } = await pairOf(t);
     const chunks: Buffer[] = [];
     const keep = (chunk: Buffer): void => {
       assert.equal(accepted.isPaused(), false);
