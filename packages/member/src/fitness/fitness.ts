@@ -383,6 +383,8 @@ export class Fitness {
   #otherVoters(): LinkProbes[] {
     const { memberId, state } = this.#deps;
     const { voters } = state.confState;
-    return voters.includes(memberId) ? voters.flatMap((id) => this.#links.get(id) ?? []) : [];
+    if (!voters.includes(memberId)) return [];
+
+    return voters.map((id) => this.#links.get(id)).filter((link) => link !== undefined);
   }
 }

@@ -195,7 +195,7 @@ export async function openServer(
 
 /** Creates what a process needs before it has a member. It binds no port, and writes only generated certificates. */
 async function openHost(wanted: Config, log: ZapLog, hooks: ServerHooks, audit: AuditLog | null): Promise<Host> {
-  const resources = processResourcesOf(wanted, log);
+  const resources = processResourcesOf(wanted, log, hooks.timers);
   const { platform, limiters } = resources;
   logStart(wanted, log);
   const observes = wanted.observes || hasObserverState(wanted.dataDirectory);

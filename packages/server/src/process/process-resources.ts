@@ -3,7 +3,7 @@
  * probe listeners.
  */
 import type { Platform } from "@quorate/member";
-import type { Log } from "@quorate/platform";
+import type { Log, Timers } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { TlsConfig } from "../config/tls.ts";
 import { HeldFiles } from "../data-directory/held-files.ts";
@@ -34,7 +34,11 @@ export interface ProcessResources {
 }
 
 /** If the disk cannot open a file for lack of file descriptors, it closes a client connection to free one. */
-export function processResourcesOf(config: Config, log: ZapLog): ProcessResources {
+export function processResourcesOf(
+  config: Config,
+  log: ZapLog,
+  timers: Timers = new MachineTimers(),
+): ProcessResources {
   const { isSynced } = config;
   const clock = new MachineClock();
   const memoryBytes = usableMemoryBytes();
@@ -52,7 +56,7 @@ export function processResourcesOf(config: Config, log: ZapLog): ProcessResource
     memoryBytes,
     recordMemory: recordMemoryFor(memoryBytes),
     clock,
-    timers: new MachineTimers(),
+    timers,
     random: new MachineRandom(),
     log: log.for("member"),
     raftLog: log.for("raft/raft.ts", "raft"),

@@ -108,7 +108,7 @@ async function run(
   disableV8HelperThreads();
   await conserveAddressSpace();
   const heap = new V8Heap();
-  paceGarbageCollection(heap, usableMemoryBytes());
+  const timers = new MachineTimers();
   log.for("main").info("Running: ", { args: ["quorate", "serve", ...redactedArguments(args)] });
   if (config.name === "default") {
     log.warn(
@@ -119,16 +119,23 @@ async function run(
   for (const notice of config.notices) log.warn(notice);
   exitOnUncaught(log);
   hardenProcess(log.for("main"));
-  const manager = await ServiceManager.find(process.env, new MachineTimers(), log.for("main"));
+  const manager = await ServiceManager.find(process.env, timers, log.for("main"));
   // Imported lazily, so that --help and an invalid configuration do not wait for the server's code to load.
   const { SupervisedServer } = await import("./supervised-server.ts");
   const hooks: ServerHooks = {
+    timers,
     resting: () => void heap.releaseMemory(),
     converting: (text) => manager.working(text),
     waiting: (text) => manager.status(text),
   };
   const serverFor = (listener: ServerListener): SupervisedServer => new SupervisedServer(config, log, hooks, listener);
-  return new Promise((exit) => new ProcessLifecycle(serverFor, { config, log, output, manager, exit }));
+
+  const pacing = paceGarbageCollection(heap, usableMemoryBytes(), timers);
+  try {
+    return await new Promise((exit) => new ProcessLifecycle(serverFor, { config, log, output, manager, exit }));
+  } finally {
+    pacing.cancel();
+  }
 }
 
 function rejectedArguments(error: unknown, log: ZapLog): number {

@@ -1,7 +1,10 @@
-/** The notifications that a server sends to the process or thread that runs it. */
+/** What connects a server to the process or thread that runs it. */
 import { channel } from "node:diagnostics_channel";
+import type { Timers } from "@quorate/platform";
 
 export interface ServerHooks {
+  /** The timers of the process, with which the member shares its wake-ups. Default: the member has its own. */
+  readonly timers?: Timers;
   /** Called when the member has had no writes for a while, which is a good moment to release memory. */
   readonly resting?: () => void;
   /**

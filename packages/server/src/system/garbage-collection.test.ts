@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { cachedDataVersionTag } from "node:v8";
-import { V8Heap, withStartupFlags } from "./garbage-collection.ts";
+import type { Timers } from "@quorate/platform";
+import { ManualPlatform } from "@quorate/platform/simulated";
+import { paceGarbageCollection, V8Heap, withStartupFlags } from "./garbage-collection.ts";
 
 test("releasing memory collects garbage, and leaves no gc function behind", async () => {
   let garbage: number[][] | null = Array.from({ length: 200 }, () => new Array<number>(10_000).fill(1.5));
@@ -29,4 +31,20 @@ test("code that a member caches under load is valid for the next start", () => {
   const loadedTag = cachedDataVersionTag();
   withStartupFlags(() => assert.equal(cachedDataVersionTag(), startupTag));
   assert.equal(cachedDataVersionTag(), loadedTag);
+});
+
+test("only the checks of a quiet heap wait for another timer's wake-up, and none follows a cancellation", (t) => {
+  const timers = new ManualPlatform();
+  const heap = new V8Heap();
+  t.mock.method(heap, "sizes", () => ({ objectBytes: 1, bufferBytes: 1 }));
+  const { mock } = t.mock.method(timers as Timers, "after");
+
+  const pacing = paceGarbageCollection(heap, 2 ** 30, timers);
+  timers.pass(1000);
+  const slacksMs = mock.calls.map((call) => call.arguments[2]);
+  assert.deepEqual([slacksMs[0], slacksMs.at(-1)], [undefined, 100]);
+
+  pacing.cancel();
+  timers.pass(1000);
+  assert.equal(mock.callCount(), slacksMs.length);
 });

@@ -5,8 +5,9 @@
 import { performance } from "node:perf_hooks";
 import { cachedDataVersionTag, getHeapStatistics, setFlagsFromString } from "node:v8";
 import { measureMemory, runInNewContext } from "node:vm";
+import type { Timer, Timers } from "@quorate/platform";
 import { isAddressSpaceLow } from "./address-space.ts";
-import { GarbagePacer, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
+import { GarbagePacer, type HeapSizes, type PacedHeap, QUIET_INTERVAL_MS } from "./garbage-pacer.ts";
 import type { Malloc } from "./libc.ts";
 import { withoutWarnings } from "./node-warnings.ts";
 
@@ -154,9 +155,17 @@ export class V8Heap implements PacedHeap {
   }
 }
 
-/** Paces the collections of `heap` for the rest of the process's life, without keeping the process alive. */
-export function paceGarbageCollection(heap: PacedHeap, limitBytes: number): void {
+/** Paces the collections of `heap`, and keeps the process alive, until the returned timer is cancelled. */
+export function paceGarbageCollection(heap: PacedHeap, limitBytes: number, timers: Timers): Timer {
   const pacer = new GarbagePacer(heap, limitBytes);
-  const check = (): void => void setTimeout(check, pacer.check()).unref();
+  let next: Timer;
+  const check = (): void => {
+    const delayMs = pacer.check();
+    // An idle member is not woken just for this.
+    const slackMs = delayMs >= QUIET_INTERVAL_MS ? delayMs / 2 : undefined;
+    next = timers.after(delayMs, check, slackMs);
+  };
+
   check();
+  return { cancel: () => next.cancel() };
 }

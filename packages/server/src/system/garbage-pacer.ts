@@ -87,7 +87,8 @@ const QUIET_FULL_INTERVAL_MS = 60_000;
 
 /** The heap is checked often while more than {@link QUIET_BYTES} are allocated between two checks. */
 const ACTIVE_INTERVAL_MS = 20;
-const QUIET_INTERVAL_MS = 250;
+/** A multiple of the default heartbeat interval, at which a member wakes up anyway. */
+export const QUIET_INTERVAL_MS = 200;
 const QUIET_BYTES = 128 * 1024;
 /** The number of consecutive quiet checks after which the heap is checked less often. */
 const QUIET_CHECKS = 10;
