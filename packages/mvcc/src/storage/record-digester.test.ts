@@ -115,6 +115,17 @@ test("a compaction that leaves a small database removes the cache's file", async
   assert.ok(!storages.disk.exists(path));
 });
 
+test("a defragmentation leaves no cached CRC on the disk", async () => {
+  const { storages, path } = await closedAfterCompaction();
+  const storage = storages.open();
+  await digestsOf(storage);
+  await defragment(storage);
+  assert.ok(!storages.disk.exists(path));
+
+  await close(storage);
+  assert.ok(!storages.disk.exists(path));
+});
+
 test("a cache that cannot be written leaves no file", (t) => {
   const { disk } = new SimulatedStorages(1, 2 ** 20);
   const file = disk.open(`/${CRC_CACHE}`, "create");

@@ -31,6 +31,7 @@ import {
   StorageCorruptError,
   type UnreadableDrop,
 } from "../backend/storage.ts";
+import { CRC_CACHE } from "./crc-cache.ts";
 import { removeUncommitted } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
 import {
@@ -249,7 +250,7 @@ class WritableDatabase {
 
   handle(request: WriterRequest): WriterReport {
     if (request.kind === "digest") return this.report({ digests: this.#digest(request.range) });
-    if (request.kind === "defragment") this.#defragmentedId = this.#catalog.nextFileId;
+    if (request.kind === "defragment") this.#beginDefragmentation();
     this.#isOutOfResources = false;
     const change = request.kind === "commit" ? this.#commit(request.batch) : this.#reclaim();
     return this.report(change);
@@ -305,6 +306,14 @@ class WritableDatabase {
 
   saveCrcCache(): void {
     this.#digester?.saveCache();
+  }
+
+  #beginDefragmentation(): void {
+    this.#defragmentedId = this.#catalog.nextFileId;
+
+    // Operators defragment to erase secrets, and the cache has checksums of dropped records.
+    this.#digester = null;
+    this.#delete({ name: CRC_CACHE });
   }
 
   #commit(batch: StorageBatch): Change {
