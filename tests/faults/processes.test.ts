@@ -24,6 +24,20 @@ const shared = new SharedCluster(() => ({ size: 3 }));
 after(() => shared.dispose());
 
 describe("members that fail", { timeout: 600_000 }, () => {
+  it("a member that stopped one write before the others needs no snapshot when all have restarted", () =>
+    withCluster({ size: 3 }, async (cluster) => {
+      const first = await cluster.follower();
+      const others = cluster.members.filter((member) => member !== first);
+      await first.stop();
+      await throughElections("a write", (options) => others[0]!.calls.put("last", "acknowledged", options));
+      for (const member of others) await member.stop();
+
+      await Promise.all(cluster.members.map((member) => member.start()));
+      await cluster.untilHealthy();
+      assert.equal(await throughElections("a read", (options) => first.calls.get("last", options)), "acknowledged");
+      assert.doesNotMatch(first.log, /applied snapshot/);
+    }));
+
   it("a leader killed under load is replaced and comes back", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);

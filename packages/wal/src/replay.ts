@@ -19,11 +19,15 @@ export interface Replay {
   readonly hardState: HardState | null;
   /** The newest snapshot marker whose snapshot is usable. Null if there is none and the log starts at index 1. */
   readonly snapshotMark: SnapshotMark | null;
+  /** The last entries up to and including the marker's index, as far as the WAL still has them; at most a thousand. */
+  readonly coveredEntries: readonly Entry[];
   /** All entries after the snapshot marker, without gaps. */
   readonly entries: readonly Entry[];
   /** The index of the last entry. If there are no entries, the index of the snapshot marker, or 0 without a marker. */
   readonly lastIndex: Index;
 }
+
+const COVERED_ENTRIES_MAX = 1000;
 
 export class ReplayBuilder implements RecordVisitor {
   readonly #isUsable: (mark: SnapshotMark) => boolean;
@@ -32,6 +36,7 @@ export class ReplayBuilder implements RecordVisitor {
   /** The newest snapshot marker seen, whether or not its snapshot is usable. */
   #newestMark: SnapshotMark | null = null;
   #usableMark: SnapshotMark | null = null;
+  #coveredEntries: Entry[] = [];
   #entries: Entry[] = [];
   #lastIndex = 0;
   /** The header of the segment being read, which open.ts checks against the previous segment. */
@@ -90,6 +95,7 @@ export class ReplayBuilder implements RecordVisitor {
       throw new MalformedRecord(`snapshot mark goes back from ${newest.index} to ${mark.index}`);
     }
     if (replacesLog) {
+      this.#coveredEntries = [];
       this.#entries = [];
       this.#lastIndex = mark.index;
     } else if (mark.index > this.#lastIndex) {
@@ -103,7 +109,10 @@ export class ReplayBuilder implements RecordVisitor {
     if (!this.#isUsable(mark)) return;
     this.#usableMark = mark;
     const first = this.#entries[0];
-    if (first !== undefined && first.index <= mark.index) this.#entries.splice(0, mark.index - first.index + 1);
+    if (first === undefined || first.index > mark.index) return;
+
+    const covered = this.#entries.splice(0, mark.index - first.index + 1);
+    this.#coveredEntries = this.#coveredEntries.concat(covered).slice(-COVERED_ENTRIES_MAX);
   }
 
   /** Called after the last record of each batch, to check the invariants that need to hold only at batch boundaries. */
@@ -152,6 +161,7 @@ export class ReplayBuilder implements RecordVisitor {
       metadata: this.#metadata ?? NO_BYTES,
       hardState: this.#hardState,
       snapshotMark: this.#usableMark,
+      coveredEntries: this.#coveredEntries,
       entries: this.#entries,
       lastIndex: this.#lastIndex as Index,
     };

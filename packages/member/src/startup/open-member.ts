@@ -122,7 +122,10 @@ export interface StartupSettings {
 
 export interface OpenOptions extends ForceOptions {
   readonly settings: StartupSettings &
-    Pick<MemberSettings, "heartbeatMs" | "electionTicks" | "leaseCheckpointMs" | "maxLearners" | "preVote">;
+    Pick<
+      MemberSettings,
+      "heartbeatMs" | "electionTicks" | "leaseCheckpointMs" | "maxLearners" | "preVote" | "snapshotCatchupEntries"
+    >;
   /** All complete databases that were found. Startup uses one database and discards the rest. */
   readonly storages: readonly Storage[];
   readonly databases: Databases;
@@ -300,7 +303,7 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     }
   } else {
     const stored = settings.forceNewCluster ? await forceNewCluster({ replay, wal, state, memberId }, options) : replay;
-    logStorage.restore(stored, flushedIndex);
+    logStorage.restore(stored, flushedIndex, settings.snapshotCatchupEntries);
   }
   const limits = queueLimitsFor(platform.memoryBytes ?? Number.POSITIVE_INFINITY);
   const raft = new RawNode({

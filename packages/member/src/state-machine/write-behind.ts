@@ -230,8 +230,9 @@ export class WriteBehind {
   }
 
   /**
-   * Takes the next step toward a Raft log that starts after this applied index, both in memory and after a restart.
-   * Returns true once it does. Entries stay in memory while a follower needs them.
+   * Takes the next step toward a Raft log that starts after this applied index, both in memory and in the WAL.
+   * Returns true once it does. Entries stay in memory while a follower needs them. A restart may load earlier entries
+   * again, but no membership change (raft-log-storage.ts).
    */
   truncateLogUpTo(appliedIndex: number): boolean {
     const { backend, logStorage, walWriter } = this.#deps;
