@@ -7,14 +7,16 @@ import { entriesOf, RaftLogStorage } from "./raft-log-storage.ts";
 
 /**
  * Replays a WAL, and returns the indexes in the restored log. Each letter is a record: a small entry, a Large one, a
- * membership change, a snapshot marker, or a leader's snapshot that Replaces the log at the next index.
+ * membership change, an entry that overwrites the last, a snapshot marker, an unusable one, or a leader's snapshot that
+ * Replaces the log at the next index.
  */
 function restored(records: string, catchUpCount = 5000): number[] {
-  const builder = new ReplayBuilder(() => true);
-  for (const letter of records) {
-    const at = index(builder.lastIndex + (letter === "m" ? 0 : 1));
+  let letter = "";
+  const builder = new ReplayBuilder(() => letter !== "u");
+  for (letter of records) {
+    const at = index(builder.lastIndex + ("mou".includes(letter) ? 0 : 1));
     const type = letter === "c" ? EntryType.ConfChange : EntryType.Normal;
-    if ("mR".includes(letter)) builder.onMark({ index: at, term: term(at), confState: NO_BYTES }, letter === "R");
+    if ("muR".includes(letter)) builder.onMark({ index: at, term: term(at), confState: NO_BYTES }, letter === "R");
     else builder.onEntry(type, term(at), at, Buffer.alloc(letter === "L" ? 200_000 : 1, at));
   }
 
@@ -37,6 +39,12 @@ test("it keeps no membership change from before the marker, and nothing that a s
   assert.deepEqual(restored("cscm"), []);
   assert.deepEqual(restored("cssmRs"), [5]);
   assert.deepEqual(restored("cssmRssm"), [6]);
+});
+
+test("overwritten entries and unusable markers leave no gap", () => {
+  assert.deepEqual(restored("csmcosm"), [2, 3, 4]);
+  assert.deepEqual(restored("csmsus"), [2, 3, 4]);
+  assert.deepEqual(restored("csmsusm"), [2, 3, 4]);
 });
 
 test("it keeps a limited number and size of them", () => {
