@@ -56,7 +56,7 @@ export class RaftLogStorage extends MemoryLogStorage {
   restore(replay: Replay, appliedIndex: number, catchUpCount = 0): void {
     const mark = replay.snapshotMark;
     if (mark !== null) {
-      // Of the entry before its first, a log needs only the index and the term.
+      // The log starts after `previous`, and keeps only that entry's index and term.
       const [previous = mark, ...catchUp] = catchUpTailOf(replay.coveredEntries, catchUpCount);
       const metadata = { confState: this.#confState, index: previous.index, term: previous.term };
       this.applySnapshot({ data: NO_BYTES, metadata });

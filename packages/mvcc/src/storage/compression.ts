@@ -44,8 +44,8 @@ const MATCH_BYTES_MIN = 4;
  */
 const FOUND_BYTES_MIN = 6;
 /**
- * The same for the dictionary, in a large record that has so far compressed by SIMILAR_RATIO. There, a short match mostly
- * spoils the prediction or hides a long one, and costs a CPU cache miss at each read.
+ * The minimum length of a dictionary match that was found by hash lookup, in a large record that has so far compressed
+ * by SIMILAR_RATIO. Shorter matches save such a record little space, and slow down its decompression.
  */
 const SIMILAR_FOUND_BYTES_MIN = 12;
 const SIMILAR_RATIO = 3;
