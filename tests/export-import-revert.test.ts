@@ -115,6 +115,27 @@ test("--prune leaves leased keys and neighbors alone, and its last line takes it
   assert.deepEqual(await stateOf("it's/"), { "lock/7": "", old: "1" });
 });
 
+test("undelete shows a diff without values, and its last line takes it back", async () => {
+  await put("gone/stays", "1");
+  for (let i = 0; i < 12; i++) await put(`gone/k${i}`, "secret");
+  await call("kv/deleterange", { key: btoa("gone/k"), range_end: btoa("gone/l") });
+
+  const undeleted = await run("undelete gone/ --since 1h --yes");
+  assert.match(undeleted.stdout, /^\+ gone\/k9\n\+ \.\.\. and 2 more keys to create.*\nTo put back: 12 keys/m);
+  assert.doesNotMatch(undeleted.stdout, /secret/);
+
+  runLastLine(undeleted);
+  assert.deepEqual(await stateOf("gone/"), { stays: "1" });
+  assert.match(JSON.parse((await run("undelete gone/ --since 1h --yes -w json")).stdout).undo, / revert gone\/ --to \d/);
+});
+
+test("undelete offers no undo that would leave its keys in place", async () => {
+  await call("lease/grant", { ID: 8, TTL: 1000 });
+  await put("held/a", "1", 8);
+  await call("kv/deleterange", { key: btoa("held/a") });
+  assert.match((await run("undelete held/ --since 1h --yes")).stdout, /Put back 1 key\.\n$/);
+});
+
 test("an empty, truncated or mistaken input prunes nothing", async () => {
   await put("safe/a", "1");
   await put("safe/b", "2");

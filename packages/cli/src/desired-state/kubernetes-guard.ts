@@ -17,10 +17,12 @@ const MARKER = "namespaces/kube-system";
 
 /** Throws CommandError if an API server has written this value. Hot path. */
 export function refuseKubernetesObject(version: Version | undefined): void {
-  if (version?.key[0] === SLASH && isKubernetesObject(version)) throw refusalOf(version.key);
+  if (version !== undefined && isKubernetesObject(version)) throw refusalOf(version.key);
 }
 
-function isKubernetesObject({ key, value }: Version): boolean {
+export function isKubernetesObject({ key, value }: Version): boolean {
+  if (key[0] !== SLASH) return false;
+
   const format = formatOf(value);
   if (format === null) return false;
   if (format === "protobuf" || format === "encrypted") return true;

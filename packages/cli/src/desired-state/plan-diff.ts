@@ -2,6 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import { sizeText } from "@quorate/platform/formats";
 import { printable } from "../ctl/terminal.ts";
+import type { Version } from "../history/external-sort.ts";
 import { batchesOf, bytesJson, counted, displayText, type Output } from "../history/output-format.ts";
 import type { Plan } from "./plan.ts";
 
@@ -25,6 +26,7 @@ const DESCRIPTIONS: Readonly<Record<Shown, string>> = {
 
 const KEYS_SHOWN = 200;
 const LEASED_KEYS_SHOWN = 5;
+const UNDELETED_KEYS_SHOWN = 10;
 const LINES_SHOWN = 20;
 const CHARACTERS_SHOWN = 200;
 /** The diff of a long line shows this many characters before the first difference. */
@@ -38,33 +40,61 @@ interface Entry {
   readonly after: Uint8Array | undefined;
 }
 
+/** The keys of a diff that have the same sign. */
+interface Section {
+  readonly action: Shown;
+  readonly entries: Iterable<Entry>;
+  readonly count: number;
+  /** Keys beyond this number are only counted. */
+  readonly limit: number;
+}
+
 export function showDiff(plan: Plan, options: DiffOptions, output: Output): void {
   for (const action of Object.keys(SIGNS) as Shown[]) {
     const usualLimit = action === "leased" ? LEASED_KEYS_SHOWN : KEYS_SHOWN;
     const limit = options.isComplete || output.isJson ? Infinity : usualLimit;
-    const textOf = output.isJson ? jsonText : entryText;
-    const texts = entriesOf(plan, action, limit, (entry) => textOf(entry, options));
-    for (const batch of batchesOf(texts)) output.lines(batch);
-
-    const hiddenCount = plan.counts[action] - limit;
-    if (hiddenCount <= 0) continue;
-
-    const rest = `${counted(hiddenCount, "more key")} ${DESCRIPTIONS[action]}`;
-    output.lines([`${SIGNS[action]} ... and ${rest}; --list shows every key`]);
+    showSection({ action, entries: entriesOf(plan, action), count: plan.counts[action], limit }, options, output);
   }
 }
 
-function* entriesOf(plan: Plan, action: Shown, limit: number, textOf: (entry: Entry) => string): Generator<string> {
-  const replaced = plan.list("replaced");
-  let count = 0;
-  for (const { key, value } of plan.list(action)) {
-    if (count === limit) return;
-    count++;
+/** Prints the diff of `undelete`, which only creates keys. It is short and has no values, to leave room for who deleted them. */
+export function showCreations(keys: Iterable<Version>, count: number, output: Output): void {
+  const section: Section = { action: "create", entries: creationsOf(keys), count, limit: UNDELETED_KEYS_SHOWN };
+  showSection(section, { isComplete: false, hasValues: false }, output);
+}
 
-    if (action === "create") yield textOf({ action, key, before: undefined, after: value });
-    else if (action === "update") yield textOf({ action, key, before: replaced.next().value!.value, after: value });
-    else yield textOf({ action, key, before: action === "delete" ? value : undefined, after: undefined });
+function showSection(section: Section, options: DiffOptions, output: Output): void {
+  const { action, count, limit } = section;
+  const textOf = output.isJson ? jsonText : entryText;
+  for (const batch of batchesOf(textsOf(section, (entry) => textOf(entry, options)))) output.lines(batch);
+  if (count <= limit) return;
+
+  const rest = `${counted(count - limit, "more key")} ${DESCRIPTIONS[action]}`;
+  output.lines([`${SIGNS[action]} ... and ${rest}; --list shows every key`]);
+}
+
+function* textsOf({ entries, limit }: Section, textOf: (entry: Entry) => string): Generator<string> {
+  let count = 0;
+  for (const entry of entries) {
+    if (count === limit) return;
+
+    count++;
+    yield textOf(entry);
   }
+}
+
+function* entriesOf(plan: Plan, action: Shown): Generator<Entry> {
+  if (action === "create") return yield* creationsOf(plan.list(action));
+
+  const replaced = plan.list("replaced");
+  for (const { key, value } of plan.list(action)) {
+    if (action === "update") yield { action, key, before: replaced.next().value!.value, after: value };
+    else yield { action, key, before: action === "delete" ? value : undefined, after: undefined };
+  }
+}
+
+function* creationsOf(keys: Iterable<Version>): Generator<Entry> {
+  for (const { key, value } of keys) yield { action: "create", key, before: undefined, after: value };
 }
 
 function jsonText({ action, key, before, after }: Entry, { hasValues }: DiffOptions): string {

@@ -21,7 +21,7 @@ import { showDiff } from "./plan-diff.ts";
 import { ALL_KEYS_FLAG, isOpenEnded, placeText } from "./prefix-operand.ts";
 import { Tallies } from "./tallies.ts";
 import { guardOf, type WriteOutcome, writeAtomically } from "./transaction.ts";
-import { undoCommand } from "./undo-command.ts";
+import { undoCommand, undoLines } from "./undo-command.ts";
 import { runWrites, type WriteRun } from "./write-run.ts";
 
 export const PLAN_FLAGS: readonly Flag[] = [
@@ -208,7 +208,7 @@ function showResult(done: Tallies<WriteOutcome>, undo: string | null, output: Ou
 
   if (done.has("already")) output.lines([`Somebody else has applied ${counted(done.count("already"), "change")}.`]);
   if (done.has("applied")) output.lines([`Applied ${counted(done.count("applied"), "change")}.`]);
-  if (undo !== null) output.lines(["To take it back, with any later change under the prefix:", `  ${undo}`]);
+  if (undo !== null) output.lines(undoLines(undo));
 }
 
 /** With `-w json`, sentences go to stderr. */

@@ -29,6 +29,11 @@ export function undoCommand(
   return [...assignmentsOf(environment), ownCommand(), "revert", ...words].join(" ");
 }
 
+/** Returns the lines with which a command ends after it has written. */
+export function undoLines(command: string): string[] {
+  return ["To take it back, with any later change under the prefix:", `  ${command}`];
+}
+
 function assignmentsOf(environment: NodeJS.ProcessEnv): string[] {
   return CLUSTER_VARIABLES.flatMap((name) => {
     const value = environment[name];

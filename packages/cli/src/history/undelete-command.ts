@@ -9,9 +9,11 @@ import { type FlagValues, flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../ctl/command.ts";
 import { rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
+import { isKubernetesObject } from "../desired-state/kubernetes-guard.ts";
 import { ALL_KEYS_FLAG, placeText, prefixOf } from "../desired-state/prefix-operand.ts";
 import { Tallies } from "../desired-state/tallies.ts";
-import type { Change, WriteOutcome } from "../desired-state/transaction.ts";
+import type { WriteOutcome } from "../desired-state/transaction.ts";
+import { undoCommand } from "../desired-state/undo-command.ts";
 import { runWrites, type WriteRun } from "../desired-state/write-run.ts";
 import { writeChanges } from "../desired-state/writer.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
@@ -20,8 +22,8 @@ import { noticeUnusedSource, SOURCE_FLAGS } from "./backup-selection.ts";
 import { type HistoryReader, retryIfCompacted, withHistoryReader } from "./history-reader.ts";
 import { counted, displayText, type Output } from "./output-format.ts";
 import { boundariesOf, PERIOD_FLAGS } from "./time-range.ts";
-import { type KeyOutcome, LEASED, type Plan, planOf, type UndeleteOptions } from "./undelete-plan.ts";
-import { listKeys, noticeOmissions, objectAdvice, reportJson, showPlan, showSkipped } from "./undelete-report.ts";
+import { type KeyOutcome, keysToRestore, LEASED, type Plan, planOf, type UndeleteOptions } from "./undelete-plan.ts";
+import { listKeys, noticeOmissions, objectAdvice, type Result, reportJson, showPlan, showResult } from "./undelete-report.ts";
 
 export const undelete: CtlCommand = {
   name: "undelete",
@@ -84,7 +86,7 @@ quorate undelete /registry/ --namespace shop --since 2h -w yaml | kubectl apply 
         if (output.isJson) noticeOmissions(plan, output);
         else await showPlan(reader, plan, subject, output);
         if (plan.tallies.has("being-deleted")) output.notice(objectAdvice(typed, operands[0] ?? "", plan));
-        if (reader !== null) return await finish(session, reader, plan, output);
+        if (reader !== null) return await finish({ session, typed, reader, output, prefix }, plan);
         if (output.isJson) output.json([reportJson(plan, null)]);
         if (session.values.isTrue("dry-run")) return;
         throw new CommandError(EXIT.error, "nothing was put back, because that needs a running member");
@@ -104,26 +106,34 @@ function optionsOf(values: FlagValues): Omit<UndeleteOptions, "range"> {
   return { boundaries: boundariesOf(values, Date.now()), by, leased };
 }
 
+interface Task {
+  readonly session: Session;
+  /** The flags without the environment's. */
+  readonly typed: FlagValues;
+  readonly reader: HistoryReader;
+  readonly output: Output;
+  readonly prefix: Uint8Array;
+}
+
 /**
  * Asks for confirmation and restores the keys. Rejects with CommandError if the command did less than was requested.
  */
-async function finish(session: Session, reader: HistoryReader, plan: Plan, output: Output): Promise<void> {
-  let done: Tallies<KeyOutcome> | null = null;
+async function finish(task: Task, plan: Plan): Promise<void> {
+  const { session, reader, output } = task;
+  let result: Result | null = null;
   try {
     const count = plan.tallies.count("put-back");
     if (output.isJson && count > 0) session.notice(`To put back: ${counted(count)}`);
     if (count > 0 && (await confirmInSession(session))) {
-      done = new Tallies();
-      await applyPlan(reader, plan, done, resumeHint(session.values, plan), output);
+      result = { done: new Tallies(), undo: null };
+      await applyPlan(task, plan, result);
     }
   } finally {
-    if (output.isJson) output.json([reportJson(plan, done)]);
+    if (output.isJson) output.json([reportJson(plan, result)]);
   }
-  if (done !== null && !output.isJson) {
-    output.lines([`Put back ${counted(done.count("put-back"))}.`]);
-    await showSkipped(reader, done, output);
-  }
-  const tooLarge = done?.count("too-large") ?? 0;
+  if (result !== null && !output.isJson) await showResult(reader, result, output);
+
+  const tooLarge = result?.done.count("too-large") ?? 0;
   if (tooLarge > 0) throw new CommandError(EXIT.error, `too large to put back: ${counted(tooLarge)}`);
   const refused = plan.tallies.count("being-deleted");
   if (refused > 0 && !session.values.isTrue("dry-run"))
@@ -142,27 +152,28 @@ const OUTCOMES: Readonly<Record<WriteOutcome, KeyOutcome>> = {
   "too-large": "too-large",
 };
 
-/** Restores the keys, and counts the outcomes in `done`. Rejects like `runWrites`. */
-function applyPlan(
-  { cluster }: HistoryReader,
-  plan: Plan,
-  done: Tallies<KeyOutcome>,
-  resumeHint: string,
-  output: Output,
-): Promise<void> {
+/** Restores the keys, and records each outcome in `result`. Rejects like `runWrites`. */
+async function applyPlan({ session, typed, reader, output, prefix }: Task, plan: Plan, result: Result): Promise<void> {
+  const { revision } = await reader.header();
+  const undo = undoCommand(prefix, revision, typed, session.io.environment);
+
+  const { done } = result;
   const total = counted(plan.tallies.count("put-back"));
   const run: WriteRun = {
-    cluster,
+    cluster: reader.cluster,
     output,
-    resumeHint,
-    settled: (change, outcome) => done.add(OUTCOMES[outcome], change),
+    resumeHint: resumeHint(session.values, plan),
+    settled(change, outcome) {
+      done.add(OUTCOMES[outcome], change);
+
+      const canBeReverted = outcome === "applied" && change.lease === 0n && !isKubernetesObject(change);
+      if (canBeReverted) result.undo = undo;
+    },
     state: () => `${done.count("put-back").toLocaleString("en-US")} of ${total} are back`,
   };
-  return runWrites(run, (target) => writeChanges(keysToRestore(plan), target, "creation"));
-}
 
-function* keysToRestore({ keys }: Plan): Generator<Change> {
-  for (const row of keys) if (row.tag === "put-back") yield { ...row, modRevision: 0 };
+  // One transaction would give all keys the same create revision, and so lose the order of a queue.
+  await runWrites(run, (target) => writeChanges(keysToRestore(plan), target, "creation"));
 }
 
 /**

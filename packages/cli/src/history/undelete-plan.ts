@@ -15,6 +15,7 @@ import { methods } from "@quorate/client/cluster";
 import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { Tallies } from "../desired-state/tallies.ts";
+import type { Change } from "../desired-state/transaction.ts";
 import type { StoredFile } from "./backup-reader.ts";
 import { selectBackups, selectPeriod, UNSEEN_TEXT } from "./backup-selection.ts";
 import { changesOf } from "./change-stream.ts";
@@ -305,6 +306,11 @@ async function decide(
     count += batch.length;
     output.progress(() => `reading the values: ${counted(count)}`);
   }
+}
+
+/** Yields the puts that the plan makes, in the order of creation. Each requires that its key is absent. */
+export function* keysToRestore({ keys }: Plan): Generator<Change> {
+  for (const row of keys) if (row.tag === "put-back") yield { ...row, modRevision: 0 };
 }
 
 function byCreation(a: Row, b: Row): number {

@@ -4,14 +4,16 @@ import { localTimeText, sizeText } from "@quorate/platform/formats";
 import { ownCommand, shellQuote, typedConnectionFlags } from "../cluster/suggested-commands.ts";
 import type { FlagValues } from "../command-line/flags.ts";
 import { printable } from "../ctl/terminal.ts";
+import { showCreations } from "../desired-state/plan-diff.ts";
 import type { Tallies } from "../desired-state/tallies.ts";
+import { undoLines } from "../desired-state/undo-command.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
 import { gapText } from "./backup-reader.ts";
 import type { DeletionRun, Deletions } from "./deletion-summary.ts";
 import type { HistoryReader } from "./history-reader.ts";
 import { bytesJson, Columns, counted, displayText, type Output, STAMP_HEADINGS, stampJson } from "./output-format.ts";
 import { periodText } from "./time-range.ts";
-import type { KeyOutcome, Plan } from "./undelete-plan.ts";
+import { type KeyOutcome, keysToRestore, type Plan } from "./undelete-plan.ts";
 
 /** The reason for skipping keys, by outcome. Each text is printed after the number of keys. */
 const REASONS: Readonly<Record<Exclude<KeyOutcome, "put-back">, string>> = {
@@ -52,8 +54,11 @@ export async function showPlan(
   if (backups !== null) output.lines([...(await compactionLines(reader, plan)), ""]);
   await showSkipped(reader, tallies, output);
   output.explain();
-  if (tallies.count("put-back") > 0) output.lines(restoreLines(plan));
-  else if (backups?.uncovered) output.lines(["Nothing to put back was found in what could be read."]);
+
+  if (tallies.count("put-back") > 0) {
+    showCreations(keysToRestore(plan), tallies.count("put-back"), output);
+    output.lines(restoreLines(plan));
+  } else if (backups?.uncovered) output.lines(["Nothing to put back was found in what could be read."]);
   else if (tallies.size > 0 || backups !== null) output.lines(["Nothing to put back."]);
 }
 
@@ -111,7 +116,7 @@ async function compactionLines(reader: HistoryReader, { bounds, backups }: Plan)
 }
 
 /** Prints the keys that are not restored, grouped by reason. */
-export async function showSkipped(reader: HistoryReader, tallies: Tallies<KeyOutcome>, output: Output): Promise<void> {
+async function showSkipped(reader: HistoryReader, tallies: Tallies<KeyOutcome>, output: Output): Promise<void> {
   for (const [outcome, reason] of Object.entries(REASONS)) {
     const tally = tallies.get(outcome as KeyOutcome);
     if (tally === undefined) continue;
@@ -178,11 +183,21 @@ function omissionsOf(backups: Plan["backups"]): readonly string[] {
   return uncovered ? [gapText({ after: 0, until: uncovered.revision, why: uncovered.why })] : [];
 }
 
-/** Returns the report for `-w json`. `done` is null if the plan was not applied. */
-export function reportJson(
-  { chosen, unsure, backups, bounds, tallies }: Plan,
-  done: Tallies<KeyOutcome> | null,
-): object {
+/** What `undelete` has written so far. */
+export interface Result {
+  readonly done: Tallies<KeyOutcome>;
+  /** The command that deletes the restored keys again. Null if there are none that `revert` would delete. */
+  undo: string | null;
+}
+
+export async function showResult(reader: HistoryReader, { done, undo }: Result, output: Output): Promise<void> {
+  output.lines([`Put back ${counted(done.count("put-back"))}.`]);
+  await showSkipped(reader, done, output);
+  if (undo !== null) output.lines(undoLines(undo));
+}
+
+/** Returns the report for `-w json`. `result` is null if the plan was not applied. */
+export function reportJson({ chosen, unsure, backups, bounds, tallies }: Plan, result: Result | null): object {
   const runJson = ({ firstRevision, lastRevision, stamp, keyCount, firstKey }: DeletionRun): object => {
     return { firstRevision, lastRevision, ...stampJson(stamp), keys: keyCount, ...bytesJson("firstKey", firstKey) };
   };
@@ -193,7 +208,8 @@ export function reportJson(
     compactedUpTo: backups === null ? null : bounds.compactRevision,
     backups: (backups?.read ?? []).map(({ name, revision, keyCount }) => ({ name, revision, keys: keyCount })),
     plan: tallies.counts,
-    done: done?.counts ?? null,
+    done: result?.done.counts ?? null,
+    ...(result?.undo && { undo: result.undo }),
     ...(omissions.length > 0 && { omissions }),
   };
 }
