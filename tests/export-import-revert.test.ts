@@ -107,7 +107,7 @@ test("--prune leaves leased keys and neighbors alone, and its last line takes it
   await put("it's0", "neighbor");
   assert.match((await run("export it's/")).stderr, /Left out 1 key with a lease/);
 
-  const imported = await run("import it's/ --prune --yes", { input: "db:\n  port: 1.10\n" });
+  const imported = await run("import it's/ --prune-all --yes", { input: "db:\n  port: 1.10\n" });
   assert.deepEqual(await stateOf("it's"), { "/db/port": "1.10", "/lock/7": "", 0: "neighbor" });
 
   runLastLine(imported);
@@ -144,6 +144,8 @@ test("an empty, truncated or mistaken input prunes nothing", async () => {
   const cases: [string, string, number, RegExp][] = [
     ["safe/", "", 3, /no permanent keys/],
     ["safe/", stdout.slice(0, stdout.indexOf("\nb:") + 1), 3, /cut off/],
+    ["safe/", "404: Not Found", 3, /shares no key with the 2 keys under safe\/.*--prune-all/s],
+    ["safe/", '{"message": "Bad credentials"}', 3, /shares no key/],
     ["safe/", "x/y: 1\nx:\n  y: 2\n", 3, /line 3: the key safe\/x\/y is in line 1 too/],
     ["safe/", "safe/a: 1\n", 128, /twice/],
     ["safe/", '{"/a": "1"}', 128, /second separator/],

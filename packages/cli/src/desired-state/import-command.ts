@@ -6,11 +6,12 @@ import { badArguments, type CtlCommand } from "../ctl/command.ts";
 import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { withHistoryReader } from "../history/history-reader.ts";
-import { Output } from "../history/output-format.ts";
+import { counted, Output } from "../history/output-format.ts";
 import { FileState } from "./file-state.ts";
 import { FORMAT_FLAG, typedFormat } from "./format-flag.ts";
 import { limitHeapGrowth } from "./heap-growth.ts";
-import { prefixAndPathOf } from "./prefix-operand.ts";
+import type { Plan } from "./plan.ts";
+import { placeText, prefixAndPathOf } from "./prefix-operand.ts";
 import { checkPlanFlags, PLAN_FLAGS, reconcile } from "./reconcile.ts";
 
 const USAGE = "import takes a prefix and a file, as in: quorate import app/ app.yaml";
@@ -28,6 +29,7 @@ quorate import app/ app.yaml --prune --dry-run --exit-code   # has anything drif
 quorate export staging/ | quorate import production/ --yes`,
   flags: [
     flag("prune", "bool", "also delete the keys under the prefix that are not in the file", "false"),
+    flag("prune-all", "bool", "like --prune, even if that deletes every present key", "false"),
     ...PLAN_FLAGS,
     FORMAT_FLAG,
     flag("strip-prefix", "string", "the beginning of the file's keys that the prefix replaces"),
@@ -38,7 +40,8 @@ quorate export staging/ | quorate import production/ --yes`,
 
     const typed = session.values;
     const { prefix, path } = prefixAndPathOf(typed, operands, USAGE);
-    const prunes = typed.isTrue("prune");
+    const mayPruneAll = typed.isTrue("prune-all");
+    const prunes = mayPruneAll || typed.isTrue("prune");
     checkPlanFlags(typed);
 
     const file = new FileState({
@@ -57,14 +60,27 @@ quorate export staging/ | quorate import production/ --yes`,
       }
 
       const desire = { desired: () => file.keys(), prunes, notes: file.notes, resumeHint: "A rerun finishes it." };
+      const checkPlan = (plan: Plan): void => {
+        if (!mayPruneAll) refuseUnrelatedInput(plan, prefix);
+      };
       await withHistoryReader(session, rangeOfPrefix(prefix), (reader, output) =>
-        reconcile({ session, typed, reader: reader!, output, prefix, ...desire }),
+        reconcile({ session, typed, reader: reader!, output, prefix, checkPlan, ...desire }),
       );
     } finally {
       file.close();
     }
   },
 };
+
+/** A failed download is often valid input, such as `404: Not Found`, and so is the file of another prefix. */
+function refuseUnrelatedInput({ counts }: Plan, prefix: Uint8Array): void {
+  const keepsNoKey = counts.same + counts.update === 0;
+  if (counts.delete === 0 || !keepsNoKey) return;
+
+  const cause = new Error("check the file and the prefix, or use --prune-all if that is meant");
+  const message = `the input shares no key with the ${counted(counts.delete)} ${placeText(prefix)}, so nothing was imported or pruned`;
+  throw new CommandError(EXIT.badInput, message, { cause });
+}
 
 async function readInput(session: Session, path: string | null, file: FileState): Promise<void> {
   const { io } = session;

@@ -48,6 +48,8 @@ export interface Reconciliation {
   /** Returns the desired keys in ascending order. May be called again. */
   desired(): Iterable<Version>;
   readonly prunes: boolean;
+  /** Throws CommandError if the plan shows that the desired state is a mistake. */
+  checkPlan?(plan: Plan): void;
   /** Printable sentences that say where the desired state comes from. */
   readonly notes: readonly string[];
   /** A sentence that says how to finish after an interruption. */
@@ -69,6 +71,8 @@ export async function reconcile(task: Reconciliation): Promise<void> {
 
   const plan = await retryIfCompacted(output, () => planOf(task));
   try {
+    task.checkPlan?.(plan);
+
     const isAtomic = await fitsOneTransaction(plan, reader);
     showPlan(task, plan, isAtomic);
 
