@@ -3,7 +3,7 @@ import { HARD_SECONDS, type KnownBug } from "./mutant.ts";
 
 const DIRECTORY = "mvcc/src/storage/database-directory.ts";
 const FILE_WRITER = "mvcc/src/storage/file-writer.ts";
-const STORAGE_WRITER = "mvcc/src/storage/storage-writer.ts";
+const WRITABLE_DATABASE = "mvcc/src/storage/writable-database.ts";
 
 export const DATABASE_FILES: readonly KnownBug[] = [
   {
@@ -12,7 +12,7 @@ export const DATABASE_FILES: readonly KnownBug[] = [
     losesData: false,
     edits: [
       {
-        file: STORAGE_WRITER,
+        file: WRITABLE_DATABASE,
         find: " && !RESOURCE_ERROR_CODES.includes(problem.code)) throw error;",
         put: ") throw error;",
       },
@@ -58,7 +58,7 @@ export const DATABASE_FILES: readonly KnownBug[] = [
     losesData: true,
     edits: [
       {
-        file: STORAGE_WRITER,
+        file: WRITABLE_DATABASE,
         find: "const edit = this.#catalog.takeEdit(removed, section);",
         put: "const edit = this.#catalog.takeEdit(removed, section);\n    for (const file of removed) this.#delete(file);",
       },
@@ -81,7 +81,7 @@ export const DATABASE_FILES: readonly KnownBug[] = [
     fault: "The directory entry of a rewritten file is not fsynced.",
     losesData: true,
     allowedSeconds: HARD_SECONDS,
-    edits: [{ file: STORAGE_WRITER, find: "this.#platform.disk.syncDirectory(this.#directory);", put: ";" }],
+    edits: [{ file: WRITABLE_DATABASE, find: "this.#platform.disk.syncDirectory(this.#directory);", put: ";" }],
   },
   {
     id: "renamed-manifest-not-synced",

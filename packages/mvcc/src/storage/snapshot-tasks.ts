@@ -24,7 +24,7 @@ import { Catalog } from "./file-catalog.ts";
 import { readManifest } from "./manifest.ts";
 import { isPacked, packFiles, unpackFiles } from "./native-snapshot.ts";
 import { RecordReader } from "./record-reader.ts";
-import { dropsFrom, forKeptRecords } from "./storage-writer.ts";
+import { dropsFrom, forKeptRecords } from "./kept-records.ts";
 import { checkSpace, type StorageDisk, serializeError, type Task, type TaskOutcome } from "./thread-protocol.ts";
 
 type TaskOf<Kind extends Task["kind"]> = Extract<Task, { kind: Kind }>;
