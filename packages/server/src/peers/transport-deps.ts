@@ -94,6 +94,9 @@ export type StreamKind = "stream MsgApp v2" | "stream Message";
 
 type PeerAction = `${"dial" | "read" | "write"} ${StreamKind}` | "write pipeline" | "post sendMsgSnap";
 
+/** During a partition every message is dropped. The metric counts them all, and the log names one in this interval. */
+const DROP_LOG_INTERVAL_MS = 10_000;
+
 /**
  * What all connections to one peer share. A {@link LinkActivity} decides whether the peer is reachable; like etcd, the link
  * logs only changes. It sticks with one of the peer's URLs until that proves unreachable.
@@ -107,6 +110,7 @@ export class PeerLink {
   readonly #activity: LinkActivity;
   #urls: readonly ServiceUrl[];
   #picked = 0;
+  #nextDropLogMs = Number.NEGATIVE_INFINITY;
 
   /** `urls` must not be empty. */
   constructor(id: NodeId, urls: readonly ServiceUrl[], deps: TransportDeps) {
@@ -168,14 +172,22 @@ export class PeerLink {
 
   /** Call with a message for which no queue has room. The peer is reported to Raft as unreachable. */
   dropped(message: Message): void {
+    this.#logDrop(message);
+    this.series.sendFailures.add();
+    this.deps.events.unreachable(this.id);
+  }
+
+  #logDrop(message: Message): void {
+    const nowMs = this.deps.clock.monotonicMs();
+    if (nowMs < this.#nextDropLogMs) return;
+
+    this.#nextDropLogMs = nowMs + DROP_LOG_INTERVAL_MS;
     this.deps.log.warn("dropped internal Raft message since sending buffer is full", {
       "message-type": messageTypeName(message.type),
       ...this.fields,
       from: idText(message.from),
       "remote-peer-active": this.activeSinceMs !== null,
     });
-    this.series.sendFailures.add();
-    this.deps.events.unreachable(this.id);
   }
 
   /**

@@ -340,6 +340,9 @@ test("a large entry is queued behind waiting messages, and does not block the fo
   assert.equal(dropped(), 0);
   a.send(append(1n, 2n, 4, []));
   assert.equal(dropped(), 1);
+
+  for (let i = 0; i < 100; i++) a.send(append(1n, 2n, 4, []));
+  assert.equal(dropped(), 1, "further drops do not flood the log");
   socket.destroy();
 });
 
