@@ -42,7 +42,7 @@ const ELECTIONS: readonly KnownBug[] = [
     id: "RA-02d",
     fault: "A member that has joined but has no entries yet forgets its term and vote when it restarts.",
     losesData: true,
-    edits: [{ file: OPEN_MEMBER, find: "logStorage.restore(replay, flushedIndex);", put: "" }],
+    edits: [{ file: OPEN_MEMBER, find: "logStorage.restore(replay, flushedIndex, 0);", put: "" }],
   },
   {
     id: "RA-02e",

@@ -53,7 +53,7 @@ export class RaftLogStorage extends MemoryLogStorage {
    * Loads the entries and hard state that were replayed from the WAL, with up to `catchUpCount` entries from before its
    * snapshot marker. Without those, a peer that stopped one entry earlier would have to be sent the whole database.
    */
-  restore(replay: Replay, appliedIndex: number, catchUpCount = 0): void {
+  restore(replay: Replay, appliedIndex: number, catchUpCount: number): void {
     const mark = replay.snapshotMark;
     if (mark !== null) {
       // The log starts after `previous`, and keeps only that entry's index and term.

@@ -291,7 +291,7 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     if (identity.kind !== "new") {
       // Restore the hard state even though the log is empty: the member may have voted before it received any entry. If
       // the member forgot that vote, it could vote twice in a term and elect two leaders.
-      logStorage.restore(replay, flushedIndex);
+      logStorage.restore(replay, flushedIndex, 0);
     } else {
       // As in etcd, the initial entries are identical on every member. If the process crashes before this write, the WAL
       // stays empty, and the next start writes them.
