@@ -126,6 +126,17 @@ test("a defragmentation leaves no cached CRC on the disk", async () => {
   assert.ok(!storages.disk.exists(path));
 });
 
+test("a defragmentation succeeds although the cache's file cannot be removed", async () => {
+  const { storages, path } = await closedAfterCompaction();
+  const storage = storages.open();
+  const error = Object.assign(new Error("EIO"), { code: "EIO" });
+  storages.disk.onCall = (_, called) => (called === path ? error : null);
+
+  await defragment(storage);
+  await commit(storage, batchOf([["400/0", record(400, "later")]]));
+  assert.ok(storages.disk.exists(path));
+});
+
 test("a cache that cannot be written leaves no file", (t) => {
   const { disk } = new SimulatedStorages(1, 2 ** 20);
   const file = disk.open(`/${CRC_CACHE}`, "create");

@@ -18,7 +18,7 @@
  *   reclamation step that meets a resource shortage or corrupt input before it has changed anything. Such a step
  *   aborts, and the writer stays usable.
  */
-import type { DiskFile } from "@quorate/platform";
+import { type DiskFile, nullOnError } from "@quorate/platform";
 import { FRAME_HEADER_BYTES } from "../backend/record-frame.ts";
 import {
   type DigestRequest,
@@ -215,7 +215,9 @@ export class WritableDatabase {
 
     // Operators defragment to erase secrets, and the cache has checksums of dropped records.
     this.#digester = null;
-    this.#delete({ name: CRC_CACHE });
+
+    // The database does not need this file, so a corrupt inode must not fail the storage.
+    nullOnError(() => this.#delete({ name: CRC_CACHE }));
   }
 
   #commit(batch: StorageBatch): Change {
