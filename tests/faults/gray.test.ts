@@ -3,6 +3,7 @@
  * leader must break nothing that verify.ts and lease-load.ts check. How soon they happen is the benchmark's question.
  */
 import { describe, it } from "node:test";
+import type { Cluster, ClusterMember } from "../harness/cluster.ts";
 import {
   cutFromLeader,
   cutFromPeers,
@@ -27,9 +28,10 @@ const REFUSALS_MIN = 20;
 /** Enough for the slow clients to fill a thin link. */
 const VALUE_BYTES = 4000;
 
-type Wait = (load: Load) => Promise<unknown>;
+type Wait = (load: Load, cluster: Cluster, sick: ClusterMember) => Promise<unknown>;
 
 const untilRefused: Wait = (load) => until("the member refuses writes", () => load.refusedWrites >= REFUSALS_MIN);
+const untilReplaced: Wait = (_, cluster, sick) => Promise.all([cluster.leader(sick), sleep(REACTION_MS)]);
 /** For the faults whose effect depends on chance, or on the load. */
 const reactionTime: Wait = () => sleep(REACTION_MS);
 
@@ -42,8 +44,9 @@ function staysConsistent(role: "leader" | "follower", fault: Fault, wait: Wait):
       const leases = new LeaseLoad(cluster);
       await load.untilAnswered(50);
 
-      const heal = await fault(testbed, await cluster[role]());
-      await wait(load);
+      const sick = await cluster[role]();
+      const heal = await fault(testbed, sick);
+      await wait(load, cluster, sick);
       await load.untilAnswered(20);
       await leases.untilLocked();
       await heal();
@@ -63,7 +66,7 @@ describe("histories stay linearizable, and locks and leases hold", { concurrency
   it("while a follower is deaf", staysConsistent("follower", deaf, untilRefused));
   it("while a follower's link drops large packets", staysConsistent("follower", largePacketsDropped, untilRefused));
   it("while a follower's link loses packets", staysConsistent("follower", lossyLink, reactionTime));
-  it("while the leader's link drops large packets", staysConsistent("leader", largePacketsDropped, reactionTime));
+  it("while the leader's link drops large packets", staysConsistent("leader", largePacketsDropped, untilReplaced));
   it("while the leader's link loses packets", staysConsistent("leader", lossyLink, reactionTime));
   it("while the leader's link is thin", staysConsistent("leader", thinLink, reactionTime));
   it("while the leader is starved of CPU time", staysConsistent("leader", starved(1000), reactionTime));
