@@ -126,7 +126,10 @@ test("undelete shows a diff without values, and its last line takes it back", as
 
   runLastLine(undeleted);
   assert.deepEqual(await stateOf("gone/"), { stays: "1" });
-  assert.match(JSON.parse((await run("undelete gone/ --since 1h --yes -w json")).stdout).undo, / revert gone\/ --to \d/);
+  assert.match(
+    JSON.parse((await run("undelete gone/ --since 1h --yes -w json")).stdout).undo,
+    / revert gone\/ --to \d/,
+  );
 });
 
 test("undelete offers no undo that would leave its keys in place", async () => {

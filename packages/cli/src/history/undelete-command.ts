@@ -23,7 +23,15 @@ import { type HistoryReader, retryIfCompacted, withHistoryReader } from "./histo
 import { counted, displayText, type Output } from "./output-format.ts";
 import { boundariesOf, PERIOD_FLAGS } from "./time-range.ts";
 import { type KeyOutcome, keysToRestore, LEASED, type Plan, planOf, type UndeleteOptions } from "./undelete-plan.ts";
-import { listKeys, noticeOmissions, objectAdvice, type Result, reportJson, showPlan, showResult } from "./undelete-report.ts";
+import {
+  listKeys,
+  noticeOmissions,
+  objectAdvice,
+  type Result,
+  reportJson,
+  showPlan,
+  showResult,
+} from "./undelete-report.ts";
 
 export const undelete: CtlCommand = {
   name: "undelete",

@@ -21,10 +21,10 @@ import type { RecordVisitor, SnapshotInfo, StorageBatch } from "../backend/stora
 import { fillFrom } from "./database-builder.ts";
 import { buildDirectory, parentOf } from "./database-directory.ts";
 import { Catalog } from "./file-catalog.ts";
+import { dropsFrom, forKeptRecords } from "./kept-records.ts";
 import { readManifest } from "./manifest.ts";
 import { isPacked, packFiles, unpackFiles } from "./native-snapshot.ts";
 import { RecordReader } from "./record-reader.ts";
-import { dropsFrom, forKeptRecords } from "./kept-records.ts";
 import { checkSpace, type StorageDisk, serializeError, type Task, type TaskOutcome } from "./thread-protocol.ts";
 
 type TaskOf<Kind extends Task["kind"]> = Extract<Task, { kind: Kind }>;
