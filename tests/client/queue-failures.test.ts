@@ -2,7 +2,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
-import { ClosedError, connect, put, type Store, TimeoutError, UnknownOutcomeError } from "@quorate/client";
+import {
+  AccessError,
+  ClosedError,
+  connect,
+  NoSpaceError,
+  put,
+  type Store,
+  TimeoutError,
+  UnknownOutcomeError,
+} from "@quorate/client";
 import {
   counter,
   type DeadLetter,
@@ -12,6 +21,7 @@ import {
   type Queue,
   queue,
 } from "@quorate/client/recipes";
+import { beforeCalls, isConditional, withholdResponses } from "./intercepted-calls.ts";
 import { endpointsOf, onBothStores } from "./test-clusters.ts";
 
 onBothStores({ size: 1 }, (clusters) => {
@@ -170,19 +180,49 @@ onBothStores({ size: 1 }, (clusters) => {
     assert.equal((await next.take()).attempts, 1);
   });
 
-  testStore("an abandoned item returns although the first attempt to requeue it is refused", async (store) => {
-    await store.put("__jobs/taken/1", "abandoned");
-    let isRefused = false;
-    using _ = beforeCalls(store, (request) => {
-      const isRequeue = isConditional(request) && Buffer.from(request.compare[0]!.key).includes("/taken/");
-      if (!isRequeue || isRefused) return;
-      isRefused = true;
-      throw new Error("refused");
-    });
+  test("an item that is closed in a full store is released, and returns when there is space", () =>
+    clusters.with(async (cluster) => {
+      await using store = connect(endpointsOf(cluster));
+      await using jobs = queue(store, "full", { ttl: "1h" });
+      await jobs.add("job");
+      const job = await jobs.take();
 
+      const alarm = async (action: string): Promise<void> => {
+        const id = await cluster.members[0]!.id();
+        const body = JSON.stringify({ action, memberID: String(id), alarm: "NOSPACE" });
+        const response = await fetch(`${endpointsOf(cluster)[0]}/v3/maintenance/alarm`, { method: "POST", body });
+        assert.equal(response.status, 200, await response.text());
+      };
+      await alarm("ACTIVATE");
+      try {
+        await assert.rejects(jobs.add("more"), NoSpaceError);
+        await job.close();
+        assert.equal(await store.count("__full/held/"), 0);
+      } finally {
+        await alarm("DEACTIVATE");
+      }
+
+      await using next = queue(store, "full");
+      const again = await next.take();
+      assert.deepEqual([again.value, again.attempts], ["job", 2]);
+    }));
+
+  testStore("an item whose release is refused can still be closed or finished", async (store) => {
     await using jobs = queue(store, "jobs");
-    assert.deepEqual(await finish(jobs, 1), ["abandoned"]);
-    assert.ok(isRefused);
+    for (const value of ["closed", "finished"]) await jobs.add(value);
+    const closed = await jobs.take();
+    const finished = await jobs.take();
+    {
+      using _ = beforeCalls(store, (request) => {
+        if (isConditional(request)) throw new AccessError("denied", { code: "PERMISSION_DENIED" });
+      });
+      for (const job of [closed, finished]) await assert.rejects(job.close(), AccessError);
+    }
+
+    await closed.close();
+    await finished.done();
+    assert.deepEqual(await finish(jobs, 1), ["closed"]);
+    assert.equal(await jobs.size(), 0);
   });
 
   testStore("a discarded dead letter is gone", async (store) => {
@@ -250,41 +290,4 @@ async function deadLettersOf(jobs: Queue<string>): Promise<DeadLetter<string>[]>
   const letters: DeadLetter<string>[] = [];
   for await (const letter of jobs.deadLetters()) letters.push(letter);
   return letters;
-}
-
-/** Runs `hook` before each call of `store`, until the result is disposed. */
-function beforeCalls({ core: { cluster } }: Store, hook: (request: object) => unknown): Disposable {
-  const { call } = cluster;
-  cluster.call = async (...args: Parameters<typeof call>): Promise<never> => {
-    await hook(args[1] as object);
-    return (await call.apply(cluster, args)) as never;
-  };
-  return {
-    [Symbol.dispose]() {
-      cluster.call = call;
-    },
-  };
-}
-
-function isConditional(request: object): request is { compare: { key: Uint8Array }[] } {
-  return "compare" in request && Array.isArray(request.compare) && request.compare.length > 0;
-}
-
-/** Applies the calls of `store`, but delays their responses until the returned function is called. */
-function withholdResponses({ core: { cluster } }: Store): () => void {
-  const { call } = cluster;
-  let release = (): void => {};
-  const released = new Promise<void>((resolve) => {
-    release = resolve;
-  });
-  cluster.call = async (...args: Parameters<typeof call>): Promise<never> => {
-    const response = await call.apply(cluster, args);
-    await released;
-    args[2]?.signal?.throwIfAborted();
-    return response as never;
-  };
-  return () => {
-    cluster.call = call;
-    release();
-  };
 }

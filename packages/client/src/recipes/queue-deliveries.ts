@@ -124,6 +124,11 @@ export class Deliveries {
     return this.#delay(delivery, delayMs, signal);
   }
 
+  /** Deletes only the marker, as a crash does. It needs no space, and the consumers' requeuers then move the item. */
+  abandon(delivery: Delivery, signal: AbortSignal): Promise<boolean> {
+    return this.#commit(delivery, [remove(HELD + delivery.name)], signal);
+  }
+
   /** Rewrites the `taken` key, which voids the token. Its version then tells the end of a backoff from a crash. */
   async #delay(delivery: Delivery, delayMs: number, signal: AbortSignal): Promise<boolean> {
     const { name, value } = delivery;

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sweep } from "@quorate/platform/testing";
-import { FakeStore } from "../testing/fake-store.ts";
-import { QueueHeadCache } from "./queue-maintenance.ts";
+import { NoSpaceError } from "../errors.ts";
+import { FakeStore, FakeWaitQueue } from "../testing/fake-store.ts";
+import { Deliveries } from "./queue-deliveries.ts";
+import { QueueHeadCache, QueueRequeuer } from "./queue-maintenance.ts";
 
 test("the cached head of a queue matches the store, despite additions, removals, compactions and disconnects", async () => {
   for (let seed = 1; seed <= sweep({ quick: 2, thorough: 5 }); seed++) {
@@ -47,4 +49,18 @@ test("the items of a nested queue are not mistaken for those of its parent", asy
   await fake.settle();
   assert.equal(front.at(0)?.key, "3");
   front.close(new Error("enough"));
+});
+
+test("an abandoned item returns although the first attempt to requeue it is refused", async () => {
+  const fake = new FakeWaitQueue();
+  fake.cluster.write({ "__jobs/taken/1": "abandoned" });
+  // The first transaction reads the item, and the second moves it.
+  fake.faults = [null, new NoSpaceError("full", { code: "RESOURCE_EXHAUSTED" })];
+  const requeuer = new QueueRequeuer(new Deliveries(fake.store, "jobs", {}));
+  await fake.settle(200);
+  assert.deepEqual([fake.faults, fake.keys], [[], ["__jobs/taken/1"]]);
+
+  await fake.settle(1200);
+  assert.match(fake.keys.join(" "), /^jobs\/1~1~\w+$/);
+  requeuer.close();
 });

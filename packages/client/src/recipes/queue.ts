@@ -211,7 +211,7 @@ export class Queue<Value> {
     });
 
     // If the call is canceled and the pending attempt still takes an item, requeue that item. The caller gets the error from
-    // `result`. If the requeue is refused, the item returns when the lease ends.
+    // `result`. If the store refuses even to release the item, it returns when the lease ends.
     const putBack = async (): Promise<void> => (await taking)?.putBack();
     const settled = result.catch(putBack).catch(() => {});
     this.#taking = settled.then(() => before);
@@ -305,7 +305,10 @@ export class Queue<Value> {
     return this.#taken.delete(deadLetterKey(id), callOptionsOf(options));
   }
 
-  /** Stops consuming, and releases the items that are taken but not done. */
+  /**
+   * Stops consuming, and releases the items that are taken but not done. With a shared `lease`, each stays taken until
+   * it is done or closed, or that lease ends.
+   */
   async close(): Promise<void> {
     this.#closing.abort(new ClosedError("the queue was closed"));
     this.#front?.close(this.#closing.signal.reason);
@@ -465,7 +468,7 @@ export class QueueItem<Value> {
   #isDone = false;
   /** True if an attempt to delete the item got no response. */
   #mayBeDone = false;
-  /** Settles when the item has been requeued. */
+  /** Settles when the item has been released; null before `close`, and after the store has refused that. */
   #returning: Promise<void> | null = null;
 
   /** @internal */
@@ -510,12 +513,17 @@ export class QueueItem<Value> {
   /**
    * Unless the item is done, requeues it after its backoff, or makes it a dead letter at `maxAttempts`. On timeout the
    * call rejects with UnknownOutcomeError, and the item moves as soon as the store responds.
+   *
+   * If the store refuses the move, as when it is full, the item is only released, and a running consumer moves it later.
+   * If it refuses that too, the call rejects, and the item is still this consumer's to finish or close.
    */
   async close(options: CallOptions = {}): Promise<void> {
     checkOptions("close()", options, CALL_OPTIONS);
     if (this.#isDone) return;
     this.#returning ??= this.#release((signal) => this.#deliveries.fail(this.#delivery, signal));
     const returning = this.#returning;
+    // A call whose signal is already aborted never awaits the release.
+    returning.catch(() => {});
     await withinTimeout(this.#store, { ...options, mayBeApplied: () => true }, () => returning);
   }
 
@@ -530,11 +538,19 @@ export class QueueItem<Value> {
 
   async #release(move: (signal: AbortSignal) => Promise<boolean>): Promise<void> {
     const { signal } = this.#lease;
+    const abandon = async (): Promise<void> => {
+      signal.throwIfAborted();
+      await withRetries(this.#store, signal, () => this.#deliveries.abandon(this.#delivery, signal));
+    };
+
     try {
-      await withRetries(this.#store, signal, () => move(signal));
+      await withRetries(this.#store, signal, () => move(signal)).catch(abandon);
     } catch (error) {
       // If the lease is lost, the item is requeued automatically.
-      if (!signal.aborted) throw error;
+      if (signal.aborted) return;
+
+      this.#returning = null;
+      throw error;
     }
   }
 
