@@ -6,7 +6,7 @@
  *     NAME/waiters/<id>     one process inside the double barrier; attached to its lease
  *     NAME/ready            enough processes have entered
  */
-import { ConflictError } from "../errors.ts";
+import { ConflictError, NotFoundError, TimeoutError } from "../errors.ts";
 import { CREATE_OPTIONS } from "../key.ts";
 import type { Entry } from "../keys/entry.ts";
 import { CALL_OPTIONS, type CallOptions, upToDate, wholeNumber } from "../keys/options.ts";
@@ -14,10 +14,21 @@ import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import type { TtlOptions } from "../lease/key-expiry.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
-import { getAll, type Operation, type PutOptions, put, remove, type Selected } from "../txn/operation.ts";
+import { absent, compare, exists, unchangedSince } from "../txn/condition.ts";
+import {
+  type Condition,
+  get,
+  getAll,
+  type Operation,
+  type PutOptions,
+  put,
+  remove,
+  type Selected,
+} from "../txn/operation.ts";
 import {
   endLease,
   leaseFor,
+  removeFromSharedLease,
   type SharedLeaseOptions,
   uniqueId,
   untilChanged,
@@ -109,105 +120,227 @@ export function doubleBarrier(store: Store, name: string, options: DoubleBarrier
   return new DoubleBarrier(store, name, options);
 }
 
-/** One process's handle on a double barrier. Created by `doubleBarrier`. */
+/** This process's key in a double barrier. */
+interface Participant {
+  readonly key: string;
+  readonly lease: Lease;
+}
+
+/** How long a call that has timed out may take to undo its write. It outlasts a change of the cluster's leader. */
+const UNDO_MS = 3000;
+
+/**
+ * One process's handle on a double barrier. Created by `doubleBarrier`.
+ *
+ * A call that times out undoes its write before it rejects with TimeoutError. If the store does not confirm that within
+ * three more seconds, the call rejects with UnknownOutcomeError.
+ */
 export class DoubleBarrier {
   readonly #store: Store;
   readonly #name: string;
   readonly #options: DoubleBarrierOptions;
-  readonly #key: string;
-  #lease: Lease | null = null;
+  readonly #ready: string;
+  readonly #waiters: { readonly prefix: string };
+  #participant: Participant | null = null;
 
   /** @internal */
   constructor(store: Store, name: string, options: DoubleBarrierOptions) {
     this.#store = store;
     this.#name = name;
     this.#options = options;
-    this.#key = `${name}/waiters/${uniqueId(store)}`;
+    this.#ready = `${name}/ready`;
+    this.#waiters = { prefix: `${name}/waiters` };
   }
 
   /**
    * Resolves when `count` processes have entered. Rejects with ConflictError if the barrier is already full, and with
-   * LeaseLostError if this process's lease expires. A process that stops waiting is not counted.
+   * LeaseLostError if this process's lease expires. After a TimeoutError this process is not counted, and may call again.
+   * After an abort or an UnknownOutcomeError it is removed, but the others may have counted it.
    */
   async enter(options: WaitOptions = {}): Promise<void> {
     checkOptions("enter()", options, CALL_OPTIONS);
-    if (this.#lease !== null)
+    if (this.#participant !== null)
       throw new ConflictError("this process has entered the barrier", { code: "ALREADY_EXISTS" });
+
     const lease = await leaseFor(this.#store, this.#options, options);
-    this.#lease = lease;
+    // Each call has its own key, because that of an earlier call may be about to be deleted.
+    const me = { key: `${this.#waiters.prefix}/${uniqueId(this.#store)}`, lease };
+    this.#participant = me;
+
+    const entered = withWaitLimits(this.#store, options, [lease.signal], (signal) => this.#enter(me, signal));
     try {
-      await withWaitLimits(this.#store, options, [lease.signal], (signal) => this.#enter(lease, signal));
+      await this.#undoOnTimeout(entered, options, (signal) => this.#withdraw(me, signal));
     } catch (error) {
-      // Not awaited: a caller that cancels should not have to wait for an unresponsive store.
-      this.close().catch(() => {});
+      const closed = this.close().catch(() => {});
+      // A caller that cancels should not have to wait for an unresponsive store.
+      if (error instanceof ConflictError) await closed;
       throw error;
     }
   }
 
-  async #enter(lease: Lease, signal: AbortSignal): Promise<void> {
+  async #enter({ key, lease }: Participant, signal: AbortSignal): Promise<void> {
+    const store = this.#store;
     const { count } = this.#options;
-    const enter = this.#store.txn().then(put(this.#key, "", { lease }), this.#waiters);
-    const { results } = await withRetries(this.#store, signal, () => enter.commit({ signal }));
-    const waiters = results[1];
-    const own = waiters.find(({ key }) => key === this.#key)!;
+    // A retry must not write the key again: Go's participants take their order from the modification revisions.
+    const enter = store
+      .txn()
+      .if(absent(key))
+      .then(put(key, "", { lease }), this.#readWaiters)
+      .else(this.#readWaiters);
+    const result = await withRetries(store, signal, () => enter.commit({ signal }));
+    const waiters = result.succeeded ? result.results[1] : result.results[0];
+
+    const own = waiters.find((waiter) => waiter.key === key)!;
     const before = waiters.indexOf(own);
     if (before >= count) {
       const text = `${before} processes are in the barrier ${JSON.stringify(this.#name)}, which is for ${count}`;
       throw new ConflictError(text, { code: "FAILED_PRECONDITION" });
     }
-    const ready = `${this.#name}/ready`;
     if (before === count - 1) {
-      await withRetries(this.#store, signal, () => this.#store.put(ready, "", { signal }));
+      await withRetries(store, signal, () => store.put(this.#ready, "", { signal }));
       return;
     }
+
     for (let from = own.createRevision + 1; ; ) {
-      if (await untilChanged(this.#store, { key: ready }, from, signal, "put")) return;
-      const { revision, readRevision } = await withRetries(this.#store, signal, () =>
-        this.#store.get(ready, upToDate({ signal })),
+      if (await untilChanged(store, { key: this.#ready }, from, signal, "put")) return;
+      const { revision, readRevision } = await withRetries(store, signal, () =>
+        store.get(this.#ready, upToDate({ signal })),
       );
       if (revision > own.createRevision) return;
       from = readRevision + 1;
     }
   }
 
-  /** Resolves when all processes have left. A crashed process leaves when its lease expires. */
+  /** Undoes `enter`. Returns false if it is too late, because the barrier has filled with this process in it. */
+  async #withdraw({ key }: Participant, signal: AbortSignal): Promise<boolean> {
+    const store = this.#store;
+    const { count } = this.#options;
+    for (;;) {
+      const { results, revision } = await store.txn().then(this.#readWaiters, get(this.#ready)).commit({ signal });
+      const [waiters, ready] = results;
+
+      const own = waiters.slice(0, count).find((waiter) => waiter.key === key);
+      if (own !== undefined && ready.revision > own.createRevision) return false;
+      if (own !== undefined && waiters.length >= count) {
+        // This process may be the last one, whose task that is.
+        await store.put(this.#ready, "", { signal });
+        return false;
+      }
+
+      const { succeeded } = await store
+        .txn()
+        .if(this.#noneEnteredAfter(revision), unchangedSince(this.#ready, ready.revision))
+        .then(remove(key))
+        .commit({ signal });
+      if (succeeded) return true;
+    }
+  }
+
+  /**
+   * Resolves when all processes have left. A crashed process leaves when its lease expires. After a TimeoutError this
+   * process is still in the barrier, and the others wait until it calls `leave` again, or `close`.
+   */
   async leave(options: WaitOptions = {}): Promise<void> {
     checkOptions("leave()", options, CALL_OPTIONS);
-    if (this.#lease === null)
-      throw new ConflictError("this process is not in the barrier", { code: "FAILED_PRECONDITION" });
-    await withWaitLimits(this.#store, options, [], (signal) => this.#leave(signal));
-    await this.close();
+    const me = this.#participant;
+    if (me === null) throw new ConflictError("this process is not in the barrier", { code: "FAILED_PRECONDITION" });
+
+    let mayHaveLeft = false;
+    const onDelete = (): void => {
+      mayHaveLeft = true;
+    };
+    const left = withWaitLimits(this.#store, options, [], (signal) => this.#leave(me, signal, onDelete));
+    await this.#undoOnTimeout(left, options, async (signal) => !mayHaveLeft || (await this.#reenter(me, signal)));
+
+    this.#participant = null;
+    await endLease(me.lease, this.#options);
   }
 
   /**
    * Leaves the barrier. The process that entered first waits until all other processes have left, and then resets the
-   * barrier. The other processes delete their keys immediately and wait for the first process.
+   * barrier. The other processes delete their keys immediately and wait for the first process. Calls `onDelete` before
+   * it deletes this process's key.
    */
-  async #leave(signal: AbortSignal): Promise<void> {
+  async #leave({ key }: Participant, signal: AbortSignal, onDelete: () => void): Promise<void> {
     const store = this.#store;
-    const look = store.txn().then(this.#waiters);
-    const end = store.txn().then(remove(`${this.#name}/ready`), remove(this.#key));
+    const look = store.txn().then(this.#readWaiters);
     for (;;) {
-      const { results } = await withRetries(store, signal, () => look.commit({ signal }));
-      const waiters = results[0];
+      const { results, revision } = await withRetries(store, signal, () => look.commit({ signal }));
+      const [waiters] = results;
       if (waiters.length === 0) return;
+
       const first = waiters[0]!;
       const last = waiters.at(-1)!;
-      if (first.key !== this.#key) {
-        await withRetries(store, signal, () => store.delete(this.#key, { signal }));
+      if (first.key !== key) {
+        if (waiters.some((waiter) => waiter.key === key)) {
+          onDelete();
+          await withRetries(store, signal, () => store.delete(key, { signal }));
+        }
         await untilDeleted(store, first.key, signal);
-      } else if (first === last) await withRetries(store, signal, () => end.commit({ signal }));
-      else await untilDeleted(store, last.key, signal);
+      } else if (first === last) {
+        const end = store.txn().if(this.#noneEnteredAfter(revision)).then(remove(this.#ready), remove(key));
+        onDelete();
+        await withRetries(store, signal, () => end.commit({ signal }));
+      } else await untilDeleted(store, last.key, signal);
     }
   }
 
-  /** Removes this process from the barrier without waiting for the others. */
+  /** Undoes `leave`. Returns false if it is too late, because all processes have left. */
+  async #reenter(me: Participant, signal: AbortSignal): Promise<boolean> {
+    const { key, lease } = me;
+    // A process that has closed the barrier or lost its lease is out, with or without `leave`.
+    if (this.#participant !== me || lease.signal.aborted) return true;
+
+    try {
+      const result = await this.#store
+        .txn()
+        .if(exists(this.#waiters), absent(key))
+        .then(put(key, "", { lease }))
+        .else(get(key))
+        .commit({ signal });
+      return result.succeeded || result.results[0].revision !== 0;
+    } catch (error) {
+      const isLeaseLost = error instanceof NotFoundError;
+      if (isLeaseLost) return true;
+      throw error;
+    }
+  }
+
+  /**
+   * Awaits `call`, and runs the idempotent `undo` if it times out. If that returns false, the others have gone on, so
+   * the call has succeeded after all.
+   */
+  async #undoOnTimeout(
+    call: Promise<void>,
+    { signal }: WaitOptions,
+    undo: (signal: AbortSignal) => Promise<boolean>,
+  ): Promise<void> {
+    try {
+      await call;
+    } catch (error) {
+      const isTimeout = error instanceof TimeoutError && error !== signal?.reason;
+      if (!isTimeout) throw error;
+
+      const limits = { signal, timeout: UNDO_MS, mayBeApplied: () => true };
+      const isUndone = await withWaitLimits(this.#store, limits, [], (given) =>
+        withRetries(this.#store, given, () => undo(given)),
+      );
+      if (isUndone) throw error;
+    }
+  }
+
+  /**
+   * Removes this process from the barrier without waiting for the others. If no member is reachable, it is removed when
+   * its lease expires, at the latest.
+   */
   async close(): Promise<void> {
-    const lease = this.#lease;
-    this.#lease = null;
-    if (lease === null) return;
-    if (lease === this.#options.lease && !lease.signal.aborted) await this.#store.delete(this.#key);
-    await endLease(lease, this.#options);
+    const me = this.#participant;
+    this.#participant = null;
+    if (me === null) return;
+
+    const { key, lease } = me;
+    if (lease === this.#options.lease) await removeFromSharedLease(this.#store, lease, () => this.#store.delete(key));
+    else await lease.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -215,8 +348,12 @@ export class DoubleBarrier {
   }
 
   /** The operation that reads the processes in the barrier, oldest first. */
-  get #waiters(): Operation<Selected<undefined>> {
-    return getAll(`${this.#name}/waiters`, { sortBy: "createRevision", keysOnly: true });
+  get #readWaiters(): Operation<Selected<undefined>> {
+    return getAll(this.#waiters, { sortBy: "createRevision", keysOnly: true });
+  }
+
+  #noneEnteredAfter(revision: number): Condition {
+    return compare(this.#waiters, "createRevision", "<", revision + 1);
   }
 }
 

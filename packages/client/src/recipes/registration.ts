@@ -7,8 +7,9 @@
  */
 
 import { type Abortable, listen, stopListening } from "../cluster/abortable-wait.ts";
-import { ClosedError, LeaseLostError, NotFoundError } from "../errors.ts";
+import { ClosedError, LeaseLostError, NotFoundError, UnknownOutcomeError } from "../errors.ts";
 import type { Key } from "../key.ts";
+import { bytes, encodeValue } from "../keys/codec.ts";
 import { CALL_OPTIONS, type CallOptions } from "../keys/options.ts";
 import { checkOptions } from "../keys/unknown-options.ts";
 import type { Lease, LeaseState } from "../lease/lease.ts";
@@ -16,9 +17,9 @@ import type { Store } from "../store.ts";
 import { get, put, remove, type TypedKey } from "../txn/operation.ts";
 import { showGetters } from "../visible-fields.ts";
 import {
-  endLease,
   leaseFor,
   lifetimeOf,
+  removeFromSharedLease,
   type SharedLeaseOptions,
   withinTimeout,
   withRetries,
@@ -43,6 +44,8 @@ export class Registration<Value> {
   #lease: Lease | null = null;
   /** The last known modification revision of the key; 0 if it does not exist. */
   #revision = 0;
+  /** True if a write has got no response since the last confirmed one, so that `#revision` may be out of date. */
+  #isDoubtful = false;
   /** Incremented on each change of the desired state. */
   #desiredVersion = 0;
   #reconciling: Promise<void> | null = null;
@@ -108,12 +111,13 @@ export class Registration<Value> {
 
   /**
    * Publishes a new value. On timeout the call rejects with UnknownOutcomeError, and the value is written as soon as
-   * the store responds.
+   * the store responds. After a CodecError the registration keeps its previous value.
    */
-  update(value: Value, options: CallOptions = {}): Promise<void> {
+  async update(value: Value, options: CallOptions = {}): Promise<void> {
     checkOptions("update()", options, CALL_OPTIONS);
+    encodeValue(this.#key.codec, value, this.#key.name);
     this.#value = value;
-    return this.#change(options);
+    await this.#change(options);
   }
 
   /**
@@ -135,7 +139,7 @@ export class Registration<Value> {
     this.#change({}).catch(() => {});
   }
 
-  /** Deregisters the process. If no member is reachable, the entry expires with its lease. */
+  /** Deregisters the process. If no member is reachable, the entry expires with its lease, at the latest. */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
@@ -152,8 +156,8 @@ export class Registration<Value> {
     const lease = this.#lease;
     if (lease === null) return;
     stopListening(lease.signal, this.#leaseLost);
-    if (lease === this.#options.lease && !lease.signal.aborted) await this.#remove();
-    await endLease(lease, this.#options);
+    if (lease === this.#options.lease) await removeFromSharedLease(this.#store, lease, () => this.#remove());
+    else await lease.close();
   }
 
   /** Rewrites the key whenever it is deleted. */
@@ -206,16 +210,20 @@ export class Registration<Value> {
     for (;;) {
       this.#closing.signal.throwIfAborted();
       const lease = await this.#liveLease();
+      const { name, codec } = this.#key;
+      const stored = encodeValue(codec, this.#value, name);
       try {
         const result = await this.#store
           .txn()
           .if(this.#key.unchangedSince(this.#revision))
-          .then(put(this.#key, this.#value, { lease }))
+          .then(put(name, stored, { codec: bytes, lease }))
           .else(get(this.#key))
           .commit();
         this.#revision = result.succeeded ? result.revision : result.results[0].revision;
+        this.#isDoubtful &&= !result.succeeded;
         if (result.succeeded) return;
       } catch (error) {
+        this.#isDoubtful ||= error instanceof UnknownOutcomeError;
         // NotFoundError means that the lease has expired before this process noticed.
         if (!(error instanceof NotFoundError)) throw error;
         if (lease === this.#options.lease) throw new LeaseLostError(error.message, { code: "NOT_FOUND", cause: error });
@@ -226,7 +234,20 @@ export class Registration<Value> {
 
   /** Deletes the key, unless another process has written it since. */
   async #remove(): Promise<void> {
-    await this.#store.txn().if(this.#key.unchangedSince(this.#revision)).then(remove(this.#key)).commit();
+    for (;;) {
+      const result = await this.#store
+        .txn()
+        .if(this.#key.unchangedSince(this.#revision))
+        .then(remove(this.#key))
+        .else(get(this.#key))
+        .commit();
+      if (result.succeeded) return;
+
+      const [found] = result.results;
+      const isOwnWrite = this.#isDoubtful && found.lease === this.#lease?.id;
+      if (!isOwnWrite) return;
+      this.#revision = found.revision;
+    }
   }
 
   async #liveLease(): Promise<Lease> {

@@ -205,3 +205,19 @@ export function leaseFor(
 export async function endLease(lease: Lease, options: SharedLeaseOptions): Promise<void> {
   if (lease !== options.lease) await lease.close();
 }
+
+/**
+ * Runs the idempotent `remove`, which deletes a recipe's key from the caller's shared lease. Like the revocation of a
+ * lease, it resolves even if no member is reachable. The shared lease may survive the outage, so the retries then go on
+ * in the background until it ends.
+ */
+export async function removeFromSharedLease(store: Store, lease: Lease, remove: () => Promise<unknown>): Promise<void> {
+  if (lease.signal.aborted) return;
+
+  try {
+    await withinTimeout(store, {}, () => withRetries(store, lease.signal, remove));
+  } catch (error) {
+    const isRemovedLater = error instanceof TimeoutError || lease.signal.aborted;
+    if (!isRemovedLater) throw error;
+  }
+}
