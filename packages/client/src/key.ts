@@ -4,6 +4,7 @@ import { type UpdateOptions, updateKey } from "./compare-and-swap.ts";
 import type { ClientCore } from "./core.ts";
 import { ConflictError } from "./errors.ts";
 import { type Codec, encodedNow, encodeValue } from "./keys/codec.ts";
+import { warnOfDroppedFields } from "./keys/dropped-fields.ts";
 import type { Entry } from "./keys/entry.ts";
 import { type KeyName, type KeySpace, shown } from "./keys/key-space.ts";
 import {
@@ -101,23 +102,24 @@ export class Key<Value = string> implements TypedKey<Value> {
     }
   }
 
-  /** Writes the key, replacing any previous value. */
+  /**
+   * Writes the key, replacing any previous value. That includes stored fields which the schema of `json()` strips. If
+   * this program has read them, a QuorateWarning names them, once for each schema. {@link update} keeps them.
+   */
   async put(value: Value, options: WriteOptions = {}): Promise<Written<Value>> {
     checkOptions("put()", options, PUT_OPTIONS);
     const { ifRevision, previous } = options;
     if (expires(options)) {
-      const key = new Key(
-        this.#core,
-        this.space,
-        this.space.nameBytes(this.stored),
-        encodedNow(this.codec, value, this.name),
-      );
+      const codec = this.#codecWriting(value, ifRevision);
+      const key = new Key(this.#core, this.space, this.space.nameBytes(this.stored), codec);
       const write = (lease: bigint, limits: CallOptions) => key.put(value, { ...limits, ifRevision, previous, lease });
       return await withExpiry(this.#core, options, write);
     }
     checkLease(options);
     if (ifRevision !== undefined) return await this.#putIf(value, ifRevision, options);
-    const request = putRequest(this.stored, encodeValue(this.codec, value, this.name), options);
+    const encoded = encodeValue(this.codec, value, this.name);
+    warnOfDroppedFields(this.codec, this.stored, this.name, encoded);
+    const request = putRequest(this.stored, encoded, options);
     try {
       const { header, prevKv } = await this.#core.cluster.call(putMethod, request, limitsOf(options));
       return written(this, prevKv, this.space, header!.revision);
@@ -208,13 +210,22 @@ export class Key<Value = string> implements TypedKey<Value> {
 
   async #putIf(value: Value, revision: number, options: CallOptions & PutOptions): Promise<Written<Value>> {
     const { lease = 0n, previous } = options;
+    const { name, space, stored } = this;
+    const target = { name, space, stored, codec: this.#codecWriting(value, revision) };
     const result = await new Txn(this.#core.cluster, this.space)
       .if(this.unchangedSince(revision))
-      .then(put(this as TypedKey<Value>, value, { lease, previous }))
+      .then(put(target, value, { lease, previous }))
       .else(get(this as TypedKey<Value>))
       .commit(callOptionsOf(options));
     if (!result.succeeded) throw this.#conflict(revision, result.results[0].revision);
     return result.results[0];
+  }
+
+  /** Returns a codec that writes `value` as it is now. Warns of dropped fields, unless the write only creates the key. */
+  #codecWriting(value: Value, ifRevision: number | undefined): Codec<Value> {
+    const codec = encodedNow(this.codec, value, this.name);
+    if (ifRevision !== 0) warnOfDroppedFields(this.codec, this.stored, this.name, codec.encode(value));
+    return codec;
   }
 
   #conflict(expected: number, found: number): ConflictError {

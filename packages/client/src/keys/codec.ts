@@ -90,6 +90,12 @@ export function json<Value>(given?: StandardSchema<Value> | ((stored: unknown) =
   return schema === null ? codec : Object.assign(codec, { [SCHEMA]: schema });
 }
 
+/** Returns the schema or the check that was given to `json()`; null for any other codec. */
+export function schemaOf(codec: object): object | null {
+  const marked = codec as { readonly [SCHEMA]?: object; readonly [CHECK]?: object };
+  return marked[SCHEMA] ?? marked[CHECK] ?? null;
+}
+
 /**
  * Like JSON.parse, but with an error message that does not quote the input. The input may be a secret, and errors get
  * logged.

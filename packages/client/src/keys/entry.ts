@@ -8,7 +8,8 @@
 import type { KeyValue } from "@quorate/api/messages";
 import type { CodecError } from "../errors.ts";
 import { INSPECT } from "../visible-fields.ts";
-import { type Codec, decodeValue } from "./codec.ts";
+import { type Codec, decodeValue, schemaOf } from "./codec.ts";
+import { noteStrippedFields } from "./dropped-fields.ts";
 import type { KeySpace } from "./key-space.ts";
 
 // This is a class only for the compiler, which leaves a class's accessors and methods out of the type of `{ ...entry }`.
@@ -78,6 +79,7 @@ export function toEntry<Value>(
   Object.defineProperty(entry, "toJSON", TO_JSON);
   Object.defineProperty(entry, INSPECT, TO_SHOWN);
   if (kv.version > 0) setValue(entry, codec, kv.value, key);
+  if (schemaOf(codec) !== null && isReadable(entry as Entry<Value>)) noteStrippedFields(codec, kv, entry.value);
   return entry as Entry<Value>;
 }
 

@@ -129,6 +129,11 @@ export function isContainer(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null;
 }
 
+/** True for an object that is not an array. */
+export function isObject(value: unknown): value is Record<string, unknown> {
+  return isContainer(value) && !Array.isArray(value);
+}
+
 function issueText({ message, path = [] }: Issue): string {
   const keys = Array.from(path, (part) => String(typeof part === "object" ? part.key : part)).join(".");
   return keys === "" || message.startsWith(`${keys} `) ? message : `${keys}: ${message}`;

@@ -6,7 +6,7 @@
  * A field is kept only if it does not change what this program reads from the result.
  */
 import { nullOnError } from "@quorate/platform";
-import { differences, isContainer } from "./standard-schema.ts";
+import { differences, isContainer, isObject } from "./standard-schema.ts";
 
 /** The fields that identify an object after it is edited or moved. */
 const ID_FIELDS = ["id", "key", "name"];
@@ -257,8 +257,4 @@ function asJson(value: unknown): unknown {
     return typeof each === "bigint" ? String(each) : each;
   };
   return nullOnError(() => JSON.parse(JSON.stringify(value, replace)));
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return isContainer(value) && !Array.isArray(value);
 }

@@ -6,6 +6,7 @@
 import { SortOrder, SortTarget } from "@quorate/api";
 import type { Compare, Init, KeyValue, PutRequest, RangeRequest, RequestOp, ResponseOp } from "@quorate/api/messages";
 import { type Codec, encodeValue, text } from "../keys/codec.ts";
+import { warnOfDroppedFields } from "../keys/dropped-fields.ts";
 import { type Entry, toEntry } from "../keys/entry.ts";
 import type { KeyName, KeyRange, KeySelection, KeySpace } from "../keys/key-space.ts";
 import { maybeWhole, oneOf } from "../keys/options.ts";
@@ -134,7 +135,10 @@ export function put<Value>(
   checkLease(options);
   const codec = codecOf(key, options.codec);
   const encoded = encodeValue(codec, value, nameOf(key));
-  return write(key, codec, (stored) => putRequest(stored, encoded, options));
+  return write(key, codec, (stored) => {
+    warnOfDroppedFields(codec, stored, nameOf(key), encoded);
+    return putRequest(stored, encoded, options);
+  });
 }
 
 /**

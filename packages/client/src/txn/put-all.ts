@@ -2,6 +2,7 @@
 import type { ClientCore } from "../core.ts";
 import { Key } from "../key.ts";
 import { bytes, type Codec, encodeValue, text } from "../keys/codec.ts";
+import { warnOfDroppedFields } from "../keys/dropped-fields.ts";
 import type { KeyName, KeySpace } from "../keys/key-space.ts";
 import { type CallOptions, callOptionsOf } from "../keys/options.ts";
 import { expires, type TtlOptions, withExpiry } from "../lease/key-expiry.ts";
@@ -66,6 +67,7 @@ export async function putAll<Value>(
     const key = new Key(core, space, name, bytes);
     const id = Buffer.from(key.stored).toString("latin1");
     const encoded = encodeValue(codec, value, key.name);
+    warnOfDroppedFields(codec, key.stored, key.name, encoded);
     const itsBytes = key.stored.length + encoded.length;
     if (operations.size === OPERATIONS_MAX || sizeBytes + itsBytes > BYTES_MAX || operations.has(id)) await write();
     operations.set(id, [key, encoded]);
