@@ -51,11 +51,28 @@ describe("questions are answered as coredns.txt says", async () => {
     Object.fromEntries([...expected.matchAll(/^(\/\S+) +(.+)$/gm)].map(([, key, value]) => [key!, value!])),
   );
 
-  it("by the example", async () => {
-    await using names = await store.replica(PREFIX, { codec: json(readService) });
+  it("by the example, except that a name without any valid value does not exist", async () => {
+    const invalid: string[] = [];
+    await using names = await store.replica(PREFIX, {
+      codec: json(readService),
+      onInvalid: (_, { key }) => invalid.push(key),
+    });
     const resolver = new Resolver(new ServiceDirectory(names), ZONES);
     const ask: Ask = (request) => respond(request, (question) => resolver.resolve(question))!;
-    assert.equal(await transcript(ask), expected);
+    const answers = expected.replaceAll("  SERVFAIL", "  NXDOMAIN");
+    assert.equal(await transcript(ask), answers);
+    assert.deepEqual(invalid, [`${PREFIX}local/example/bad/json`, `${PREFIX}local/example/bad/port`]);
+
+    // After a typo, a name keeps its last valid value.
+    const key = store.key(`${PREFIX}local/example/one`);
+    const { previous } = await key.put('{"host":10.0.0.9}', { previous: true });
+    try {
+      await names.sync();
+      assert.equal(await transcript(ask), answers);
+      assert.equal(invalid.at(-1), key.name);
+    } finally {
+      await key.put(previous!.value);
+    }
   });
 
   it("by CoreDNS", { skip: COREDNS === undefined && "the variable COREDNS names no CoreDNS" }, async () => {

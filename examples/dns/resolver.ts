@@ -2,14 +2,13 @@
  * Resolves a DNS question by the rules of CoreDNS's etcd plugin: a name has the services of all its subdomains, and a
  * service's host is an IP address or an alias (CNAME).
  */
-import { CodecError } from "@quorate/client";
 import type { Answer, Question, RecordType } from "dns-packet";
 import { isWithin, plain, withoutLabels } from "./names.ts";
 import { ofOneGroup, once, piecesOf, weightsOf } from "./records.ts";
 import { isAddress, typeOf } from "./service.ts";
 import type { NamedService, ServiceDirectory } from "./service-directory.ts";
 
-export const RCODES = { ok: 0, failure: 2, noSuchName: 3, notImplemented: 4, refused: 5 } as const;
+export const RCODES = { ok: 0, noSuchName: 3, notImplemented: 4, refused: 5 } as const;
 
 export interface Resolution {
   readonly rcode: number;
@@ -47,16 +46,12 @@ export class Resolver {
     if (zone === undefined) return { rcode: RCODES.refused };
     const authorities = [this.#authority(zone)];
     if (type === "SOA") return { rcode: RCODES.ok, answers: authorities };
-    try {
-      const services = this.#services(name, type);
-      if (services === undefined) return { rcode: RCODES.noSuchName, authorities };
-      const records = this.#records(name, type, services);
-      return records.answers?.length ? { rcode: RCODES.ok, ...records } : { rcode: RCODES.ok, authorities };
-    } catch (error) {
-      // A stored value is invalid, so fail rather than return an incomplete answer.
-      if (!(error instanceof CodecError)) throw error;
-      return { rcode: RCODES.failure, authorities };
-    }
+
+    const services = this.#services(name, type);
+    if (services === undefined) return { rcode: RCODES.noSuchName, authorities };
+
+    const records = this.#records(name, type, services);
+    return records.answers?.length ? { rcode: RCODES.ok, ...records } : { rcode: RCODES.ok, authorities };
   }
 
   #zoneOf(name: string): string | undefined {

@@ -49,7 +49,7 @@ export class ServiceDirectory {
 
   /**
    * Returns the services of all subdomains of `name`, or else of the name itself. `*` and `any` match any one label.
-   * Returns undefined if the name does not exist. Throws CodecError if a value is invalid.
+   * Returns undefined if the name does not exist.
    */
   below(name: string): NamedService[] | undefined {
     const { path, matches } = search(name);
