@@ -90,35 +90,16 @@ onBothStores({ size: 1 }, (clusters) => {
     assert.equal(await other.count("round/waiters"), 1);
   });
 
-  testClients("a process whose leave() times out is still inside, and may leave again", async (clients) => {
+  testClients("a process whose leave() times out holds nobody up, and may leave again", async (clients) => {
     const { other, expire } = clients;
     const { first, second } = await enterBoth(clients);
     const leaving = assert.rejects(second.leave(LIMITED), TimeoutError);
     await untilCount(other, "round/waiters", 1);
     await expire(TIMEOUT_MS);
     await leaving;
-    assert.equal(await other.count("round/waiters"), 2);
 
-    await Promise.all([first.leave(), second.leave()]);
-    assert.equal(await other.count("round/"), 0);
-  });
-
-  testClients("leave() succeeds if it times out after all have left", async (clients) => {
-    const { store, other, expire } = clients;
-    const { first, second } = await enterBoth(clients);
-    // The read that follows the deletion of its key never returns, so it cannot see the first process leave.
-    let plainCallCount = 0;
-    using _ = beforeCalls(store, async (request) => {
-      if ("compare" in request) return;
-      plainCallCount++;
-      if (plainCallCount === 2) await new Promise(() => {});
-    });
-
-    const leaving = second.leave(LIMITED);
     await first.leave();
-    await until("it waits for the first process", () => plainCallCount >= 2);
-    await expire(TIMEOUT_MS);
-    await leaving;
+    await second.leave();
     assert.equal(await other.count("round/"), 0);
   });
 

@@ -6,7 +6,7 @@
  *     NAME/waiters/<id>     one process inside the double barrier; attached to its lease
  *     NAME/ready            enough processes have entered
  */
-import { ConflictError, NotFoundError, TimeoutError } from "../errors.ts";
+import { ConflictError, TimeoutError } from "../errors.ts";
 import { CREATE_OPTIONS } from "../key.ts";
 import type { Entry } from "../keys/entry.ts";
 import { CALL_OPTIONS, type CallOptions, upToDate, wholeNumber } from "../keys/options.ts";
@@ -14,7 +14,7 @@ import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import type { TtlOptions } from "../lease/key-expiry.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
-import { absent, compare, exists, unchangedSince } from "../txn/condition.ts";
+import { absent, compare, unchangedSince } from "../txn/condition.ts";
 import {
   type Condition,
   get,
@@ -132,7 +132,7 @@ const UNDO_MS = 3000;
 /**
  * One process's handle on a double barrier. Created by `doubleBarrier`.
  *
- * A call that times out undoes its write before it rejects with TimeoutError. If the store does not confirm that within
+ * An `enter` that times out undoes its write before it rejects with TimeoutError. If the store does not confirm that within
  * three more seconds, the call rejects with UnknownOutcomeError.
  */
 export class DoubleBarrier {
@@ -169,7 +169,7 @@ export class DoubleBarrier {
 
     const entered = withWaitLimits(this.#store, options, [lease.signal], (signal) => this.#enter(me, signal));
     try {
-      await this.#undoOnTimeout(entered, options, (signal) => this.#withdraw(me, signal));
+      await this.#withdrawOnTimeout(entered, me, options);
     } catch (error) {
       const closed = this.close().catch(() => {});
       // A caller that cancels should not have to wait for an unresponsive store.
@@ -237,20 +237,15 @@ export class DoubleBarrier {
   }
 
   /**
-   * Resolves when all processes have left. A crashed process leaves when its lease expires. After a TimeoutError this
-   * process is still in the barrier, and the others wait until it calls `leave` again, or `close`.
+   * Resolves when all processes have left. A crashed process leaves when its lease expires. A TimeoutError ends only the
+   * wait: the others may have seen this process leave, and the call is safe to repeat.
    */
   async leave(options: WaitOptions = {}): Promise<void> {
     checkOptions("leave()", options, CALL_OPTIONS);
     const me = this.#participant;
     if (me === null) throw new ConflictError("this process is not in the barrier", { code: "FAILED_PRECONDITION" });
 
-    let mayHaveLeft = false;
-    const onDelete = (): void => {
-      mayHaveLeft = true;
-    };
-    const left = withWaitLimits(this.#store, options, [], (signal) => this.#leave(me, signal, onDelete));
-    await this.#undoOnTimeout(left, options, async (signal) => !mayHaveLeft || (await this.#reenter(me, signal)));
+    await withWaitLimits(this.#store, options, [], (signal) => this.#leave(me, signal));
 
     this.#participant = null;
     await endLease(me.lease, this.#options);
@@ -258,10 +253,9 @@ export class DoubleBarrier {
 
   /**
    * Leaves the barrier. The process that entered first waits until all other processes have left, and then resets the
-   * barrier. The other processes delete their keys immediately and wait for the first process. Calls `onDelete` before
-   * it deletes this process's key.
+   * barrier. The other processes delete their keys immediately and wait for the first process.
    */
-  async #leave({ key }: Participant, signal: AbortSignal, onDelete: () => void): Promise<void> {
+  async #leave({ key }: Participant, signal: AbortSignal): Promise<void> {
     const store = this.#store;
     const look = store.txn().then(this.#readWaiters);
     for (;;) {
@@ -272,60 +266,28 @@ export class DoubleBarrier {
       const first = waiters[0]!;
       const last = waiters.at(-1)!;
       if (first.key !== key) {
-        if (waiters.some((waiter) => waiter.key === key)) {
-          onDelete();
-          await withRetries(store, signal, () => store.delete(key, { signal }));
-        }
+        await withRetries(store, signal, () => store.delete(key, { signal }));
         await untilDeleted(store, first.key, signal);
       } else if (first === last) {
         const end = store.txn().if(this.#noneEnteredAfter(revision)).then(remove(this.#ready), remove(key));
-        onDelete();
         await withRetries(store, signal, () => end.commit({ signal }));
       } else await untilDeleted(store, last.key, signal);
     }
   }
 
-  /** Undoes `leave`. Returns false if it is too late, because all processes have left. */
-  async #reenter(me: Participant, signal: AbortSignal): Promise<boolean> {
-    const { key, lease } = me;
-    // A process that has closed the barrier or lost its lease is out, with or without `leave`.
-    if (this.#participant !== me || lease.signal.aborted) return true;
-
+  /** Awaits `entered`, and withdraws if it times out. Resolves after all if the barrier has filled with this process in it. */
+  async #withdrawOnTimeout(entered: Promise<void>, me: Participant, { signal }: WaitOptions): Promise<void> {
     try {
-      const result = await this.#store
-        .txn()
-        .if(exists(this.#waiters), absent(key))
-        .then(put(key, "", { lease }))
-        .else(get(key))
-        .commit({ signal });
-      return result.succeeded || result.results[0].revision !== 0;
-    } catch (error) {
-      const isLeaseLost = error instanceof NotFoundError;
-      if (isLeaseLost) return true;
-      throw error;
-    }
-  }
-
-  /**
-   * Awaits `call`, and runs the idempotent `undo` if it times out. If that returns false, the others have gone on, so
-   * the call has succeeded after all.
-   */
-  async #undoOnTimeout(
-    call: Promise<void>,
-    { signal }: WaitOptions,
-    undo: (signal: AbortSignal) => Promise<boolean>,
-  ): Promise<void> {
-    try {
-      await call;
+      await entered;
     } catch (error) {
       const isTimeout = error instanceof TimeoutError && error !== signal?.reason;
       if (!isTimeout) throw error;
 
       const limits = { signal, timeout: UNDO_MS, mayBeApplied: () => true };
-      const isUndone = await withWaitLimits(this.#store, limits, [], (given) =>
-        withRetries(this.#store, given, () => undo(given)),
+      const isWithdrawn = await withWaitLimits(this.#store, limits, [], (given) =>
+        withRetries(this.#store, given, () => this.#withdraw(me, given)),
       );
-      if (isUndone) throw error;
+      if (isWithdrawn) throw error;
     }
   }
 
