@@ -67,5 +67,5 @@ function filesIn(directory) {
 
 function state(path) {
   const stats = statSync(path);
-  return stats.isFile() ? `${stats.size} ${Math.round(stats.mtimeMs)}` : "";
+  return stats.isFile() ? `${stats.size} ${stats.mtimeMs}` : "";
 }

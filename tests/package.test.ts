@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
+import { hash } from "node:crypto";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -59,7 +60,6 @@ describe("the package", { timeout: 300_000 }, () => {
     const folder = installed("from-tarball", join(scratch, packed.filename));
     const { scripts } = JSON.parse(readFileSync(join(folder, "node_modules/quorate/package.json"), "utf8"));
     assert.ok(!("prepare" in scripts), "npm warns of a tarball with this script");
-    assert.deepEqual(JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")), SETTINGS);
     await tryCommand(folder);
     await t.test(
       "which shares data directories with other versions of Node",
@@ -71,12 +71,11 @@ describe("the package", { timeout: 300_000 }, () => {
     tryModule(folder);
     await t.test("and runs members without any native code or script", async () => {
       const plain = installed("plain", join(scratch, packed.filename), ["--omit=optional", "--ignore-scripts"]);
-      const files = readdirSync(join(plain, "node_modules"), { recursive: true, withFileTypes: true });
+      const paths = filesIn(join(plain, "node_modules"));
       assert.deepEqual(
-        files.filter(({ name }) => name.endsWith(".node")),
+        paths.filter((path) => path.endsWith(".node")),
         [],
       );
-      const paths = files.filter((each) => each.isFile()).map(({ parentPath, name }) => join(parentPath, name));
       const sizeBytes = paths.reduce((total, path) => total + statSync(path).size, 0);
       assert.ok(sizeBytes < INSTALLED_BYTES_MOST, `${sizeBytes} bytes`);
       await tryCommand(plain);
@@ -84,9 +83,13 @@ describe("the package", { timeout: 300_000 }, () => {
     });
   });
 
-  it("is built completely from a fresh clone", () => {
+  it("is built completely from a fresh clone, without touching a tracked file", () => {
     const clone = copyCheckout(join(scratch, "clone"));
+    const tracked = filesIn(clone);
+    const before = tracked.map(stateOf);
     const [packed] = JSON.parse(run("npm", ["pack", "--json"], clone)) as [Packed];
+    assert.deepEqual(tracked.map(stateOf), before);
+
     const paths = packed.files.map(({ path }) => path);
     // TypeScript reads the first two where it resolves modules as for CommonJS, which knows no `exports`.
     const types = [SETTINGS.types, SETTINGS.typesVersions["*"].testing[0], SETTINGS.exports["./testing"].require.types];
@@ -115,7 +118,9 @@ describe("the package", { timeout: 300_000 }, () => {
     const url = gitUrlOfCopy(join(scratch, "global-repository"));
     const { status, stderr } = spawnSync("npm", [...INSTALL, "--global", url], options);
     assert.notEqual(status, 0);
-    execFileSync("sh", ["-c", /npm install -g .*/.exec(stderr)![0]], { ...options, stdio: "pipe" });
+    const advised = spawnSync("sh", ["-c", /npm install -g .*/.exec(stderr)![0]], options);
+    assert.equal(advised.status, 0, advised.stderr);
+    assert.doesNotMatch(advised.stderr, /install scripts/);
     assert.match(run(join(prefix, "bin/quorate"), ["version"], prefix), /^quorate /);
     const uninstall = /`(npm uninstall .*?)`/.exec(readFileSync(join(ROOT, "docs/reference/deployment.md"), "utf8"))!;
     execFileSync("sh", ["-c", uninstall[1]!], { ...options, stdio: "pipe" });
@@ -155,6 +160,17 @@ it("every script that runs sources or a developer's tool installs them first, al
     assert.ok([install, `${install} && node build/build.js`].includes(SETTINGS.scripts[`pre${name}`]), name);
   }
 });
+
+function filesIn(directory: string): string[] {
+  const entries = readdirSync(directory, { recursive: true, withFileTypes: true });
+  return entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name));
+}
+
+/** Describes a file's bytes and times. The ctime reveals an edit that was undone and whose mtime was reset. */
+function stateOf(path: string): string {
+  const { mtimeNs, ctimeNs } = statSync(path, { bigint: true });
+  return `${path} ${hash("sha256", readFileSync(path))} ${mtimeNs} ${ctimeNs}`;
+}
 
 async function tryCommand(folder: string): Promise<void> {
   const server = await ServerProcess.quorate({ main: join(folder, "node_modules/.bin/quorate") });
