@@ -6,7 +6,7 @@ import { type TestContext, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { newClusterConfigOnPorts, writeClusterConfig } from "../packages/cli/src/cluster/local/cluster-config.ts";
 import { ClusterUpProcess, freshDirectory } from "./harness/cluster-up.ts";
-import { MAIN, NODE, RunningCommand, runQuorate } from "./harness/processes.ts";
+import { type CommandResult, MAIN, NODE, RunningCommand, runQuorate } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 
 /** Disables the strict reconfiguration check, which would add seconds before each change. */
@@ -199,6 +199,35 @@ test("remove does not fall back to another cluster if the local one is stopped o
   writeClusterConfig(join(cwd, "quorate-cluster.etcd"), newClusterConfigOnPorts([await freePort(), await freePort()]));
   assert.match(await failure("remove", "m1"), /is not running; start it with/);
   assert.match(await failure("remove", "10.0.0.4"), /ECONNREFUSED/);
+});
+
+test("a change of the local cluster warns of the variables that name another, unless a flag chooses the cluster", async (t) => {
+  const { cwd, up, endpoint } = place(t);
+  await up("--members=2");
+  const dryRun = (environment: Record<string, string>, ...args: string[]): Promise<CommandResult> =>
+    runQuorate(["cluster", ...args, "--dry-run"], { cwd, environment });
+  const warningOf = async (environment: Record<string, string>, ...args: string[]): Promise<string> => {
+    const { code, stderr } = await dryRun(environment, ...args);
+    assert.equal(code, 0, stderr);
+    return stderr;
+  };
+
+  // The file does not exist: a command that ignores it must not read it.
+  const clientFile = { QUORATE_CLIENT_FILE: "prod.pem" };
+  for (const command of [["add"], ["remove", "m2"], ["replace", "m2", "--with=m3"], ["resize", "m1"]]) {
+    const warning = await warningOf(clientFile, ...command);
+    assert.match(warning, /^Warning: .* local cluster in \.\/quorate-cluster\.etcd, and ignores QUORATE_CLIENT_FILE\./);
+    assert.doesNotMatch(warning, /prod\.pem/);
+  }
+
+  const otherEndpoint = `127.0.0.1:${await freePort()}`;
+  assert.match(await warningOf({ ETCDCTL_ENDPOINTS: otherEndpoint }, "remove", "m2"), /ignores ETCDCTL_ENDPOINTS\./);
+  assert.equal(await warningOf({ ETCDCTL_ENDPOINTS: endpoint("m1") }, "remove", "m2"), "");
+
+  assert.equal(await warningOf(clientFile, "remove", "m2", "--data-dir=quorate-cluster.etcd"), "");
+  assert.equal(await warningOf(clientFile, "remove", "m2", `--endpoints=${endpoint("m1")}`), "");
+  assert.match((await dryRun({}, "remove", "m2", `--endpoints=${otherEndpoint}`)).stderr, /ECONNREFUSED/);
+  assert.match((await dryRun(clientFile, "remove", "m2", "--client-file=prod.pem")).stderr, /^quorate .*prod\.pem/);
 });
 
 test("remove, replace, resize and status reject a --data-dir whose member belongs to another cluster than the one that responds", async (t) => {

@@ -4,14 +4,16 @@
  * `cluster.json` (member-slots.ts).
  */
 import { join } from "node:path";
+import { clientFileIn } from "@quorate/client/client-file";
 import { type Change, type MemberState, planOf } from "@quorate/health";
 import { existsForThisUser } from "@quorate/server/file-lookup";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
-import { resolveConnection } from "../connection/connection-options.ts";
+import { credentialsOf } from "../connection/connection-options.ts";
+import { parseAddress } from "../connection/endpoint-client.ts";
 import { ChangeExecutor, corruptIdsIn, type JoinStrategy, memberStatesIn } from "../membership/change-executor.ts";
 import { lifetimeOf } from "../membership/join-token-command.ts";
 import { type OptionValues, textOf, UsageError } from "../option-parser.ts";
-import { directoryFlag, directoryOf, ownCommand, shownDirectory } from "../suggested-commands.ts";
+import { DIRECTORY_DEFAULT, directoryFlag, directoryOf, ownCommand, shownDirectory } from "../suggested-commands.ts";
 import {
   type ClusterConfig,
   clientUrl,
@@ -87,12 +89,15 @@ export function localDirectoryOf(values: OptionValues): string | null {
   if (!existsForThisUser(join(directory, "cluster.json")) || textOf(values, "client-file") !== undefined) return null;
   const given = textOf(values, "endpoints") ?? (process.env.ETCDCTL_ENDPOINTS || undefined);
   if (given === undefined) return directory;
-  const ports = given
+  return hasLocalEndpoint(given, requireClusterConfig(directory)) ? directory : null;
+}
+
+/** True if one of the comma-separated `endpoints` is a member of the local cluster. */
+function hasLocalEndpoint(endpoints: string, config: ClusterConfig): boolean {
+  const ports = endpoints
     .split(",")
     .map((each) => /^(?:http:\/\/)?(?:127\.0\.0\.1|localhost):(\d+)\/?$/.exec(each.trim())?.[1]);
-  return slotsOf(requireClusterConfig(directory)).some(({ clientPort }) => ports.includes(String(clientPort)))
-    ? directory
-    : null;
+  return slotsOf(config).some(({ clientPort }) => ports.includes(String(clientPort)));
 }
 
 /**
@@ -131,6 +136,26 @@ function hasEndpointFlags(values: OptionValues): boolean {
 }
 
 /**
+ * Warns if the environment names another cluster, and no flag has chosen the local one. Obeying the variables instead
+ * would send a command for the local m1 to production's m1. QUORATE_CLIENT_FILE is not quoted: it may hold a private key.
+ */
+function warnOfIgnoredVariables(values: OptionValues, config: ClusterConfig): void {
+  const isChosenByFlag = textOf(values, "data-dir") !== undefined || hasEndpointFlags(values);
+  if (isChosenByFlag) return;
+
+  const ignored: string[] = [];
+  const endpoints = process.env.ETCDCTL_ENDPOINTS;
+  if (endpoints && !hasLocalEndpoint(endpoints, config)) ignored.push("ETCDCTL_ENDPOINTS");
+  if (clientFileIn() !== undefined) ignored.push("QUORATE_CLIENT_FILE");
+  if (ignored.length === 0) return;
+
+  process.stderr.write(
+    `Warning: this command goes to the local cluster in ./${DIRECTORY_DEFAULT}, and ignores ${ignored.join(" and ")}. ` +
+      "Name the local cluster with --data-dir. For another, give remove, replace or resize --client-file or --endpoints.\n",
+  );
+}
+
+/**
  * Prints the plan, asks for confirmation, and executes it. Resolves with the exit code. Rejects with
  * {@link UsageError} or {@link CommandFailure}.
  */
@@ -141,10 +166,11 @@ export async function changeLocalMembership(
   const waitMs = lifetimeOf({ wait: "5m", ...values }, "wait");
   const directory = directoryOf(values);
   const config = requireClusterConfig(directory);
+  warnOfIgnoredVariables(values, config);
+
   const control = await requireSupervisor(directory);
-  const executor = new ChangeExecutor(
-    await resolveConnection({ ...values, endpoints: config.members.map(clientUrl).join() }),
-  );
+  const addresses = config.members.map((member) => parseAddress(clientUrl(member), false));
+  const executor = new ChangeExecutor({ addresses, areGiven: true, credentials: credentialsOf(values), local: null });
   const report = await executor.fetchStatus();
   const memberStates = memberStatesIn(report);
   const requested = changeOf(viewOf(config, directory, memberStates, corruptIdsIn(report)));
