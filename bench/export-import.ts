@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { appendFileSync, closeSync, openSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { KeyFileWriter } from "../packages/cli/src/key-files/writer.ts";
+import { KeyFileWriter } from "@quorate/key-files/writer";
 import { newDirectory, QUORATE, withServer } from "./load/servers.ts";
 import { roundsOr, scaled } from "./load/settings.ts";
 

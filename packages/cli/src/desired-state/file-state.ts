@@ -6,7 +6,7 @@ import { badArguments } from "../ctl/command.ts";
 import { printable } from "../ctl/terminal.ts";
 import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
 import { displayText } from "../history/output-format.ts";
-import { type Format, KeyFileError } from "../key-files/key-file.ts";
+import { type Format, KeyFileError } from "@quorate/key-files/key-file";
 import { type FileEntry, readKeyFile } from "../key-files/reader.ts";
 import { isOpenEnded, placeText } from "./prefix-operand.ts";
 

@@ -3,7 +3,7 @@
  * or cut short in silence, and what other parsers read differently.
  */
 import { parse } from "dotenv";
-import { type FileEntry, KeyFileError } from "./key-file.ts";
+import { type FileEntry, KeyFileError } from "@quorate/key-files/key-file";
 import { checkEntryLength, isBlankOrComment, type LineReader } from "./text.ts";
 
 const ASSIGNMENT = /^\s*(?:export\s+)?([\w.-]+)\s*=(\s*)/;

@@ -1,5 +1,5 @@
 /** Interprets the JSON of `consul kv export` and `etcdctl get -w json`. Both have full keys, and values in base64. */
-import { type FileEntry, KeyFileError } from "./key-file.ts";
+import { type FileEntry, KeyFileError } from "@quorate/key-files/key-file";
 import { parseBase64 } from "./text.ts";
 import { checkUniqueNames, type Field, type Mapping, type Tree } from "./tree.ts";
 

@@ -3,7 +3,7 @@
  * drop duplicate names, and need the whole file.
  */
 import { consulEntry, EtcdctlOutput } from "./json-dumps.ts";
-import { type FileEntry, KeyFileError } from "./key-file.ts";
+import { type FileEntry, KeyFileError } from "@quorate/key-files/key-file";
 import { checkEntryLength, parseJsonString, type TextReader } from "./text.ts";
 import { checkDepth, Flattener, JSON_LITERAL, type List, type Mapping, type Tree, tooMuchNesting } from "./tree.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { TRAILER } from "./key-file.ts";
+import { TRAILER } from "@quorate/key-files/key-file";
 import { read, write } from "./testing/files.ts";
 
 const ETCDCTL = '{"header":{"cluster_id":14841639068965178418,"member_id":1,"revision":2}';

@@ -5,7 +5,7 @@
  *               └─ LineSplitter ─ ExportFrame ─ YamlReader or EnvReader
  */
 import { JsonReader } from "./json-reader.ts";
-import { type FileEntry, type Format, formatOfName, HEADER_START, KeyFileError, TRAILER } from "./key-file.ts";
+import { type FileEntry, type Format, formatOfName, HEADER_START, KeyFileError, TRAILER } from "@quorate/key-files/key-file";
 import {
   decodeText,
   ENTRY_LENGTH_MAX,

@@ -3,9 +3,9 @@ import { test } from "node:test";
 import { parse as parseEnv } from "dotenv";
 import fc from "fast-check";
 import { parse as parseYaml } from "yaml";
-import { FORMATS, type Format, HEADER_START, KeyFileError, TRAILER } from "./key-file.ts";
+import { FORMATS, type Format, HEADER_START, KeyFileError, TRAILER } from "@quorate/key-files/key-file";
 import { type Pair, read, write } from "./testing/files.ts";
-import { refusalOf } from "./writer.ts";
+import { refusalOf } from "@quorate/key-files/writer";
 import { parseSimpleSection } from "./yaml-reader.ts";
 import { SectionParser } from "./yaml-sections.ts";
 

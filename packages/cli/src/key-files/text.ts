@@ -1,6 +1,6 @@
 /** Turns the bytes of a key file into text and lines, whichever encoding and line ends its editor chose. */
 import { isUtf8 } from "node:buffer";
-import { KeyFileError } from "./key-file.ts";
+import { KeyFileError } from "@quorate/key-files/key-file";
 
 /** The most characters of one line or entry. */
 export const ENTRY_LENGTH_MAX: number = 16 * 1024 * 1024;

@@ -1,5 +1,5 @@
 /** The parsed form that YAML and JSON share, and the rules by which it becomes keys and values. */
-import { type FileEntry, KeyFileError } from "./key-file.ts";
+import { type FileEntry, KeyFileError } from "@quorate/key-files/key-file";
 import { checkEntryLength } from "./text.ts";
 
 const DEPTH_MAX = 64;

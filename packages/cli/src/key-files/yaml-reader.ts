@@ -2,7 +2,7 @@
  * Reads YAML one section at a time: a top-level entry with its indented lines. A section in one of the forms that
  * exports use is decoded here, since the library is far too slow for a million. Every other one goes to the library.
  */
-import { type FileEntry, KeyFileError } from "./key-file.ts";
+import { type FileEntry, KeyFileError } from "@quorate/key-files/key-file";
 import { checkEntryLength, isBlankOrComment, type LineReader, parseBase64, parseJsonString } from "./text.ts";
 import { type Content, type Field, Flattener } from "./tree.ts";
 import { SectionParser } from "./yaml-sections.ts";

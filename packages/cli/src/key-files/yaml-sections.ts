@@ -12,7 +12,7 @@ import {
   type Scalar,
   type YAMLMap,
 } from "yaml";
-import { KeyFileError } from "./key-file.ts";
+import { KeyFileError } from "@quorate/key-files/key-file";
 import { parseBase64 } from "./text.ts";
 import { checkDepth, checkUniqueNames, type Field, identityOf, type Tree, tooMuchNesting } from "./tree.ts";
 
