@@ -4,20 +4,42 @@
  */
 import type { KeyRecord } from "./key-calls.ts";
 import { bytesOfHex, hexText, readValue } from "./value/value.ts";
+import type { Version } from "./versions.ts";
+
+/** The largest value that can be edited in the text area. Browsers become slow with more text. */
+export const EDITED_BYTES_MAX = 256 * 1024;
 
 export interface Draft {
   /** The key's stored value and metadata when editing began; null if the key did not exist. */
   readonly base: KeyRecord | null;
   readonly edited: EditedValue;
-  /** The contents of an uploaded file, which are saved instead of the editor's text. */
+  /** An uploaded file or a restored version that is too large to edit. It is saved instead of the editor's text. */
   readonly file: Uint8Array | null;
   /** The TTL for a new key, as the user typed it. */
   readonly timeToLive: string;
+  /** The old version whose value this is. Absent unless the user restores one, and once the user changes the value. */
+  readonly restored?: Pick<Version, "revision" | "isLeased">;
 }
 
 /** Returns a draft that begins with the value of `base`, or empty for a new key. */
 export function draftOf(base: KeyRecord | null): Draft {
   return { base, edited: editedForm(base?.value ?? new Uint8Array()), file: null, timeToLive: "" };
+}
+
+/** Returns a draft that replaces `base` with the value of an old version. */
+export function restoringDraftOf(base: KeyRecord | null, { value, revision, isLeased }: Version): Draft {
+  return { ...withValue(draftOf(base), value), restored: { revision, isLeased } };
+}
+
+/** Returns the draft with these bytes as its value. */
+export function withValue(draft: Draft, value: Uint8Array): Draft {
+  const isLarge = value.length > EDITED_BYTES_MAX;
+  return isLarge ? { ...withEdited(draft, draft.edited), file: value } : withEdited(draft, editedForm(value));
+}
+
+/** Returns the draft with this text as its value. */
+export function withEdited({ base, timeToLive }: Draft, edited: EditedValue): Draft {
+  return { base, edited, file: null, timeToLive };
 }
 
 export class Drafts {

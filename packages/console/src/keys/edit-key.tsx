@@ -1,19 +1,20 @@
 /**
  * The editor for creating or changing a key: edit, review the diff, save. Saving is a compare-and-swap on the revision
- * that the user reviewed. After a concurrent write, both changes are shown and neither is lost.
+ * that the user reviewed. After a concurrent write, both changes are shown and neither is lost. Restoring an old version
+ * is an edit that begins at the review.
  */
 
 import { sizeText } from "@quorate/platform/formats";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Button, focusIfLost, submitting, TextField } from "../components/controls.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { grantLease, revokeLease } from "../leases/lease-calls.ts";
 import type { Member } from "../member/api-client.ts";
 import { compareBytes, textOfKey } from "../member/bytes.ts";
 import { useAttempt } from "../page-hooks.ts";
-import { bytesOfEdited, type Draft, editedForm, secondsOf } from "./drafts.ts";
+import { bytesOfEdited, type Draft, EDITED_BYTES_MAX, secondsOf, withEdited, withValue } from "./drafts.ts";
 import { type KeyRecord, writeKey } from "./key-calls.ts";
-import { DiffView } from "./value/diff-view.tsx";
+import { VersionDiff } from "./value/object-views.tsx";
 import { readValue } from "./value/value.ts";
 import { download } from "./value/value-view.tsx";
 
@@ -30,14 +31,15 @@ interface EditKeyProps {
   readonly onOutdated: () => void;
 }
 
-const NOTHING = new Uint8Array();
+const NO_KEY = { value: new Uint8Array(), modRevision: 0 };
 
 export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, onOutdated }: EditKeyProps) {
+  const { base, file, edited, timeToLive, restored } = draft;
   /**
    * The stored version of the key that the user's edit is compared with in the review step. Null while the user is
    * still editing.
    */
-  const [compared, setCompared] = useState<{ readonly record: KeyRecord | null } | null>(null);
+  const [compared, setCompared] = useState<{ readonly record: KeyRecord | null } | null>(restored === undefined ? null : { record: base });
   const { attempt, isBusy, error } = useAttempt();
   useEffect(() => {
     const ask = (event: BeforeUnloadEvent): void => event.preventDefault();
@@ -47,8 +49,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
   const form = useRef<HTMLFormElement>(null);
   const isWriting = compared === null;
   useEffect(() => focusIfLost(form.current?.querySelector(isWriting ? "textarea" : ".primary")), [isWriting]);
-  const { base, file, edited, timeToLive } = draft;
-  const value = file ?? bytesOfEdited(edited);
+  const value = useMemo(() => file ?? bytesOfEdited(edited), [file, edited]);
   const isOvertaken = current?.modRevision !== base?.modRevision;
   const isNew = current === null && base === null;
   const isSeen = isNew || (compared !== null && compared.record?.modRevision === current?.modRevision);
@@ -60,7 +61,14 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
       : seconds === null && timeToLive.trim() !== ""
         ? "Write the time to live like 30s, 5m or 1h 30m."
         : null;
+  const dropsLease = restored?.isLeased === true && (current === null ? seconds === null : current.lease === null);
 
+  const submitText = (): string => {
+    if (!isSeen) return "Review changes";
+    if (isOvertaken) return "Overwrite with mine";
+    if (restored !== undefined) return `Restore revision ${restored.revision}`;
+    return isNew ? "Create" : "Save";
+  };
   const save = async (member: Member): Promise<void> => {
     const revision = await store(
       member,
@@ -102,9 +110,10 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
           {compared.record !== null && compared.record.modRevision !== base?.modRevision && (
             <section class="stack">
               <h3>What the other change did</h3>
-              <DiffView
-                left={base?.value ?? NOTHING}
-                right={compared.record.value}
+              <VersionDiff
+                keyBytes={keyBytes}
+                left={base ?? NO_KEY}
+                right={compared.record}
                 leftTitle="When you began"
                 rightTitle={`Revision ${compared.record.modRevision}`}
               />
@@ -112,11 +121,12 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
           )}
           <section class="stack">
             <h3>{isOvertaken ? "What yours would change now" : "What you change"}</h3>
-            <DiffView
-              left={compared.record?.value ?? NOTHING}
-              right={value}
+            <VersionDiff
+              keyBytes={keyBytes}
+              left={compared.record ?? NO_KEY}
+              right={{ value, modRevision: compared.record?.modRevision ?? 0 }}
               leftTitle={compared.record === null ? "No such key" : `Revision ${compared.record.modRevision}`}
-              rightTitle="Yours"
+              rightTitle={restored === undefined ? "Yours" : `Restored from revision ${restored.revision}`}
             />
           </section>
         </>
@@ -135,11 +145,12 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
       {compared !== null && value !== null && wasJson(base) && readValue(value).kind !== "json" && (
         <Notice kind="warning">The value was JSON, and yours is not. Its readers may not expect that.</Notice>
       )}
+      {dropsLease && <Notice kind="warning">That version had a lease. The restored key has none, and never expires.</Notice>}
       {problem !== null && <Notice kind="warning">{problem}</Notice>}
       <ErrorNotice error={error} action={`change the key ${textOfKey(keyBytes)}`} />
       <div class="row">
         <button type="submit" class="primary" disabled={isBusy || problem !== null || isUnchanged}>
-          {isNew ? "Create" : !isSeen ? "Review changes" : isOvertaken ? "Overwrite with mine" : "Save"}
+          {submitText()}
         </button>
         {compared !== null && <Button text="Continue editing" onClick={() => setCompared(null)} />}
         <Button text="Discard" class="quiet push" onClick={() => onEnd(null)} />
@@ -172,9 +183,6 @@ async function store(
   }
 }
 
-/** The largest value that can be edited in the text area. Browsers become slow with more text. */
-const EDITED_BYTES_MAX = 256 * 1024;
-
 interface ValueEditorProps {
   readonly draft: Draft;
   readonly fileName: string;
@@ -186,9 +194,7 @@ function ValueEditor({ draft, fileName, onChange }: ValueEditorProps) {
   const { base, edited, file } = draft;
   const choose = async (chosen: File | undefined): Promise<void> => {
     if (chosen === undefined) return;
-    const value = new Uint8Array(await chosen.arrayBuffer());
-    const isLarge = value.length > EDITED_BYTES_MAX;
-    onChange({ ...draft, ...(isLarge ? { file: value } : { file: null, edited: editedForm(value) }) });
+    onChange(withValue(draft, new Uint8Array(await chosen.arrayBuffer())));
   };
   const isLarge = file !== null || edited.text.length > 3 * EDITED_BYTES_MAX || isLargeText(draft);
   return (
@@ -197,7 +203,7 @@ function ValueEditor({ draft, fileName, onChange }: ValueEditorProps) {
         <p class="notice info">
           {file === null
             ? `The value has ${sizeText(base?.value.length ?? edited.text.length)}, which is too much to write in a page. Download it, change it, and choose the changed file here.`
-            : `The file that you have chosen has ${sizeText(file.length)}.`}
+            : `The value that you have chosen has ${sizeText(file.length)}.`}
         </p>
       ) : (
         <label>
@@ -209,7 +215,7 @@ function ValueEditor({ draft, fileName, onChange }: ValueEditorProps) {
             autocapitalize="off"
             rows={Math.min(24, Math.max(8, edited.text.split("\n", 24).length + 1))}
             value={edited.text}
-            onInput={({ currentTarget }) => onChange({ ...draft, edited: { ...edited, text: currentTarget.value } })}
+            onInput={({ currentTarget }) => onChange(withEdited(draft, { ...edited, text: currentTarget.value }))}
           />
         </label>
       )}

@@ -1,18 +1,18 @@
-/** A key's version history: the time and author of each version, a diff of any two, and restoring an old version. */
+/** A key's version history: the time and author of each version, a diff of any two, and choosing one to restore. */
 
 import { localTimeText, sizeText } from "@quorate/platform/formats";
 import { useEffect, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
 import { Table } from "../components/lists.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
-import { CallError, type Member, readLines } from "../member/api-client.ts";
-import { bytesOfBase64, pathOfKey, shownText, textOfKey } from "../member/bytes.ts";
+import { shownText, textOfKey } from "../member/bytes.ts";
 import { usePage } from "../page-hooks.ts";
 import { hrefOf } from "../routing.ts";
-import { type KeyRecord, writeKey } from "./key-calls.ts";
+import type { KeyRecord } from "./key-calls.ts";
 import type { Past } from "./point-in-time.ts";
 import { authorOf, type RevisionMetadata, timeZoneName } from "./revision-metadata.ts";
 import { VersionDiff } from "./value/object-views.tsx";
+import { readVersions, type Version, type Versions } from "./versions.ts";
 
 interface HistoryViewProps {
   readonly keyBytes: Uint8Array;
@@ -22,14 +22,11 @@ interface HistoryViewProps {
   readonly revision: number;
   /** The past point in time being viewed, which is read-only; null for the present. */
   readonly past: Past | null;
-  /**
-   * Called after the user has tried to restore an old version of the key. Receives the key's new revision, or null if a
-   * concurrent write prevented the restore.
-   */
-  readonly onChanged: (revision: number | null) => void;
+  /** Called with the version that the user wants back. Nothing has been written yet. */
+  readonly onRestore: (version: Version) => void;
 }
 
-export function HistoryView({ keyBytes, current, revision, past, onChanged }: HistoryViewProps) {
+export function HistoryView({ keyBytes, current, revision, past, onRestore }: HistoryViewProps) {
   const { member } = usePage();
   const [kept, setVersions] = useState<Versions | null>(null);
   const [error, setError] = useState<Error | null>(null);
@@ -60,17 +57,6 @@ export function HistoryView({ keyBytes, current, revision, past, onChanged }: Hi
   const then = past === null ? undefined : versions.find((each) => each.revision <= past.revision);
   const right = versions.find((each) => each.revision === newer) ?? versions[0];
   const left = versions.find((each) => each.revision === older) ?? versions[versions.indexOf(right!) + 1];
-  const bringBack = async ({ value }: Version): Promise<void> => {
-    try {
-      const written = await writeKey(member, keyBytes, value, current?.modRevision ?? 0);
-      setError(
-        written !== null ? null : new Error("somebody else has just changed the key; look at its versions again"),
-      );
-      onChanged(written);
-    } catch (reason) {
-      setError(reason as Error);
-    }
-  };
   if (right === undefined) return <p class="empty">No version of it is kept.</p>;
   return (
     <div class="stack">
@@ -121,7 +107,7 @@ export function HistoryView({ keyBytes, current, revision, past, onChanged }: Hi
                   ) : revision === current?.modRevision ? (
                     <span class="badge good">current</span>
                   ) : (
-                    past === null && <Button text="Restore" class="quiet" onClick={() => bringBack(each)} />
+                    past === null && <Button text="Restore" class="quiet" onClick={() => onRestore(each)} />
                   )}
                 </td>
               </tr>
@@ -129,7 +115,7 @@ export function HistoryView({ keyBytes, current, revision, past, onChanged }: Hi
           })}
         </Table>
       </div>
-      <ErrorNotice error={error} action={`change the key ${text}`} />
+      <ErrorNotice error={error} action={`read the key ${text}`} />
       {next !== null && (
         <Button text="Show older versions" onClick={() => load(next, versions, new AbortController().signal)} />
       )}
@@ -162,62 +148,4 @@ function Author({ stamp }: { stamp: RevisionMetadata }) {
 
 function titleOf({ revision, version }: Version): string {
   return version === 0 ? `Revision ${revision}: deleted` : `Revision ${revision}`;
-}
-
-/** One uncompacted version of a key. */
-interface Version {
-  readonly revision: number;
-  /** The number of writes to the key since its creation; 0 if this version is a deletion. */
-  readonly version: number;
-  /** The key's value; empty if this version is a deletion. */
-  readonly value: Uint8Array;
-  readonly stamp: RevisionMetadata;
-}
-
-interface Versions {
-  readonly versions: readonly Version[];
-  /** The revision at which the next page starts; null if no older version remains. */
-  readonly next: number | null;
-}
-
-/** A page of the history holds at most VERSIONS versions and at most BYTES bytes. */
-const VERSIONS = 20;
-const BYTES = 4 * 1024 * 1024;
-
-interface JsonVersion extends RevisionMetadata {
-  readonly type: "put" | "delete";
-  readonly revision: number;
-  readonly version?: number;
-  readonly value?: string;
-  readonly valueBase64?: string;
-}
-
-/** Reads one page of the key's history, from `revision` backward. */
-async function readVersions(member: Member, key: Uint8Array, revision: number, signal: AbortSignal): Promise<Versions> {
-  const path = `/kv/${pathOfKey(key)}?history&limit=${VERSIONS}&revision=${revision}`;
-  const asked = member.readWithFallback((isSerializable, signal) => {
-    return member.ask(isSerializable ? `${path}&serializable` : path, null, signal);
-  }, signal);
-  const response = await asked.catch((error) => {
-    if (error instanceof CallError && error.status === 404) return null;
-    throw error;
-  });
-  const versions: Version[] = [];
-  if (response === null) return { versions, next: null };
-  let bytes = 0;
-  let isCut = false;
-  await readLines(response, (line) => {
-    const version = versionOf(JSON.parse(line) as JsonVersion);
-    versions.push(version);
-    bytes += version.value.length;
-    isCut = bytes >= BYTES;
-    return !isCut;
-  });
-  const hasMore = isCut || response.headers.has("link");
-  return { versions, next: hasMore && versions.length > 0 ? versions.at(-1)!.revision - 1 : null };
-}
-
-function versionOf({ revision, version = 0, value = "", valueBase64, ...stamp }: JsonVersion): Version {
-  const bytes = valueBase64 === undefined ? new TextEncoder().encode(value) : bytesOfBase64(valueBase64);
-  return { revision, version, value: bytes, stamp };
 }

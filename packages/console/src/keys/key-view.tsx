@@ -11,7 +11,7 @@ import { keyAfter, keyOfText } from "../member/bytes.ts";
 import { useFollowed, useLive, usePage, useSession } from "../page-hooks.ts";
 import { hrefOf } from "../routing.ts";
 import { DeleteKey } from "./delete-keys.tsx";
-import { type Draft, draftOf } from "./drafts.ts";
+import { type Draft, draftOf, restoringDraftOf } from "./drafts.ts";
 import { EditKey } from "./edit-key.tsx";
 import { HistoryView } from "./history.tsx";
 import { type KeyRecord, readKey } from "./key-calls.ts";
@@ -76,7 +76,7 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
   }, [isEditing]);
   const shown = record ?? last.current;
   const history = value !== undefined && (
-    <HistoryView keyBytes={key} current={value.current} revision={value.revision} past={past} onChanged={own} />
+    <HistoryView keyBytes={key} current={value.current} revision={value.revision} past={past} onRestore={(version) => setDraft(restoringDraftOf(value.current, version))} />
   );
   return (
     <section ref={element} class="card key-view" aria-label="The open key">
