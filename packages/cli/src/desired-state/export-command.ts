@@ -2,6 +2,9 @@
  * `quorate export PREFIX`: prints the keys at one moment (past-state.ts) as a key file. All keys are read before the first
  * byte is printed, so that neither a slow reader nor a refusal leaves half an export.
  */
+
+import { FORMATS, type Format } from "@quorate/key-files/key-file";
+import { KeyFileWriter, refusalOf } from "@quorate/key-files/writer";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../command-line/flags.ts";
 import type { CtlCommand } from "../ctl/command.ts";
@@ -10,8 +13,6 @@ import { SOURCE_FLAGS } from "../history/backup-selection.ts";
 import type { Version } from "../history/external-sort.ts";
 import { withHistoryReader } from "../history/history-reader.ts";
 import { counted, displayText, type Output } from "../history/output-format.ts";
-import { FORMATS, type Format } from "@quorate/key-files/key-file";
-import { KeyFileWriter, refusalOf } from "@quorate/key-files/writer";
 import { FORMAT_FLAG, typedFormat } from "./format-flag.ts";
 import { limitHeapGrowth } from "./heap-growth.ts";
 import { stateAt } from "./past-state.ts";

@@ -1,4 +1,6 @@
 /** Reads the input of `quorate import` as a desired state: with whole keys, sorted, and each key once. */
+
+import { type Format, KeyFileError } from "@quorate/key-files/key-file";
 import { throwIfBroken } from "@quorate/platform";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { reasonOf } from "../command-line/go-formatting.ts";
@@ -6,7 +8,6 @@ import { badArguments } from "../ctl/command.ts";
 import { printable } from "../ctl/terminal.ts";
 import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
 import { displayText } from "../history/output-format.ts";
-import { type Format, KeyFileError } from "@quorate/key-files/key-file";
 import { type FileEntry, readKeyFile } from "../key-files/reader.ts";
 import { isOpenEnded, placeText } from "./prefix-operand.ts";
 

@@ -2,8 +2,9 @@
  * Reads .env one assignment at a time. `dotenv` decodes each value. This module refuses what that library would skip
  * or cut short in silence, and what other parsers read differently.
  */
-import { parse } from "dotenv";
+
 import { type FileEntry, KeyFileError } from "@quorate/key-files/key-file";
+import { parse } from "dotenv";
 import { checkEntryLength, isBlankOrComment, type LineReader } from "./text.ts";
 
 const ASSIGNMENT = /^\s*(?:export\s+)?([\w.-]+)\s*=(\s*)/;

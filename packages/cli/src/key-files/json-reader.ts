@@ -2,8 +2,9 @@
  * Parses JSON as a stream, and passes each top-level element on when it is complete. `JSON.parse` would round numbers,
  * drop duplicate names, and need the whole file.
  */
-import { consulEntry, EtcdctlOutput } from "./json-dumps.ts";
+
 import { type FileEntry, KeyFileError } from "@quorate/key-files/key-file";
+import { consulEntry, EtcdctlOutput } from "./json-dumps.ts";
 import { checkEntryLength, parseJsonString, type TextReader } from "./text.ts";
 import { checkDepth, Flattener, JSON_LITERAL, type List, type Mapping, type Tree, tooMuchNesting } from "./tree.ts";
 

@@ -4,8 +4,16 @@
  *   decodeText ─┬─ JsonReader
  *               └─ LineSplitter ─ ExportFrame ─ YamlReader or EnvReader
  */
+
+import {
+  type FileEntry,
+  type Format,
+  formatOfName,
+  HEADER_START,
+  KeyFileError,
+  TRAILER,
+} from "@quorate/key-files/key-file";
 import { JsonReader } from "./json-reader.ts";
-import { type FileEntry, type Format, formatOfName, HEADER_START, KeyFileError, TRAILER } from "@quorate/key-files/key-file";
 import {
   decodeText,
   ENTRY_LENGTH_MAX,

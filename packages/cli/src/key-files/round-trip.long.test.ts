@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { FORMATS, type Format, HEADER_START, KeyFileError, TRAILER } from "@quorate/key-files/key-file";
+import { refusalOf } from "@quorate/key-files/writer";
 import { parse as parseEnv } from "dotenv";
 import fc from "fast-check";
 import { parse as parseYaml } from "yaml";
-import { FORMATS, type Format, HEADER_START, KeyFileError, TRAILER } from "@quorate/key-files/key-file";
 import { type Pair, read, write } from "./testing/files.ts";
-import { refusalOf } from "@quorate/key-files/writer";
 import { parseSimpleSection } from "./yaml-reader.ts";
 import { SectionParser } from "./yaml-sections.ts";
 

@@ -1,4 +1,6 @@
 /** Parses sections of a YAML document with the library, and resolves aliases, also those that refer to earlier sections. */
+
+import { KeyFileError } from "@quorate/key-files/key-file";
 import {
   type ErrorCode,
   isAlias,
@@ -12,7 +14,6 @@ import {
   type Scalar,
   type YAMLMap,
 } from "yaml";
-import { KeyFileError } from "@quorate/key-files/key-file";
 import { parseBase64 } from "./text.ts";
 import { checkDepth, checkUniqueNames, type Field, identityOf, type Tree, tooMuchNesting } from "./tree.ts";
 

@@ -1,7 +1,7 @@
 /** Writes and reads key files in memory. */
 import type { Format } from "@quorate/key-files/key-file";
-import { type FileEntry, readKeyFile } from "../reader.ts";
 import { KeyFileWriter } from "@quorate/key-files/writer";
+import { type FileEntry, readKeyFile } from "../reader.ts";
 
 export type Pair = [key: Uint8Array, value: Uint8Array];
 
