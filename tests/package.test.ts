@@ -94,7 +94,7 @@ describe("the package", { timeout: 300_000 }, () => {
     // TypeScript reads the first two where it resolves modules as for CommonJS, which knows no `exports`.
     const types = [SETTINGS.types, SETTINGS.typesVersions["*"].testing[0], SETTINGS.exports["./testing"].require.types];
     for (const path of types) assert.ok(paths.includes(path.replace("./", "")), path);
-    for (const name of ["index.html.gz", "app.js.gz", "kubernetes.js.gz", "app.css.gz"]) {
+    for (const name of ["index.html.gz", "app.js.gz", "kubernetes.js.gz", "export-file.js.gz", "app.css.gz"]) {
       assert.ok(paths.includes(`dist/console/${name}`), `the console's ${name}`);
     }
 

@@ -1,15 +1,19 @@
 /** Compiles the console into the few static files that a member serves below /ui/. */
 import { readFileSync } from "node:fs";
+import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 
 const SOURCE = fileURLToPath(new URL("src/", import.meta.url));
 const AS_THEY_ARE = ["index.html", "icon.svg"];
-/** Makes the page import the decoder of Kubernetes' objects from a file of its own, which most users never fetch. */
-const KUBERNETES_APART = {
-  name: "kubernetes-apart",
+/** The modules that the page loads with `import()`. Each is a separate file with the module's name, which most users never fetch. */
+const ON_DEMAND = { kubernetes: `${SOURCE}keys/value/kubernetes.ts`, "export-file": `${SOURCE}keys/export-file.ts` };
+const ON_DEMAND_APART = {
+  name: "on-demand-apart",
   setup: ({ onResolve }) =>
-    onResolve({ filter: /^\.\/kubernetes\.ts$/ }, () => ({ path: "./kubernetes.js", external: true })),
+    onResolve({ filter: /\.ts$/ }, ({ path, kind }) =>
+      kind === "dynamic-import" ? { path: `./${basename(path, ".ts")}.js`, external: true } : undefined,
+    ),
 };
 
 /**
@@ -18,8 +22,8 @@ const KUBERNETES_APART = {
  */
 export async function consoleFiles(build) {
   const { outputFiles } = await build({
-    entryPoints: { app: `${SOURCE}main.tsx`, kubernetes: `${SOURCE}keys/value/kubernetes.ts` },
-    plugins: [KUBERNETES_APART],
+    entryPoints: { app: `${SOURCE}main.tsx`, ...ON_DEMAND },
+    plugins: [ON_DEMAND_APART],
     outdir: SOURCE,
     write: false,
     bundle: true,

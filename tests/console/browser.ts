@@ -164,6 +164,7 @@ export class Page {
   readonly #expected: RegExp[] = [];
   /** The DevTools session ID, once the page is attached. */
   #sessionId: string | undefined;
+  #browserContextId: string | undefined;
   #lastId = 0;
   #loads = 0;
 
@@ -192,6 +193,7 @@ export class Page {
         flatten: true,
       });
       page.#sessionId = sessionId;
+      page.#browserContextId = browserContextId;
       for (const domain of ["Page", "Runtime", "Log"]) await page.send(`${domain}.enable`);
       await page.send("Emulation.setDeviceMetricsOverride", {
         width,
@@ -305,6 +307,12 @@ export class Page {
   /** Ignores page errors that match `pattern`, such as failed requests to a member that the test has killed. */
   expectError(pattern: RegExp): void {
     this.#expected.push(pattern);
+  }
+
+  /** Saves the page's downloads in `directory`. A file gets its name when it is complete. */
+  async saveDownloadsIn(directory: string): Promise<void> {
+    const behavior = { behavior: "allow", downloadPath: directory, browserContextId: this.#browserContextId };
+    await this.send("Browser.setDownloadBehavior", behavior);
   }
 
   /** Writes what can be seen into a PNG file. */

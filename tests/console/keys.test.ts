@@ -5,6 +5,7 @@ import { storedSecret, withAesCbc } from "@quorate/kubernetes/decoding/testing/s
 import { ServerProcess } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
 import { type Page, withPage } from "./browser.ts";
+import { interceptOnce } from "./interception.ts";
 
 describe("the console's page of keys", { skip: without("chromium") }, () => {
   let member: ServerProcess;
@@ -134,7 +135,7 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       assert.equal(await stored("new/short%20lived"), "x");
     }));
 
-  it("shows a key's versions side by side, and restores one", async () => {
+  it("shows a key's versions side by side, and restores one after a review", async () => {
     await put("old/key", "first");
     await put("old/key", "second");
     await withPage(async (page) => {
@@ -142,7 +143,62 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       await page.click("History", "tab");
       await page.untilText("first");
       await page.click("Restore", "button");
-      await page.until("the first value is back", async () => (await stored("old/key")) === "first");
+      await page.untilText(/What you change.*Restored from revision.*second.*first/s);
+      assert.equal(await stored("old/key"), "second");
+      await page.click("Discard", "button");
+      await page.click("Restore", "button");
+      await page.click("Restore revision", "button");
+      await page.untilText("History");
+      assert.equal(await stored("old/key"), "first");
+    });
+  });
+
+  it("restores over a concurrent change only after another review", async () => {
+    await put("old/raced", "first");
+    await put("old/raced", "second");
+    await withPage(async (page) => {
+      await openKeys(page, "old/raced");
+      await page.click("History", "tab");
+      await page.click("Restore", "button");
+      await page.untilText("Restored from revision");
+      await interceptOnce(page, "/v3/kv/txn", 1, `await fetch("../kv/old/raced", { method: "PUT", body: "theirs" })`);
+      await page.click("Restore revision", "button");
+      await page.untilText("Somebody else has changed this key");
+      await page.click("Review changes", "button");
+      await page.untilText(/What the other change did.*second.*theirs/s);
+      assert.equal(await stored("old/raced"), "theirs");
+      await page.click("Overwrite with mine", "button");
+      await page.untilText("History");
+      assert.equal(await stored("old/raced"), "first");
+    });
+  });
+
+  it("restores the exact bytes of any version", async () => {
+    const values = ["", "a\r\nb\r\n", "a\r\nb\n", "\ufeffmarked", Uint8Array.of(0xff, 0), "long\n".repeat(60_000)];
+    await withPage(async (page) => {
+      for (const [index, value] of values.entries()) {
+        await put(`exact/${index}`, value);
+        await put(`exact/${index}`, "newer");
+        await openKeys(page, `exact/${index}`);
+        await page.untilText(`exact/${index}`);
+        await page.click("History", "tab");
+        await page.click("Restore", "button");
+        await page.click("Restore revision", "button");
+        await page.untilText("History");
+        const response = await fetch(`http://${member.endpoint}/kv/exact/${index}`);
+        assert.deepEqual(Buffer.from(await response.arrayBuffer()), Buffer.from(value));
+      }
+    });
+  });
+
+  it("warns before it restores a leased key as a permanent one", async () => {
+    const { ID } = await call<{ ID: string }>("lease/grant", { TTL: 3600 });
+    await call("kv/put", { key: btoa("old/leased"), value: btoa("alive"), lease: ID });
+    await call("lease/revoke", { ID });
+    await withPage(async (page) => {
+      await openKeys(page, "old/leased");
+      await page.click("Restore", "button");
+      await page.untilText("That version had a lease. The restored key has none, and never expires.");
     });
   });
 
@@ -174,6 +230,10 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       await assertHidden();
       await page.click("Show the data", "button");
       await page.untilText(btoa("hunter2"));
+      await page.click("Restore", "button");
+      await page.untilText(/What you change.*hidden, changed/s);
+      await assertHidden();
+      await page.click("Discard", "button");
       await page.click("encrypted", "link");
       await page.untilText('the API server encrypted it with the key "key1" of the provider aescbc');
     });
@@ -192,6 +252,8 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       await page.untilText(inIndia);
       await page.untilText("not logged in delete from 127.0.0.1");
       await page.click("Restore", "button");
+      await page.untilText(/No such key.*precious/s);
+      await page.click("Restore revision", "button");
       await page.until("the value is back", async () => (await stored("lost/key")) === "precious");
     });
   });

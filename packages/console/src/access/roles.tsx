@@ -1,7 +1,7 @@
 /** The detail page of a role: its permissions and its users. */
 
 import { useState } from "preact/hooks";
-import { Button, Link, submitting, TextField } from "../components/controls.tsx";
+import { Button, Choice, Link, submitting, TextField } from "../components/controls.tsx";
 import { Confirmation } from "../components/dialog.tsx";
 import { Card, Detail } from "../components/lists.tsx";
 import { Empty, EmptyCard, ErrorNotice, Notice } from "../components/notice.tsx";
@@ -154,28 +154,6 @@ function GrantForm({ role, onGranted }: { role: string; onGranted: () => void })
 }
 
 const FIELDS = { prefix: "Begin with", key: "Key", range: "From", from: "From" } as const;
-
-interface ChoiceProps<Value extends string> {
-  readonly label: string;
-  readonly value: Value;
-  readonly choices: Readonly<Record<Value, string>>;
-  readonly onChange: (value: Value) => void;
-}
-
-function Choice<Value extends string>({ label, value, choices, onChange }: ChoiceProps<Value>) {
-  return (
-    <label>
-      {label}
-      <select value={value} onChange={({ currentTarget }) => onChange(currentTarget.value as Value)}>
-        {Object.entries<string>(choices).map(([each, text]) => (
-          <option key={each} value={each}>
-            {text}
-          </option>
-        ))}
-      </select>
-    </label>
-  );
-}
 
 function Meaning({ permission }: { permission: Permission }) {
   const described = describe(permission);

@@ -25,7 +25,8 @@ function accessFlags(members: readonly ReportedMember[], user: string | null): s
   // and a client certificate automatically. With --cacert alone it would have no client certificate, and be rejected.
   const caFlag = urls.some(isSecure) && !hasOwnCa(members) ? " --cacert=CA-FILE" : "";
   const caller = user === null ? "" : ` --user=${shellQuote(user)}`;
-  return `--endpoints=${urls.map(shellQuote).join(",")}${caFlag}${caller}`;
+  const endpoints = urls.length === 0 ? "ENDPOINTS" : urls.map(shellQuote).join(",");
+  return `--endpoints=${endpoints}${caFlag}${caller}`;
 }
 
 /**

@@ -5,6 +5,11 @@ export function countText(count: number): string {
   return Math.round(count).toLocaleString("en");
 }
 
+/** Formats a number of keys: "1 key", "1,234 keys". */
+export function keyCountText(count: number): string {
+  return count === 1 ? "1 key" : `${countText(count)} keys`;
+}
+
 /** Formats a TTL that is given in seconds: 90 becomes "1 min 30 s". */
 export function ttlText(seconds: number): string {
   if (seconds < 1) return "0 s";

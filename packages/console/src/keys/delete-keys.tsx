@@ -1,28 +1,36 @@
 /** Confirmation dialogs for deleting one key or all keys with a prefix. */
 
 import { sizeText } from "@quorate/platform/formats";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { TextField } from "../components/controls.tsx";
 import { Confirmation } from "../components/dialog.tsx";
 import { TruncatedList } from "../components/lists.tsx";
 import { ErrorNotice } from "../components/notice.tsx";
-import { countText } from "../components/number-format.ts";
-import type { Member } from "../member/api-client.ts";
+import { countText, keyCountText } from "../components/number-format.ts";
+import { type Member, mayBeApplied } from "../member/api-client.ts";
 import { keyAfter, keyOfText } from "../member/bytes.ts";
 import { useLoaded } from "../page-hooks.ts";
 import { countKeys, type KeyRecord, listKeys, rangeBelow, removeKey, removeRange } from "./key-calls.ts";
+import type { DeletedBatch, Deletion } from "./undo.ts";
 
 interface DeleteKeyProps {
   readonly text: string;
   readonly record: KeyRecord;
+  readonly onDeleted: (deletion: Deletion) => void;
   readonly onClose: () => void;
 }
 
 /** Deletes one key, unless it has been modified since it was displayed. */
-export function DeleteKey({ text, record, onClose }: DeleteKeyProps) {
+export function DeleteKey({ text, record, onDeleted, onClose }: DeleteKeyProps) {
   const run = async (member: Member): Promise<string> => {
-    if ((await removeKey(member, record.key, record.modRevision)) !== null) return "";
-    throw new Error("somebody else has just changed this key, and it is still there; close this and look at it");
+    const { key, modRevision } = record;
+    const revision = await removeKey(member, key, modRevision);
+    if (revision === null)
+      throw new Error("somebody else has just changed this key, and it is still there; close this and look at it");
+
+    const batch = { range: { key, end: new Uint8Array() }, revision, count: 1 };
+    onDeleted({ name: key, isPrefix: false, batches: [batch], doubtfulSince: null });
+    return "";
   };
   return (
     <Confirmation
@@ -45,8 +53,14 @@ export function DeleteKey({ text, record, onClose }: DeleteKeyProps) {
 const BATCH_SIZE = 1000;
 const NAMED = 8;
 
+interface DeleteBelowProps {
+  readonly prefix: string;
+  readonly onDeleted: (deletion: Deletion) => void;
+  readonly onClose: () => void;
+}
+
 /** Deletes all keys with a prefix, after the user confirms by typing the prefix. */
-export function DeleteBelow({ prefix, onClose }: { prefix: string; onClose: () => void }) {
+export function DeleteBelow({ prefix, onDeleted, onClose }: DeleteBelowProps) {
   const [typed, setTyped] = useState("");
   const [deleted, setDeleted] = useState<number | null>(null);
   const stop = useRef(new AbortController());
@@ -57,14 +71,15 @@ export function DeleteBelow({ prefix, onClose }: { prefix: string; onClose: () =
     const [count, first] = await Promise.all([countKeys(member, bytes, signal), listed]);
     return { count, first };
   });
-  useEffect(() => () => stop.current.abort(), []);
+  // A layout effect ends with the dialog, so no further batch starts after that.
+  useLayoutEffect(() => () => stop.current.abort(), []);
   const run = async (member: Member): Promise<string> => {
     setDeleted(0);
     const passed = (count: number): void => setDeleted((before) => (before ?? 0) + count);
-    await deleteInBatches(member, bytes, stop.current.signal, passed);
+    await deleteInBatches(member, bytes, stop.current.signal, { passed, onDeleted });
     return "";
   };
-  const keys = found === null ? "many keys" : found.count === 1 ? "1 key" : `${countText(found.count)} keys`;
+  const keys = found === null ? "many keys" : keyCountText(found.count);
   return (
     <Confirmation
       title={`Delete ${keys}`}
@@ -109,17 +124,37 @@ export function DeleteBelow({ prefix, onClose }: { prefix: string; onClose: () =
   );
 }
 
+/**
+ * Deletes the keys, and calls `passed` with the size of each batch. Rejects if a call fails or `signal` aborts. In any case
+ * it ends by calling `onDeleted`, if any key may be gone.
+ */
 async function deleteInBatches(
   member: Member,
   prefix: Uint8Array,
   signal: AbortSignal,
-  passed: (count: number) => void,
+  { passed, onDeleted }: { passed: (count: number) => void; onDeleted: (deletion: Deletion) => void },
 ): Promise<void> {
   const { key, end } = rangeBelow(prefix);
-  for (let hasMore = true; hasMore && !signal.aborted; ) {
-    const page = await listKeys(member, { prefix, separator: "", after: null, limit: BATCH_SIZE }, signal);
-    const last = page.entries.at(-1);
-    hasMore = page.next !== null && last !== undefined;
-    passed(await removeRange(member, { key, end: hasMore ? keyAfter(last!.name) : end }, signal));
+  const batches: DeletedBatch[] = [];
+  let doubtfulSince: number | null = null;
+  try {
+    for (let hasMore = true; hasMore; ) {
+      const page = await listKeys(member, { prefix, separator: "", after: null, limit: BATCH_SIZE }, signal);
+      const last = page.entries.at(-1);
+      hasMore = page.next !== null && last !== undefined;
+      const range = { key, end: hasMore ? keyAfter(last!.name) : end };
+
+      // The write is not aborted, because the undo needs its response.
+      const { count, revision } = await removeRange(member, range).catch((error: Error) => {
+        if (mayBeApplied(error)) doubtfulSince = page.revision + 1;
+        throw error;
+      });
+      if (count > 0) batches.push({ range, revision, count });
+      passed(count);
+      signal.throwIfAborted();
+    }
+  } finally {
+    if (batches.length > 0 || doubtfulSince !== null)
+      onDeleted({ name: prefix, isPrefix: true, batches, doubtfulSince });
   }
 }

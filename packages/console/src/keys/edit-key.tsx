@@ -39,7 +39,9 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
    * The stored version of the key that the user's edit is compared with in the review step. Null while the user is
    * still editing.
    */
-  const [compared, setCompared] = useState<{ readonly record: KeyRecord | null } | null>(restored === undefined ? null : { record: base });
+  const [compared, setCompared] = useState<{ readonly record: KeyRecord | null } | null>(
+    restored === undefined ? null : { record: base },
+  );
   const { attempt, isBusy, error } = useAttempt();
   useEffect(() => {
     const ask = (event: BeforeUnloadEvent): void => event.preventDefault();
@@ -145,7 +147,9 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
       {compared !== null && value !== null && wasJson(base) && readValue(value).kind !== "json" && (
         <Notice kind="warning">The value was JSON, and yours is not. Its readers may not expect that.</Notice>
       )}
-      {dropsLease && <Notice kind="warning">That version had a lease. The restored key has none, and never expires.</Notice>}
+      {dropsLease && (
+        <Notice kind="warning">That version had a lease. The restored key has none, and never expires.</Notice>
+      )}
       {problem !== null && <Notice kind="warning">{problem}</Notice>}
       <ErrorNotice error={error} action={`change the key ${textOfKey(keyBytes)}`} />
       <div class="row">

@@ -31,10 +31,11 @@ interface KeyBrowserProps {
   /** The past revision that the user is browsing; null if the user is viewing the current keys. */
   readonly past: Past | null;
   readonly onNew: (prefix: string) => void;
+  readonly onExport: (prefix: string) => void;
   readonly onDelete: (prefix: string) => void;
 }
 
-export function KeyBrowser({ openKey, past, onNew, onDelete }: KeyBrowserProps) {
+export function KeyBrowser({ openKey, past, onNew, onExport, onDelete }: KeyBrowserProps) {
   const { session } = useSession();
   const [search, setSearch] = useState("");
   const [separator, setSeparator] = useState<string>("/");
@@ -168,6 +169,7 @@ export function KeyBrowser({ openKey, past, onNew, onDelete }: KeyBrowserProps) 
           moment={moment}
           onShown={onShown}
           onNew={onNew}
+          onExport={onExport}
           onDelete={onDelete}
           explain={explain}
         />

@@ -79,6 +79,7 @@ interface JsonAnswer {
   readonly header: { readonly revision: string };
   readonly kvs?: readonly JsonRecord[];
   readonly count?: string;
+  readonly deleted?: string;
   readonly succeeded?: boolean;
 }
 
@@ -224,11 +225,10 @@ async function change(member: Member, key: Uint8Array, modRevision: number, oper
   return succeeded === true ? Number(header.revision) : null;
 }
 
-/** Deletes a range and returns the number of deleted keys. */
-export async function removeRange(member: Member, range: KeyRange, signal?: AbortSignal): Promise<number> {
-  return Number(
-    (await member.write<{ deleted?: string }>("/v3/kv/deleterange", jsonRangeOf(range), signal)).deleted ?? 0,
-  );
+/** Deletes a range. Resolves with the number of deleted keys, and the revision of their deletion. */
+export async function removeRange(member: Member, range: KeyRange): Promise<{ count: number; revision: number }> {
+  const { header, deleted = "0" } = await member.write<JsonAnswer>("/v3/kv/deleterange", jsonRangeOf(range));
+  return { count: Number(deleted), revision: Number(header.revision) };
 }
 
 function recordOf({ key, value, create_revision, mod_revision, version, lease = "0" }: JsonRecord): KeyRecord {

@@ -16,6 +16,7 @@ import { EditKey } from "./edit-key.tsx";
 import { HistoryView } from "./history.tsx";
 import { type KeyRecord, readKey } from "./key-calls.ts";
 import type { Past } from "./point-in-time.ts";
+import type { Deletion } from "./undo.ts";
 import { ObjectFact, StoredValue } from "./value/object-views.tsx";
 import { KIND_NAMES, readValue } from "./value/value.ts";
 
@@ -27,11 +28,17 @@ interface Seen {
   readonly revision: number;
 }
 
+interface KeyViewProps {
+  readonly text: string;
+  readonly past: Past | null;
+  readonly onDeleted: (deletion: Deletion) => void;
+}
+
 /**
  * Shows a key at `past`, or its current state if `past` is null. The key and the revision must not change while the
  * component is mounted.
  */
-export function KeyView({ text, past }: { text: string; past: Past | null }) {
+export function KeyView({ text, past, onDeleted }: KeyViewProps) {
   const { session } = useSession();
   const drafts = usePage().drafts.of(session?.user ?? null);
   const [, redraw] = useState({});
@@ -74,9 +81,19 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
     if (wasEditing.current && !isEditing) focusIfLost(element.current?.querySelector("button"));
     wasEditing.current = isEditing;
   }, [isEditing]);
+  // The question ends with its key, so that it does not return if the key does.
+  useEffect(() => {
+    if (record === null) setDeleting(false);
+  }, [record]);
   const shown = record ?? last.current;
   const history = value !== undefined && (
-    <HistoryView keyBytes={key} current={value.current} revision={value.revision} past={past} onRestore={(version) => setDraft(restoringDraftOf(value.current, version))} />
+    <HistoryView
+      keyBytes={key}
+      current={value.current}
+      revision={value.revision}
+      past={past}
+      onRestore={(version) => setDraft(restoringDraftOf(value.current, version))}
+    />
   );
   return (
     <section ref={element} class="card key-view" aria-label="The open key">
@@ -148,7 +165,9 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
           {tab === "value" ? <StoredValue keyBytes={key} stored={shown} fileName={fileName} /> : history}
         </>
       )}
-      {isDeleting && record !== null && <DeleteKey text={text} record={record} onClose={() => setDeleting(false)} />}
+      {isDeleting && record !== null && (
+        <DeleteKey text={text} record={record} onDeleted={onDeleted} onClose={() => setDeleting(false)} />
+      )}
     </section>
   );
 }

@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 import { Command, curl, userOfCommands } from "../components/command.tsx";
 import { Button, TextField } from "../components/controls.tsx";
-import { Confirmation } from "../components/dialog.tsx";
+import { Confirmation, useConfirmation } from "../components/dialog.tsx";
 import { Empty, ErrorNotice, Notice } from "../components/notice.tsx";
 import type { Member } from "../member/api-client.ts";
 import { keyOfText, textOfKey } from "../member/bytes.ts";
@@ -11,25 +11,40 @@ import { isBehindLocalProxy } from "../member/local-proxy.ts";
 import { usePage, useSession } from "../page-hooks.ts";
 import { goTo, hrefOf, type PageProps } from "../routing.ts";
 import { DeleteBelow } from "./delete-keys.tsx";
+import { DeletionNotice } from "./deletion-notice.tsx";
 import { draftOf } from "./drafts.ts";
+import { ExportKeys } from "./export-keys.tsx";
 import { KeyBrowser } from "./key-browser.tsx";
 import { readKey } from "./key-calls.ts";
 import { KeyView } from "./key-view.tsx";
 import { BackToNow, ChooseTime, NoPastNotice, PastMark, usePast } from "./point-in-time-view.tsx";
+import type { Deletion } from "./undo.ts";
 import "./keys.css";
 
 type Asked = { readonly what: "new" | "delete"; readonly prefix: string } | { readonly what: "time" };
 
 /** How far in the past the time picker starts. */
 const FIRST_OFFER_MS = 5 * 60_000;
+/** How many of the last deletions keep their notice. */
+const DELETIONS_MAX = 3;
 
 export function KeysPage({ place, moment }: PageProps) {
   const { session } = useSession();
-  // Remount on each login, to read and watch the keys again. Unsaved edits survive as drafts.
-  return <Keys key={session?.token} place={place} moment={moment} />;
+  const [deletions, setDeletions] = useState<readonly Deletion[]>([]);
+  const add = (deletion: Deletion): void => setDeletions((before) => [deletion, ...before].slice(0, DELETIONS_MAX));
+  const dismiss = (deletion: Deletion): void => setDeletions((before) => before.filter((each) => each !== deletion));
+  return (
+    <>
+      {deletions.map((each) => (
+        <DeletionNotice key={each} deletion={each} onDismiss={() => dismiss(each)} />
+      ))}
+      {/* Remount on each login, to read and watch the keys again. Unsaved edits survive as drafts. */}
+      <Keys key={session?.token} place={place} moment={moment} onDeleted={add} />
+    </>
+  );
 }
 
-function Keys({ place, moment }: PageProps) {
+function Keys({ place, moment, onDeleted }: PageProps & { readonly onDeleted: (deletion: Deletion) => void }) {
   const { session } = useSession();
   const [asked, setAsked] = useState<Asked | null>(null);
   const { member, drafts } = usePage();
@@ -43,6 +58,7 @@ function Keys({ place, moment }: PageProps) {
   const past = found === null || found?.kind === "found" ? found : undefined;
   const hasKeys = past !== undefined && (error === null || past?.moment === moment);
   const close = (): void => setAsked(null);
+  const exporting = useConfirmation<string>(close);
   const write = (name: string): void => {
     drafts.of(session?.user ?? null).set(name, draftOf(null));
     close();
@@ -63,9 +79,11 @@ function Keys({ place, moment }: PageProps) {
           class="push"
           onClick={() => setAsked({ what: "time" })}
         />
+        {hasKeys && <Button text="Export" onClick={() => exporting.ask("")} />}
         {moment === "" && <Button text="New key" onClick={() => setAsked({ what: "new", prefix: "" })} />}
         {!hasKeys && error !== null && <BackToNow openKey={text} />}
       </header>
+      {exporting.done}
       {!hasKeys && <ErrorNotice error={error} action="look at the past" />}
       {found != null && found.kind !== "found" && error === null && <NoPastNotice past={found} openKey={text} />}
       {hasKeys && (
@@ -75,12 +93,13 @@ function Keys({ place, moment }: PageProps) {
             openKey={text}
             past={past}
             onNew={(prefix) => setAsked({ what: "new", prefix })}
+            onExport={exporting.ask}
             onDelete={(prefix) => setAsked({ what: "delete", prefix })}
           />
           {text === "" ? (
             <NoKey isPast={past !== null} />
           ) : (
-            <KeyView key={`${past?.revision} ${text}`} text={text} past={past} />
+            <KeyView key={`${past?.revision} ${text}`} text={text} past={past} onDeleted={onDeleted} />
           )}
         </>
       )}
@@ -94,7 +113,12 @@ function Keys({ place, moment }: PageProps) {
         />
       )}
       {asked?.what === "new" && moment === "" && <NewKey prefix={asked.prefix} onClose={close} onNamed={write} />}
-      {asked?.what === "delete" && moment === "" && <DeleteBelow prefix={asked.prefix} onClose={close} />}
+      {asked?.what === "delete" && moment === "" && (
+        <DeleteBelow prefix={asked.prefix} onDeleted={onDeleted} onClose={close} />
+      )}
+      {exporting.asked !== null && hasKeys && (
+        <ExportKeys prefix={exporting.asked} past={past} onClose={exporting.close} />
+      )}
     </div>
   );
 }

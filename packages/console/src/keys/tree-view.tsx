@@ -144,16 +144,14 @@ interface RowProps {
   /** The point in time from the URL. The tree is read-only unless this is "", the present. */
   readonly moment: string;
   readonly explain: (error: Error) => Error;
-  /**
-   * `onNew` and `onDelete` handle the "New" and "Delete" buttons of a row that groups the keys under a prefix. Both
-   * receive that prefix.
-   */
+  /** These three handle the buttons of a row that groups the keys under a prefix, and receive that prefix. */
   readonly onNew: (prefix: string) => void;
+  readonly onExport: (prefix: string) => void;
   readonly onDelete: (prefix: string) => void;
 }
 
 /** Renders the contents of one tree row. */
-function RowContents({ row, change, search, moment, explain, onNew, onDelete }: RowProps) {
+function RowContents({ row, change, search, moment, explain, onNew, onExport, onDelete }: RowProps) {
   if (!("entry" in row)) return <Note row={row} search={search} moment={moment} explain={explain} />;
   const { entry, label, kind } = row;
   const { text } = entry;
@@ -170,22 +168,30 @@ function RowContents({ row, change, search, moment, explain, onNew, onDelete }: 
       </a>
     );
   }
+
+  const isNow = moment === "";
   return (
     <>
       <span class="tree-name" title={text}>
         {name}
       </span>
-      {moment === "" && (
-        <span class="tree-tools">
-          <Button text="New" class="quiet" title={`New key below ${text}`} onClick={only(() => onNew(text))} />
+      <span class="tree-tools">
+        {isNow && <Button text="New" class="quiet" title={`New key below ${text}`} onClick={only(() => onNew(text))} />}
+        <Button
+          text="Export"
+          class="quiet"
+          title={`Export all keys below ${text}`}
+          onClick={only(() => onExport(text))}
+        />
+        {isNow && (
           <Button
             text="Delete"
             class="quiet"
             title={`Delete all keys below ${text}`}
             onClick={only(() => onDelete(text))}
           />
-        </span>
-      )}
+        )}
+      </span>
     </>
   );
 }

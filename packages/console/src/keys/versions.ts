@@ -35,7 +35,12 @@ interface JsonVersion extends RevisionMetadata {
 }
 
 /** Reads one page of the key's history, from `revision` backward. */
-export function readVersions(member: Member, key: Uint8Array, revision: number, signal: AbortSignal): Promise<Versions> {
+export function readVersions(
+  member: Member,
+  key: Uint8Array,
+  revision: number,
+  signal: AbortSignal,
+): Promise<Versions> {
   return readPage(member, `/kv/${pathOfKey(key)}?history&limit=${VERSIONS}&revision=${revision}`, signal);
 }
 

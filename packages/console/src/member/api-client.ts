@@ -251,6 +251,7 @@ export class CallError extends Error {
 export const NO_USER = "etcdserver: user name is empty";
 /** The error for a signed token that was issued before users or roles changed. */
 const OLD_TOKEN = "etcdserver: revision of auth store is old";
+const COMPACTED = "etcdserver: mvcc: required revision has been compacted";
 /**
  * Matches the errors with which a learner rejects a request. The JSON API and the /kv/ HTTP API use different texts.
  */
@@ -283,6 +284,17 @@ export function isRefusal(error: Error | null): boolean {
 /** True if the member or the cluster was unavailable or timed out, rather than the request being invalid. */
 export function isUnanswered(error: Error | null): boolean {
   return error instanceof CallError && [DEADLINE_EXCEEDED, UNAVAILABLE].includes(error.code);
+}
+
+/** True if a write that failed with this error may have been applied all the same. */
+export function mayBeApplied(error: Error): boolean {
+  const isRejected = error instanceof CallError && error.status >= 400 && error.status < 500;
+  return !isRejected;
+}
+
+/** True if a compaction has removed the revision that the call asked for. */
+export function isCompacted(error: Error): boolean {
+  return error.message === COMPACTED;
 }
 
 /** True if the member rejected the token, so the user must log in again. */

@@ -2,16 +2,16 @@
  * Shows values that may be Kubernetes' objects, and any other as usual. Nothing of such a value is drawn before the
  * decoder has said whether it is a Secret.
  */
-import { formatOf } from "@quorate/kubernetes/decoding/formats";
 import { fieldOf } from "@quorate/kubernetes/decoding/values";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { Button, Fact } from "../../components/controls.tsx";
 import { Table } from "../../components/lists.tsx";
 import { Notice } from "../../components/notice.tsx";
-import { shownText, textOf } from "../../member/bytes.ts";
+import { shownText } from "../../member/bytes.ts";
 import type { KeyRecord } from "../key-calls.ts";
 import { DiffView } from "./diff-view.tsx";
 import type * as Kubernetes from "./kubernetes.ts";
+import { mayBeObject } from "./value.ts";
 import { type Form, ValueView } from "./value-view.tsx";
 
 /** One version of a key's value. It is empty for a deletion. */
@@ -37,11 +37,6 @@ function useReading(key: Uint8Array, ...versions: readonly Stored[]): Reading {
     const reads = versions.map(({ value, modRevision }) => kubernetes.readObject(key, value, modRevision));
     return reads.every((read) => read === null) ? "plain" : { kubernetes, reads };
   }, [kubernetes, ...values]);
-}
-
-function mayBeObject(value: Uint8Array): boolean {
-  const format = formatOf(value);
-  return format === "json" ? textOf(value)?.includes('"apiVersion"') === true : format !== null;
 }
 
 function Pending({ reading }: { reading: "loading" | "failed" }) {

@@ -39,6 +39,12 @@ export function readValue(value: Uint8Array): ReadValue {
   return { kind: isJson(text) ? "json" : isYaml(text) ? "yaml" : "text", text };
 }
 
+/** False if the value is certainly no Kubernetes object, so that the decoder need not be fetched. */
+export function mayBeObject(value: Uint8Array): boolean {
+  const format = formatOf(value);
+  return format === "json" ? textOf(value)?.includes('"apiVersion"') === true : format !== null;
+}
+
 /** True for a JSON object or array. Scalars such as 5 are treated as plain text. */
 function isJson(text: string): boolean {
   if (!/^\s*[[{]/.test(text)) return false;
