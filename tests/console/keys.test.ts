@@ -76,6 +76,26 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
     });
   });
 
+  it("shows every change of an object before it is saved or restored, even one of its managed fields", async () => {
+    const metadataBy = (manager: string) => ({ name: "a", managedFields: [{ manager }] });
+    const objectBy = (manager: string) =>
+      JSON.stringify({ apiVersion: "v1", kind: "A", metadata: metadataBy(manager) });
+    await put("managed/object", objectBy("first"));
+    await withPage(async (page) => {
+      await openKeys(page, "managed/object");
+      await page.click("Edit", "button");
+      await page.type("Value", objectBy("second"));
+      await page.click("Review changes", "button");
+      await page.untilText(/What you change.*first.*second/s);
+      await page.click("Save", "button");
+
+      await page.click("History", "tab");
+      await page.click("Restore", "button");
+      await page.untilText(/What you change.*manager: second.*manager: first/s);
+      await page.click("Discard", "button");
+    });
+  });
+
   it("saves a change after a review, and loses nothing on a concurrent change", async () => {
     await put("edit/text", "one\ntwo\n");
     await withPage(async (page) => {

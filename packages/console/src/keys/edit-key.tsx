@@ -14,7 +14,8 @@ import { compareBytes, textOfKey } from "../member/bytes.ts";
 import { useAttempt } from "../page-hooks.ts";
 import { bytesOfEdited, type Draft, EDITED_BYTES_MAX, secondsOf, withEdited, withValue } from "./drafts.ts";
 import { type KeyRecord, writeKey } from "./key-calls.ts";
-import { VersionDiff } from "./value/object-views.tsx";
+import { DiffView } from "./value/diff-view.tsx";
+import { VersionDiff, type VersionDiffProps } from "./value/object-views.tsx";
 import { readValue } from "./value/value.ts";
 import { download } from "./value/value-view.tsx";
 
@@ -32,6 +33,16 @@ interface EditKeyProps {
 }
 
 const NO_KEY = { value: new Uint8Array(), modRevision: 0 };
+
+/** An edit is compared as it was typed, because decoding an object would hide some changes. */
+function EditDiff({ left, right, leftTitle, rightTitle }: VersionDiffProps) {
+  return <DiffView left={left.value} right={right.value} leftTitle={leftTitle} rightTitle={rightTitle} />;
+}
+
+/** A restored version was never in the editor, so a Secret's data stays hidden. */
+function RestoreDiff(props: VersionDiffProps) {
+  return <VersionDiff {...props} hasManagedFields />;
+}
 
 export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, onOutdated }: EditKeyProps) {
   const { base, file, edited, timeToLive, restored } = draft;
@@ -64,6 +75,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
         ? "Write the time to live like 30s, 5m or 1h 30m."
         : null;
   const dropsLease = restored?.isLeased === true && (current === null ? seconds === null : current.lease === null);
+  const Diff = restored === undefined ? EditDiff : RestoreDiff;
 
   const submitText = (): string => {
     if (!isSeen) return "Review changes";
@@ -112,7 +124,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
           {compared.record !== null && compared.record.modRevision !== base?.modRevision && (
             <section class="stack">
               <h3>What the other change did</h3>
-              <VersionDiff
+              <Diff
                 keyBytes={keyBytes}
                 left={base ?? NO_KEY}
                 right={compared.record}
@@ -123,7 +135,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
           )}
           <section class="stack">
             <h3>{isOvertaken ? "What yours would change now" : "What you change"}</h3>
-            <VersionDiff
+            <Diff
               keyBytes={keyBytes}
               left={compared.record ?? NO_KEY}
               right={{ value, modRevision: compared.record?.modRevision ?? 0 }}

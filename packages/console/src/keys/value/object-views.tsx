@@ -107,19 +107,21 @@ export function StoredValue({ keyBytes, stored, fileName }: StoredProps & { read
   );
 }
 
-interface VersionDiffProps {
+export interface VersionDiffProps {
   readonly keyBytes: Uint8Array;
   readonly left: Stored;
   readonly right: Stored;
   readonly leftTitle: string;
   readonly rightTitle: string;
+  /** If true, the YAML of objects includes `metadata.managedFields`. Default: false. */
+  readonly hasManagedFields?: boolean;
 }
 
 const FIELDS_MAX = 200;
 const CELL_CHARACTERS = 200;
 
 /** Compares two versions. For objects, it lists the changed fields with their managers, and then compares the YAML. */
-export function VersionDiff({ keyBytes, left, right, ...titles }: VersionDiffProps) {
+export function VersionDiff({ keyBytes, left, right, hasManagedFields = false, ...titles }: VersionDiffProps) {
   const reading = useReading(keyBytes, left, right);
   const { isHidden, notes } = useNotes(reading);
   const compared = useMemo(() => {
@@ -128,7 +130,8 @@ export function VersionDiff({ keyBytes, left, right, ...titles }: VersionDiffPro
     let [before = null, after = null] = reading.reads.map((read) => read?.object);
     if (isHidden) [before, after] = [before && withHiddenData(before), after && withHiddenData(after, before)];
     const [leftText, rightText] = [before, after].map((object, i) => {
-      const text = object === null ? reading.reads[i]?.note : yamlOf(withoutManagedFields(object));
+      const shown = object === null || hasManagedFields ? object : withoutManagedFields(object);
+      const text = shown === null ? reading.reads[i]?.note : yamlOf(shown);
       return text == null ? [left, right][i]!.value : new TextEncoder().encode(text);
     });
     const cell = (value: unknown): string => {
