@@ -111,6 +111,7 @@ test("--prune leaves leased keys and neighbors alone, and its last line takes it
   assert.deepEqual(await stateOf("it's"), { "/db/port": "1.10", "/lock/7": "", 0: "neighbor" });
 
   runLastLine(imported);
+  await run("import it's/ --prune --dry-run", { input: "lock/7: taken" });
   await run("import it's/ --yes", { input: "lock/7: taken", code: 1 });
   assert.deepEqual(await stateOf("it's/"), { "lock/7": "", old: "1" });
 });
