@@ -50,7 +50,7 @@ describe("the package", { timeout: 300_000 }, () => {
       .map(({ path }) => path)
       .filter(
         (path) =>
-          !/^(dist\/.*\.(c?js|d\.c?ts)|dist\/THIRD-PARTY-NOTICES|dist\/(client\/)?sbom\.cdx\.json|dist\/workers-\w+\.json\.gz|dist\/client\/(LICENSE|README\.md|package\.json)|dist\/console\/(app|icon|index|kubernetes)\.(css|html|js|svg)\.gz|docs\/(?!internals\/)([a-z]+\/)*[\w-]+\.(md|svg)|(README|CHANGELOG|SECURITY)\.md|LICENSE|package\.json)$/.test(
+          !/^(dist\/.*\.(c?js|d\.c?ts)|dist\/THIRD-PARTY-NOTICES|dist\/(client\/)?sbom\.cdx\.json|dist\/workers-\w+\.json\.gz|dist\/client\/(LICENSE|README\.md|package\.json)|dist\/console\/(app|export-file|icon|index|kubernetes)\.(css|html|js|svg)\.gz|docs\/(?!internals\/)([a-z]+\/)*[\w-]+\.(md|svg)|(README|CHANGELOG|SECURITY)\.md|LICENSE|package\.json)$/.test(
             path,
           ),
       );
