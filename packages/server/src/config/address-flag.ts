@@ -9,7 +9,7 @@
  * resolve differently later.
  *
  * Only unset flags are filled in, so the rest of the configuration code is unaware of --address. With a loopback
- * address, the client port has no TLS.
+ * address, the client port has no TLS, unless --listen-client-urls asks for it.
  */
 import { isIP } from "node:net";
 import {
@@ -124,13 +124,15 @@ export function withAddress(
   ];
   const clientUrl = url(isLocal ? "http" : "https", CLIENT_PORT);
   const listened = (port: number): string => (isName && !isLocal ? `https://0.0.0.0:${port}` : url("https", port));
+  const hasOwnCertificate = settings.has("cert-file") || settings.has("auto-tls");
+  const servesClientTls = !isLocal || /https:\/\//i.test(settings.get("listen-client-urls") ?? "");
   const filled = new Map([
     ["name", name],
     ["listen-peer-urls", listened(PEER_PORT)],
     ["initial-advertise-peer-urls", url("https", PEER_PORT)],
     ["listen-client-urls", isLocal ? clientUrl : `${listened(CLIENT_PORT)},http://127.0.0.1:${CLIENT_PORT}`],
     ["advertise-client-urls", clientUrl],
-    ...(isLocal || settings.has("cert-file") || settings.has("auto-tls") ? [] : tls("")),
+    ...(servesClientTls && !hasOwnCertificate ? tls("") : []),
     ...tls("peer-"),
     ["peer-cert-allowed-cn", MEMBER_NAME],
     // Do not check a peer's source address against its certificate: NAT may change the address, and the CA issues the

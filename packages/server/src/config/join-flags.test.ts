@@ -13,6 +13,14 @@ const codeFor = (peer: string): string =>
     Buffer.alloc(1),
   );
 
+test("a loopback --address requires client certificates of the built-in CA only on an https URL", () => {
+  assert.equal(configFrom("--address=127.0.0.1").tls.keyPair, null);
+
+  const url = "https://127.0.0.1:2379";
+  const local = configFrom("--name=a", "--address=127.0.0.1", `--listen-client-urls=${url}`);
+  assert.deepEqual(local.tls, configFrom("--name=a", "--address=10.0.0.1").tls);
+});
+
 test("a DNS name in --address is advertised, and the member listens on all addresses, with plaintext only on loopback", () => {
   const config = configFrom(
     "--address=DB-1.db.shop.svc.",
