@@ -49,7 +49,7 @@ export async function compactedAdvice(
     ...typedConnectionFlags(typed),
   ];
   const getting = [ownCommand(), `get --from ${file}`, ...selection, "--", ...keys.map(shellQuote)];
-  const command = printable(`${exporting.join(" ")} && ${getting.join(" ")}`);
+  const command = printable(`${exporting.join(" ")} && ${getting.join(" ")} && rm ${file}`);
   const how = losesQuery ? ", unsorted and unfiltered," : "";
-  return `To read it${how} from the continuous backup, through an unencrypted snapshot in this directory:\n  ${command}`;
+  return `To read it${how} from the continuous backup, through a temporary unencrypted snapshot in this directory:\n  ${command}`;
 }
