@@ -97,7 +97,8 @@ describe("the history of keys", { timeout: 300_000 }, () => {
       RegExp(`\n  ${revision} +\\d{4}-\\d\\d-\\d\\d [\\d:]{8} +- +127.0.0.1 +txn +10,000 +app/0\n`),
     );
     assert.match(asked.stdout, /1 key that somebody has written since\n.*\n.* put +app\/7\n/);
-    assert.deepEqual([asked.code, asked.stderr], [1, "Error: there is no terminal to ask at: --yes goes on without\n"]);
+    assert.equal(asked.code, 1);
+    assert.equal(asked.stderr, "Error: there is no terminal to ask at: --yes goes on without asking\n");
     assert.deepEqual(await pairsOf("app/"), ["app/7=newer"]);
 
     assert.match(await ok("undelete app/ --since 1h --yes"), /Put back 9,999 keys/);

@@ -19,7 +19,7 @@ export const CONFIRMATION_FLAGS: readonly Flag[] = [
   flag("yes", "bool", "do not ask", "false", "y"),
 ];
 
-const NO_TERMINAL = "there is no terminal to ask at: --yes goes on without";
+const NO_TERMINAL = "there is no terminal to ask at: --yes goes on without asking";
 
 /** The command failed, fully or in part. The message is printed, and the process exits with 1. */
 export class CommandFailure extends Error {

@@ -166,8 +166,7 @@ async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promi
     output,
     resumeHint,
     settled: (change, outcome) => done.add(outcome, change),
-    state: () =>
-      `${done.count("applied").toLocaleString("en-US")} of ${counted(plan.changeCount, "change")} are applied`,
+    state: () => `applied ${done.count("applied").toLocaleString("en-US")} of ${counted(plan.changeCount, "change")}`,
   };
   const outcome = await runWrites(run, async (target) => {
     // A single key cannot be split, and `writeInParts` names it if it is too large.

@@ -40,7 +40,8 @@ export const undelete: CtlCommand = {
   summary: "Shows who deleted keys and when, and puts them back",
   description: `Shows what was deleted under a prefix, when and by whom, and which of those keys somebody has
 written since. Then it asks, and puts the others back with their last values, in the order in which
-they were created. It never overwrites a key, so it may be stopped and run again.
+they were created. It never overwrites a key, so it may be stopped and run again. To take back changed
+and created keys too, use "quorate revert".
 
 Where the history is compacted it reads the members' backups and increments, or those that --from names.
 Encrypted backups need --identity.
