@@ -1,4 +1,5 @@
 /** Connects the writer with a cluster, the progress line and the process's signals. */
+import type { Init, TxnRequest } from "@quorate/api/messages";
 import { NoSpaceError } from "@quorate/client";
 import { type Cluster, methods, pause } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
@@ -16,6 +17,8 @@ export interface WriteRun extends Pick<Target, "settled"> {
 
 const LARGE_OPERATIONS = 32;
 const PAUSE_MS = 500;
+/** A transaction's timeout grows by the time that a link of 256 kbit/s needs for it and those before it. */
+const SLOW_LINK_BYTES_PER_MS = 32;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
 /**
@@ -43,7 +46,7 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
     });
     if (!isStopped) return result;
   } catch (error) {
-    output.notice(`Stopped: ${state()}, perhaps a few more. ${resumeHint}`);
+    output.notice(`Stopped: ${state()}, and perhaps more whose responses were lost. ${resumeHint}`);
     if (!(error instanceof NoSpaceError)) throw error;
 
     const cause = new Error(
@@ -66,9 +69,28 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
 function senderTo(cluster: Cluster): Target["txn"] {
   const nextTurn = (): Promise<void> => new Promise((resolve) => cluster.platform.timers.nextTurn(resolve));
   let sent = Promise.resolve();
+  let pendingBytes = 0;
+  const call: Target["txn"] = async (request) => {
+    const sizeBytes = putBytesOf(request);
+    pendingBytes += sizeBytes;
+    try {
+      const timeoutMs = cluster.timeoutMs + Math.round(pendingBytes / SLOW_LINK_BYTES_PER_MS);
+      return await cluster.call(methods.txn, request, { timeoutMs });
+    } finally {
+      pendingBytes -= sizeBytes;
+    }
+  };
+
   return (request) => {
-    const response = sent.then(() => cluster.call(methods.txn, request));
+    const response = sent.then(() => call(request));
     if (request.success!.length >= LARGE_OPERATIONS) sent = sent.then(nextTurn);
     return response;
   };
+}
+
+function putBytesOf({ success = [] }: Init<TxnRequest>): number {
+  return success.reduce(
+    (sum, { requestPut }) => sum + (requestPut?.key?.length ?? 0) + (requestPut?.value?.length ?? 0),
+    0,
+  );
 }

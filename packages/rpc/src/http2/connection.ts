@@ -333,8 +333,10 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     if (endsStream) stream.isRemoteClosed = true;
     if (to > from) stream.receive(buffer, from, to);
     if (stream.isGone) return;
-    if (endsStream) this.remoteEnded(stream);
-    else this.offerWindow(stream);
+    if (endsStream) return this.remoteEnded(stream);
+
+    this.offerWindow(stream);
+    if (this.isServer && stream.admittedBytes > 0) this.#windows.reportProgress(this.nowMs);
   }
 
   /** Grants the peer more flow-control window on a stream, unless the receiver has paused the stream. */

@@ -10,6 +10,9 @@ export interface WindowGranter {
   grantWindow(streamId: number, bytes: number): void;
 }
 
+/** Our client suspects a member after a second of silence. */
+const PROGRESS_INTERVAL_MS = 500;
+
 /**
  * Receive-side flow control. Tracks the windows of a connection and its streams, and decides when a message larger than
  * a stream's window may be received.
@@ -29,6 +32,8 @@ export class ReceiveWindows {
   #left: number;
   #used = 0;
   #assemblyLeft: number;
+  /** When the first large message began, or progress was last reported; null before that message. */
+  #progressMs: number | null = null;
   /** The streams whose large incoming message is waiting for space in the reassembly memory budget, in FIFO order. */
   readonly #awaitingAdmission: Set<Stream> = new Set();
 
@@ -49,12 +54,26 @@ export class ReceiveWindows {
     if (frameBytes > this.#left) return false;
     this.#left -= frameBytes;
     this.#used += frameBytes;
-    if (this.#used * 2 >= this.#limits.connectionWindowBytes) {
-      this.#granter.grantWindow(0, this.#used);
-      this.#left += this.#used;
-      this.#used = 0;
-    }
+    if (this.#used * 2 >= this.#limits.connectionWindowBytes) this.#replenish();
     return true;
+  }
+
+  /**
+   * Call after a DATA frame of a large message that is still incomplete. While such a message arrives slowly, the peer's
+   * pings and health checks wait behind it. So the connection's window is replenished early, as a sign of life.
+   */
+  reportProgress(nowMs: number): void {
+    this.#progressMs ??= nowMs;
+    if (nowMs - this.#progressMs < PROGRESS_INTERVAL_MS || this.#used === 0) return;
+
+    this.#progressMs = nowMs;
+    this.#replenish();
+  }
+
+  #replenish(): void {
+    this.#granter.grantWindow(0, this.#used);
+    this.#left += this.#used;
+    this.#used = 0;
   }
 
   /**
