@@ -111,7 +111,7 @@ test("--prune leaves leased keys and neighbors alone, and its last line takes it
   assert.deepEqual(await stateOf("it's"), { "/db/port": "1.10", "/lock/7": "", 0: "neighbor" });
 
   runLastLine(imported);
-  await run("import it's/ --prune --dry-run", { input: "lock/7: taken" });
+  await run("import it's/ --prune --yes", { input: "lock/7: taken", code: 3 });
   await run("import it's/ --yes", { input: "lock/7: taken", code: 1 });
   assert.deepEqual(await stateOf("it's/"), { "lock/7": "", old: "1" });
 });
@@ -133,6 +133,19 @@ test("undelete shows a diff without values, and its last line takes it back", as
   );
 });
 
+test("the undo of an undelete of the root names only the level that has its keys", async () => {
+  await put("/own/app/a", "1");
+  await put("/own/app/b", "2");
+  await put("/registry/namespaces/kube-system", "k8s\0\n\x0f\n\x02v1\x12\tNamespace");
+  await call("kv/deleterange", { key: btoa("/own/"), range_end: btoa("/own0") });
+
+  const undeleted = await run("undelete / --since 1h --yes");
+  assert.match(undeleted.stdout, / revert \/own\/app\/ --to /);
+  runLastLine(undeleted);
+  assert.deepEqual(await stateOf("/own/"), {});
+  await call("kv/deleterange", { key: btoa("/registry/namespaces/kube-system") });
+});
+
 test("undelete offers no undo that would leave its keys in place", async () => {
   await call("lease/grant", { ID: 8, TTL: 1000 });
   await put("held/a", "1", 8);
@@ -148,7 +161,7 @@ test("an empty, truncated or mistaken input prunes nothing", async () => {
   const cases: [string, string, number, RegExp][] = [
     ["safe/", "", 3, /no permanent keys/],
     ["safe/", stdout.slice(0, stdout.indexOf("\nb:") + 1), 3, /cut off/],
-    ["safe/", "404: Not Found", 3, /shares no key with the 2 keys under safe\/.*--prune-all/s],
+    ["safe/", "404: Not Found", 3, /shares no key with the 2 permanent keys under safe\/.*--prune-all/s],
     ["safe/", '{"message": "Bad credentials"}', 3, /shares no key/],
     ["safe/", "x/y: 1\nx:\n  y: 2\n", 3, /line 3: the key safe\/x\/y is in line 1 too/],
     ["safe/", "safe/a: 1\n", 128, /twice/],

@@ -269,6 +269,18 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     assert.match(said, /^put-back +u\/a\n.* deploy +127.0.0.1 +delete +1 +u\/a\n.*Put back 1 key\./s);
   });
 
+  test("an undelete that stops halfway prints the command that takes back what it has written", async () => {
+    await ok("ctl role grant-permission reader readwrite u/half/a --user root:p");
+    await ok("put u/half/a 1 --user root:p");
+    await ok("put u/half/b 2 --user root:p");
+    await ok("del u/half/ --prefix --user root:p");
+
+    const { code, stdout, stderr } = await run("undelete u/half/ --since 1h --yes --user reader:p");
+    assert.equal(code, 1);
+    assert.match(stderr, /1 of 2 keys are back/);
+    assert.match(stdout, /To take it back.*\n.* revert u\/half\/ --to \d+/);
+  });
+
   test("a user who may not read an object's namespace is told that it was not checked", async () => {
     await ok("ctl role grant-permission deploy readwrite /k8s/things/ --prefix --user root:p");
     await ok("del /k8s/things/other/a --user root:p");

@@ -74,11 +74,12 @@ quorate export staging/ | quorate import production/ --yes`,
 
 /** A failed download is often valid input, such as `404: Not Found`, and so is the file of another prefix. */
 function refuseUnrelatedInput({ counts }: Plan, prefix: Uint8Array): void {
-  const sharesKey = counts.same + counts.update + counts.blocked > 0;
-  if (counts.delete === 0 || sharesKey) return;
+  // A key with a lease is not written, and expires.
+  const keepsSomeKey = counts.same + counts.update > 0;
+  if (counts.delete === 0 || keepsSomeKey) return;
 
   const cause = new Error("check the file and the prefix, or use --prune-all if that is meant");
-  const message = `the input shares no key with the ${counted(counts.delete)} ${placeText(prefix)}, so nothing was imported or pruned`;
+  const message = `the input shares no key with the ${counted(counts.delete, "permanent key")} ${placeText(prefix)}, so nothing was imported or pruned`;
   throw new CommandError(EXIT.badInput, message, { cause });
 }
 

@@ -90,13 +90,15 @@ function settleAll(
   target: Target,
 ): AtomicOutcome {
   const isDone = outcomes.every((outcome) => outcome === "applied" || outcome === "already");
+  const hasUntouchedKey = changes.some(({ modRevision }, i) => modRevision > 0 && outcomes[i] === null);
+  const isUnknown = !isDone && isInDoubt && !hasUntouchedKey;
+
   for (const [i, outcome] of outcomes.entries()) {
-    if (outcome !== null) target.settled(changes[i]!, isDone ? outcome : "conflict");
+    const mayBeOwnWrite = isUnknown && outcome === "applied";
+    if (outcome !== null && !mayBeOwnWrite) target.settled(changes[i]!, isDone ? outcome : "conflict");
   }
   if (isDone) return "done";
-
-  const hasUntouchedKey = changes.some(({ modRevision }, i) => modRevision > 0 && outcomes[i] === null);
-  return isInDoubt && !hasUntouchedKey ? "unknown" : "refused";
+  return isUnknown ? "unknown" : "refused";
 }
 
 /** Returns an upper bound for what a change adds to a request. The key is in the compare too. */

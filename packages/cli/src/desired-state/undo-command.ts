@@ -29,6 +29,17 @@ export function undoCommand(
   return [...assignmentsOf(environment), ownCommand(), "revert", ...words].join(" ");
 }
 
+/** Returns the longest prefix of all these keys that ends in a slash. It is empty if they share none. */
+export function commonLevel(rows: Iterable<{ readonly key: Uint8Array }>): Uint8Array {
+  let common: Uint8Array | null = null;
+  for (const { key } of rows) {
+    common ??= Buffer.from(key);
+    const difference: number = common.findIndex((byte, at) => byte !== key[at]);
+    if (difference >= 0) common = common.subarray(0, difference);
+  }
+  return common?.subarray(0, common.lastIndexOf("/".charCodeAt(0)) + 1) ?? new Uint8Array(0);
+}
+
 /** Returns the lines with which a command ends after it has written. */
 export function undoLines(command: string): string[] {
   return ["To take it back, with any later change under the prefix:", `  ${command}`];

@@ -5,7 +5,7 @@ import { type KeyValue, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { StoreError, UnknownOutcomeError } from "@quorate/client";
 import { RpcError } from "@quorate/rpc";
 import type { Row } from "../history/external-sort.ts";
-import type { Target } from "./transaction.ts";
+import { type Target, writeAtomically } from "./transaction.ts";
 import { writeChanges } from "./writer.ts";
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
@@ -158,4 +158,16 @@ test("a full quota, an unresponsive cluster or a stop request ends the restore w
     );
     assert.deepEqual(bench.fates, { applied: 15 });
   }
+});
+
+test("after a lost response, keys that the transaction may have written are not called conflicts", async () => {
+  const [bench, rows] = [new FakeStore(), rowsOf(3)];
+  bench.serve = (request) => {
+    bench.apply(request);
+    bench.keys.get(text(rows[1]!.key))!.value = Buffer.from("a rival's");
+    bench.serve = (repeated) => bench.apply(repeated);
+    throw lost();
+  };
+  assert.equal(await writeAtomically(rows, bench), "unknown");
+  assert.deepEqual(bench.fates, { conflict: 1 });
 });

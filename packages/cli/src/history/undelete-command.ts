@@ -13,7 +13,7 @@ import { isKubernetesObject } from "../desired-state/kubernetes-guard.ts";
 import { ALL_KEYS_FLAG, placeText, prefixOf } from "../desired-state/prefix-operand.ts";
 import { Tallies } from "../desired-state/tallies.ts";
 import type { WriteOutcome } from "../desired-state/transaction.ts";
-import { undoCommand } from "../desired-state/undo-command.ts";
+import { commonLevel, undoCommand, undoLines } from "../desired-state/undo-command.ts";
 import { runWrites, type WriteRun } from "../desired-state/write-run.ts";
 import { writeChanges } from "../desired-state/writer.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
@@ -137,6 +137,9 @@ async function finish(task: Task, plan: Plan): Promise<void> {
       result = { done: new Tallies(), undo: null };
       await applyPlan(task, plan, result);
     }
+  } catch (error) {
+    if (result?.undo && !output.isJson) output.lines(undoLines(result.undo));
+    throw error;
   } finally {
     if (output.isJson) output.json([reportJson(plan, result)]);
   }
@@ -164,7 +167,9 @@ const OUTCOMES: Readonly<Record<WriteOutcome, KeyOutcome>> = {
 /** Restores the keys, and records each outcome in `result`. Rejects like `runWrites`. */
 async function applyPlan({ session, typed, reader, output, prefix }: Task, plan: Plan, result: Result): Promise<void> {
   const { revision } = await reader.header();
-  const undo = undoCommand(prefix, revision, typed, session.io.environment);
+  // `revert` refuses the root if Kubernetes' keys are under it.
+  const isRoot = prefix.length === 0 || (prefix.length === 1 && prefix[0] === "/".charCodeAt(0));
+  const undo = undoCommand(isRoot ? commonLevel(keysToRestore(plan)) : prefix, revision, typed, session.io.environment);
 
   const { done } = result;
   const total = counted(plan.tallies.count("put-back"));

@@ -40,7 +40,8 @@ const KINDS: Readonly<Record<DestinationAddress["kind"], DestinationKind>> = {
     isOnFileSystem: false,
     isSharedByAll: true,
     usesS3Settings: true,
-    readingRemedy: "give this shell the members' AWS_* variables, which sudo drops",
+    readingRemedy:
+      "check that the bucket answers, and that this shell has the members' AWS_* variables, which sudo drops",
     parse: parseBucket,
   },
 };
