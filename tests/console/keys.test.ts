@@ -259,6 +259,55 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
     });
   });
 
+  describe("a restore that needs Kubernetes' decoder", () => {
+    const DECODER = "*/kubernetes.js";
+
+    /** Stores two versions of a Secret, and opens the review for restoring the first. */
+    async function openReview(page: Page, key: string): Promise<void> {
+      await put(key, storedSecret("hunter2"));
+      await put(key, storedSecret("hunter3"));
+      await openKeys(page, key);
+      await page.click("History", "tab");
+      await page.click("Restore", "button");
+      await page.untilText("What you change");
+    }
+
+    async function assertCannotRestore(page: Page): Promise<void> {
+      assert.equal(await page.run("document.querySelector('.edit-key .primary').disabled"), true);
+
+      // The shortcut submits the form without its button.
+      await interceptOnce(page, "/v3/kv/txn", 1, "globalThis.hasWritten = true");
+      await page.run("document.querySelector('.edit-key .quiet.push').focus()");
+      await page.run(`document.activeElement.dispatchEvent(
+        new KeyboardEvent("keydown", { key: "Enter", ctrlKey: true, bubbles: true }))`);
+      assert.equal(await page.run("globalThis.hasWritten === true"), false);
+    }
+
+    it("waits until the review shows the change", async () => {
+      await withPage(async (page) => {
+        await page.send("Fetch.enable", { patterns: [{ urlPattern: DECODER }] });
+        await openReview(page, "decoder/slow");
+        await assertCannotRestore(page);
+
+        await page.send("Fetch.disable");
+        await page.untilText(/What you change.*hidden, changed/s);
+        await page.click("Restore revision", "button");
+        await page.until("the value is back", async () => (await stored("decoder/slow")).includes("hunter2"));
+      });
+    });
+
+    it("is refused if the decoder cannot be loaded", async () => {
+      await withPage(async (page) => {
+        page.expectError(/kubernetes\.js/);
+        await page.send("Network.enable");
+        await page.send("Network.setBlockedURLs", { urls: [DECODER] });
+        await openReview(page, "decoder/missing");
+        await page.untilText(/What you change\s+The decoder for Kubernetes' objects could not be loaded/i);
+        await assertCannotRestore(page);
+      });
+    });
+  });
+
   it("says when and from where a deleted key was changed, in the browser's time zone, and brings it back", async () => {
     await put("lost/key", "precious");
     await call("kv/deleterange", { key: btoa("lost/key") });

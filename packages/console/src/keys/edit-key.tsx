@@ -15,7 +15,7 @@ import { useAttempt } from "../page-hooks.ts";
 import { bytesOfEdited, type Draft, EDITED_BYTES_MAX, secondsOf, withEdited, withValue } from "./drafts.ts";
 import { type KeyRecord, writeKey } from "./key-calls.ts";
 import { DiffView } from "./value/diff-view.tsx";
-import { VersionDiff, type VersionDiffProps } from "./value/object-views.tsx";
+import { DecodedDiff, type DecodedDiffProps, useDecoder } from "./value/object-views.tsx";
 import { readValue } from "./value/value.ts";
 import { download } from "./value/value-view.tsx";
 
@@ -35,13 +35,13 @@ interface EditKeyProps {
 const NO_KEY = { value: new Uint8Array(), modRevision: 0 };
 
 /** An edit is compared as it was typed, because decoding an object would hide some changes. */
-function EditDiff({ left, right, leftTitle, rightTitle }: VersionDiffProps) {
+function EditDiff({ left, right, leftTitle, rightTitle }: DecodedDiffProps) {
   return <DiffView left={left.value} right={right.value} leftTitle={leftTitle} rightTitle={rightTitle} />;
 }
 
 /** A restored version was never in the editor, so a Secret's data stays hidden. */
-function RestoreDiff(props: VersionDiffProps) {
-  return <VersionDiff {...props} hasManagedFields />;
+function RestoreDiff(props: DecodedDiffProps) {
+  return <DecodedDiff {...props} hasManagedFields />;
 }
 
 export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, onOutdated }: EditKeyProps) {
@@ -59,10 +59,20 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
     addEventListener("beforeunload", ask);
     return () => removeEventListener("beforeunload", ask);
   }, []);
+  const value = useMemo(() => file ?? bytesOfEdited(edited), [file, edited]);
+
+  const isReviewingRestore = restored !== undefined && compared !== null;
+  const decodedValues = isReviewingRestore ? [base?.value, compared.record?.value, value] : [];
+  const decoder = useDecoder(decodedValues.filter((each) => each != null));
+  const lacksDiff = decoder === "loading" || decoder === "failed";
+
   const form = useRef<HTMLFormElement>(null);
   const isWriting = compared === null;
-  useEffect(() => focusIfLost(form.current?.querySelector(isWriting ? "textarea" : ".primary")), [isWriting]);
-  const value = useMemo(() => file ?? bytesOfEdited(edited), [file, edited]);
+  useEffect(
+    () => focusIfLost(form.current?.querySelector(isWriting ? "textarea" : ".primary")),
+    [isWriting, lacksDiff],
+  );
+
   const isOvertaken = current?.modRevision !== base?.modRevision;
   const isNew = current === null && base === null;
   const isSeen = isNew || (compared !== null && compared.record?.modRevision === current?.modRevision);
@@ -76,6 +86,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
         : null;
   const dropsLease = restored?.isLeased === true && (current === null ? seconds === null : current.lease === null);
   const Diff = restored === undefined ? EditDiff : RestoreDiff;
+  const canSubmit = !isBusy && problem === null && !isUnchanged && !lacksDiff;
 
   const submitText = (): string => {
     if (!isSeen) return "Review changes";
@@ -95,7 +106,8 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
     else onEnd(revision);
   };
   const submit = submitting(() => {
-    if (problem !== null) return;
+    // Ctrl+Enter submits the form even if its button is disabled.
+    if (!canSubmit) return;
     if (isSeen) void attempt(save);
     else setCompared({ record: current });
   });
@@ -125,6 +137,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
             <section class="stack">
               <h3>What the other change did</h3>
               <Diff
+                decoder={decoder}
                 keyBytes={keyBytes}
                 left={base ?? NO_KEY}
                 right={compared.record}
@@ -136,6 +149,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
           <section class="stack">
             <h3>{isOvertaken ? "What yours would change now" : "What you change"}</h3>
             <Diff
+              decoder={decoder}
               keyBytes={keyBytes}
               left={compared.record ?? NO_KEY}
               right={{ value, modRevision: compared.record?.modRevision ?? 0 }}
@@ -165,7 +179,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
       {problem !== null && <Notice kind="warning">{problem}</Notice>}
       <ErrorNotice error={error} action={`change the key ${textOfKey(keyBytes)}`} />
       <div class="row">
-        <button type="submit" class="primary" disabled={isBusy || problem !== null || isUnchanged}>
+        <button type="submit" class="primary" disabled={!canSubmit}>
           {submitText()}
         </button>
         {compared !== null && <Button text="Continue editing" onClick={() => setCompared(null)} />}

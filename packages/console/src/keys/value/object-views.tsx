@@ -23,20 +23,28 @@ type Reading =
   | "failed"
   | { readonly kubernetes: typeof Kubernetes; readonly reads: readonly (Kubernetes.ReadObject | null)[] };
 
-/** Decodes the versions, after it has fetched the decoder if one of them may need it. */
-function useReading(key: Uint8Array, ...versions: readonly Stored[]): Reading {
-  const values = versions.map(({ value }) => value);
+/** The module that decodes objects, or why it is not there. */
+export type Decoder = typeof Kubernetes | "unneeded" | "loading" | "failed";
+
+/** Fetches the decoder if one of the values may need it. */
+export function useDecoder(values: readonly Uint8Array[]): Decoder {
   const isNeeded = useMemo(() => values.some(mayBeObject), values);
-  const [kubernetes, setKubernetes] = useState<typeof Kubernetes | "loading" | "failed">("loading");
+  const [decoder, setDecoder] = useState<Decoder>("loading");
   useEffect(() => {
-    if (isNeeded) import("./kubernetes.ts").then(setKubernetes, () => setKubernetes("failed"));
+    if (isNeeded) import("./kubernetes.ts").then(setDecoder, () => setDecoder("failed"));
   }, [isNeeded]);
+  return isNeeded ? decoder : "unneeded";
+}
+
+/** Decodes the versions. `decoder` must have been requested for all their values. */
+function useReading(decoder: Decoder, key: Uint8Array, ...versions: readonly Stored[]): Reading {
   return useMemo(() => {
-    if (!isNeeded) return "plain";
-    if (typeof kubernetes === "string") return kubernetes;
-    const reads = versions.map(({ value, modRevision }) => kubernetes.readObject(key, value, modRevision));
-    return reads.every((read) => read === null) ? "plain" : { kubernetes, reads };
-  }, [kubernetes, ...values]);
+    if (decoder === "unneeded") return "plain";
+    if (typeof decoder === "string") return decoder;
+
+    const reads = versions.map(({ value, modRevision }) => decoder.readObject(key, value, modRevision));
+    return reads.every((read) => read === null) ? "plain" : { kubernetes: decoder, reads };
+  }, [decoder, ...versions.map(({ value }) => value)]);
 }
 
 function Pending({ reading }: { reading: "loading" | "failed" }) {
@@ -74,7 +82,8 @@ interface StoredProps {
 
 /** The row of a key's facts that names its object. */
 export function ObjectFact({ keyBytes, stored }: StoredProps) {
-  const reading = useReading(keyBytes, stored);
+  const decoder = useDecoder([stored.value]);
+  const reading = useReading(decoder, keyBytes, stored);
   const object = typeof reading === "string" ? null : reading.reads[0]!.object;
   if (object === null) return null;
   const shown = (value: unknown): string => (typeof value === "string" ? shownText(value) : "");
@@ -88,7 +97,8 @@ export function ObjectFact({ keyBytes, stored }: StoredProps) {
 }
 
 export function StoredValue({ keyBytes, stored, fileName }: StoredProps & { readonly fileName: string }) {
-  const reading = useReading(keyBytes, stored);
+  const decoder = useDecoder([stored.value]);
+  const reading = useReading(decoder, keyBytes, stored);
   const { isHidden, notes } = useNotes(reading);
   const forms = useMemo((): Form[] => {
     if (typeof reading === "string" || reading.reads[0]!.object === null) return [];
@@ -121,8 +131,19 @@ const FIELDS_MAX = 200;
 const CELL_CHARACTERS = 200;
 
 /** Compares two versions. For objects, it lists the changed fields with their managers, and then compares the YAML. */
-export function VersionDiff({ keyBytes, left, right, hasManagedFields = false, ...titles }: VersionDiffProps) {
-  const reading = useReading(keyBytes, left, right);
+export function VersionDiff(props: VersionDiffProps) {
+  const decoder = useDecoder([props.left.value, props.right.value]);
+  return <DecodedDiff {...props} decoder={decoder} />;
+}
+
+export interface DecodedDiffProps extends VersionDiffProps {
+  /** The result of {@link useDecoder} for at least the two values. */
+  readonly decoder: Decoder;
+}
+
+/** Like {@link VersionDiff}, for a caller that must know whether the comparison is shown yet. */
+export function DecodedDiff({ decoder, keyBytes, left, right, hasManagedFields = false, ...titles }: DecodedDiffProps) {
+  const reading = useReading(decoder, keyBytes, left, right);
   const { isHidden, notes } = useNotes(reading);
   const compared = useMemo(() => {
     if (typeof reading === "string" || reading.reads.every((read) => !read?.object)) return null;
