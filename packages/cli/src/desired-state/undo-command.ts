@@ -1,8 +1,7 @@
 /** Builds the `quorate revert` command that takes an applied plan back. */
-import { isUtf8 } from "node:buffer";
+import { shellWordOf } from "@quorate/key-files/shell-word";
 import { ownCommand, shellQuote, typedConnectionFlags } from "../cluster/suggested-commands.ts";
 import type { FlagValues } from "../command-line/flags.ts";
-import { printable } from "../ctl/terminal.ts";
 
 /** These may have been set for one command only, and without them the revision would be another cluster's. */
 const CLUSTER_VARIABLES = [
@@ -22,7 +21,7 @@ export function undoCommand(
   environment: NodeJS.ProcessEnv,
 ): string {
   const flags = [`--to ${revision}`, ...typedConnectionFlags(typed)];
-  const operand = prefix.length === 0 ? "--all-keys" : shellWordOf(prefix);
+  const operand = prefix.length === 0 ? "--all-keys" : shellWordOf(prefix, shellQuote);
 
   const looksLikeFlag = prefix[0] === "-".charCodeAt(0);
   const words = looksLikeFlag ? [...flags, "--", operand] : [operand, ...flags];
@@ -54,11 +53,4 @@ function assignmentsOf(environment: NodeJS.ProcessEnv): string[] {
     const isPem = value.includes("-----BEGIN");
     return isPem ? `${name}="\${${name}:?}"` : `${name}=${shellQuote(value)}`;
   });
-}
-
-function shellWordOf(bytes: Uint8Array): string {
-  const buffer = Buffer.from(bytes);
-  const text = buffer.toString();
-  const isPrintable = isUtf8(buffer) && printable(text) === text;
-  return isPrintable ? shellQuote(text) : `$'${buffer.toString("hex").replace(/../g, "\\x$&")}'`;
 }

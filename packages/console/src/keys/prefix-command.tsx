@@ -1,8 +1,8 @@
 /** Suggests the `quorate` command for work on a prefix that the console cannot do itself. */
 
 import { type ClusterReport, shellQuote } from "@quorate/health";
+import { shellWordOf } from "@quorate/key-files/shell-word";
 import { Command, ownCommand, userOfCommands } from "../components/command.tsx";
-import { textOfKey } from "../member/bytes.ts";
 import { useLoaded, useSession } from "../page-hooks.ts";
 
 interface PrefixCommandProps {
@@ -18,14 +18,8 @@ export function PrefixCommand({ name, prefix, flags }: PrefixCommandProps) {
   const { value: report } = useLoaded((member, signal) => member.read<ClusterReport>("cluster.json", signal));
   const commandOf = (words: readonly string[]): string => ownCommand(report?.members ?? [], words.join(" "), user);
 
-  const operand = prefix.length === 0 ? "--all-keys" : shellWordOf(prefix);
+  const operand = prefix.length === 0 ? "--all-keys" : shellWordOf(prefix, shellQuote);
   const looksLikeFlag = prefix[0] === "-".charCodeAt(0);
   const text = looksLikeFlag ? `${commandOf([name, ...flags])} -- ${operand}` : commandOf([name, operand, ...flags]);
   return <Command text={text} />;
-}
-
-/** The escapes of `textOfKey` are those of the shell's `$'…'`. */
-function shellWordOf(key: Uint8Array): string {
-  const text = textOfKey(key);
-  return text.includes("\\") ? `$'${text.replaceAll("'", "\\'")}'` : shellQuote(text);
 }
