@@ -92,6 +92,69 @@ describe("the console's undo", { skip: without("chromium", "bash") }, () => {
     });
   });
 
+  it("does not call a leased key deleted if its owner has written it again", async () => {
+    const lease = await api.grantLease();
+    await api.put("service/a", "up", lease);
+    await withPage(async (page) => {
+      await deleteBelow(page, "service/");
+      await api.put("service/a", "up", lease);
+      await page.click("Undo", "button");
+      await page.untilText("somebody has changed them since: service/a");
+      assert.doesNotMatch(await page.text(), /Left deleted/);
+    });
+  });
+
+  describe("with a key that somebody has written and deleted since", () => {
+    async function deleteTwice(page: Page, prefix: string): Promise<void> {
+      for (const name of ["plain", "redeleted"]) await api.put(prefix + name, "old");
+      await deleteBelow(page, prefix);
+      await api.put(`${prefix}redeleted`, "new");
+      await api.call("/v3/kv/deleterange", { key: btoa(`${prefix}redeleted`) });
+    }
+
+    /** Returns statements for `interceptOnce` that compact the whole history. */
+    async function compaction(): Promise<string> {
+      await api.put("unrelated", "");
+      const body = JSON.stringify({ revision: await api.revision(), physical: true });
+      return `await fetch("../v3/kv/compaction", { method: "POST", body: ${JSON.stringify(body)} })`;
+    }
+
+    it("writes nothing if a compaction hides that", async () => {
+      await withPage(async (page) => {
+        page.expectError(/status of 404/);
+        await deleteTwice(page, "hidden/");
+        await interceptOnce(page, "hidden/redeleted?history", 1, await compaction());
+        await page.click("Undo", "button");
+        await page.untilText("It is unknown whether somebody has changed the key hidden/redeleted since");
+        assert.deepEqual(await api.list("hidden/"), []);
+      });
+    });
+
+    it("leaves it deleted, and finishes, if a compaction comes during the writes", async () => {
+      await withPage(async (page) => {
+        await deleteTwice(page, "during/");
+        await interceptOnce(page, "/v3/kv/txn", 1, await compaction());
+        await page.click("Undo", "button");
+        await page.untilText("Put back 1 of 2 keys under during/.");
+        assert.deepEqual(await api.list("during/"), ["during/plain=old"]);
+      });
+    });
+
+    it("does not ask the member's own data, which may be stale, if the cluster is unavailable", async () => {
+      await withPage(async (page) => {
+        await deleteTwice(page, "stale/");
+        const noLeader = `return Response.json({ code: 14, message: "etcdserver: no leader" }, { status: 503 })`;
+        await interceptOnce(page, "stale/redeleted?history", 1, noLeader);
+        await page.click("Undo", "button");
+        await page.untilText("Try again");
+        assert.deepEqual(await api.list("stale/"), []);
+
+        await page.click("Try again", "button");
+        await page.untilText("Put back 1 of 2 keys under stale/.");
+      });
+    });
+  });
+
   it("says how far it got and what is unknown, and resumes there", async () => {
     for (const name of ["a", "b", "c"]) await api.put(`cut/${name}`, name);
     await withPage(async (page) => {

@@ -2,7 +2,8 @@
  * Undoes a deletion that this page has made. What a request deleted at revision R is its range at revision R - 1.
  *
  * As in `quorate undelete`, keys come back in the order of their creation, and only if this deletion is still their last
- * change. Each write requires that its key is absent, so an undo may be repeated after any failure.
+ * change. That is checked for all keys before the first write, so a compaction during the writes cannot affect them. Each
+ * write requires that its key is absent, so an undo may be repeated after any failure.
  */
 
 import { sizeText } from "@quorate/platform/formats";
@@ -11,7 +12,7 @@ import { isCompacted, type Member, mayBeApplied } from "../member/api-client.ts"
 import { compareBytes, type KeyRange, textOfKey } from "../member/bytes.ts";
 import { type KeyRecord, writeKey } from "./key-calls.ts";
 import { mayBeObject } from "./value/value.ts";
-import { readLastVersion } from "./versions.ts";
+import { readLastVersion, type Version } from "./versions.ts";
 import { readWholeRange, SIZE_BYTES_MAX } from "./whole-range.ts";
 
 /** The most keys that the page puts back. Each takes two round trips. */
@@ -36,13 +37,15 @@ export interface Deletion {
 
 /** What an undo has done so far. Keys are given as display text. */
 export interface UndoProgress {
-  /** The number of keys that exist with their old values, whoever has written them. */
+  /** The number of keys that have their old values again, written by this undo or by another client. */
   readonly backCount: number;
   readonly changedSince: readonly string[];
   readonly leased: readonly string[];
   /** The key whose write has failed, but may have been applied. */
   readonly doubtful: string | null;
 }
+
+type Outcome = "back" | "changed-since" | "leased";
 
 /** Returns a sentence about why only the command can undo the deletion, or null if the page may try. */
 export function obstacleOf(deletion: Deletion): string | null {
@@ -78,19 +81,28 @@ export async function undo(
   const records = await readDeleted(member, batch);
   await refuseKubernetesObjects(records);
 
-  const leased = records.filter(({ lease }) => lease !== null).map(({ key }) => textOfKey(key));
-  const permanent = records.filter(({ lease }) => lease === null).sort((a, b) => a.createRevision - b.createRevision);
-  let progress: UndoProgress = earlier ?? { backCount: 0, changedSince: [], leased, doubtful: null };
+  let progress: UndoProgress = earlier ?? { backCount: 0, changedSince: [], leased: [], doubtful: null };
+  const settledCount = progress.backCount + progress.changedSince.length + progress.leased.length;
+  const remaining = [...records].sort((a, b) => a.createRevision - b.createRevision).slice(settledCount);
   report(progress);
 
-  const settledCount = progress.backCount + progress.changedSince.length;
-  for (const record of permanent.slice(settledCount)) {
+  const plan: { record: KeyRecord; outcome: Outcome | null }[] = [];
+  for (const record of remaining)
+    plan.push({ record, outcome: await outcomeWithoutWrite(member, record, batch.revision) });
+
+  for (const { record, outcome } of plan) {
     const text = textOfKey(record.key);
-    const isBack = await putBack(member, record, batch.revision, () => report({ ...progress, doubtful: text }));
-    if (isBack) progress = { ...progress, backCount: progress.backCount + 1, doubtful: null };
-    else progress = { ...progress, changedSince: [...progress.changedSince, text], doubtful: null };
+    const onDoubt = (): void => report({ ...progress, doubtful: text });
+    progress = withOutcome(progress, text, outcome ?? (await putBack(member, record, onDoubt)));
     report(progress);
   }
+}
+
+function withOutcome(progress: UndoProgress, keyText: string, outcome: Outcome): UndoProgress {
+  const settled = { ...progress, doubtful: null };
+  if (outcome === "back") return { ...settled, backCount: progress.backCount + 1 };
+  if (outcome === "leased") return { ...settled, leased: [...progress.leased, keyText] };
+  return { ...settled, changedSince: [...progress.changedSince, keyText] };
 }
 
 async function readDeleted(member: Member, { range, revision }: DeletedBatch): Promise<readonly KeyRecord[]> {
@@ -117,26 +129,41 @@ async function refuseKubernetesObjects(records: readonly KeyRecord[]): Promise<v
   throw new Error(`the key ${textOfKey(found.key)} holds a Kubernetes object, which the console does not put back`);
 }
 
-/**
- * Resolves with true if the key has its old value, and with false if somebody has changed it since `deletedRevision`.
- * Calls `onDoubt` before it rejects, if the write may have been applied.
- */
-async function putBack(
+/** Resolves with the outcome of a key that must not be written, or with null if it is to be put back. */
+async function outcomeWithoutWrite(
   member: Member,
-  { key, value }: KeyRecord,
+  record: KeyRecord,
   deletedRevision: number,
-  onDoubt: () => void,
-): Promise<boolean> {
-  let last = await readLastVersion(member, key);
-  const isUntouched = last === null || last.revision <= deletedRevision;
-  if (isUntouched) {
-    const written = await writeKey(member, key, value, 0).catch((error: Error) => {
-      if (mayBeApplied(error)) onDoubt();
-      throw error;
-    });
-    if (written !== null) return true;
-    last = await readLastVersion(member, key);
+): Promise<Outcome | null> {
+  const last = await readLastVersion(member, record.key);
+  // A compaction removes all versions of a deleted key, including any write and deletion after this one.
+  if (last === null) {
+    const key = textOfKey(record.key);
+    throw new Error(
+      `it is unknown whether somebody has changed the key ${key} since, because its history was not found`,
+    );
   }
 
-  return last !== null && last.version > 0 && !last.isLeased && compareBytes(last.value, value) === 0;
+  if (last.revision !== deletedRevision) return outcomeOfChangedKey(record, last);
+  return record.lease === null ? null : "leased";
+}
+
+/** Writes the key if it is absent. Calls `onDoubt` before it rejects, if the write may have been applied. */
+async function putBack(member: Member, record: KeyRecord, onDoubt: () => void): Promise<Outcome> {
+  const written = await writeKey(member, record.key, record.value, 0).catch((error: Error) => {
+    if (mayBeApplied(error)) onDoubt();
+    throw error;
+  });
+  if (written !== null) return "back";
+
+  return outcomeOfChangedKey(record, await readLastVersion(member, record.key));
+}
+
+/** A key with a lease, then or now, does not count as back: it stands for the process that holds that lease. */
+function outcomeOfChangedKey({ value, lease }: KeyRecord, last: Version | null): Outcome {
+  const exists = last !== null && last.version > 0;
+  if (!exists) return "changed-since";
+
+  const hasLease = lease !== null || last.isLeased;
+  return !hasLease && compareBytes(last.value, value) === 0 ? "back" : "changed-since";
 }

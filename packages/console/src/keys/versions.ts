@@ -41,19 +41,23 @@ export function readVersions(
   revision: number,
   signal: AbortSignal,
 ): Promise<Versions> {
-  return readPage(member, `/kv/${pathOfKey(key)}?history&limit=${VERSIONS}&revision=${revision}`, signal);
-}
-
-/** Reads the key's last write or deletion. Resolves with null if none is kept. */
-export async function readLastVersion(member: Member, key: Uint8Array): Promise<Version | null> {
-  const { versions } = await readPage(member, `/kv/${pathOfKey(key)}?history&limit=1`);
-  return versions[0] ?? null;
-}
-
-async function readPage(member: Member, path: string, signal?: AbortSignal): Promise<Versions> {
+  const path = `/kv/${pathOfKey(key)}?history&limit=${VERSIONS}&revision=${revision}`;
   const asked = member.readWithFallback((isSerializable, signal) => {
     return member.ask(isSerializable ? `${path}&serializable` : path, null, signal);
   }, signal);
+  return readPage(asked);
+}
+
+/**
+ * Reads the key's last write or deletion. Resolves with null if none is kept. The read is always linearizable, because
+ * a write depends on it.
+ */
+export async function readLastVersion(member: Member, key: Uint8Array): Promise<Version | null> {
+  const { versions } = await readPage(member.ask(`/kv/${pathOfKey(key)}?history&limit=1`, null));
+  return versions[0] ?? null;
+}
+
+async function readPage(asked: Promise<Response>): Promise<Versions> {
   const response = await asked.catch((error) => {
     if (error instanceof CallError && error.status === 404) return null;
     throw error;
