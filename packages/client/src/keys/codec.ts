@@ -5,6 +5,7 @@ import { asBuffer } from "@quorate/platform/bytes";
 import { CodecError } from "../errors.ts";
 import { warn } from "../machine/warnings.ts";
 import { isBytes } from "../realms.ts";
+import { roundedNumbers } from "./rounded-numbers.ts";
 import { checkUpdated, checkWritten, isSchema, type StandardSchema, validated } from "./standard-schema.ts";
 import { keepStrippedFields } from "./stripped-fields.ts";
 
@@ -176,6 +177,14 @@ export function encodedUpdate<Value>(
     const fields = unreported.map((path) => JSON.stringify(path)).join(", ");
     warn(
       `update() of ${JSON.stringify(key)} cannot preserve ${fields}, which the schema strips. Declare such fields, or let unknown ones pass, as looseObject() does.`,
+    );
+  }
+
+  const rounded = roundedNumbers(jsonText(stored), merged.json).find((number) => !reported.has(number));
+  if (rounded !== undefined) {
+    reported.add(rounded);
+    warn(
+      `update() of ${JSON.stringify(key)} rounds ${rounded.slice(0, 40)}, which has more digits than a JavaScript number. Store it as a string.`,
     );
   }
   return { ...plain, encode: () => Buffer.from(merged.json, "utf8") };

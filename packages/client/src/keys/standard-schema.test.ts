@@ -182,10 +182,34 @@ test("a field that the schema migrates does not come back to undo an update", as
   assert.deepEqual(await afterUpdate(codec, { size: 1, region: "eu" }, () => ({ pool: 2 })), { pool: 2, region: "eu" });
 });
 
-test("an update warns if it rounds a stripped integer", (t) => {
+test("an update warns of each kind of number that it rounds, and of no other", (t) => {
   const warn = t.mock.method(process, "emitWarning", () => {});
-  encodedUpdate(json(z.object({})), Buffer.from('{"a":9007199254740993,"b":10000000000000000}'), {}, "k");
-  assert.match(String(warn.mock.calls[0]!.arguments[0]), /cannot preserve "a", which/);
+  const warningOf = (schema: z.ZodType, stored: string, next: unknown): string | undefined => {
+    warn.mock.resetCalls();
+    encodedUpdate(json(schema), Buffer.from(stored), next, "k");
+    return /rounds (\S+),/.exec(String(warn.mock.calls[0]?.arguments[0]))?.[1];
+  };
+
+  const stripping = z.object({});
+  assert.equal(warningOf(stripping, '{"a":9007199254740993,"b":9007199254740992}', {}), "9007199254740993");
+  assert.equal(warningOf(stripping, '{"a":0.12345678901234567890123}', {}), "0.12345678901234567890123");
+  assert.equal(warningOf(z.looseObject({}), '{"a":9007199254740993}', { a: 2 ** 53 }), "9007199254740993");
+
+  assert.equal(warningOf(z.looseObject({}), '{"a":9007199254740993}', { a: 1 }), undefined);
+  const exact = '{"a":10000000000000000,"b":0.10000000000000001,"c":"9007199254740993","d":9007199254740992}';
+  assert.equal(warningOf(stripping, exact, {}), undefined);
+});
+
+test("an update keeps the stripped fields of a part that the schema renames or unwraps", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  const fields = z.object({ db_conf: z.object({ pool: z.number(), tls: z.boolean().optional() }) });
+  const stored = { db_conf: { pool: 1, tls: true, region: "eu" } };
+  const reshapes = [(all) => ({ db: all.db_conf }), (all) => all.db_conf, (all) => JSON.stringify(all)];
+  for (const reshape of reshapes) {
+    const updated = await afterUpdate(json(fields.transform(reshape)), stored, () => ({ db_conf: { pool: 2 } }));
+    assert.deepEqual(updated, { db_conf: { pool: 2, region: "eu" } });
+  }
+  assert.equal(warn.mock.callCount(), 0);
 });
 
 test("stripped fields follow an element to another array, or a warning names them", async (t) => {

@@ -20,6 +20,8 @@ interface StrippedField {
   readonly value: unknown;
   /** The object within `next` that the field belongs to; null if that is uncertain. */
   readonly owner: Record<string, unknown> | null;
+  /** The stored object that has the field, if the schema reshapes that part and so may read the field after all. */
+  readonly reshaped?: Record<string, unknown>;
 }
 
 /** Stands for a part of `next` that may exist, but cannot be identified. */
@@ -30,7 +32,7 @@ type Locate = (seen: unknown, inPlace: unknown) => unknown;
 
 /**
  * Returns the JSON `nextJson` with the fields of `storedJson` that `check` strips, and the paths of those that could
- * not be kept exactly. Throws if `check` rejects `storedJson`.
+ * not be kept. Throws if `check` rejects `storedJson`.
  */
 export function keepStrippedFields(
   check: (value: unknown) => unknown,
@@ -41,7 +43,19 @@ export function keepStrippedFields(
   const read = (json: string): unknown => check(JSON.parse(json));
   const next: unknown = JSON.parse(nextJson);
   const seen = asJson(read(storedJson));
-  const fields = strippedFields(JSON.parse(storedJson), seen, next, "", locator(seen, next));
+  const stored: unknown = JSON.parse(storedJson);
+
+  let trialCount = 0;
+  const isStripped = ({ reshaped, name, value }: StrippedField): boolean => {
+    if (reshaped === undefined || ++trialCount > TRIALS_MAX) return true;
+
+    // JSON leaves out a field that is undefined.
+    reshaped[name] = undefined;
+    const seenWithout = nullOnError(() => [asJson(read(JSON.stringify(stored)))]);
+    reshaped[name] = value;
+    return seenWithout !== null && differences(seenWithout[0], seen).length === 0;
+  };
+  const fields = strippedFields(stored, seen, next, "", locator(seen, next)).filter(isStripped);
   if (fields.length === 0) return { json: nextJson, lost: [] };
 
   const readNext = (): unknown => nullOnError(() => asJson(read(JSON.stringify(next))));
@@ -67,7 +81,7 @@ export function keepStrippedFields(
     for (const field of placed.slice(0, TRIALS_MAX)) tryToKeep([field]);
   }
 
-  const lost = fields.filter((field) => !kept.has(field) || isRounded(field.value, storedJson));
+  const lost = fields.filter((field) => !kept.has(field));
   return { json: JSON.stringify(next), lost: [...new Set(lost.map(({ path }) => path))] };
 }
 
@@ -93,16 +107,39 @@ function strippedFields(
       return strippedFields(element, seen[index] ?? seen[0], untraced, `${path}[]`, () => untraced);
     });
   }
-  if (!isObject(stored) || !isObject(seen)) return [];
+  if (!isObject(stored) || !isObject(seen)) return unwrittenFields(stored, next, path);
 
   const owner = isObject(next) ? next : null;
   const mayBeRenamed = owner === null || Object.keys(owner).some((name) => !Object.hasOwn(seen, name));
   return Object.entries(stored).flatMap(([name, value]) => {
     const inner = path === "" ? name : `${path}.${name}`;
     const isWritten = owner !== null && Object.hasOwn(owner, name);
-    if (!Object.hasOwn(seen, name)) return isWritten || isDeleted ? [] : [{ path: inner, name, value, owner }];
+    const isSeen = Object.hasOwn(seen, name);
+    if (!isSeen && isWritten) return unwrittenFields(value, owner[name], inner);
+    if (!isSeen) return isDeleted ? [] : [{ path: inner, name, value, owner }];
     if (isWritten) return strippedFields(value, seen[name], owner[name], inner, locate);
     return strippedFields(value, seen[name], mayBeRenamed ? untraced : undefined, inner, locate);
+  });
+}
+
+/**
+ * Finds the fields of `stored` that `next` lacks, in a part that the schema renames or reshapes. What was seen cannot
+ * tell which of them are stripped.
+ */
+function unwrittenFields(stored: unknown, next: unknown, path: string): StrippedField[] {
+  if (Array.isArray(stored) && Array.isArray(next)) {
+    const successors = successorsOf(stored, next);
+    return stored.flatMap((element, index) => unwrittenFields(element, successors[index], `${path}[]`));
+  }
+  if (!isObject(stored) || !(isObject(next) || next === UNCERTAIN)) return [];
+
+  const owner = isObject(next) ? next : null;
+  return Object.entries(stored).flatMap(([name, value]) => {
+    const inner = path === "" ? name : `${path}.${name}`;
+    const isWritten = owner !== null && Object.hasOwn(owner, name);
+    return isWritten
+      ? unwrittenFields(value, owner[name], inner)
+      : [{ path: inner, name, value, owner, reshaped: stored }];
   });
 }
 
@@ -239,14 +276,6 @@ function agree(stored: unknown, seen: unknown): boolean {
   if (!isContainer(stored) || !isContainer(seen)) return stored === seen;
   if (stored.id !== undefined && stored.id === seen.id) return true;
   return Object.keys(seen).every((name) => !Object.hasOwn(stored, name) || agree(stored[name], seen[name]));
-}
-
-/** JSON.parse rounds integers beyond 2^53, which programs in other languages write. */
-function isRounded(value: unknown, storedJson: string): boolean {
-  if (isContainer(value)) return Object.values(value).some((each) => isRounded(each, storedJson));
-
-  const isUnsafe = typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER;
-  return isUnsafe && !storedJson.includes(String(value));
 }
 
 /** Returns `value` as JSON would hold it, with bigints as text and collections as arrays; null if that fails. */

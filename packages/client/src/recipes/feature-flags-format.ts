@@ -23,7 +23,7 @@ const DECIMAL = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
 /** Text that begins like this is meant as JSON, so a syntax error does not make it a bare string. */
 const JSON_START = /^["{[]/;
 const PERCENT_SYNONYM = /^(percent(age|s)?|pct|%)$/i;
-const PERCENT_RELATED = /percent|pct|^rollout$/i;
+const PERCENT_RELATED = /percent|pct|^(rollout|ratio|fraction|share)$/i;
 const AMOUNT = /^\s*[\d.,]+\s*(%|percent|pct)?\s*$/i;
 const BOOLEAN = /^(true|false)$/i;
 

@@ -221,7 +221,7 @@ test("a misnamed percentage is invalid also as text, and other fields are ignore
   for (const field of ['"percentage":"5%"', '"pct":"five"', '"precent":"0,5 %"', '"rollout":"5%"']) {
     assert.throws(() => read(field), /named "percent"/, field);
   }
-  for (const field of ['"rollout_percentage":5', '"userPercent":5', '"rolloutPct":5']) {
+  for (const field of ['"rollout_percentage":5', '"userPercent":5', '"rolloutPct":5', '"ratio":0.1']) {
     assert.throws(() => read(field), /named "percent"/, field);
   }
   assert.equal(read('"parent":"checkout","rollout":"2026-05-01","rolloutId":7').percent, 100);

@@ -79,7 +79,7 @@ const ADD_OPTIONS: OptionNames<AddOptions> = { ...CALL_OPTIONS, priority: true }
  * the end of the queue if that consumer dies before it is done.
  *
  * Waiting consumers are served in turn. Queue names may nest, as "jobs/urgent" under "jobs", unless the nested part
- * begins with a digit. Values are text, unless `codec` is given.
+ * begins with a digit, or is "taken", "held" or "waiting". Values are text, unless `codec` is given.
  *
  * @example
  * ```ts
