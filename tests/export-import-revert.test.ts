@@ -161,6 +161,7 @@ test("an empty, truncated or mistaken input prunes nothing", async () => {
   const cases: [string, string, number, RegExp][] = [
     ["safe/", "", 3, /no permanent keys/],
     ["safe/", stdout.slice(0, stdout.indexOf("\nb:") + 1), 3, /cut off/],
+    ["safe/", stdout.slice(0, stdout.indexOf("\nb:") + 1).replace(/^(?=.)/gm, "  "), 3, /cut off/],
     ["safe/", "404: Not Found", 3, /shares no key with the 2 permanent keys under safe\/.*--prune-all/s],
     ["safe/", '{"message": "Bad credentials"}', 3, /shares no key/],
     ["safe/", "x/y: 1\nx:\n  y: 2\n", 3, /line 3: the key safe\/x\/y is in line 1 too/],
@@ -177,6 +178,13 @@ test("an empty, truncated or mistaken input prunes nothing", async () => {
     assert.match((await run(`import ${prefix} --prune --yes`, { input, code })).stderr, message);
   }
   assert.deepEqual(await stateOf("safe"), { "/a": "1", "/b": "2" });
+  await run("import safe/ --prune --dry-run --exit-code", { input: stdout.replace(/^(?=.)/gm, "  ") });
+});
+
+test("a diff tells a backslash from the control character that it may stand for", async () => {
+  await put("path/dir", "C:\\new");
+  const { stdout } = await run("import path/ --dry-run", { input: 'dir="C:\\new"' });
+  assert.ok(stdout.includes(String.raw`"C:\\new" -> "C:\new"`), stdout);
 });
 
 test("an export that lacks its password prints nothing that could be imported", async () => {

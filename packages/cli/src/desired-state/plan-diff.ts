@@ -1,6 +1,7 @@
 /** Prints a plan as a diff, or as a line of JSON for each key. */
 import { isUtf8 } from "node:buffer";
 import { sizeText } from "@quorate/platform/formats";
+import { quoted } from "../command-line/go-formatting.ts";
 import { printable } from "../ctl/terminal.ts";
 import type { Version } from "../history/external-sort.ts";
 import { batchesOf, bytesJson, counted, displayText, type Output } from "../history/output-format.ts";
@@ -106,6 +107,13 @@ function jsonText({ action, key, before, after }: Entry, { hasValues }: DiffOpti
   });
 }
 
+/** A backslash outside of quotes would look like an escape within the other value's quotes. */
+function inlineTexts(values: readonly Uint8Array[]): string[] {
+  const texts = values.map(displayText);
+  const hasQuotes = texts.some((text) => text.startsWith('"'));
+  return texts.map((text) => (hasQuotes && !text.startsWith('"') && text.includes("\\") ? quoted(text) : text));
+}
+
 function entryText({ action, key, before, after }: Entry, { hasValues, isComplete }: DiffOptions): string {
   const heading = `${SIGNS[action]} ${displayText(key)}`;
   const values = [before, after].filter((value) => value !== undefined);
@@ -113,7 +121,7 @@ function entryText({ action, key, before, after }: Entry, { hasValues, isComplet
   if (!hasValues) return heading;
 
   const fitsOneLine = values.every(({ length }) => length <= INLINE_BYTES_MAX);
-  if (fitsOneLine) return `${heading}  ${values.map(displayText).join(" -> ")}`;
+  if (fitsOneLine) return `${heading}  ${inlineTexts(values).join(" -> ")}`;
 
   const isText = values.every((value) => isUtf8(value));
   if (!isText) return `${heading}  (binary, ${values.map(({ length }) => sizeText(length)).join(" -> ")})`;

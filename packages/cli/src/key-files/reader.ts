@@ -28,6 +28,7 @@ export type { FileEntry };
 
 /** The format is chosen from at least this many characters, if the file has them. */
 const HEAD_LENGTH_MIN = 4096;
+const BLANK_OR_COMMENT = /^\s*(#|$)/;
 const HEADER = new RegExp(`^${HEADER_START}(yaml|env), prefix (?:(".*")|!!binary (\\S+))[ \\t]*$`, "m");
 const FIRST_CONTENT = /^[ \t]*[^\s#]/m;
 
@@ -101,6 +102,8 @@ class ExportFrame implements LineReader {
   readonly #format: Format;
   readonly #reader: LineReader;
   #isOpen = false;
+  /** The indentation of a header that precedes all content, or else empty. Null until either is read. */
+  #indent: string | null = null;
   #lastText = "";
   #line = 0;
 
@@ -119,9 +122,15 @@ class ExportFrame implements LineReader {
     if (line > 1) this.#reader.line(this.#lastText, line - 1);
     this.#lastText = text;
 
-    if (!text.startsWith("#")) return;
-    if (hasHeader) this.#open(text);
-    else if (text.trimEnd() === TRAILER) this.#close();
+    // An export that was pasted into a script is indented as a whole.
+    if (this.#indent === null && (hasHeader || !BLANK_OR_COMMENT.test(text))) {
+      this.#indent = hasHeader ? /^[ \t]*/.exec(text)![0] : "";
+    }
+
+    const comment = text.slice(this.#indent?.length);
+    if (!text.startsWith(`${this.#indent ?? ""}#`)) return;
+    if (hasHeader) this.#open(comment);
+    else if (comment.trimEnd() === TRAILER) this.#close();
   }
 
   end(): void {
