@@ -164,7 +164,8 @@ test("after a lost response, keys that the transaction may have written are not 
   const [bench, rows] = [new FakeStore(), rowsOf(3)];
   bench.serve = (request) => {
     bench.apply(request);
-    bench.keys.get(text(rows[1]!.key))!.value = Buffer.from("a rival's");
+    bench.keys.delete(text(rows[1]!.key));
+    bench.write(rows[1]!.key, Buffer.from("a rival's"));
     bench.serve = (repeated) => bench.apply(repeated);
     throw lost();
   };

@@ -204,7 +204,8 @@ test("an update keeps the stripped fields of a part that the schema renames or u
   const warn = t.mock.method(process, "emitWarning", () => {});
   const fields = z.object({ db_conf: z.object({ pool: z.number(), tls: z.boolean().optional() }) });
   const stored = { db_conf: { pool: 1, tls: true, region: "eu" } };
-  const reshapes = [(all) => ({ db: all.db_conf }), (all) => all.db_conf, (all) => JSON.stringify(all)];
+  type Reshape = (all: z.infer<typeof fields>) => unknown;
+  const reshapes: Reshape[] = [(all) => ({ db: all.db_conf }), (all) => all.db_conf, (all) => JSON.stringify(all)];
   for (const reshape of reshapes) {
     const updated = await afterUpdate(json(fields.transform(reshape)), stored, () => ({ db_conf: { pool: 2 } }));
     assert.deepEqual(updated, { db_conf: { pool: 2, region: "eu" } });
