@@ -162,6 +162,7 @@ test("an empty, truncated or mistaken input prunes nothing", async () => {
     ["safe/", "", 3, /no permanent keys/],
     ["safe/", stdout.slice(0, stdout.indexOf("\nb:") + 1), 3, /cut off/],
     ["safe/", stdout.slice(0, stdout.indexOf("\nb:") + 1).replace(/^(?=.)/gm, "  "), 3, /cut off/],
+    ["safe/", `${stdout.replace(/^(?=.)/gm, "  ")}${stdout.split("\n")[0]}\n`, 3, /cut off/],
     ["safe/", "404: Not Found", 3, /shares no key with the 2 permanent keys under safe\/.*--prune-all/s],
     ["safe/", '{"message": "Bad credentials"}', 3, /shares no key/],
     ["safe/", "x/y: 1\nx:\n  y: 2\n", 3, /line 3: the key safe\/x\/y is in line 1 too/],

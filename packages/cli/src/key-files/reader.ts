@@ -28,7 +28,8 @@ export type { FileEntry };
 
 /** The format is chosen from at least this many characters, if the file has them. */
 const HEAD_LENGTH_MIN = 4096;
-const BLANK_OR_COMMENT = /^\s*(#|$)/;
+/** A blank line, a comment, or the start of a YAML document. */
+const NO_CONTENT = /^\s*(#|$|---\s*$)/;
 const HEADER = new RegExp(`^${HEADER_START}(yaml|env), prefix (?:(".*")|!!binary (\\S+))[ \\t]*$`, "m");
 const FIRST_CONTENT = /^[ \t]*[^\s#]/m;
 
@@ -85,7 +86,7 @@ async function readHead(texts: AsyncGenerator<string>): Promise<string> {
 
 /** Unmistakable content overrides the name, because a shell's redirection does not choose the format of an export. */
 function detectFormat(head: string, name: string): Format {
-  const header = HEADER.exec(head);
+  const header = HEADER.exec(head.trimStart());
   if (header !== null) return header[1] === "env" ? "env" : "yaml";
   if (/^\s*(?:\{\s*"|\[\s*[{\]]|\{\s*\}\s*$)/.test(head)) return "json";
 
@@ -123,12 +124,13 @@ class ExportFrame implements LineReader {
     this.#lastText = text;
 
     // An export that was pasted into a script is indented as a whole.
-    if (this.#indent === null && (hasHeader || !BLANK_OR_COMMENT.test(text))) {
+    if (this.#indent === null && (hasHeader || !NO_CONTENT.test(text))) {
       this.#indent = hasHeader ? /^[ \t]*/.exec(text)![0] : "";
     }
 
-    const comment = text.slice(this.#indent?.length);
-    if (!text.startsWith(`${this.#indent ?? ""}#`)) return;
+    const indent = this.#indent ?? "";
+    const comment = text.startsWith(indent) ? text.slice(indent.length) : text;
+    if (!comment.startsWith("#")) return;
     if (hasHeader) this.#open(comment);
     else if (comment.trimEnd() === TRAILER) this.#close();
   }

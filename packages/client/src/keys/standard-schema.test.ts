@@ -200,7 +200,7 @@ test("an update warns of each kind of number that it rounds, and of no other", (
   assert.equal(warningOf(stripping, exact, {}), undefined);
 });
 
-test("an update keeps the stripped fields of a part that the schema renames or unwraps", async (t) => {
+test("an update warns of the stripped fields of a part that the schema renames or unwraps", async (t) => {
   const warn = t.mock.method(process, "emitWarning", () => {});
   const fields = z.object({ db_conf: z.object({ pool: z.number(), tls: z.boolean().optional() }) });
   const stored = { db_conf: { pool: 1, tls: true, region: "eu" } };
@@ -208,9 +208,18 @@ test("an update keeps the stripped fields of a part that the schema renames or u
   const reshapes: Reshape[] = [(all) => ({ db: all.db_conf }), (all) => all.db_conf, (all) => JSON.stringify(all)];
   for (const reshape of reshapes) {
     const updated = await afterUpdate(json(fields.transform(reshape)), stored, () => ({ db_conf: { pool: 2 } }));
-    assert.deepEqual(updated, { db_conf: { pool: 2, region: "eu" } });
+    assert.deepEqual(updated, { db_conf: { pool: 2 } });
+    assert.match(String(warn.mock.calls.at(-1)!.arguments[0]), /cannot preserve "db_conf\.region", which/);
   }
-  assert.equal(warn.mock.callCount(), 0);
+  assert.equal(warn.mock.callCount(), reshapes.length);
+});
+
+test("a field that an update deletes stays deleted, although the schema's output hides it", async (t) => {
+  t.mock.method(process, "emitWarning", () => {});
+  const tokens = z.record(z.string(), z.string()).transform((all) => ({ all, toJSON: () => "redacted" }));
+  const codec = json<unknown>(z.object({ tokens }));
+  const next = { tokens: { a: "1" } };
+  assert.deepEqual(await afterUpdate(codec, { tokens: { a: "1", b: "2" } }, () => next), next);
 });
 
 test("stripped fields follow an element to another array, or a warning names them", async (t) => {

@@ -47,7 +47,8 @@ export function keepStrippedFields(
 
   let trialCount = 0;
   const isStripped = ({ reshaped, name, value }: StrippedField): boolean => {
-    if (reshaped === undefined || ++trialCount > TRIALS_MAX) return true;
+    if (reshaped === undefined) return true;
+    if (++trialCount > TRIALS_MAX) return false;
 
     // JSON leaves out a field that is undefined.
     reshaped[name] = undefined;
@@ -124,7 +125,8 @@ function strippedFields(
 
 /**
  * Finds the fields of `stored` that `next` lacks, in a part that the schema renames or reshapes. What was seen cannot
- * tell which of them are stripped.
+ * tell which of them are stripped, and an output such as a class may hide what it has read. So they get no owner: they
+ * are reported, but never written back.
  */
 function unwrittenFields(stored: unknown, next: unknown, path: string): StrippedField[] {
   if (Array.isArray(stored) && Array.isArray(next)) {
@@ -133,13 +135,10 @@ function unwrittenFields(stored: unknown, next: unknown, path: string): Stripped
   }
   if (!isObject(stored) || !(isObject(next) || next === UNCERTAIN)) return [];
 
-  const owner = isObject(next) ? next : null;
   return Object.entries(stored).flatMap(([name, value]) => {
     const inner = path === "" ? name : `${path}.${name}`;
-    const isWritten = owner !== null && Object.hasOwn(owner, name);
-    return isWritten
-      ? unwrittenFields(value, owner[name], inner)
-      : [{ path: inner, name, value, owner, reshaped: stored }];
+    if (isObject(next) && Object.hasOwn(next, name)) return unwrittenFields(value, next[name], inner);
+    return [{ path: inner, name, value, owner: null, reshaped: stored }];
   });
 }
 
