@@ -8,6 +8,9 @@
  *
  * When a whole cluster stops, the others may acknowledge writes for longer than the writer does. So they wait until it
  * reports those as stored, and it goes on storing until they have exited.
+ *
+ * A writer also waits until those that keep running know its timeline, which they learn by polling it. Otherwise they
+ * would begin another one, and their backups would look like those of a re-initialized cluster.
  */
 import type { BackupsReport } from "@quorate/health";
 import { formatDuration, type Timer, type Timers } from "@quorate/platform";
@@ -16,7 +19,10 @@ import { formatDuration, type Timer, type Timers } from "@quorate/platform";
 const DRAIN_MS_MAX = 5000;
 const STEP_MS = 25;
 
-export type PeerReport = Pick<BackupsReport, "continuous" | "failure" | "obstacle">;
+export interface PeerReport extends Pick<BackupsReport, "continuous" | "failure" | "obstacle"> {
+  /** True if that member has yet to learn of the stopping member's open timeline (timelines.ts). */
+  readonly lacksTimeline?: boolean;
+}
 
 /** Whether the members that have responded are a quorum, which a full backup needs. */
 export interface PolledQuorum {
@@ -91,7 +97,8 @@ export class Drain {
 
   #endIfDecided({ isStored, isWriter }: DrainProgress): void {
     if (isWriter) {
-      if (isStored && !this.#mayAnotherBe("waiting")) this.end(null);
+      const isNeeded = this.#mayAnotherBe("waiting") || this.#reports!.some(needsTimeline);
+      if (isStored && !isNeeded) this.end(null);
     } else if (isStored || this.#hasSuccessor) {
       this.end(null);
     } else if (!this.#mayAnotherBe("storing")) {
@@ -126,6 +133,10 @@ export class Drain {
       decide();
     });
   }
+}
+
+function needsTimeline({ continuous, lacksTimeline }: PeerReport): boolean {
+  return lacksTimeline === true && continuous?.stopping === undefined;
 }
 
 /** True if the member keeps running, and will begin a chain if it has a quorum. */

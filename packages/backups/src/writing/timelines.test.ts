@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY_STORE } from "../format/backup-names.ts";
-import { Timelines, timelinesIn } from "./timelines.ts";
+import { lacksOpenTimeline, Timelines, timelinesIn } from "./timelines.ts";
 
 const A = "aaaaaaaa";
 const B = "bbbbbbbb";
@@ -41,6 +41,11 @@ test("a member that lags claims no revision that only another has", () => {
   const timelines = startedAt(7);
   timelines.learn([{ id: A, revision: 20, isOpen: false }]);
   assert.equal(timelines.recordsAt(8)[0]!.revision, 8);
+});
+
+test("another member lacks a timeline until it reports it as open", () => {
+  const lacks = (reported: unknown) => lacksOpenTimeline([OPEN, { id: B, revision: 3, isOpen: false }], reported);
+  assert.deepEqual([[], [{ ...OPEN, isOpen: false }], [OPEN], undefined].map(lacks), [true, true, false, false]);
 });
 
 test("malformed records are ignored", () => {

@@ -68,6 +68,17 @@ export class Timelines {
   }
 }
 
+/**
+ * True if another member's `reported` records lack a timeline that is open in `own`. False if it reports no records, as an
+ * earlier release does.
+ */
+export function lacksOpenTimeline(own: readonly TimelineRecord[], reported: unknown): boolean {
+  if (!Array.isArray(reported)) return false;
+
+  const known = timelinesIn(reported).filter(({ isOpen }) => isOpen);
+  return own.some(({ id, isOpen }) => isOpen && !known.some((each) => each.id === id));
+}
+
 /** Returns which writes of a timeline a history has. Of one that is open, it gets all later ones too. */
 export function ancestorOf({ id, revision, isOpen }: TimelineRecord): Ancestor {
   return { id, revision: isOpen ? Infinity : revision };

@@ -37,6 +37,7 @@ import {
   nextBackupMember,
   plaintextObstacle,
 } from "@quorate/backups/writing/schedule";
+import { lacksOpenTimeline } from "@quorate/backups/writing/timelines";
 import {
   type AbandonedHistory,
   type BackupsReport,
@@ -285,7 +286,9 @@ export class BackupController {
 
       const { id, backups } = answer.report;
       if (!isValidReport(backups) || !backups.continuous) return;
-      if (config.encryption === null || encrypts({ id, backups })) onReport(backups);
+
+      const lacksTimeline = lacksOpenTimeline(this.#timelines?.records ?? [], backups.timelines);
+      if (config.encryption === null || encrypts({ id, backups })) onReport({ ...backups, lacksTimeline });
     });
     await Promise.all(requests);
     return polledQuorum(membership, member.id, answers);
