@@ -187,10 +187,17 @@ export class ControlPlane {
     return (await this.call<{ items: Item[] }>("GET", path))!.items;
   }
 
-  /** Resolves with the objects at `path` by their UIDs. A watch keeps the map current, at far less cost than polling. */
-  async mirror<Item extends { readonly metadata: Metadata }>(path: string): Promise<ReadonlyMap<string, Item>> {
+  /**
+   * Resolves with the objects at `path` by their UIDs. A watch keeps the map current, at far less cost than polling.
+   * `onEnd` is called if the API server ends that watch.
+   */
+  async mirror<Item extends { readonly metadata: Metadata }>(
+    path: string,
+    onEnd: () => void = () => {},
+  ): Promise<ReadonlyMap<string, Item>> {
     const items = new Map<string, Item>();
-    createInterface({ input: await this.open("GET", `${path}?watch`) })
+    const response = await this.open("GET", `${path}?watch`);
+    createInterface({ input: response.once("end", onEnd) })
       // The watch breaks when the API server is killed.
       .on("error", () => {})
       .on("line", (line) => {

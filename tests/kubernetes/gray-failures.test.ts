@@ -61,7 +61,13 @@ test("the API server keeps serving, and the controller manager keeps its lease",
     t.after(() => plane.stop());
     await plane.startApiServer(cluster.members.map(({ clientUrl }) => clientUrl).join());
     await plane.startControllers([], ["--leader-elect=true"]);
-    const watched = await plane.mirror(MAPS);
+
+    // A member that has no leader ends its watches, and the API server then ends those of its clients.
+    const watchAgain = async (): Promise<void> => {
+      t.diagnostic(`the API server ended the watch at ${new Date().toISOString()}`);
+      watched = await plane.mirror(MAPS, watchAgain).catch(() => watched);
+    };
+    let watched: ReadonlyMap<string, unknown> = await plane.mirror(MAPS, watchAgain);
 
     for (const [name, role, fault, deadlineMs] of FAULTS) {
       await cluster.untilHealthy();
