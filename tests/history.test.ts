@@ -171,7 +171,8 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     const { code, stdout, stderr } = await run("undelete /k8s/ --since 1h --yes -w json");
     assert.deepEqual([code, JSON.parse(stdout).plan], [1, { "put-back": 1, "being-deleted": 2 }]);
     assert.equal((await keysOf("/k8s/")).length, 1);
-    const advised = await runQuorate(/ (undelete .*) \| kubectl apply -f -/.exec(stderr)![1]!.split(" "));
+    const command = / (undelete .* --kubectl.*)/.exec(stderr)![1]!;
+    const advised = await runQuorate(command.replace("--kubectl", "-w yaml").split(" "));
     const documents = ["shop", "a"].map((name) => `---\napiVersion: v1\nkind: Thing\nmetadata:\n  name: ${name}\n`);
     assert.deepEqual([advised.code, advised.stdout], [0, documents.join("")]);
     assert.match(advised.stderr, /because they exist again\n {2}things\/other\/a/);

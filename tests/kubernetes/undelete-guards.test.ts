@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { type CommandResult, runQuorate, ServerProcess, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
+import { without } from "../harness/programs.ts";
 import { Calls } from "../harness/rpc.ts";
 
 function object(kind: string, value = "", metadata: object = {}): string {
@@ -85,6 +86,59 @@ describe("Kubernetes' objects at a member", () => {
     await run("del /null/ --prefix");
     const { stderr } = await run("undelete /null/ --since 1h -w yaml --dry-run");
     assert.deepEqual(stderr.match(/\S+(?=: .* --server-side)/g), ["example.com/charts/shop/a"]);
+  });
+
+  test("after a swap from etcd, a change without a time matters only if the plan undoes it", {
+    skip: without("etcd"),
+  }, async (t) => {
+    const directory = join(server.directory, "swap");
+    const etcd = await ServerProcess.etcd({ directory });
+    t.after(() => etcd.dispose());
+    const put = (path: string, value: string, member = etcd) => run(`put /swap/${path} ${value}`, member);
+    await put("namespaces/shop", object("Namespace"));
+    for (const path of ["shop/a", "shop/revoked", "other/a", "other/b"])
+      await put(`configmaps/${path}`, object("ConfigMap"));
+    for (const path of ["shop/revoked", "other/a"]) await run(`del /swap/configmaps/${path}`, etcd);
+    await etcd.end("SIGTERM");
+
+    const swapped = await ServerProcess.quorate({ directory, ports: etcd.ports, flags: ["--import-etcd"] });
+    t.after(() => swapped.dispose());
+    await put("namespaces/shop", object("Namespace", "", { deletionTimestamp: "2026-12-24T18:00:00Z" }), swapped);
+    for (const path of ["configmaps/shop/a", "namespaces/shop"]) await run(`del /swap/${path}`, swapped);
+
+    const undated = await run("undelete /swap/ --since 2h -w yaml", swapped);
+    assert.equal(undated.code, 1);
+    assert.deepEqual(undated.stderr.match(/\S+(?=: its deletion has no recorded time)/g), ["configmaps/other/a"]);
+
+    const assertShopReturns = async (): Promise<void> => {
+      const { code, stdout, stderr } = await run("undelete /swap/ --namespace shop --since 2h -w yaml", swapped);
+      assert.deepEqual([code, stdout.match(/(?<=^kind: ).*/gm)], [0, ["Namespace", "ConfigMap"]], stderr);
+    };
+    await assertShopReturns();
+
+    // The API server compacts, also before the first backup is made.
+    await run("ctl compaction 8", swapped);
+    await assertShopReturns();
+    await run("ctl compaction 9", swapped);
+    assert.equal((await run("undelete /swap/ --namespace shop --since 2h -w yaml", swapped)).code, 1);
+  });
+
+  test("--kubectl refuses what it cannot do, before it runs kubectl", async () => {
+    const refusals = {
+      "revert /registry/ --to 1h --kubectl": /reverts one object or namespace/,
+      "revert /registry/configmaps/ --to 1h --kubectl": /reverts one object or namespace/,
+      "revert /registry/ --to 1h --kubectl --namespace=": /name of one namespace/,
+      "revert /registry/ --to 1h --namespace shop": /--namespace needs --kubectl/,
+      "revert app/ --to 1h --kubectl": /takes a prefix of Kubernetes' keys/,
+      "undelete /registry/ --since 1h --kubectl -w yaml": /prints only text/,
+      "undelete /registry/ --since 1h --kubectl --kube-context=": /--kube-context is empty/,
+      "undelete /registry/ --since 1h --kube-context test": /--kube-context needs --kubectl/,
+    };
+    for (const [words, message] of Object.entries(refusals)) {
+      const { code, stderr } = await run(words);
+      assert.equal(code, 128, words);
+      assert.match(stderr, message);
+    }
   });
 
   test("diff names the changed data of a Secret, and shows it only with --values", async () => {

@@ -93,3 +93,11 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: { name: files, namespace: vault }
 spec: { storageClassName: vault, accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
+---
+# It needs no Pod, and so finishes at once.
+apiVersion: batch/v1
+kind: Job
+metadata: { name: migrate, namespace: vault }
+spec:
+  completions: 0
+  template: { spec: { restartPolicy: Never, containers: [{ name: migrate, image: migrate:1 }] } }

@@ -4,56 +4,58 @@
  */
 import assert from "node:assert/strict";
 import { randomBytes, randomUUID } from "node:crypto";
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, before, describe, it } from "node:test";
 import { isDeepStrictEqual } from "node:util";
 import { parseAllDocuments } from "yaml";
-import {
-  type CommandResult,
-  MAIN,
-  NODE,
-  RunningCommand,
-  repeatWhile,
-  ServerProcess,
-  sleep,
-  until,
-} from "../harness/processes.ts";
-import { pathOf, without } from "../harness/programs.ts";
-import { line } from "./container.ts";
+import { type CommandResult, repeatWhile, ServerProcess, sleep, until } from "../harness/processes.ts";
+import { without } from "../harness/programs.ts";
 import { ControlPlane, LEAN_API_SERVER } from "./control-plane.ts";
+import { Shell, shown } from "./undelete-shell.ts";
 
 interface ApiObject {
   readonly apiVersion: string;
   readonly kind: string;
-  readonly metadata: { name: string; namespace?: string; uid: string; resourceVersion: string; labels?: object };
+  readonly metadata: {
+    name: string;
+    namespace?: string;
+    uid: string;
+    resourceVersion: string;
+    labels?: object;
+    ownerReferences?: object[];
+  };
   readonly spec: {
     clusterIP: string;
     ports: { nodePort: number }[];
     volumeClaimTemplates?: object[];
     claimRef: { uid: string };
   };
-  readonly status: { phase: string };
+  readonly status: { phase: string; completionTime?: string };
   readonly data: Record<string, string>;
 }
 
-const GUIDE = readFileSync(join(import.meta.dirname, "../../docs/guides/undelete-kubernetes.md"), "utf8");
-/** Returns the guide's command that contains `text`. */
-const shown = (text: string): string =>
-  GUIDE.match(/(?<=```sh\n).*/g)!.find((each) => each.includes(text)) ?? assert.fail(`the guide lacks ${text}`);
-
 const CONTROLLERS = [
-  ..."deployment replicaset job endpoint serviceaccount-token root-ca-cert-publisher".split(" "),
-  ..."persistentvolume-binder pv-protection".split(" "),
+  "deployment",
+  "replicaset",
+  "job",
+  "endpoint",
+  "serviceaccount-token",
+  "root-ca-cert-publisher",
+  "persistentvolume-binder",
+  "pv-protection",
 ];
+const UNDELETE_SHOP = shown("--namespace shop --since");
 const DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const NAMESPACES = "/api/v1/namespaces";
 const SHOP = `${NAMESPACES}/shop`;
 const VAULT = `${NAMESPACES}/vault`;
 const ELSEWHERE = `${NAMESPACES}/default`;
 const WEB = "/apis/apps/v1/namespaces/shop/deployments/web";
+const DB = "/apis/apps/v1/namespaces/shop/statefulsets/db";
+const FINISHED_JOB = "/apis/batch/v1/namespaces/vault/jobs/migrate";
 const CLAIM = `${SHOP}/persistentvolumeclaims/data-db-0`;
 const WIDGET = "/apis/example.com/v1/namespaces/shop/widgets/first";
 const GADGET = "/apis/example.com/v1/namespaces/default/gadgets/first";
@@ -61,7 +63,7 @@ const GADGET = "/apis/example.com/v1/namespaces/default/gadgets/first";
 const EQUAL = [
   SHOP,
   WEB,
-  "/apis/apps/v1/namespaces/shop/statefulsets/db",
+  DB,
   CLAIM,
   ...["services/web", "services/db", "secrets/password", "configmaps/owned"].map((path) => `${SHOP}/${path}`),
   WIDGET,
@@ -74,6 +76,7 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
   let directory: string;
   let store: ServerProcess;
   let plane: ControlPlane;
+  let shell: Shell;
   const old = new Map<string, ApiObject>();
   let elsewhere: unknown;
 
@@ -93,19 +96,7 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
   const listElsewhere = (): Promise<unknown> =>
     Promise.all(["configmaps", "services"].map((resource) => plane.list(`${ELSEWHERE}/${resource}`)));
 
-  /** Runs a command line as an administrator. A pipe fails if any of its commands does. */
-  async function type(command: string, code = 0): Promise<CommandResult> {
-    const env = {
-      PATH: `${join(directory, "bin")}:${process.env.PATH}`,
-      HOME: directory,
-      KUBECONFIG: plane.kubeconfig,
-      ETCDCTL_ENDPOINTS: store.endpoint,
-      ETCDCTL_COMMAND_TIMEOUT: "30s",
-    };
-    const result = await new RunningCommand("bash", ["-o", "pipefail", "-c", command], { cwd: directory, env }).end();
-    assert.equal(result.code, code, `${command}\n${result.stdout.slice(-3000)}${result.stderr}`);
-    return result;
-  }
+  const type = (command: string, code = 0): Promise<CommandResult> => shell.type(command, code);
 
   /** Waits until the API server has compacted all that has happened so far. */
   async function untilCompacted(): Promise<void> {
@@ -130,9 +121,7 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
 
   before(async () => {
     directory = mkdtempSync(join(tmpdir(), "quorate-kubernetes-"));
-    for (const name of ["bin", "manifests"]) mkdirSync(join(directory, name));
-    symlinkSync(pathOf("kubectl"), join(directory, "bin/kubectl"));
-    writeFileSync(join(directory, "bin/quorate"), `#!/bin/sh\nexec ${line(NODE, MAIN)} "$@"\n`, { mode: 0o755 });
+    mkdirSync(join(directory, "manifests"));
     copyFileSync(join(import.meta.dirname, "undelete-objects.yaml"), join(directory, "manifests/objects.yaml"));
     const providers = [{ aescbc: { keys: [{ name: "one", secret: randomBytes(32).toString("base64") }] } }];
     const resources = [{ resources: ["secrets"], providers }];
@@ -142,6 +131,7 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
     const environment = { ETCD_BACKUP_TO: join(directory, "backups"), ETCD_BACKUP_CONTINUOUS: "1s" };
     store = await ServerProcess.quorate({ flags: ["--unsafe-no-fsync"], environment });
     plane = new ControlPlane("127.0.0.1", directory);
+    shell = new Shell(directory, { kubeconfig: plane.kubeconfig, endpoint: store.endpoint }, ["kubectl"]);
     await plane.startApiServer(`http://${store.endpoint}`, [
       ...LEAN_API_SERVER,
       `--encryption-provider-config=${join(directory, "encryption.yaml")}`,
@@ -159,6 +149,9 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
       metadata: { name: "owned", ownerReferences },
       data: { a: "1\n" },
     });
+    const node = await plane.call<ApiObject>("POST", "/api/v1/nodes", { metadata: { name: "first" } });
+    const ofNode = [{ apiVersion: "v1", kind: "Node", name: "first", uid: node!.metadata.uid }];
+    await plane.call("POST", `${SHOP}/configmaps`, { metadata: { name: "of-node", ownerReferences: ofNode } });
     await plane.call("POST", `${VAULT}/configmaps`, { metadata: { name: "large" }, data: { a: "x".repeat(300_000) } });
     for (const name of ["changed", "deleted"])
       await plane.call("POST", `${ELSEWHERE}/configmaps`, { metadata: { name } });
@@ -167,6 +160,7 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
       untilBound(`${VAULT}/persistentvolumeclaims/files`),
       untilPods(4),
       untilToken(),
+      until("the Job has finished", async () => (await get(FINISHED_JOB))!.status.completionTime),
     ]);
     for (const path of [...EQUAL, `${SHOP}/services/cache`, `${SHOP}/secrets/token`]) old.set(path, (await get(path))!);
   });
@@ -220,7 +214,8 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
     const { stdout, stderr } = await type("quorate undelete /registry/ --since 1h --yes", 1);
     assert.match(stdout, /Left alone: \d+ keys of Kubernetes objects that were being deleted/);
     assert.match(stdout, /Nothing to put back/);
-    assert.match(stderr, /undelete \/registry\/ --since=1h -w yaml \| kubectl apply -f -/);
+    const advised = /^ {2}(.* undelete \/registry\/ --since=1h --kubectl)$/m.exec(stderr)![1];
+    assert.match((await type(`${advised} --dry-run`, 1)).stdout, /To bring back.*\n {2}namespaces\/shop/);
   });
 
   it("brings the namespace back after a compaction", async () => {
@@ -234,22 +229,24 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
     elsewhere = await listElsewhere();
     await untilCompacted();
 
-    const uncovered = await type(`${shown("--dry-run")} --from none`, 1);
-    assert.match(uncovered.stderr, /To bring back: 0 objects.*up to revision \d+/s);
-    const plan = await type(shown("--dry-run"), 1);
-    assert.equal(plan.stdout, "");
-    assert.match(plan.stderr, /2 objects, because they cannot be read: .*\n {2}secrets\/shop\/password/);
-    const { stderr } = await type(shown("--encryption-provider-config"));
-    assert.match(stderr, /because a controller makes them again/);
-    assert.match(stderr, /services\/specs\/shop\/cache: another Service has its cluster IP/);
-    assert.match(stderr, /The contents of a volume cannot be brought back/);
+    const uncovered = await type(`${UNDELETE_SHOP} --from none`, 1);
+    assert.match(uncovered.stdout, /To bring back: 0 objects.*up to revision \d+/s);
+    const refused = await type(`${UNDELETE_SHOP} --yes`, 1);
+    assert.match(refused.stdout, /2 objects, because they cannot be read: .*\n {2}secrets\/shop\/password/);
+    assert.equal(await get(SHOP), null);
+
+    const { stdout } = await type(`${shown("--encryption-provider-config")} --yes`);
+    assert.match(stdout, /because a controller makes them again/);
+    assert.match(stdout, /services\/specs\/shop\/cache: another Service has its cluster IP/);
+    assert.match(stdout, /The contents of a volume cannot be brought back/);
     await Promise.all([untilBound(CLAIM), untilPods(4)]);
+    assert.equal((await get(`${SHOP}/configmaps/of-node`))!.metadata.ownerReferences?.length, 1);
     assert.notEqual(await untilToken(), old.get(`${SHOP}/secrets/token`)!.data.token);
     assert.notEqual((await get(`${SHOP}/services/cache`))!.spec.clusterIP, clusterIP);
   });
 
   it("brings back a large object, and Secrets whose keys it lacks, with the commands that it prints", async () => {
-    const undelete = shown("2h -w yaml | kubectl").replace("shop", "vault").replace(/\|.*/, "");
+    const undelete = UNDELETE_SHOP.replace("shop", "vault").replace("--kubectl", "-w yaml");
     const { stderr } = await type(`${undelete} --yes > vault.yaml`, 1);
     const apply = `${/kubectl apply --server-side.*/.exec(stderr)![0]} < vault.yaml`;
     await type(apply);
@@ -259,10 +256,41 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
     assert.match((await type(apply, 1)).stderr, /persistentvolumes "vault-disk": the object has been modified/);
   });
 
-  it("brings back a definition, and at the second run its objects", async () => {
-    assert.match((await type(shown("gadgets"), 1)).stderr, /Run the same command again/);
-    await untilServed("gadgets");
-    assert.equal((await type(shown("gadgets"))).stdout, "gadget.example.com/first created\n");
+  it("applies an incomplete plan on request, and then a large object needs nothing special", async () => {
+    await plane.call("DELETE", VAULT);
+    await untilGone(VAULT);
+
+    const { stdout } = await type(`${UNDELETE_SHOP.replace("shop", "vault")} --allow-incomplete --yes`, 1);
+    assert.match(stdout, /Applied (\d+) of \1 changes/);
+    assert.match((await type(`${/^ {2}(.* undelete .*)/m.exec(stdout)![1]} --yes`)).stdout, /Put back 1 key/);
+    await untilBound(`${VAULT}/persistentvolumeclaims/files`);
+  });
+
+  it("brings back a definition with its objects", async () => {
+    assert.match((await type(`${shown("gadgets")} --yes`)).stdout, /Applied 2 of 2 changes/);
+  });
+
+  it("reverts built-in and custom objects from the backups, and a definition", async () => {
+    const { header } = JSON.parse((await type("quorate get none -w json")).stdout);
+    const definition = `${DEFINITIONS}/gadgets.example.com`;
+    const patches = {
+      [SHOP]: { metadata: { labels: { team: null } } },
+      [DB]: { spec: { minReadySeconds: 5 } },
+      [WIDGET]: { spec: { size: 4, on: null } },
+      [`${SHOP}/secrets/password`]: { stringData: { password: "wrong" } },
+      [`${SHOP}/services/web`]: { spec: { type: "ClusterIP", ports: [{ port: 81 }] } },
+      [definition]: { spec: { names: { shortNames: ["g"] } } },
+    };
+    for (const [path, patch] of Object.entries(patches)) await plane.call("PATCH", path, patch);
+    await untilCompacted();
+
+    const revert = `${shown("revert /registry/ ").replace("14:05", header.revision)} --yes`;
+    assert.match((await type(revert, 1)).stdout, /they cannot be read: .*\n {2}secrets\/shop\/password/);
+    const { stdout } = await type(`${revert} --encryption-provider-config encryption.yaml`);
+    assert.match(stdout, /Applied 5 of 5 changes/);
+
+    const key = "/registry/apiextensions.k8s.io/customresourcedefinitions/gadgets.example.com";
+    assert.match((await type(revert.replace("/registry/ --namespace shop", key))).stdout, /Applied 1 of 1 change/);
   });
 
   it("keeps all of it, unchanged, while the controllers work, and has touched nothing else", {
@@ -287,21 +315,25 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
     assert.deepEqual(await listElsewhere(), elsewhere);
   });
 
-  it("lets the old manifests be applied again", async () => {
-    assert.match((await type("kubectl apply --dry-run=server -f manifests/", 1)).stderr, /spec is immutable/);
-    await type(`${shown("set-last-applied")} && kubectl apply -f manifests/`);
+  it("lets the old manifests be applied again, also that of a Job that had finished", async () => {
+    assert.equal(await get(FINISHED_JOB), null);
+    await type("kubectl apply -f manifests/");
   });
 
   it("brings back one Deployment, and finds it without a member too", async () => {
     await plane.call("DELETE", WEB);
     await untilPods(2);
     await untilCompacted();
-    const [undelete, apply] = shown("deployments/shop/web").split("|");
-    const { stdout } = await type(`${undelete} | tee web.yaml | ${apply} --dry-run=server`);
+    const print = shown("-w yaml");
+    await type(print);
+    const { stdout } = await type("kubectl apply --dry-run=server -f web.yaml");
     assert.equal(stdout, "deployment.apps/web created (server dry run)\n");
+    await type(`${shown("deployments/shop/web")} --yes`);
+    await untilPods(4);
+
     await plane.stop();
     await store.end("SIGTERM");
-    const offline = await type(`${undelete} --from backups --yes`, 1);
+    const offline = await type(`${print.replace("> web.yaml", "")} --from backups --yes`, 1);
     assert.equal(offline.stdout, readFileSync(join(directory, "web.yaml"), "utf8"));
     assert.match(offline.stderr, /No member answers/);
   });

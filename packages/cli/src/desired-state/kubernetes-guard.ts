@@ -53,7 +53,7 @@ export async function refuseKubernetesPrefix({ cluster }: HistoryReader, prefix:
 
 function refusalOf(key: Uint8Array): CommandError {
   const cause = new Error(
-    'use kubectl, or "quorate undelete -w yaml" for deleted objects (docs/guides/undelete-kubernetes.md)',
+    'use kubectl, or "quorate revert" or "quorate undelete" with --kubectl (docs/guides/undelete-kubernetes.md)',
   );
   const message = `${displayText(key)} belongs to Kubernetes, whose objects must be changed through its API server`;
   return new CommandError(EXIT.error, message, { cause });

@@ -5,6 +5,7 @@ import { badArguments, type CtlCommand } from "../ctl/command.ts";
 import { rangeOfPrefix } from "../ctl/input-parsing.ts";
 import { SOURCE_FLAGS } from "../history/backup-selection.ts";
 import { withHistoryReader } from "../history/history-reader.ts";
+import { ENCRYPTION_FLAG, KUBECTL_FLAGS, refuseWithoutKubectl } from "../kubernetes/object-flags.ts";
 import { stateAt } from "./past-state.ts";
 import { prefixOf } from "./prefix-operand.ts";
 import { checkPlanFlags, PLAN_FLAGS, reconcile } from "./reconcile.ts";
@@ -18,15 +19,20 @@ export const revert: CtlCommand = {
 keys that were created since are deleted. It shows a diff, and asks. Locks and other keys with a lease are
 left alone, and so is a key that somebody writes after the diff.
 
-Where the history is compacted it reads the members' backups. With --from it reads only what that names.`,
+Where the history is compacted it reads the members' backups. With --from it reads only what that names.
+
+Kubernetes' objects must be changed through their API server. --kubectl does that for one object or
+namespace, with your kubectl and kubeconfig (docs/guides/undelete-kubernetes.md).`,
   examples: `quorate revert app/ --to 14:05
 quorate revert app/ --to 1h --dry-run
 quorate revert app/ --to 5119            # a revision
-quorate revert app/ --from snapshot.db`,
+quorate revert app/ --from snapshot.db
+quorate revert /registry/ --namespace shop --to 14:05 --kubectl`,
   flags: [
     flag("to", "string", 'the moment: a time such as 14:05, 1h or "2026-12-24 18:00:30", or a revision'),
     ...PLAN_FLAGS,
     ...SOURCE_FLAGS,
+    ...KUBECTL_FLAGS,
   ],
   async run(session, operands) {
     const typed = session.values;
@@ -34,6 +40,10 @@ quorate revert app/ --from snapshot.db`,
     const moment = typedMoment(typed, "to");
     if (moment === null && !namesBackups(typed)) throw badArguments("say to which moment, as in --to 14:05 or --to 1h");
     checkPlanFlags(typed);
+
+    refuseWithoutKubectl(typed, "namespace", "kube-context", "allow-incomplete", ENCRYPTION_FLAG.name);
+    if (typed.isTrue("kubectl"))
+      return (await import("../kubernetes/revert-objects.ts")).revertObjects(session, operands[0] ?? "", moment);
 
     const range = rangeOfPrefix(prefix);
     await withHistoryReader(session, range, async (reader, output) => {

@@ -63,6 +63,8 @@ export interface Past {
   readonly gaps: readonly Gap[];
   /** One sentence for each way in which the changes of the period are incomplete or inexact. The caller prints them. */
   readonly uncovered: readonly string[];
+  /** The one of them that says that the backups end before the period does, or null. */
+  readonly unknownEnd: string | null;
   /** True if the backups are of a continuous backup, so that a gap is not normal. */
   readonly hasChain: boolean;
   /** True if what is missing may be in backups that could not be seen. A notice has named those. */
@@ -325,12 +327,13 @@ class PastReader {
     const { timeMs = Infinity, revision: lastRevision = Infinity } = period.until;
     const hasEnded = this.#files.some((file) => file.timeMs > timeMs) && revision >= this.#possible.lastRevision;
     const endsEarly = this.#request.reader === null && lastRevision > revision && !hasEnded;
-    if (endsEarly) uncovered.push(`the changes after revision ${revision} are unknown: ${this.#endReason}`);
+    const unknownEnd = endsEarly ? `the changes after revision ${revision} are unknown: ${this.#endReason}` : null;
+    if (unknownEnd !== null) uncovered.push(unknownEnd);
 
     const isIncomplete = gaps.length > 0 || endsEarly;
     const lacksUnseen = isIncomplete && mayHaveUnseen;
     const read = { baseRevision: this.#baseRevision, revision, files: this.#files, hasChain };
-    return { ...read, period, source, gaps, uncovered, lacksUnseen };
+    return { ...read, period, source, gaps, uncovered, unknownEnd, lacksUnseen };
   }
 }
 

@@ -3,7 +3,6 @@
  * confirmation, and applies it (desired-state/writer.ts). With `-w yaml` it is kubernetes/undelete-objects.ts.
  */
 import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
-import { shellQuote } from "../cluster/suggested-commands.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../ctl/command.ts";
@@ -16,8 +15,7 @@ import type { WriteOutcome } from "../desired-state/transaction.ts";
 import { commonLevel, undoCommand, undoLines } from "../desired-state/undo-command.ts";
 import { runWrites, type WriteRun } from "../desired-state/write-run.ts";
 import { writeChanges } from "../desired-state/writer.ts";
-import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
-import { unambiguousTimeText } from "../time/time-arguments.ts";
+import { KUBECTL_FLAGS, refuseWithoutKubectl } from "../kubernetes/object-flags.ts";
 import { noticeUnusedSource, SOURCE_FLAGS } from "./backup-selection.ts";
 import { type HistoryReader, retryIfCompacted, withHistoryReader } from "./history-reader.ts";
 import { counted, displayText, type Output } from "./output-format.ts";
@@ -29,6 +27,7 @@ import {
   objectAdvice,
   type Result,
   reportJson,
+  resumeHint,
   showPlan,
   showResult,
 } from "./undelete-report.ts";
@@ -46,15 +45,15 @@ and created keys too, use "quorate revert".
 Where the history is compacted it reads the members' backups and increments, or those that --from names.
 Encrypted backups need --identity.
 
-What was deleted through Kubernetes must come back through its API server. With -w yaml, this command
-changes nothing, and prints the objects for kubectl (docs/guides/undelete-kubernetes.md). If some are
-missing, or no member answers, it prints them only with --yes.`,
+What was deleted through Kubernetes must come back through its API server. --kubectl does that, with
+your kubectl and kubeconfig (docs/guides/undelete-kubernetes.md). -w yaml only prints the objects, and
+needs --yes for that if some are missing, or if no member answers.`,
   examples: `quorate undelete app/ --since 1d --dry-run    # who deleted them?
 quorate undelete app/ --since 02:00
 quorate undelete app/ --revision 5120         # only this deletion
 quorate undelete app/ --since 1h --by deploy  # only this user's
 quorate undelete app/ --since yesterday --from snapshot.db
-quorate undelete /registry/ --namespace shop --since 2h -w yaml | kubectl apply -f -`,
+quorate undelete /registry/ --namespace shop --since 2h --kubectl`,
   flags: [
     ...PERIOD_FLAGS,
     ...CONFIRMATION_FLAGS,
@@ -69,8 +68,7 @@ quorate undelete /registry/ --namespace shop --since 2h -w yaml | kubectl apply 
       choices: LEASED,
     },
     ...SOURCE_FLAGS,
-    flag("namespace", "string", "with -w yaml: only this Kubernetes namespace and its objects"),
-    ENCRYPTION_FLAG,
+    ...KUBECTL_FLAGS,
     flag("list", "bool", "list every key with what becomes of it", "false"),
     ALL_KEYS_FLAG,
   ],
@@ -78,9 +76,11 @@ quorate undelete /registry/ --namespace shop --since 2h -w yaml | kubectl apply 
     const prefix = prefixOf(session.values, operands, "undelete takes one prefix");
     const typed = session.values;
     const options = { ...optionsOf(session.values), range: rangeOfPrefix(prefix) };
-    if ((typed.isSet("write-out") ? typed.text("write-out") : session.io.environment.ETCDCTL_WRITE_OUT) === "yaml")
+    const format = typed.isSet("write-out") ? typed.text("write-out") : session.io.environment.ETCDCTL_WRITE_OUT;
+    refuseWithoutKubectl(typed, "kube-context", "allow-incomplete");
+    if (format === "yaml" || typed.isTrue("kubectl"))
       return (await import("../kubernetes/undelete-objects.ts")).undeleteObjects(session, operands[0] ?? "");
-    if (typed.isSet("namespace")) throw badArguments("--namespace needs -w yaml, whose output is for kubectl apply");
+    if (typed.isSet("namespace")) throw badArguments("--namespace needs -w yaml or --kubectl");
     await withHistoryReader(session, options.range, async (reader, output) => {
       let plan = await retryIfCompacted(output, () => planOf(session, reader, options, output));
       try {
@@ -176,7 +176,7 @@ async function applyPlan({ session, typed, reader, output, prefix }: Task, plan:
   const run: WriteRun = {
     cluster: reader.cluster,
     output,
-    resumeHint: resumeHint(session.values, plan),
+    resumeHint: resumeHint(session.values, plan.period),
     settled(change, outcome) {
       done.add(OUTCOMES[outcome], change);
 
@@ -188,16 +188,4 @@ async function applyPlan({ session, typed, reader, output, prefix }: Task, plan:
 
   // One transaction would give all keys the same create revision, and so lose the order of a queue.
   await runWrites(run, (target) => writeChanges(keysToRestore(plan), target, "creation"));
-}
-
-/**
- * Tells the user how to resume an undelete, with absolute --since and --until values. A relative duration would select
- * different deletions later, and an open-ended period would include new deletions.
- */
-function resumeHint(values: FlagValues, { period }: Plan): string {
-  if (values.isSet("revision")) return "The same command resumes from there.";
-  const [since, until] = [period.since, period.until].map(({ timeMs, revision = period.lastRevision }) =>
-    shellQuote(timeMs === undefined ? `${revision}` : unambiguousTimeText(timeMs)),
-  );
-  return `The same command with --since ${since} --until ${until} resumes from there.`;
 }

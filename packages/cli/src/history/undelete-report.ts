@@ -8,10 +8,12 @@ import { showCreations } from "../desired-state/plan-diff.ts";
 import type { Tallies } from "../desired-state/tallies.ts";
 import { undoLines } from "../desired-state/undo-command.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
+import { unambiguousTimeText } from "../time/time-arguments.ts";
 import { gapText } from "./backup-reader.ts";
 import type { DeletionRun, Deletions } from "./deletion-summary.ts";
 import type { HistoryReader } from "./history-reader.ts";
 import { bytesJson, Columns, counted, displayText, type Output, STAMP_HEADINGS, stampJson } from "./output-format.ts";
+import type { Period } from "./time-range.ts";
 import { periodText } from "./time-range.ts";
 import { type KeyOutcome, keysToRestore, type Plan } from "./undelete-plan.ts";
 
@@ -218,14 +220,26 @@ export function reportJson({ chosen, unsure, backups, bounds, tallies }: Plan, r
 export function objectAdvice(typed: FlagValues, prefix: string, { tallies }: Plan): string {
   const root = rootOf(Buffer.from(tallies.get("being-deleted")!.examples[0]!.key).toString()) ?? "";
   const words = [prefix.startsWith(root) ? prefix : root, ...givenFlags(typed, "since", "until", "revision")];
-  const command = undeleteCommandLine(typed, [...words, ...givenFlags(typed, ENCRYPTION_FLAG.name), "-w", "yaml"]);
-  return `Bring Kubernetes objects back through the API server:\n  ${printable(command)} | kubectl apply -f -`;
+  const command = undeleteCommandLine(typed, [...words, ...givenFlags(typed, ENCRYPTION_FLAG.name), "--kubectl"]);
+  return `Bring Kubernetes objects back through the API server:\n  ${printable(command)}`;
 }
 
 /** Returns an `undelete` command for the same cluster and backups. `typed` are the flags without the environment's. */
 export function undeleteCommandLine(typed: FlagValues, words: readonly string[]): string {
   const own = [...words, ...givenFlags(typed, "from", "identity")].map(shellQuote);
   return [ownCommand(), "undelete", ...own, ...typedConnectionFlags(typed)].join(" ");
+}
+
+/**
+ * Tells the user how to resume an undelete, with absolute --since and --until values. A relative duration would select
+ * different deletions later, and an open-ended period would include new deletions.
+ */
+export function resumeHint(values: FlagValues, period: Period): string {
+  if (values.isSet("revision")) return "The same command resumes from there.";
+  const [since, until] = [period.since, period.until].map(({ timeMs, revision = period.lastRevision }) =>
+    shellQuote(timeMs === undefined ? `${revision}` : unambiguousTimeText(timeMs)),
+  );
+  return `The same command with --since ${since} --until ${until} resumes from there.`;
 }
 
 function givenFlags(values: FlagValues, ...names: readonly string[]): string[] {

@@ -12,8 +12,8 @@
  * The history may be far larger than memory. It is read in several passes, and only facts about deleted keys are kept.
  */
 import type { Decoded } from "../decoding/decode-object.ts";
-import { type ApiObject, isBeingDeleted, type Metadata, objectOf } from "./object-fields.ts";
-import { containersOf, type Place, placeOf } from "./storage-keys.ts";
+import { type ApiObject, controllerOf, isBeingDeleted, type Metadata, objectOf } from "./object-fields.ts";
+import { containersOf, type Place, type PlacedVersion, placedVersions } from "./storage-keys.ts";
 
 export interface Version {
   readonly key: Uint8Array;
@@ -30,6 +30,8 @@ export type Decode = (key: Uint8Array, value: Uint8Array, modRevision: number) =
 
 export interface Deletion {
   readonly key: DeletedKey;
+  /** The revision of the deleted object's first known version. */
+  readonly appearedRevision: number;
   readonly firstRevision: number;
   /** The revision of the key's removal; Infinity while the object is being deleted. */
   lastRevision: number;
@@ -41,7 +43,19 @@ export interface Deletion {
   isInPeriod: boolean;
   /** False if the history has no version from before it. */
   readonly isSeenBeginning: boolean;
+  /** True if the history has a version with the deletionTimestamp. */
+  readonly isMarked: boolean;
   readonly ownerUids: readonly string[];
+  readonly hasController: boolean;
+}
+
+/** What the history has of a deleted object. */
+export interface DeletedObject {
+  readonly deletion: Deletion;
+  /** The version that counts. */
+  readonly before: Decoded;
+  /** Decodes the last version before the key's removal. */
+  last(): Decoded;
 }
 
 export interface DeletedKey {
@@ -55,8 +69,6 @@ export interface DeletedKey {
 export function isDuring(part: Deletion, whole: Deletion): boolean {
   return whole.firstRevision <= part.firstRevision && part.firstRevision <= whole.lastRevision;
 }
-
-const UTF8 = new TextDecoder();
 
 export class DeletionHistory {
   /** The keys that were deleted or are being deleted, by path. */
@@ -75,34 +87,40 @@ export class DeletionHistory {
     this.#findDeletions();
   }
 
-  /** Yields each of `chosen`, by path, with the object from before it and the last version that it has left. */
-  *objectsBefore(chosen: ReadonlyMap<string, Deletion>): Generator<[Deletion, before: Decoded, last: () => Decoded]> {
+  /** Yields the object of each of `chosen`, which is by path. */
+  *objectsBefore(chosen: ReadonlyMap<string, Deletion>): Generator<DeletedObject> {
     let before: Version | undefined;
     let last: Version | undefined;
     let beginning: number | undefined;
-    for (const [{ path }, version, isLast] of this.#walk()) {
-      const deletion = chosen.get(path);
+
+    for (const { place, version, isLastOfKey } of this.#walk()) {
+      const deletion = chosen.get(place.path);
       if (deletion === undefined) continue;
-      beginning ??= Math.min(...this.wholesOf(deletion).map(({ firstRevision }) => firstRevision));
-      const isRemoval = version.createRevision === 0;
-      if (version.modRevision < beginning) before = isRemoval ? undefined : version;
-      if (!isRemoval && version.modRevision <= deletion.lastRevision) {
+
+      beginning ??= this.beginningOf(deletion);
+      if (version.modRevision < beginning) before = isRemoval(version) ? undefined : version;
+      if (!isRemoval(version) && version.modRevision <= deletion.lastRevision) {
         // An object that was created during the larger deletion counts with its first version.
         before ??= version;
         last = version;
       }
-      if (!isLast) continue;
+      if (!isLastOfKey) continue;
+
       const kept = last;
-      yield [deletion, this.#decoded(before), () => this.#decoded(kept)];
-      before = last = beginning = undefined;
+      yield { deletion, before: this.#decoded(before), last: () => this.#decoded(kept) };
+      before = undefined;
+      last = undefined;
+      beginning = undefined;
     }
   }
 
   /** Returns the objects that exist now, by path, as far as they are wanted and can be decoded. */
   present(isWanted: (place: Place) => boolean): Map<string, ApiObject> {
     const objects = new Map<string, ApiObject>();
-    for (const [place, version, isLast] of this.#walk()) {
-      const object = isLast && isWanted(place) ? objectOf(this.#decoded(version)) : undefined;
+    for (const { place, version, isLastOfKey } of this.#walk()) {
+      if (!isLastOfKey || !isWanted(place)) continue;
+
+      const object = objectOf(this.#decoded(version));
       if (object !== undefined) objects.set(place.path, object);
     }
     return objects;
@@ -112,84 +130,121 @@ export class DeletionHistory {
     return this.#byUid.get(uid);
   }
 
+  /** Returns the deletions of the key at `path`, oldest first. */
+  deletionsAt(path: string): readonly Deletion[] {
+    return this.keys.get(path)?.deletions ?? [];
+  }
+
   /** Returns the deletion, and the larger ones that it is part of. Owners may form a cycle. */
   wholesOf(deletion: Deletion): Deletion[] {
     const wholes = new Set([deletion]);
     for (const part of wholes) {
-      const containers = containersOf(part.key.place).flatMap((path) => this.keys.get(path)?.deletions ?? []);
-      for (const each of containers) if (isDuring(part, each)) wholes.add(each);
-      for (const owner of part.ownerUids.flatMap((uid) => this.#byUid.get(uid) ?? []))
+      const containers = containersOf(part.key.place).flatMap((path) => this.deletionsAt(path));
+      for (const container of containers) {
+        if (isDuring(part, container)) wholes.add(container);
+      }
+
+      const owners = part.ownerUids.flatMap((uid) => this.#byUid.get(uid) ?? []);
+      for (const owner of owners) {
         if (owner.firstRevision <= part.firstRevision) wholes.add(owner);
+      }
     }
     return [...wholes];
+  }
+
+  /** Returns the revision at which the earliest of `wholesOf` began. */
+  beginningOf(deletion: Deletion): number {
+    return Math.min(...this.wholesOf(deletion).map(({ firstRevision }) => firstRevision));
   }
 
   /** Decodes at most the last version of a key, because most keys that change often are never deleted. */
   #findKeys(): void {
     let isChanged = false;
-    for (const [place, version, isLast] of this.#walk()) {
-      isChanged ||= version.tag === "inside";
-      const isSuspect = isLast && (isChanged || place.namespace === "");
-      if (version.createRevision === 0 || (isSuspect && isBeingDeleted(objectOf(this.#decoded(version)))))
-        this.keys.set(place.path, { place, deletions: [], now: "absent" });
-      if (isLast) isChanged = false;
+    for (const { place, version, isLastOfKey } of this.#walk()) {
+      if (version.tag === "inside") isChanged = true;
+
+      const isSuspect = isLastOfKey && (isChanged || place.namespace === "");
+      const hasDeletion = isRemoval(version) || (isSuspect && isBeingDeleted(objectOf(this.#decoded(version))));
+      if (hasDeletion) this.keys.set(place.path, { place, deletions: [], now: "absent" });
+
+      if (isLastOfKey) isChanged = false;
     }
   }
 
   #findDeletions(): void {
-    let intact: Metadata | undefined;
-    let open: Deletion | undefined;
-    for (const [{ path }, version, isLast] of this.#walk()) {
-      const key = this.keys.get(path);
+    let life: Life | undefined;
+    for (const { place, version, isLastOfKey } of this.#walk()) {
+      const key = this.keys.get(place.path);
       if (key === undefined) continue;
+
       const object = objectOf(this.#decoded(version));
-      key.now = version.createRevision === 0 ? "absent" : isBeingDeleted(object) ? "being-deleted" : "present";
+      key.now = stateOf(version, object);
+
       if (key.now === "present") {
-        intact = object?.metadata ?? {};
-        open = undefined;
+        const isSameObject = life !== undefined && life.deletion === undefined;
+        const appearedRevision = isSameObject ? life!.appearedRevision : version.modRevision;
+        life = { appearedRevision, intact: object?.metadata ?? {} };
       } else {
-        open ??= this.#begin(key, version, intact, object?.metadata);
+        life ??= { appearedRevision: version.modRevision };
+        life.deletion ??= this.#begin(key, version, life, object?.metadata);
+
+        // An object that was put back with its deletionTimestamp is removed a second time by the same deletion.
+        if (key.now === "absent") end(life.deletion, version);
       }
 
-      // An object that was put back with its deletionTimestamp is removed a second time by the same deletion.
-      if (key.now === "absent") {
-        open!.lastRevision = version.modRevision;
-        open!.isEndUndated = !version.stamp?.timeMs;
-        open!.isInPeriod ||= version.tag === "inside";
-      }
-      if (isLast) intact = open = undefined;
+      if (isLastOfKey) life = undefined;
     }
   }
 
-  #begin(key: DeletedKey, version: Version, intact: Metadata | undefined, marked: Metadata | undefined): Deletion {
-    const { uid, ownerReferences } = intact ?? marked ?? {};
+  #begin(key: DeletedKey, version: Version, life: Life, marked: Metadata | undefined): Deletion {
+    const metadata = life.intact ?? marked;
     const deletion: Deletion = {
       key,
+      appearedRevision: life.appearedRevision,
       firstRevision: version.modRevision,
       lastRevision: Infinity,
       timeMs: version.stamp?.timeMs ?? 0,
       isInPeriod: version.tag === "inside",
-      isSeenBeginning: intact !== undefined,
-      ownerUids: ownerReferences?.map((owner) => owner.uid) ?? [],
+      isSeenBeginning: life.intact !== undefined,
+      isMarked: marked !== undefined,
+      ownerUids: metadata?.ownerReferences?.map((owner) => owner.uid) ?? [],
+      hasController: controllerOf(metadata) !== undefined,
     };
+
     key.deletions.push(deletion);
-    if (uid !== undefined) this.#byUid.set(uid, deletion);
+    if (metadata?.uid !== undefined) this.#byUid.set(metadata.uid, deletion);
     return deletion;
   }
 
   #decoded(version: Version | undefined): Decoded {
-    if (version === undefined || version.createRevision === 0) return { kind: "unknown", why: "no version is stored" };
+    if (version === undefined || isRemoval(version)) return { kind: "unknown", why: "no version is stored" };
     return this.#decode(version.key, version.value, version.modRevision);
   }
 
-  *#walk(): Generator<[Place, Version, isLastOfKey: boolean]> {
-    let held: [Place, Version] | undefined;
-    for (const version of this.#versions) {
-      const path = UTF8.decode(version.key).slice(this.#root.length);
-      const isSameKey = held?.[0].path === path;
-      if (held !== undefined) yield [...held, !isSameKey];
-      held = [isSameKey ? held![0] : placeOf(path), version];
-    }
-    if (held !== undefined) yield [...held, true];
+  #walk(): Generator<PlacedVersion<Version>> {
+    return placedVersions(this.#root, this.#versions);
   }
+}
+
+/** One object under a key, from its creation to its removal. */
+interface Life {
+  readonly appearedRevision: number;
+  /** The metadata of its last version without a deletionTimestamp. */
+  readonly intact?: Metadata;
+  deletion?: Deletion;
+}
+
+function isRemoval(version: Version): boolean {
+  return version.createRevision === 0;
+}
+
+function stateOf(version: Version, object: ApiObject | undefined): DeletedKey["now"] {
+  if (isRemoval(version)) return "absent";
+  return isBeingDeleted(object) ? "being-deleted" : "present";
+}
+
+function end(deletion: Deletion, removal: Version): void {
+  deletion.lastRevision = removal.modRevision;
+  deletion.isEndUndated = !removal.stamp?.timeMs;
+  if (removal.tag === "inside") deletion.isInPeriod = true;
 }

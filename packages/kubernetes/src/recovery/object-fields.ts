@@ -1,5 +1,6 @@
 /** The few fields of decoded objects that a recovery reads or changes. All other fields pass through untouched. */
 import type { Decoded } from "../decoding/decode-object.ts";
+import type { ManagedFields } from "./managed-fields.ts";
 
 export interface OwnerReference {
   readonly kind: string;
@@ -10,18 +11,25 @@ export interface OwnerReference {
 
 export interface Metadata {
   name?: string;
+  namespace?: string;
   uid?: string;
   resourceVersion?: string;
   deletionTimestamp?: string;
   labels?: Record<string, string>;
   annotations?: Record<string, string>;
   ownerReferences?: OwnerReference[];
+  managedFields?: readonly ManagedFields[];
 }
 
 export interface Spec {
   volumeName?: string;
   claimRef?: { namespace: string; name: string; uid?: string; resourceVersion?: string };
   persistentVolumeReclaimPolicy?: string;
+  dataSource?: object;
+  dataSourceRef?: object;
+  replicas?: number;
+  persistentVolumeClaimRetentionPolicy?: { whenScaled?: string };
+  renewTime?: string;
   clusterIPs?: string[];
   ports?: { nodePort?: number }[];
   healthCheckNodePort?: number;
@@ -42,16 +50,53 @@ export interface ApiObject {
   data?: Record<string, string>;
 }
 
+export const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
+
+const SET_BY_SERVER = [
+  "uid",
+  "resourceVersion",
+  "generation",
+  "selfLink",
+  "managedFields",
+  "creationTimestamp",
+  "deletionTimestamp",
+  "deletionGracePeriodSeconds",
+];
+
 /** Returns the object, as far as its kind is known, or undefined if the value has no readable metadata. */
 export function objectOf(decoded: Decoded): ApiObject | undefined {
-  const object = decoded.kind === "object" ? decoded.object : decoded.kind === "unknown" ? decoded.partial : undefined;
-  return typeof object?.metadata === "object" && object.metadata !== null
-    ? (object as unknown as ApiObject)
-    : undefined;
+  if (decoded.kind !== "object" && decoded.kind !== "unknown") return undefined;
+
+  const object = decoded.kind === "object" ? decoded.object : decoded.partial;
+  const hasMetadata = typeof object?.metadata === "object" && object.metadata !== null;
+  return hasMetadata ? (object as unknown as ApiObject) : undefined;
+}
+
+/** Returns a copy without what the API server sets. `definition` is that of a custom resource. */
+export function contentOf(stored: ApiObject, definition: ApiObject | undefined): ApiObject {
+  const object = structuredClone(stored);
+  remove(object.metadata, ...SET_BY_SERVER);
+
+  // Without the status subresource, the status of a custom resource is data like any other.
+  const version = definition?.spec?.versions?.find(({ name }) => object.apiVersion.endsWith(`/${name}`));
+  const isStatusData = version !== undefined && version.subresources?.status === undefined;
+  if (!isStatusData) remove(object, "status");
+
+  return object;
 }
 
 export function isBeingDeleted(object: ApiObject | undefined): boolean {
   return typeof object?.metadata.deletionTimestamp === "string";
+}
+
+export function controllerOf(metadata: Metadata | undefined): OwnerReference | undefined {
+  return metadata?.ownerReferences?.find((owner) => owner.controller === true);
+}
+
+/** What a Pod owns is ephemeral, except a StatefulSet's claim under `whenScaled: Delete`, which is named after it. */
+export function isEphemeral({ metadata }: ApiObject): boolean {
+  const controller = controllerOf(metadata);
+  return controller?.kind === "Pod" && !metadata.name?.endsWith(`-${controller.name}`);
 }
 
 export function remove(from: object | undefined, ...names: readonly string[]): void {

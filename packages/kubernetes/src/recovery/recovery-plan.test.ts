@@ -1,73 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { decodeObject } from "../decoding/decode-object.ts";
-import type { Version } from "./deletion-history.ts";
-import { planRecovery, Selection } from "./recovery-plan.ts";
+import { UNDO_MANAGER } from "./managed-fields.ts";
+import { LAST_APPLIED } from "./object-fields.ts";
 import { MADE_AGAIN } from "./resource-rules.ts";
-import { placeOf, rootOf } from "./storage-keys.ts";
-
-const MARK = { deletionTimestamp: "2026-12-24T18:00:00Z" };
-const CLAIM = "persistentvolumeclaims/shop/data";
-const VOLUME = "persistentvolumes/disk";
-const DEFINITION = "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com";
-
-/** A store's history. An object's UID is its path, unless another is given. */
-class Store {
-  tag: Version["tag"] = "inside";
-  stamp: Version["stamp"] = { timeMs: 1 };
-  decodedCount = 0;
-  readonly #versions: Version[] = [];
-
-  put(path: string, fields: object = {}, metadata: object = {}): this {
-    const { resource, name } = placeOf(path);
-    const object = {
-      apiVersion: "example.com/v1",
-      kind: resource,
-      metadata: { name, uid: path, ...metadata },
-      ...fields,
-    };
-    return this.write(path, JSON.stringify(object));
-  }
-
-  remove(...paths: string[]): this {
-    for (const path of paths) this.write(path, "");
-    return this;
-  }
-
-  write(path: string, text: string): this {
-    const [key, value] = [Buffer.from(`/registry/${path}`), Buffer.from(text)];
-    const modRevision = this.#versions.length + 2;
-    const { tag, stamp } = this;
-    this.#versions.push({ key, value, modRevision, createRevision: text === "" ? 0 : 2, tag, stamp });
-    return this;
-  }
-
-  plan(prefix = "", namespace = "") {
-    const selection = new Selection("/registry/", `/registry/${prefix}`, namespace);
-    const versions = this.#versions.filter(({ key }) => selection.needs(`${key}`));
-    versions.sort((a, b) => Buffer.compare(a.key, b.key));
-    const plan = planRecovery(selection, versions, (key, value, revision) => {
-      this.decodedCount++;
-      return decodeObject(key, value, revision);
-    });
-    return {
-      ...plan,
-      paths: plan.objects.map(({ place }) => place.path),
-      at: (path: string) => plan.objects.find(({ place }) => place.path === path)!.object,
-      why: (path: string) => [...plan.leftOut].find(([, paths]) => paths.includes(path))?.[0] ?? "",
-      said: plan.notes.map((note) => note.join(": ")).join("\n"),
-    };
-  }
-}
-
-function ownedBy(path: string, controller = true, kind = "Owner"): { ownerReferences: object[] } {
-  return { ownerReferences: [{ kind, name: placeOf(path).name, uid: path, controller }] };
-}
-
-function volume(policy: string, phase: string, claimName = "data"): object {
-  const claimRef = { namespace: "shop", name: claimName, uid: `persistentvolumeclaims/shop/${claimName}` };
-  return { spec: { claimRef, persistentVolumeReclaimPolicy: policy }, status: { phase } };
-}
+import { rootOf } from "./storage-keys.ts";
+import { CLAIM, DEFINITION, MARK, ownedBy, Store, VOLUME, volume } from "./testing/history.ts";
 
 function withDeletedClaim(): Store {
   const annotations = { "pv.kubernetes.io/bind-completed": "yes" };
@@ -126,6 +63,110 @@ describe("the version that comes back", () => {
       assert.deepEqual(object.metadata, { name: "a", finalizers: ["a"] });
       assert.equal("status" in object, !("status" in subresources));
     }
+  });
+});
+
+describe("what deployment tools remember", () => {
+  const path = "configmaps/shop/a";
+  const managedFields = [{ manager: "helm" }];
+  const annotations = { [LAST_APPLIED]: "{}" };
+  const deleted = () => new Store().put(path, {}, { managedFields, annotations }).remove(path);
+
+  it("is part of the plan", () => {
+    const { object, managers } = deleted()
+      .plan()
+      .steps.find((step) => step.action === "create")!;
+    assert.deepEqual([object.metadata, managers], [{ name: "a", annotations }, managedFields]);
+  });
+
+  it("is restored by a rerun, but only for an object that an undo has written", () => {
+    const rerun = (manager: string) =>
+      deleted()
+        .put(path, {}, { uid: "new", managedFields: [{ manager }] })
+        .plan();
+    assert.deepEqual(rerun("kubectl").actions, []);
+
+    const [step, ...others] = rerun(UNDO_MANAGER).steps;
+    assert.ok(step?.action === "finish");
+    assert.deepEqual([step.managers, others], [managedFields, []]);
+  });
+});
+
+describe("a deleted namespace", () => {
+  const namespace = "namespaces/shop";
+  const binding = "rolebindings/shop/intern";
+  const secret = "secrets/shop/password";
+  const deleteNamespace = (store: Store, ...paths: string[]) =>
+    store.put(namespace, {}, MARK).remove(...paths, namespace);
+
+  it("comes back without what was deleted before it, also in a rerun", () => {
+    const store = new Store().put(namespace).put(binding).put(secret).remove(binding);
+    const { revision } = store;
+    deleteNamespace(store, secret);
+
+    for (const plan of [store.plan("", "shop"), store.plan(), store.plan(namespace)]) {
+      assert.deepEqual([plan.paths, plan.isComplete], [[namespace, secret], true]);
+      assert.match(plan.why(binding), new RegExp(`deleted before namespaces/shop.*--until ${revision} `));
+    }
+    assert.deepEqual(store.put(namespace, {}, { uid: "new" }).plan("", "shop").paths, [secret]);
+    assert.deepEqual(store.plan(binding).paths, [binding]);
+  });
+
+  it("is one installation, if it was installed and deleted twice", () => {
+    const store = new Store()
+      .put(namespace)
+      .put(CLAIM)
+      .put(secret, { data: { a: "old" } });
+    const { revision } = deleteNamespace(store, CLAIM, secret);
+    store.put(namespace).put(secret, { data: { a: "new" } });
+    const plan = deleteNamespace(store, secret).plan("", "shop");
+
+    assert.deepEqual([plan.paths, plan.at(secret).data], [[namespace, secret], { a: "new" }]);
+    assert.equal(plan.why(CLAIM), "they belong to an earlier namespaces/shop");
+    assert.match(
+      plan.said,
+      new RegExp(`^namespaces/shop: it was deleted more than once.*--until ${revision} [^\\n]*$`),
+    );
+  });
+
+  it("is not mixed with what was made and deleted in its successor", () => {
+    const store = new Store()
+      .put(namespace)
+      .put(CLAIM)
+      .put(secret, { data: { a: "old" } });
+    deleteNamespace(store, CLAIM, secret).put(namespace);
+    const plan = store
+      .put(secret, { data: { a: "new" } })
+      .put(binding)
+      .remove(secret, binding)
+      .plan("", "shop");
+
+    assert.deepEqual([plan.paths, plan.at(secret).data], [[CLAIM, secret], { a: "old" }]);
+    assert.match(plan.why(binding), /after namespaces\/shop was made again/);
+    assert.match(plan.said, /password: it was made and deleted again later/);
+  });
+
+  it("has a claim that was still in use, but nothing else whose deletion had begun", () => {
+    const store = new Store().put(namespace).put(CLAIM).put(binding).put(CLAIM, {}, MARK).put(binding, {}, MARK);
+    assert.deepEqual(deleteNamespace(store, CLAIM, binding).plan("", "shop").paths, [namespace, CLAIM]);
+  });
+
+  it("has the objects whose removal, between two backups, is noticed after its own", () => {
+    const store = new Store().put(namespace).put(secret);
+    store.stamp = undefined;
+    assert.deepEqual(store.remove(namespace).put(namespace).remove(secret).plan("", "shop").paths, [secret]);
+  });
+
+  it("needs no history from before its deletion, unlike a prefix of several objects", () => {
+    const store = new Store().put(namespace).put(secret);
+    const beginning = store.revision + 1;
+    deleteNamespace(store, secret);
+
+    const plans = [store.plan("", "shop"), store.plan(secret), store.plan(), store.plan("secrets/shop/")];
+    assert.deepEqual(
+      plans.map((plan) => plan.firstRelevantRevision),
+      [beginning, beginning, 0, 0],
+    );
   });
 });
 
@@ -221,6 +262,23 @@ describe("owners", () => {
     assert.match(store.plan("configmaps/").why(child), /controller is deleted too/);
   });
 
+  it("may be a Node, of which only one version is read, and which does not come back", () => {
+    const node = "minions/a";
+    const store = new Store().put(child, {}, ownedBy(node, false, "Node")).remove(child);
+    const references = () => store.plan("", "shop").at(child).metadata.ownerReferences?.length;
+
+    store.put(node).put(node).put(node);
+    assert.equal(references(), 1);
+    assert.equal(store.plan().said, "");
+
+    store.remove(node);
+    assert.equal(references(), undefined);
+    assert.deepEqual(store.plan().paths, [child]);
+
+    store.put(node, {}, { uid: "new" });
+    assert.equal(references(), undefined);
+  });
+
   it("may form a cycle", () => {
     const store = new Store().put(owner, {}, ownedBy(child, false)).put(child, {}, ownedBy(owner, false));
     assert.deepEqual(store.remove(owner, child).plan().paths, [child, owner]);
@@ -231,8 +289,27 @@ describe("a claim", () => {
   it("binds to its released volume, which must not have changed meanwhile", () => {
     const plan = withDeletedClaim().put(VOLUME, volume("Retain", "Released")).plan("", "shop");
     assert.deepEqual(plan.paths, [VOLUME, CLAIM]);
-    assert.deepEqual([plan.at(VOLUME).spec?.claimRef?.uid, plan.at(VOLUME).metadata.resourceVersion], ["", "4"]);
+    assert.equal(plan.at(VOLUME).spec?.claimRef?.uid, "");
+    const { present } = plan.steps.find((step) => step.action === "update")!;
+    assert.deepEqual([present.metadata.resourceVersion, present.spec?.claimRef?.uid], ["4", CLAIM]);
+    assert.equal(plan.isComplete, true);
     assert.deepEqual([plan.at(CLAIM).spec, plan.at(CLAIM).metadata.annotations], [{ volumeName: "disk" }, {}]);
+  });
+
+  it("warns of a released volume whose policy is Delete", () => {
+    const plan = withDeletedClaim().put(VOLUME, volume("Delete", "Released")).plan("", "shop");
+    assert.deepEqual([plan.paths, plan.isComplete], [[VOLUME, CLAIM], false]);
+    assert.match(plan.said, /reclaim policy Delete, so its storage may be gone/);
+  });
+
+  it("keeps its data source only with its volume", () => {
+    const spec = { volumeName: "disk", dataSource: { name: "old" }, dataSourceRef: { name: "old" } };
+    const store = new Store().put(CLAIM, { spec }).remove(CLAIM);
+    assert.deepEqual(store.put(VOLUME, volume("Retain", "Released")).plan().at(CLAIM).spec, spec);
+
+    const plan = store.put(VOLUME, volume("Retain", "Bound", "other")).plan();
+    assert.deepEqual(plan.at(CLAIM).spec, {});
+    assert.match(plan.said, /loses its dataSource/);
   });
 
   it("that is back already still gets its volume, unless it is bound", () => {
@@ -320,11 +397,20 @@ describe("the rules for kinds", () => {
     assert.equal(planOf("serviceaccounts/shop/default", { imagePullSecrets: [{ name: "a" }] }).paths.length, 1);
   });
 
-  it("report the settings that a new default account lacks", () => {
-    const [path, settings] = ["serviceaccounts/shop/default", { imagePullSecrets: [{ name: "a" }] }];
+  it("give a new default account the settings that it lacks", () => {
+    const path = "serviceaccounts/shop/default";
+    const settings = { imagePullSecrets: [{ name: "a" }] };
     const store = new Store().put(path, settings).remove(path).put(path);
-    assert.match(store.plan().said, /lacks its old settings/);
-    assert.deepEqual([store.plan().isComplete, store.put(path, settings).plan().isComplete], [false, true]);
+    assert.deepEqual(store.plan().actions, [`update ${path}`]);
+    assert.deepEqual(store.plan().at(path), { ...store.plan().at(path), ...settings });
+    assert.deepEqual(store.put(path, { imagePullSecrets: [{ name: "b" }] }).plan().actions, []);
+  });
+
+  it("name a Secret that exists again with other data", () => {
+    const path = "secrets/shop/password";
+    const store = new Store().put(path, { data: { a: "old" } }).remove(path);
+    assert.equal(store.put(path, { data: { a: "old" } }).plan().said, "");
+    assert.match(store.put(path, { data: { a: "new" } }).plan().said, /exists again with other data/);
   });
 
   it("run nothing again that had finished", () => {

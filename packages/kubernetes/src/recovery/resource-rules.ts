@@ -2,14 +2,26 @@
  * The resources that need more than the general rules of recovery-plan.ts, and the order in which objects are created.
  * Resources are named as in their keys, so a custom resource of the kind "Service" is not taken for the built-in one.
  */
+import { inlineOf } from "../decoding/yaml.ts";
 import type { Deletion } from "./deletion-history.ts";
 import { type ApiObject, isBeingDeleted, remove } from "./object-fields.ts";
-import { DEFINITIONS, type Place, SERVICES, VOLUMES } from "./storage-keys.ts";
+import {
+  CLAIMS,
+  DEFINITIONS,
+  ENDPOINTS,
+  NAMESPACES,
+  type Place,
+  SERVICES,
+  serviceOf,
+  VOLUMES,
+} from "./storage-keys.ts";
 
 /** What a rule knows of the rest of the cluster, and what it can add to the plan. */
 export interface Context {
   readonly place: Place;
   readonly deletion: Deletion;
+  /** The version that counts, as it was stored. */
+  readonly before: ApiObject;
   /** The object's last version before its key was removed. */
   readonly last: ApiObject;
   /** Returns the object that exists at this path now. It knows Services, and what the object refers to by name. */
@@ -21,75 +33,62 @@ export interface Context {
   isRuledOut(path: string): boolean;
   /** Reserves a cluster IP or node port. Returns false if another Service has it. */
   reserve(address: string | number): boolean;
-  /** Adds an object that exists to the output, so that kubectl changes it. */
-  update(path: string): void;
+  /** Plans to replace the built-in object that exists at this path. `wanted` is in the stored form. */
+  update(path: string, wanted: ApiObject): void;
   note(text: string): void;
-  /** Like `note`, for something that the output lacks. The plan is then incomplete. */
+  /** Like `note`, for something that the plan lacks. The plan is then incomplete. */
   lack(text: string): void;
 }
 
 interface Rule {
   /** Such objects come back although a controller owns them, because it cannot make their data again. */
   readonly holdsData?: true;
+  /** If such an object is missing, later ones fail, or their controllers make a new one without the data. */
+  readonly isPrerequisite?: true;
+  /** True for an object that a controller makes at once, and that gives way to the one that comes back. */
+  isPlaceholder?(present: ApiObject): boolean;
   /** Returns why the object does not come back, as a clause about several such objects, or false. */
   leaveOut?(object: ApiObject, context: Context): string | false;
   /** Changes the object so that the API server and the controllers accept it. */
   prepare?(object: ApiObject, context: Context): void;
-  /** Finishes what an interrupted `kubectl apply` has left undone for an object that exists again. */
-  resume?(object: ApiObject, context: Context): void;
+  /** Takes the place of `prepare` for an object that exists again, as after a run that was stopped. */
+  resume?(present: ApiObject, context: Context): void;
 }
 
-/** Records of the running cluster. They are most of its history, and their writers make them again. */
-export const RECORDS: ReadonlySet<string> = new Set([
-  "events",
-  "leases",
-  "masterleases",
-  "peerserverleases",
-  "ranges",
-  "ipaddresses",
-  "minions",
-  "csinodes",
-  "volumeattachments",
-  "csistoragecapacities",
-  "certificatesigningrequests",
-]);
-
 export const MADE_AGAIN = "a controller makes them again if it needs them";
+export const DEPLOYMENT_REVISION = "deployment.kubernetes.io/revision";
+export const JOB_LABELS: readonly string[] = ["controller-uid", "batch.kubernetes.io/controller-uid"];
 const FINISHED = "they had finished, and would run again";
-const JOB_LABELS = ["controller-uid", "batch.kubernetes.io/controller-uid"];
 
 /** In the order of creation. "*" stands for all other resources. */
 const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
-  ["namespaces", {}],
-  [DEFINITIONS, {}],
+  [NAMESPACES, { isPrerequisite: true }],
+  [DEFINITIONS, { isPrerequisite: true }],
   ["storageclasses", {}],
-  [VOLUMES, { leaveOut: isReclaimed, prepare: prepareVolume }],
+  [VOLUMES, { isPrerequisite: true, leaveOut: isReclaimed, prepare: prepareVolume }],
   // A claim precedes its StatefulSet, which would otherwise make an empty one of the same name.
-  ["persistentvolumeclaims", { holdsData: true, prepare: prepareClaim, resume: rebind }],
-  ["configmaps", { leaveOut: (_, { place }) => place.name === "kube-root-ca.crt" && MADE_AGAIN }],
+  [CLAIMS, { holdsData: true, isPrerequisite: true, prepare: prepareClaim, resume: rebind }],
+  ["configmaps", { leaveOut: (_, { place }) => isRootCertificate(place) && MADE_AGAIN }],
   [SERVICES, { prepare: prepareService }],
-  ["services/endpoints", { leaveOut: followsSelector }],
-  ["serviceaccounts", { leaveOut: isPlainDefaultAccount, resume: reportLostSettings }],
+  [ENDPOINTS, { leaveOut: followsSelector }],
+  [
+    "serviceaccounts",
+    { isPlaceholder: isPlainDefaultAccount, leaveOut: (account) => isPlainDefaultAccount(account) && MADE_AGAIN },
+  ],
   // The token controller deletes a token whose account is missing.
-  ["secrets", { holdsData: true, prepare: prepareToken }],
+  ["secrets", { holdsData: true, isPrerequisite: true, prepare: prepareToken, resume: noteOtherData }],
   // The API server lets only some users bind a role that does not exist.
   ["clusterroles", {}],
   ["roles", {}],
   ["*", {}],
-  ["deployments", { prepare: ({ metadata }) => remove(metadata.annotations, "deployment.kubernetes.io/revision") }],
+  ["deployments", { prepare: ({ metadata }) => remove(metadata.annotations, DEPLOYMENT_REVISION) }],
   ["statefulsets", {}],
   ["daemonsets", {}],
   ["replicasets", {}],
   ["controllers", {}],
   ["cronjobs", {}],
   ["jobs", { leaveOut: hasJobFinished, prepare: prepareJob }],
-  [
-    "pods",
-    {
-      leaveOut: ({ status }) => (status?.phase === "Succeeded" || status?.phase === "Failed") && FINISHED,
-      prepare: ({ spec }) => remove(spec, "nodeName", "ephemeralContainers"),
-    },
-  ],
+  ["pods", { leaveOut: hasPodFinished, prepare: ({ spec }) => remove(spec, "nodeName", "ephemeralContainers") }],
   // Each of these makes the API server reject other objects until its controller or its server runs.
   ["resourcequotas", {}],
   ["apiregistration.k8s.io/apiservices", {}],
@@ -107,15 +106,21 @@ export function rankOf({ resource }: Place): number {
   return ORDER.indexOf(RULES.has(resource) ? resource : "*");
 }
 
+/** Sorts into the order of creation. */
+export function byRank(a: { readonly place: Place }, b: { readonly place: Place }): number {
+  return rankOf(a.place) - rankOf(b.place);
+}
+
 /** Returns the path of the claim that a volume is bound to or reserved for. */
 export function claimOf({ spec }: ApiObject): string | undefined {
-  return spec?.claimRef && `persistentvolumeclaims/${spec.claimRef.namespace}/${spec.claimRef.name}`;
+  return spec?.claimRef && `${CLAIMS}/${spec.claimRef.namespace}/${spec.claimRef.name}`;
 }
 
 /** A volume that was removed while it was bound was not reclaimed. But a backup may be from before its release. */
 function isReclaimed(_: ApiObject, { last: { spec, status }, deletion }: Context): string | false {
   if (spec?.persistentVolumeReclaimPolicy !== "Delete") return false;
   if (status?.phase === "Released") return "the reclaim policy Delete has deleted their storage";
+
   return deletion.isEndUndated === true && "the reclaim policy Delete has probably deleted their storage";
 }
 
@@ -123,6 +128,7 @@ function isReclaimed(_: ApiObject, { last: { spec, status }, deletion }: Context
 function prepareVolume(volume: ApiObject, context: Context): void {
   const policy = context.last.spec?.persistentVolumeReclaimPolicy;
   if (policy !== undefined) volume.spec = { ...volume.spec, persistentVolumeReclaimPolicy: policy };
+
   reserveForClaim(volume, context);
 }
 
@@ -132,52 +138,94 @@ function prepareVolume(volume: ApiObject, context: Context): void {
  */
 function reserveForClaim(volume: ApiObject, { present }: Context): void {
   const reference = volume.spec?.claimRef;
-  const claim = reference && present(claimOf(volume)!);
-  if (reference !== undefined && (reference.uid !== claim?.metadata.uid || isBeingDeleted(claim)))
-    Object.assign(reference, { uid: "", resourceVersion: "" });
+  if (reference === undefined) return;
+
+  const claim = present(claimOf(volume)!);
+  const isClaimAlive = reference.uid === claim?.metadata.uid && !isBeingDeleted(claim);
+  if (isClaimAlive) return;
+
+  reference.uid = "";
+  reference.resourceVersion = "";
 }
 
 function prepareClaim(claim: ApiObject, context: Context): void {
   // With these, the controller takes the claim for a bound one whose volume has another claim, and marks it as Lost.
   remove(claim.metadata.annotations, "pv.kubernetes.io/bind-completed", "pv.kubernetes.io/bound-by-controller");
   remove(claim.metadata.annotations, "volume.kubernetes.io/selected-node");
+
   const name = claim.spec?.volumeName;
   if (!name) return;
+
   const path = `${VOLUMES}/${name}`;
   const volume = context.isDeleted(path) ? context.returning(path) : context.present(path);
-  const holder = (volume && claimOf(volume)) ?? context.place.path;
-  if (volume === undefined ? context.isRuledOut(path) : holder !== context.place.path) {
-    remove(claim.spec, "volumeName");
-    const fate = volume === undefined ? "is deleted" : `now belongs to ${holder}`;
-    context.note(`its volume ${name} ${fate}, so it asks for a new, empty one`);
-  } else if (volume === undefined) context.lack(`it waits for its volume ${name}, which is not in the output`);
-  else rebind(claim, context);
+  if (volume === undefined) {
+    if (context.isRuledOut(path)) askForNewVolume(claim, "is deleted", context);
+    else context.lack(`it waits for its volume ${name}, which is not in the plan`);
+    return;
+  }
+
+  const holder = claimOf(volume) ?? context.place.path;
+  if (holder === context.place.path) rebind(claim, context);
+  else askForNewVolume(claim, `now belongs to ${holder}`, context);
 }
 
+/** A data source would fill the volume with what the claim began with, or keep it pending if that source is gone. */
+function askForNewVolume({ spec }: ApiObject, fateOfOld: string, { note }: Context): void {
+  const hadSource = spec?.dataSource !== undefined || spec?.dataSourceRef !== undefined;
+  const loss = hadSource ? ", and loses its dataSource" : "";
+  note(`its volume ${spec?.volumeName} ${fateOfOld}, so it asks for a new, empty one${loss}`);
+
+  remove(spec, "volumeName", "dataSource", "dataSourceRef");
+}
+
+/** Plans to free the claim's volume from the UID of the deleted claim. */
 function rebind(claim: ApiObject, context: Context): void {
-  const path = `${VOLUMES}/${claim.spec?.volumeName}`;
+  const name = claim.spec?.volumeName;
+  const path = `${VOLUMES}/${name}`;
   const volume = context.present(path);
   if (volume === undefined || context.isDeleted(path) || claimOf(volume) !== context.place.path) return;
+
   const { uid } = volume.spec!.claimRef!;
-  if (!uid || uid === claim.metadata.uid) return;
-  reserveForClaim(volume, context);
-  context.update(path);
-  context.note(`the output also changes ${path}, so that the two bind again`);
+  const isReleased = Boolean(uid) && uid !== claim.metadata.uid;
+  if (!isReleased) return;
+
+  const reserved = structuredClone(volume);
+  reserveForClaim(reserved, context);
+  context.update(path, reserved);
+  context.note(`the plan also changes ${path}, so that the two bind again`);
+
+  if (volume.spec!.persistentVolumeReclaimPolicy === "Delete") {
+    const danger = `its volume ${name} is released with the reclaim policy Delete, so its storage may be gone, or go at any moment`;
+    context.lack(`${danger}. Set that policy to Retain, and check the storage`);
+  }
+}
+
+export function isRootCertificate({ resource, name }: Place): boolean {
+  return resource === "configmaps" && name === "kube-root-ca.crt";
 }
 
 /** Returns the cluster IPs and node ports that a Service holds. */
 export function addressesOf({ spec }: ApiObject): (string | number)[] {
-  const all = [...(spec?.clusterIPs ?? []), ...(spec?.ports ?? []).map(({ nodePort }) => nodePort)];
-  return [...new Set([...all, spec?.healthCheckNodePort])].flatMap((each) => (each && each !== "None" ? each : []));
+  const clusterIps = (spec?.clusterIPs ?? []).filter((ip) => ip !== "None");
+  const nodePorts = (spec?.ports ?? []).map(({ nodePort }) => nodePort);
+
+  const addresses = new Set([...clusterIps, ...nodePorts, spec?.healthCheckNodePort]);
+  return [...addresses].flatMap((address) => address || []);
 }
 
 /** Clients and firewalls may know the old addresses, so those that are still free are kept. */
 function prepareService(service: ApiObject, { reserve, note }: Context): void {
   const { spec } = service;
-  for (const address of addressesOf(service).filter((each) => !reserve(each))) {
+  for (const address of addressesOf(service)) {
+    const isKept = reserve(address);
+    if (isKept) continue;
+
     if (typeof address === "string") remove(spec, "clusterIP", "clusterIPs");
     if (address === spec!.healthCheckNodePort) remove(spec, "healthCheckNodePort");
-    for (const port of spec!.ports ?? []) if (port.nodePort === address) remove(port, "nodePort");
+    for (const port of spec!.ports ?? []) {
+      if (port.nodePort === address) remove(port, "nodePort");
+    }
+
     const what = typeof address === "string" ? "cluster IP" : "node port";
     note(`another Service has its ${what} ${address}, so it gets a new one`);
   }
@@ -185,29 +233,39 @@ function prepareService(service: ApiObject, { reserve, note }: Context): void {
 
 /** The Endpoints of a Service without a selector are written by hand. */
 function followsSelector(_: ApiObject, { place, present, returning, isDeleted }: Context): string | false {
-  const path = `${SERVICES}/${place.namespace}/${place.name}`;
+  const path = serviceOf(place);
   const service = returning(path) ?? present(path);
-  return service ? service.spec?.selector !== undefined && MADE_AGAIN : isDeleted(path) && "their Service is deleted";
-}
+  if (service === undefined) return isDeleted(path) && "their Service is deleted";
 
-function isPlainDefaultAccount(account: ApiObject): string | false {
-  const { name, labels, annotations } = account.metadata;
-  const hasSettings = "imagePullSecrets" in account || "automountServiceAccountToken" in account;
-  return name === "default" && !hasSettings && (labels ?? annotations) === undefined && MADE_AGAIN;
+  return service.spec?.selector !== undefined && MADE_AGAIN;
 }
 
 /** The controller makes a plain default account as soon as the namespace is back. */
-function reportLostSettings(account: ApiObject, { lack }: Context): void {
-  if (isPlainDefaultAccount(account)) lack("it lacks its old settings, such as imagePullSecrets: set them again");
+function isPlainDefaultAccount(account: ApiObject): boolean {
+  const { name, labels, annotations } = account.metadata;
+  const hasSettings = "imagePullSecrets" in account || "automountServiceAccountToken" in account;
+  return name === "default" && !hasSettings && labels === undefined && annotations === undefined;
+}
+
+export function isToken({ type }: ApiObject): boolean {
+  return type === "kubernetes.io/service-account-token";
 }
 
 /** A token names the UIDs of its account and its Secret. The token controller fills an empty Secret with a new one. */
-function prepareToken({ type, metadata, data }: ApiObject, { note }: Context): void {
-  if (type !== "kubernetes.io/service-account-token") return;
+function prepareToken(secret: ApiObject, { note }: Context): void {
+  if (!isToken(secret)) return;
+
+  const { metadata, data } = secret;
   remove(data, "token", "ca.crt", "namespace");
   remove(metadata.annotations, "kubernetes.io/service-account.uid");
   remove(metadata.labels, "kubernetes.io/legacy-token-last-used", "kubernetes.io/legacy-token-invalid-since");
   note("it gets a new token, which the users of the old one need");
+}
+
+/** A new installation may have generated another password than the one that a returning volume knows. */
+function noteOtherData(secret: ApiObject, { before, note }: Context): void {
+  const hasOtherData = inlineOf(secret.data) !== inlineOf(before.data);
+  if (hasOtherData && !isToken(secret)) note("it exists again with other data, and keeps that");
 }
 
 function hasJobFinished({ status }: ApiObject): string | false {
@@ -219,6 +277,12 @@ function hasJobFinished({ status }: ApiObject): string | false {
 function prepareJob({ metadata, spec }: ApiObject, { note }: Context): void {
   note("it starts from the beginning");
   if (spec?.manualSelector === true) return;
+
   remove(spec, "selector");
-  for (const labels of [metadata.labels, spec?.template?.metadata?.labels]) remove(labels, ...JOB_LABELS);
+  remove(metadata.labels, ...JOB_LABELS);
+  remove(spec?.template?.metadata?.labels, ...JOB_LABELS);
+}
+
+function hasPodFinished({ status }: ApiObject): string | false {
+  return (status?.phase === "Succeeded" || status?.phase === "Failed") && FINISHED;
 }

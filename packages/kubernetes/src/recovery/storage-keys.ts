@@ -7,6 +7,7 @@
  *     /registry/ persistentvolumes          / disk     not in a namespace
  *     └─ root ─┘ └────────────── path ───────────┘
  */
+import { textOf } from "../decoding/values.ts";
 
 export interface Place {
   /** The key without the root. */
@@ -17,8 +18,12 @@ export interface Place {
   readonly name: string;
 }
 
+export const NAMESPACES = "namespaces";
+export const NODES = "minions";
 export const SERVICES = "services/specs";
+export const ENDPOINTS = "services/endpoints";
 export const VOLUMES = "persistentvolumes";
+export const CLAIMS = "persistentvolumeclaims";
 export const DEFINITIONS = "apiextensions.k8s.io/customresourcedefinitions";
 
 /**
@@ -32,8 +37,17 @@ export function rootOf(key: string): string | null {
 
 export function placeOf(path: string): Place {
   const segments = path.split("/");
-  const resource = segments.splice(0, segments[0] === "services" || segments[0]!.includes(".") ? 2 : 1).join("/");
-  return { path, resource, namespace: segments.length > 1 ? segments[0]! : "", name: segments.at(-1) ?? "" };
+  const isGrouped = segments[0] === "services" || segments[0]!.includes(".");
+  const resourceLength = isGrouped ? 2 : 1;
+
+  const resource = segments.slice(0, resourceLength).join("/");
+  const names = segments.slice(resourceLength);
+  return { path, resource, namespace: names.length > 1 ? names[0]! : "", name: names.at(-1) ?? "" };
+}
+
+/** Returns the path of the Service that Endpoints belong to. */
+export function serviceOf({ namespace, name }: Place): string {
+  return `${SERVICES}/${namespace}/${name}`;
 }
 
 /** Returns the path of a resource's CustomResourceDefinition. For a built-in resource, nothing is stored there. */
@@ -43,5 +57,32 @@ export function definitionOf({ resource }: Place): string {
 
 /** Returns the paths of the objects whose deletion takes this one along: its namespace and its definition. */
 export function containersOf(place: Place): string[] {
-  return [`namespaces/${place.namespace}`, definitionOf(place)];
+  return [`${NAMESPACES}/${place.namespace}`, definitionOf(place)];
+}
+
+/** True for a namespace or a definition. */
+export function isContainer({ resource }: Place): boolean {
+  return resource === NAMESPACES || resource === DEFINITIONS;
+}
+
+export interface PlacedVersion<Version> {
+  readonly place: Place;
+  readonly version: Version;
+  readonly isLastOfKey: boolean;
+}
+
+/** Yields each of `versions` with its place. They are sorted by key, and all begin with `root`. */
+export function* placedVersions<Version extends { readonly key: Uint8Array }>(
+  root: string,
+  versions: Iterable<Version>,
+): Generator<PlacedVersion<Version>> {
+  let held: { place: Place; version: Version } | undefined;
+  for (const version of versions) {
+    const path = textOf(version.key).slice(root.length);
+    const isSameKey = held?.place.path === path;
+    if (held !== undefined) yield { ...held, isLastOfKey: !isSameKey };
+
+    held = { place: isSameKey ? held!.place : placeOf(path), version };
+  }
+  if (held !== undefined) yield { ...held, isLastOfKey: true };
 }

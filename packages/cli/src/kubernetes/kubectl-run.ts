@@ -1,0 +1,189 @@
+/**
+ * What `undelete --kubectl` and `revert --kubectl` share:
+ *
+ *     kubectl proxy ─▶ does its API server use this store? ─▶ the command's plan ─▶ question ─▶ check again ─▶ execution
+ */
+import { methods, pause } from "@quorate/client/cluster";
+import type { Plan, Step } from "@quorate/kubernetes/recovery/plan";
+import { executePlan } from "@quorate/kubernetes/recovery/plan-execution";
+import { Selection } from "@quorate/kubernetes/recovery/selection";
+import { rootOf } from "@quorate/kubernetes/recovery/storage-keys";
+import { checkStore, type Store } from "@quorate/kubernetes/recovery/store-check";
+import { confirmInSession } from "../cluster/confirmation-prompt.ts";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import type { FlagValues } from "../command-line/flags.ts";
+import { badArguments } from "../ctl/command.ts";
+import type { Session } from "../ctl/session.ts";
+import { printable } from "../ctl/terminal.ts";
+import { type HistoryReader, retryIfCompacted } from "../history/history-reader.ts";
+import { counted, type Output } from "../history/output-format.ts";
+import { type KubeContext, KubectlProxy, kubeContextOf } from "./kubectl-proxy.ts";
+import type { Decoder } from "./object-decoder.ts";
+
+export interface KubectlRun {
+  readonly session: Session;
+  readonly reader: HistoryReader;
+  readonly output: Output;
+  readonly selection: Selection;
+  readonly decode: Decoder;
+}
+
+/** A plan, and what a command has to say about it. */
+export interface Proposal {
+  readonly plan: Plan;
+  /** They are escaped before they are printed. */
+  readonly lines: readonly string[];
+  /** False if something that was asked for is missing, which `lines` explain. */
+  readonly isComplete: boolean;
+  /** A sentence that says how to go on after a failure. */
+  readonly resumeHint: string;
+  /** Returns the lines that say how to take the changes after this revision back. */
+  undoLines?(revision: number): string[];
+}
+
+const PAUSE_MS = 500;
+const SIGNALS = ["SIGINT", "SIGTERM"] as const;
+
+/** Parses a command's prefix and --namespace. Throws CommandError. */
+export function selectionOf(prefix: string, values: FlagValues): Selection {
+  const root = rootOf(prefix);
+  const mode = values.isTrue("kubectl") ? "--kubectl" : "-w yaml";
+  if (root === null) throw badArguments(`${mode} takes a prefix of Kubernetes' keys, such as /registry/`);
+
+  // An empty name may come from a shell variable that is unset by mistake.
+  const namespace = values.text("namespace");
+  if (values.isSet("namespace") && !/^[a-z\d-]+$/.test(namespace)) {
+    throw badArguments(`--namespace takes the name of one namespace, not ${JSON.stringify(namespace)}`);
+  }
+  if (values.isSet("kube-context") && values.text("kube-context") === "") throw badArguments("--kube-context is empty");
+
+  const hasOtherFormat = values.isTrue("kubectl") && values.text("write-out") !== "simple";
+  if (hasOtherFormat) throw badArguments("--kubectl prints only text, and takes no --write-out");
+
+  return new Selection(root, prefix, namespace);
+}
+
+/** Rejects with CommandError or StoreError unless the plan is complete, and is applied or this is a dry run. */
+export async function applyThroughKubectl(run: KubectlRun, propose: () => Promise<Proposal>): Promise<void> {
+  const { session, output } = run;
+  const { environment } = session.io;
+  const context = await kubeContextOf(session.values.text("kube-context"), environment);
+  const proxy = await KubectlProxy.start(context, environment, (line) => output.notice(`kubectl: ${printable(line)}`));
+
+  try {
+    await requireSameStore(run, proxy, context);
+    const proposal = await propose();
+    output.lines([...proposal.lines, `Cluster: ${clusterText(context)}. It uses this store.`].map(printable));
+
+    if (await isApproved(run, proposal)) {
+      // The question may have waited for hours, and a tunnel may lead elsewhere by now.
+      await requireSameStore(run, proxy, context);
+      await execute(run, proxy, proposal);
+    }
+    if (!proposal.isComplete) throw new CommandError(EXIT.error, "the plan is incomplete, as explained above");
+  } finally {
+    proxy.close();
+  }
+}
+
+function clusterText({ name, server }: KubeContext): string {
+  return `the API server at ${server}, of kubectl's context ${JSON.stringify(name)}`;
+}
+
+async function requireSameStore(run: KubectlRun, proxy: KubectlProxy, context: KubeContext): Promise<void> {
+  const verdict = await retryIfCompacted(run.output, () => checkStore(proxy, storeOf(run)));
+  if (verdict.kind === "same") return;
+
+  const store = `the store at ${run.session.values.text("endpoints")} under ${run.selection.root}`;
+  const finding = verdict.kind === "other" ? `does not use ${store}` : `cannot be shown to use ${store}`;
+  const message = `nothing was changed, because ${clusterText(context)}, ${finding}: ${verdict.why}`;
+  const cause = new Error("KUBECONFIG and --kube-context choose the API server, and --endpoints the store");
+  throw new CommandError(EXIT.error, printable(message), { cause });
+}
+
+function storeOf({ reader, selection, decode }: KubectlRun): Store {
+  return {
+    revision: async () => (await reader.header()).revision,
+    async read(path, revision) {
+      const { kvs } = await reader.cluster.call(methods.range, { key: Buffer.from(selection.root + path), revision });
+      const [found] = kvs;
+      return found && { modRevision: found.modRevision, decoded: decode(found.key, found.value, found.modRevision) };
+    },
+  };
+}
+
+/** Resolves with false if there is nothing to do. Rejects with CommandError if the plan must not be applied. */
+async function isApproved({ session, output }: KubectlRun, { plan, isComplete }: Proposal): Promise<boolean> {
+  const { values } = session;
+  if (plan.steps.length === 0) {
+    output.lines(["Nothing to change."]);
+    return false;
+  }
+
+  if (values.isTrue("dry-run")) {
+    const reportsDrift = isComplete && values.isSet("exit-code") && values.isTrue("exit-code");
+    if (reportsDrift) throw new CommandError(EXIT.drift, "");
+    return false;
+  }
+
+  if (!isComplete && !values.isTrue("allow-incomplete")) {
+    const message = "nothing was changed, because the plan is incomplete, as explained above";
+    throw new CommandError(EXIT.error, `${message}: --allow-incomplete applies it anyway`);
+  }
+  return confirmInSession(session);
+}
+
+/** The first signal lets the step in flight finish. A second one terminates the process. */
+async function execute(run: KubectlRun, proxy: KubectlProxy, proposal: Proposal): Promise<void> {
+  const { reader, output } = run;
+  const { steps } = proposal.plan;
+  const { revision } = await reader.header();
+
+  let doneCount = 0;
+  let failedCount = 0;
+  const state = (): string => `${doneCount.toLocaleString("en-US")} of ${counted(steps.length, "change")}`;
+  const settled = ({ place }: Step, failure: string | null): void => {
+    if (failure === null) {
+      doneCount++;
+    } else {
+      failedCount++;
+      output.notice(printable(`${place.path}: ${failure}`));
+    }
+    output.progress(() => `applying: ${state()}`);
+  };
+
+  let isStopped = false;
+  const stop = (): void => {
+    isStopped = true;
+  };
+  for (const signal of SIGNALS) process.once(signal, stop);
+
+  try {
+    await executePlan(steps, {
+      api: proxy,
+      store: storeOf(run),
+      pause: () => pause(reader.cluster.platform.timers, PAUSE_MS),
+      isStopped: () => isStopped,
+      settled,
+    });
+  } catch (error) {
+    output.notice(`Stopped after ${state()}, perhaps one more. ${proposal.resumeHint}`);
+    throw error;
+  } finally {
+    for (const signal of SIGNALS) process.off(signal, stop);
+  }
+
+  const undo = doneCount > 0 ? (proposal.undoLines?.(revision) ?? []) : [];
+  output.lines([`Applied ${state()}.`, ...undo.map(printable)]);
+  if (doneCount === steps.length) return;
+
+  if (isStopped) {
+    output.notice(`Stopped. ${proposal.resumeHint}`);
+    throw new CommandError(EXIT.interrupted, "");
+  }
+
+  const heldCount = steps.length - doneCount - failedCount;
+  if (heldCount > 0) output.notice(`Held back until the failed ones are done: ${counted(heldCount, "change")}.`);
+  output.notice(`Remove the cause. ${proposal.resumeHint} Its new plan may overwrite what was written since.`);
+  throw new CommandError(EXIT.error, `failed, as explained above: ${counted(failedCount, "change")}`);
+}

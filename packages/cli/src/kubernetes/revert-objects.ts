@@ -1,0 +1,105 @@
+/** `quorate revert --kubectl`: takes Kubernetes' objects back to a past moment, through their API server. */
+import type { Moment } from "@quorate/backups/catalog/archive";
+import type { Plan } from "@quorate/kubernetes/recovery/plan";
+import { planRevert, type StateVersion } from "@quorate/kubernetes/recovery/revert-plan";
+import { NAMESPACES } from "@quorate/kubernetes/recovery/storage-keys";
+import { shellQuote } from "../cluster/suggested-commands.ts";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import type { FlagValues } from "../command-line/flags.ts";
+import { badArguments } from "../ctl/command.ts";
+import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
+import type { Session } from "../ctl/session.ts";
+import { printable } from "../ctl/terminal.ts";
+import { stateAt } from "../desired-state/past-state.ts";
+import type { PastState } from "../desired-state/state-request.ts";
+import { undoCommand, undoLines } from "../desired-state/undo-command.ts";
+import { byKeyAndRevision, ExternalSorter } from "../history/external-sort.ts";
+import { retryIfCompacted, withHistoryReader } from "../history/history-reader.ts";
+import { counted } from "../history/output-format.ts";
+import { applyThroughKubectl, type KubectlRun, type Proposal, selectionOf } from "./kubectl-run.ts";
+import { decoderOf } from "./object-decoder.ts";
+import { ENCRYPTION_FLAG } from "./object-flags.ts";
+import { creationLines, planLines } from "./plan-report.ts";
+
+interface Task extends KubectlRun {
+  /** The flags without the environment's. */
+  readonly typed: FlagValues;
+  readonly prefix: string;
+  /** Null means the last revision of the file that --from names. */
+  readonly moment: Moment | null;
+}
+
+/** Rejects with CommandError or StoreError unless the objects end up as they were, or this is a dry run. */
+export async function revertObjects(session: Session, prefix: string, moment: Moment | null): Promise<void> {
+  const typed = session.values;
+  const selection = selectionOf(prefix, typed).withContents();
+  if (!selection.isNarrow) {
+    const hint = '"quorate cluster restore" takes a whole cluster back';
+    throw badArguments("--kubectl reverts one object or namespace: give the object's key, or --namespace", hint);
+  }
+  const decode = await decoderOf(session);
+
+  await withHistoryReader(session, rangeOfPrefix(bytesOf(selection.root)), async (reader, output) => {
+    if (reader === null) throw new CommandError(EXIT.error, "nothing was changed, because that needs a running member");
+
+    const task = { session, typed, reader, output, prefix, moment, selection, decode };
+    await applyThroughKubectl(task, () => propose(task));
+  });
+}
+
+async function propose(task: Task): Promise<Proposal> {
+  const { session, typed, reader, output, moment } = task;
+  const past = await stateAt({ session, reader, output, range: reader.range, moment, flagName: "to" });
+  const plan = await retryIfCompacted(output, () => planOf(task, past)).finally(() => past.close());
+
+  const creations = creationLines(plan.steps);
+  const lines = [
+    ...(creations.length > 0 ? [`To bring back: ${counted(creations.length, "object")}`] : []),
+    ...creations,
+    ...planLines(plan, { isComplete: typed.isTrue("list"), hasValues: !typed.isTrue("keys-only") }),
+    ...past.notes,
+  ];
+
+  // No revert deletes a namespace.
+  const createsNamespace = plan.steps.some(({ action, place }) => action === "create" && place.resource === NAMESPACES);
+
+  return {
+    plan,
+    lines,
+    isComplete: plan.isComplete,
+    // A relative time would mean another moment later.
+    resumeHint: `The same command with --to ${past.revision} finishes it.`,
+    undoLines: (revision) => (createsNamespace ? [] : undoLines(revertCommandLine(task, revision))),
+  };
+}
+
+/** Rejects with CompactedError. */
+async function planOf({ reader, selection, decode }: Task, past: PastState): Promise<Plan> {
+  const versions = new ExternalSorter<StateVersion["tag"]>(byKeyAndRevision);
+  try {
+    const wasNeeded = selection.newVersionFilter();
+    for (const version of past.keys()) {
+      if (wasNeeded(version)) versions.add(version, "past");
+    }
+
+    const isNeeded = selection.newVersionFilter();
+    const { revision } = await reader.header();
+    for await (const page of reader.keysAt(revision)) {
+      for (const version of page.filter(isNeeded)) versions.add(version, "present");
+    }
+
+    const plan = planRevert(selection, versions, decode);
+    if ("why" in plan) throw new CommandError(EXIT.error, `nothing was changed, because ${printable(plan.why)}`);
+    return plan;
+  } finally {
+    versions.close();
+  }
+}
+
+function revertCommandLine({ session, typed, prefix }: Task, revision: number): string {
+  const names = ["namespace", "kube-context", ENCRYPTION_FLAG.name].filter((name) => typed.isSet(name));
+  const flags = names.map((name) => `--${name}=${shellQuote(typed.text(name))}`);
+
+  const command = undoCommand(bytesOf(prefix), revision, typed, session.io.environment);
+  return [command, "--kubectl", ...flags].join(" ");
+}

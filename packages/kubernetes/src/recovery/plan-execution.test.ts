@@ -1,0 +1,194 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { ApiResponse, Method } from "./api-server.ts";
+import { UNDO_MANAGER } from "./managed-fields.ts";
+import type { ApiObject } from "./object-fields.ts";
+import type { Step } from "./plan.ts";
+import { executePlan } from "./plan-execution.ts";
+import { CLAIM, DEFINITION, Store } from "./testing/history.ts";
+
+const SETTINGS = "configmaps/shop/settings";
+const WEB = "deployments/shop/web";
+const HELM = { manager: "helm", operation: "Apply", fieldsV1: { "f:spec": {} } };
+const UNDO = { manager: UNDO_MANAGER, operation: "Update", fieldsV1: { "f:spec": {} } };
+const KINDS = ["configmaps", "deployments", "persistentvolumeclaims", "serviceaccounts", "example.com/widgets"];
+
+interface Body {
+  readonly metadata?: ApiObject["metadata"];
+  readonly preconditions?: object;
+}
+
+/** An API server that accepts every request, except those that have a scripted response. */
+class Script {
+  /** Each write as its method and the URL's last segment. */
+  readonly writes: string[] = [];
+  readonly bodies: Body[] = [];
+  readonly failures: string[] = [];
+  readonly responses = new Map<string, ApiResponse[]>();
+  /** What the store has now under any key. */
+  stored: object | undefined;
+  pauseCount = 0;
+  /** The widgets are served after this many pauses. */
+  discoveryPauses = 0;
+  writesMax = Infinity;
+
+  refuse(request: string, code: number, reason = "Conflict", count = 1): this {
+    this.responses.set(request, Array(count).fill({ code, body: { reason, message: reason } }));
+    return this;
+  }
+
+  async run({ steps }: { steps: readonly Step[] }): Promise<this> {
+    const object = { ...this.stored };
+    await executePlan(steps, {
+      api: { request: async (method, path, body) => this.#respond(method, path, body) },
+      store: { read: async () => ({ modRevision: 1, decoded: { kind: "object", object, unknownFields: [] } }) },
+      pause: async () => void this.pauseCount++,
+      isStopped: () => this.writes.length >= this.writesMax,
+      settled: ({ place }, failure) => {
+        if (failure !== null) this.failures.push(`${place.path}: ${failure}`);
+      },
+    });
+    return this;
+  }
+
+  #respond(method: Method, path: string, body: Body | undefined): ApiResponse {
+    if (path === "/apis/example.com/v1") {
+      const kinds = this.pauseCount < this.discoveryPauses ? [] : KINDS;
+      const resources = kinds.map((kind) => ({ kind, name: kind.split("/").at(-1) }));
+      return {
+        code: 200,
+        body: { resources: [...resources, { kind: DEFINITION.replace(/\/[^/]*$/, ""), name: "crds" }] },
+      };
+    }
+    if (body === undefined) return { code: 200, body: this.stored };
+
+    const request = `${method} ${path.replace(/\?.*/, "").split("/").at(-1)}`;
+    this.writes.push(request);
+    this.bodies.push(body);
+
+    const metadata = { uid: "written", resourceVersion: "90", managedFields: [UNDO] };
+    return this.responses.get(request)?.shift() ?? { code: 200, body: { ...body, metadata } };
+  }
+}
+
+function undeleted(...paths: string[]): { steps: Step[] } {
+  const store = new Store();
+  for (const path of paths) store.put(path, { imagePullSecrets: [] }, { managedFields: [HELM] });
+  return store.remove(...paths).plan();
+}
+
+/** Updates the Deployment, which is at revision 4, and deletes the ConfigMap, which is at 5. */
+function reverted(): { steps: Step[] } {
+  return new Store().put("namespaces/shop").put(WEB, { spec: 1 }).put(WEB, { spec: 2 }).put(SETTINGS).revert(3);
+}
+
+function storedWeb(fields: object, metadata: object = {}): object {
+  const own = { name: "web", uid: WEB, resourceVersion: "7", ...metadata };
+  return { apiVersion: "example.com/v1", kind: "deployments", metadata: own, spec: 2, ...fields };
+}
+
+describe("a creation", () => {
+  it("is followed by a patch of nothing but the managers of that version", async () => {
+    const { writes, bodies } = await new Script().run(undeleted(WEB));
+    assert.deepEqual(writes, ["POST deployments", "PATCH web"]);
+    assert.deepEqual(bodies[1], { metadata: { resourceVersion: "90", managedFields: [HELM] } });
+  });
+
+  it("patches again after a controller's write, but not another object of the same name", async () => {
+    for (const [uid, patchCount] of [
+      ["written", 2],
+      ["other", 1],
+    ] as const) {
+      const script = new Script().refuse("PATCH web", 409);
+      script.stored = storedWeb({}, { uid, managedFields: [UNDO] });
+      await script.run(undeleted(WEB));
+      assert.deepEqual([script.writes.length - 1, script.failures.length], [patchCount, 2 - patchCount]);
+    }
+  });
+
+  it("leaves an object alone that was created since the plan, unless that is a plain default account", async () => {
+    const account = "serviceaccounts/shop/default";
+    for (const [settings, isReplaced] of [
+      [{}, true],
+      [{ imagePullSecrets: [] }, false],
+    ] as const) {
+      const script = new Script().refuse("POST serviceaccounts", 409, "AlreadyExists");
+      script.stored = { metadata: { name: "default" }, ...settings };
+      await script.run(undeleted(account));
+      assert.equal(script.writes.includes("PUT default"), isReplaced);
+    }
+
+    const script = new Script().refuse("POST deployments", 409, "AlreadyExists");
+    script.stored = storedWeb({});
+    await script.run(undeleted(WEB));
+    assert.deepEqual(
+      [script.writes, script.failures],
+      [["POST deployments"], [`${WEB}: it was created since the plan`]],
+    );
+  });
+
+  it("waits until the kind of a definition in the plan is served, and for no other", async () => {
+    const widget = "example.com/widgets/shop/a";
+    const waiting = Object.assign(new Script(), { discoveryPauses: 3 });
+    const steps = undeleted(DEFINITION, widget).steps.filter(({ place }) => place.path === widget);
+    await waiting.run({ steps: [...steps, ...undeleted(DEFINITION).steps] });
+    assert.deepEqual([waiting.pauseCount, waiting.failures], [3, []]);
+
+    const failing = await Object.assign(new Script(), { discoveryPauses: 3 }).run({ steps });
+    assert.match(failing.failures[0]!, /does not serve the kind/);
+    assert.equal(failing.pauseCount, 0);
+  });
+});
+
+describe("an update or deletion", () => {
+  it("names the version that the plan has seen", async () => {
+    const { writes, bodies } = await new Script().run(reverted());
+    assert.deepEqual(writes, ["PUT web", "PATCH web", "DELETE settings"]);
+    assert.deepEqual([bodies[0]!.metadata!.uid, bodies[0]!.metadata!.resourceVersion], [WEB, "4"]);
+    assert.deepEqual(bodies[2]!.preconditions, { uid: SETTINGS, resourceVersion: "5" });
+  });
+
+  it("is repeated if only the status has changed since", async () => {
+    const script = new Script().refuse("PUT web", 409);
+    script.stored = storedWeb({ status: { replicas: 1 } });
+    await script.run(reverted());
+    assert.deepEqual([script.failures, script.bodies[1]!.metadata!.resourceVersion], [[], "7"]);
+  });
+
+  it("is given up after any other change, and then nothing is deleted", async () => {
+    const changes = [{ labels: { a: "b" } }, { uid: "new" }, { deletionTimestamp: "2026" }];
+    for (const stored of [storedWeb({ spec: 3 }), ...changes.map((metadata) => storedWeb({}, metadata))]) {
+      const script = new Script().refuse("PUT web", 409);
+      script.stored = stored;
+      await script.run(reverted());
+      assert.deepEqual([script.writes, script.failures], [["PUT web"], [`${WEB}: it has changed since the plan`]]);
+    }
+  });
+
+  it("ends although the status keeps changing", async () => {
+    const script = new Script().refuse("PUT web", 409, "Conflict", 100);
+    script.stored = storedWeb({});
+    assert.equal((await script.run(reverted())).failures.length, 1);
+  });
+});
+
+describe("the execution", () => {
+  it("goes on after a failure, unless workloads would start without their data", async () => {
+    const plan = undeleted(CLAIM, `${CLAIM}2`, SETTINGS, WEB);
+    const goingOn = await new Script().refuse("POST configmaps", 422).run(plan);
+    assert.equal(goingOn.writes.at(-1), "PATCH web");
+
+    const held = await new Script().refuse("POST persistentvolumeclaims", 422).run(plan);
+    assert.equal(held.writes.at(-1), "PATCH data2");
+  });
+
+  it("finishes the step in flight when it is stopped", async () => {
+    const script = await Object.assign(new Script(), { writesMax: 1 }).run(undeleted(SETTINGS, WEB));
+    assert.deepEqual(script.writes, ["POST configmaps", "PATCH settings"]);
+  });
+
+  it("slows down when the API server asks for it", async () => {
+    const script = await new Script().refuse("POST deployments", 429, "TooManyRequests", 2).run(undeleted(WEB));
+    assert.deepEqual([script.pauseCount, script.failures], [2, []]);
+  });
+});

@@ -1,0 +1,194 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { UNDO_MANAGER } from "./managed-fields.ts";
+import { DEPLOYMENT_REVISION } from "./resource-rules.ts";
+import { MAINTAINED } from "./revert-rules.ts";
+import { CLAIM, DEFINITION, MARK, ownedBy, type PlanView, Store, VOLUME, volume } from "./testing/history.ts";
+
+const NAMESPACE = "namespaces/shop";
+const SETTINGS = "configmaps/shop/settings";
+const WEB = "deployments/shop/web";
+const DB = "statefulsets/shop/db";
+
+/** Plans the revert of what `change` does after `prepare`. */
+function reverted(prepare: (store: Store) => unknown, change: (store: Store) => unknown, prefix?: string): PlanView {
+  const store = new Store().put(NAMESPACE);
+  prepare(store);
+  const { revision } = store;
+  change(store);
+  return store.revert(revision, prefix);
+}
+
+/** Plans the revert of one object, each of whose versions is given as its fields and metadata. */
+function revertedObject(path: string, then: [object, object?], now: [object, object?]): PlanView {
+  return reverted(
+    (store) => store.put(path, ...then),
+    (store) => store.put(path, ...now),
+  );
+}
+
+function nothing(): void {}
+
+describe("the plan of a revert", () => {
+  const prepare = (store: Store) => store.put(WEB, { spec: 1 }).put(`${WEB}-old`).put(SETTINGS).put("secrets/other/a");
+  const change = (store: Store) => {
+    store.put(WEB, { spec: 2 }).put(`${WEB}-new`).put("secrets/shop/new").remove(SETTINGS, `${WEB}-old`);
+    store.remove("secrets/other/a").put("secrets/other/b").put("clusterroles/shop").put("leases/shop/a");
+  };
+
+  it("creates and updates in the order of creation, then deletes, and stays in the namespace", () => {
+    assert.deepEqual(reverted(prepare, change).actions, [
+      `create ${SETTINGS}`,
+      `create ${WEB}-old`,
+      `update ${WEB}`,
+      `delete ${WEB}-new`,
+      "delete secrets/shop/new",
+    ]);
+  });
+
+  it("of one object has no other, even if its name begins alike", () => {
+    const plan = reverted(prepare, change, WEB);
+    assert.deepEqual([plan.actions, plan.at(WEB).spec], [[`update ${WEB}`], 1]);
+  });
+
+  it("is refused for a namespace that did not exist, and for a key that never did", () => {
+    const store = new Store().put("namespaces/other").put(NAMESPACE).put(WEB);
+    assert.match(JSON.stringify(store.revertOrRefusal(2, NAMESPACE)), /namespace shop did not exist/);
+    assert.match(JSON.stringify(store.revertOrRefusal(3, `${WEB}s`)), /no such object/);
+  });
+
+  it("is incomplete if a value is encrypted, or an object is being deleted", () => {
+    const encrypt = (text: string) => (store: Store) => store.write("secrets/shop/a", `k8s:enc:kms:v2:vault:${text}`);
+    assert.equal(reverted(encrypt("a"), nothing).isComplete, true);
+
+    const plans = [
+      reverted(encrypt("a"), encrypt("b")),
+      reverted(nothing, encrypt("b")),
+      revertedObject(WEB, [{ spec: 1 }], [{ spec: 2 }, MARK]),
+    ];
+    for (const plan of plans) assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
+  });
+
+  it("finishes what a stopped run has written", () => {
+    const plan = revertedObject(WEB, [{}], [{}, { managedFields: [{ manager: UNDO_MANAGER }] }]);
+    assert.deepEqual(plan.actions, [`finish ${WEB}`]);
+  });
+});
+
+describe("an object that exists at both moments", () => {
+  it("is not written for its status, or for what Kubernetes has decided", () => {
+    const rollout = (number: string) => ({ annotations: { [DEPLOYMENT_REVISION]: number } });
+    const service = (ip: string) => ({ spec: { clusterIP: ip, clusterIPs: [ip] } });
+    const job = (uid: string) => ({
+      spec: { selector: { uid }, template: { metadata: { labels: { "controller-uid": uid } } } },
+    });
+
+    const plans = [
+      revertedObject(WEB, [{ status: 1 }, rollout("1")], [{ status: 2 }, { ...rollout("3"), generation: 3 }]),
+      revertedObject(WEB, [{}], [{}, rollout("1")]),
+      revertedObject(SETTINGS, [{}, ownedBy(WEB, false)], [{}, { finalizers: ["a"], uid: "new" }]),
+      revertedObject("services/specs/shop/web", [service("a")], [service("b")]),
+      revertedObject("jobs/shop/a", [job("a")], [job("b")]),
+      revertedObject("pods/shop/a", [{ spec: {} }], [{ spec: { nodeName: "a" } }]),
+    ];
+    for (const plan of plans) assert.deepEqual([plan.actions, plan.isComplete], [[], true]);
+  });
+
+  it("gets its status back if that is data", () => {
+    const widget = "example.com/widgets/shop/a";
+    const plan = reverted(
+      (store) => store.put(DEFINITION, { spec: { versions: [{ name: "v1" }] } }).put(widget, { status: 1 }),
+      (store) => store.put(widget, { status: 2 }),
+    );
+    assert.equal(plan.at(widget).status, 1);
+  });
+
+  it("is left to its controller", () => {
+    const secret = "secrets/shop/certificate";
+    const plan = revertedObject(secret, [{ data: { a: "1" } }], [{ data: { a: "2" } }, ownedBy(WEB)]);
+    assert.deepEqual([plan.actions, plan.why(secret)], [[], MAINTAINED]);
+  });
+
+  it("is left alone if it is a claim, or would delete claims", () => {
+    assert.deepEqual(revertedObject(CLAIM, [{ spec: {} }], [{ spec: { volumeName: "disk" } }]).actions, []);
+
+    const set = (replicas: number, whenScaled: string): [object] => [
+      { spec: { replicas, persistentVolumeClaimRetentionPolicy: { whenScaled } } },
+    ];
+    const plan = revertedObject(DB, set(1, "Delete"), set(3, "Retain"));
+    assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
+    assert.deepEqual(revertedObject(DB, set(1, "Retain"), set(3, "Delete")).actions, [`update ${DB}`]);
+  });
+
+  it("is not replaced if it has fields that this release does not know", () => {
+    const plan = revertedObject(WEB, [{ spec: 1 }], [{ spec: 2, "unknown field 17": 1 }]);
+    assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
+  });
+});
+
+describe("an object that has vanished", () => {
+  it("comes back with its namespace, and binds to its volume", () => {
+    const plan = reverted(
+      (store) => store.put(CLAIM, { spec: { volumeName: "disk" } }).put(VOLUME, volume("Retain", "Bound")),
+      (store) => store.remove(CLAIM, NAMESPACE).put(VOLUME, volume("Retain", "Released")),
+    );
+    assert.deepEqual(plan.actions, [`create ${NAMESPACE}`, `update ${VOLUME}`, `create ${CLAIM}`]);
+  });
+
+  it("stays deleted if it may have finished, was being deleted, or has a controller", () => {
+    const paths = ["jobs/shop/migrate", "pods/shop/debug", SETTINGS, "replicasets/shop/web-1"] as const;
+    const plan = reverted(
+      (store) => store.put(paths[0]).put(paths[1]).put(paths[2], {}, MARK).put(paths[3], {}, ownedBy(WEB)),
+      (store) => store.remove(...paths),
+    );
+    assert.deepEqual([plan.actions, plan.isComplete], [[], true]);
+    for (const path of paths) assert.notEqual(plan.why(path), "");
+  });
+
+  it("waits for its definition, which brings no objects along", () => {
+    const widget = "example.com/widgets/shop/a";
+    const prepare = (store: Store) => store.put(DEFINITION).put(widget);
+    const change = (store: Store) => store.remove(widget, DEFINITION);
+    assert.match(reverted(prepare, change).why(widget), /must be back first/);
+    assert.deepEqual(reverted(prepare, change, DEFINITION).actions, [`create ${DEFINITION}`]);
+  });
+});
+
+describe("a newer object", () => {
+  it("is deleted with what it owns, which the plan names", () => {
+    const plan = reverted(nothing, (store) => {
+      store.put(WEB).put("replicasets/shop/web-1", {}, ownedBy(WEB));
+      store.put("pods/shop/a", {}, ownedBy("replicasets/shop/web-1"));
+      store.put("persistentvolumeclaims/shop/a-scratch", {}, ownedBy("pods/shop/a", true, "Pod"));
+    });
+    assert.deepEqual(plan.actions, [`delete ${WEB}`]);
+    assert.match(plan.said, /takes along replicasets\/shop\/web-1, pods\/shop\/a, /);
+  });
+
+  it("stays if it holds data, or owns data or an older object", () => {
+    const widget = "example.com/widgets/shop/a";
+    const plans = [
+      reverted(nothing, (store) => store.put(CLAIM)),
+      reverted(nothing, (store) => store.put(DEFINITION), DEFINITION),
+      reverted(nothing, (store) => store.put(widget).put(DB, {}, ownedBy(widget)).put(CLAIM, {}, ownedBy(DB))),
+      reverted(
+        (store) => store.put(SETTINGS),
+        (store) => store.put(WEB).put(SETTINGS, {}, ownedBy(WEB, false)),
+        WEB,
+      ),
+    ];
+    for (const plan of plans) assert.deepEqual(plan.actions, []);
+  });
+
+  it("stays if a controller makes it without a reference", () => {
+    const plan = reverted(
+      (store) => store.put("services/specs/shop/web", { spec: { selector: {} } }),
+      (store) =>
+        store
+          .put("services/endpoints/shop/web")
+          .put("configmaps/shop/kube-root-ca.crt")
+          .put("serviceaccounts/shop/default"),
+    );
+    assert.deepEqual(plan.actions, []);
+  });
+});

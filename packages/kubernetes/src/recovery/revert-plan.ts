@@ -1,0 +1,301 @@
+/**
+ * Plans how objects go back to a past moment through the API server, for `quorate revert`.
+ *
+ *     then     now
+ *     exists   absent    created, by the rules of `undelete` (recovery-plan.ts)
+ *     exists   differs   updated, but for what revert-rules.ts keeps
+ *     absent   exists    deleted, unless that would take data or older objects along
+ *
+ * What a controller maintains is left to it. Only differences are planned, so a stopped run can be planned again.
+ */
+import { inlineOf } from "../decoding/yaml.ts";
+import type { Decode, Version } from "./deletion-history.ts";
+import { awaitsManagers } from "./managed-fields.ts";
+import { type ApiObject, contentOf, isBeingDeleted, isEphemeral, objectOf } from "./object-fields.ts";
+import type { Plan } from "./plan.ts";
+import { planRecovery } from "./recovery-plan.ts";
+import { byRank } from "./resource-rules.ts";
+import {
+  deletesClaims,
+  isMaintained,
+  isPlaceholder,
+  isStorage,
+  keepPresentFields,
+  MAINTAINED,
+  runsOnce,
+} from "./revert-rules.ts";
+import type { Selection } from "./selection.ts";
+import {
+  DEFINITIONS,
+  definitionOf,
+  ENDPOINTS,
+  isContainer,
+  NAMESPACES,
+  type Place,
+  placedVersions,
+  SERVICES,
+  serviceOf,
+  VOLUMES,
+} from "./storage-keys.ts";
+
+export interface StateVersion extends Pick<Version, "key" | "value" | "modRevision"> {
+  readonly tag: "past" | "present";
+}
+
+/** There is no plan, because the request is probably a mistake. `why` is a clause. */
+export interface Refusal {
+  readonly why: string;
+}
+
+/** A key at the two moments. It has at least one version. */
+interface Pair {
+  readonly place: Place;
+  readonly past: StateVersion | undefined;
+  readonly present: StateVersion | undefined;
+}
+
+/** An object that the garbage collector deletes with its owners. */
+interface Dependent {
+  readonly path: string;
+  readonly uid: string | undefined;
+  /** True if it holds data or other objects, or existed at the past moment. */
+  readonly mustStay: boolean;
+}
+
+/** `versions` are those that the selection's filter accepts. They are sorted by key, and are iterated several times. */
+export function planRevert(selection: Selection, versions: Iterable<StateVersion>, decode: Decode): Plan | Refusal {
+  return new RevertPlanner(selection, versions, decode).run();
+}
+
+class RevertPlanner {
+  readonly #selection: Selection;
+  readonly #versions: Iterable<StateVersion>;
+  readonly #decode: Decode;
+  /** The present versions of all definitions and Services, by path. */
+  readonly #referred = new Map<string, StateVersion>();
+  /** By the UID of their owner. Read when it is first needed. */
+  #dependents: Map<string | undefined, Dependent[]> | undefined;
+
+  constructor(selection: Selection, versions: Iterable<StateVersion>, decode: Decode) {
+    this.#selection = selection;
+    this.#versions = versions;
+    this.#decode = decode;
+  }
+
+  run(): Plan | Refusal {
+    const refusal = this.#survey();
+    if (refusal !== null) return refusal;
+
+    const plan = planRecovery(this.#selection, { [Symbol.iterator]: () => this.#asDeletions() }, this.#decode);
+    for (const { place } of plan.steps) {
+      if (place.resource === DEFINITIONS) plan.note(place, 'its objects come back only with "quorate undelete"');
+    }
+
+    for (const pair of this.#pairs()) {
+      if (this.#selection.has(pair.place)) this.#compare(pair, plan);
+    }
+
+    const deletions = plan.steps.filter(({ action }) => action === "delete");
+    const writes = plan.steps.filter(({ action }) => action !== "delete");
+    plan.steps = [...writes.sort(byRank), ...deletions.sort(byRank).reverse()];
+    return plan;
+  }
+
+  /** Collects what other objects refer to, and checks that there is something to go back to. */
+  #survey(): Refusal | null {
+    let isAnySelected = false;
+    let hasPast = false;
+    const youngNamespaces = new Set<string>();
+    const selectedNamespaces = new Set<string>();
+
+    for (const { place, past, present } of this.#pairs()) {
+      const isReferred = place.resource === DEFINITIONS || place.resource === SERVICES;
+      if (isReferred && present !== undefined) this.#referred.set(place.path, present);
+      if (past !== undefined) hasPast = true;
+
+      const isNamespace = place.resource === NAMESPACES;
+      if (isNamespace && (past === undefined || isBeingDeleted(this.#objectOf(past)))) youngNamespaces.add(place.name);
+      if (!this.#selection.has(place)) continue;
+
+      isAnySelected = true;
+      selectedNamespaces.add(isNamespace ? place.name : place.namespace);
+    }
+
+    const young = [...selectedNamespaces].find((name) => youngNamespaces.has(name));
+    if (young !== undefined)
+      return { why: `at that moment the namespace ${young} did not exist, or was being deleted` };
+    if (!isAnySelected) return { why: "no such object exists, now or at that moment. The prefix matches whole names" };
+    if (!hasPast) return { why: `at that moment no API server had stored anything under ${this.#selection.root}` };
+    return null;
+  }
+
+  /** Yields a history in which all that has vanished since the moment was deleted at once, at an unknown time. */
+  *#asDeletions(): Generator<Version> {
+    for (const { place, past, present } of this.#pairs()) {
+      if (present !== undefined) {
+        yield { ...present, createRevision: 1, tag: "outside" };
+        continue;
+      }
+
+      const isWanted = this.#selection.has(place) || place.resource === VOLUMES;
+      const isNeeded = isWanted || isContainer(place) || place.resource === SERVICES;
+      if (!isNeeded || runsOnce(place) || isBeingDeleted(this.#objectOf(past!))) continue;
+
+      const { key, value } = past!;
+      yield { key, value, modRevision: 1, createRevision: 1, tag: "outside" };
+      yield { key, value: new Uint8Array(), modRevision: 2, createRevision: 0, tag: isWanted ? "inside" : "outside" };
+    }
+  }
+
+  #compare({ place, past, present }: Pair, plan: Plan): void {
+    if (present === undefined) return this.#explainNotCreated(place, past!, plan);
+    if (past !== undefined && isSameValue(past.value, present.value)) return;
+
+    const now = this.#readWhole(place, present, plan);
+    if (now === undefined) return;
+    if (past === undefined) return this.#planDeletion(place, now, plan);
+
+    const then = this.#readWhole(place, past, plan);
+    if (then !== undefined) this.#planUpdate(place, { then, now }, plan);
+  }
+
+  #explainNotCreated(place: Place, past: StateVersion, plan: Plan): void {
+    const then = this.#objectOf(past);
+    if (isBeingDeleted(then)) {
+      plan.leaveOut(place, "they were being deleted at that moment");
+    } else if (runsOnce(place)) {
+      const isOwned = then !== undefined && isMaintained(place, then);
+      const mayHaveFinished = 'they may have finished since. "quorate undelete" brings back those that have not';
+      plan.leaveOut(place, isOwned ? MAINTAINED : mayHaveFinished);
+    }
+  }
+
+  #planUpdate(place: Place, { then, now }: Record<"then" | "now", ApiObject>, plan: Plan): void {
+    const definition = this.#referredObject(definitionOf(place));
+    const managers = then.metadata.managedFields ?? [];
+    const object = contentOf(then, definition);
+    keepPresentFields(place, object, now);
+    const differs = inlineOf(object) !== inlineOf(contentOf(now, definition));
+
+    const isLeftToController = this.#isMaintained(place, now) || isMaintained(place, then);
+    if (isBeingDeleted(now)) {
+      if (isLeftToController || isBeingDeleted(then)) plan.leaveOut(place, "they are being deleted");
+      else plan.miss(place, "they are still being deleted");
+      return;
+    }
+
+    if (differs && isLeftToController) {
+      plan.leaveOut(place, MAINTAINED);
+    } else if (differs && isStorage(place)) {
+      plan.leaveOut(place, "the binding and size of a claim or volume cannot go back");
+    } else if (differs && deletesClaims(place, object, now)) {
+      return plan.miss(place, "with fewer replicas they would delete claims. Scale them down yourself");
+    } else if (differs) {
+      return plan.update({ place, present: now, definition, object, managers });
+    }
+
+    if (awaitsManagers(now.metadata.managedFields))
+      plan.steps.push({ action: "finish", place, present: now, managers });
+  }
+
+  #planDeletion(place: Place, now: ApiObject, plan: Plan): void {
+    if (isBeingDeleted(now)) return plan.leaveOut(place, "they are being deleted");
+    if (this.#isMaintained(place, now) || isPlaceholder(place, now)) return plan.leaveOut(place, MAINTAINED);
+    if (isStorage(place) || isContainer(place)) {
+      return plan.leaveOut(place, "they are newer, but may hold data. Delete them yourself");
+    }
+
+    const dependents = this.#allDependentsOf(now);
+    const precious = dependents.find(({ mustStay }) => mustStay);
+    if (precious !== undefined) {
+      plan.leaveOut(place, "they are newer, but own data or older objects. Delete them yourself");
+      return plan.note(place, `its deletion would take ${precious.path} along`);
+    }
+
+    if (dependents.length > 0) plan.note(place, `its deletion takes along ${examplesOf(dependents)}`);
+    plan.steps.push({ action: "delete", place, present: now, definition: this.#referredObject(definitionOf(place)) });
+  }
+
+  /** The Endpoints of a Service with a selector have a controller, but no reference to it. */
+  #isMaintained(place: Place, now: ApiObject): boolean {
+    const service = place.resource === ENDPOINTS ? this.#referredObject(serviceOf(place)) : undefined;
+    return service?.spec?.selector !== undefined || isMaintained(place, now);
+  }
+
+  /** Returns what an object owns, also through other objects. Owners may form a cycle. */
+  #allDependentsOf(owner: ApiObject): Dependent[] {
+    this.#dependents ??= this.#readDependents();
+
+    const found = new Set(this.#dependents.get(owner.metadata.uid));
+    for (const { uid } of found) {
+      for (const dependent of this.#dependents.get(uid) ?? []) found.add(dependent);
+    }
+    return [...found];
+  }
+
+  #readDependents(): Map<string | undefined, Dependent[]> {
+    const byOwner = new Map<string | undefined, Dependent[]>();
+    for (const { place, past, present } of this.#pairs()) {
+      const object = present && this.#objectOf(present);
+      if (object === undefined) continue;
+
+      const holdsData = isContainer(place) || (isStorage(place) && !isEphemeral(object));
+      const dependent = { path: place.path, uid: object.metadata.uid, mustStay: holdsData || past !== undefined };
+      for (const { uid } of object.metadata.ownerReferences ?? []) {
+        const siblings = byOwner.get(uid) ?? [];
+        siblings.push(dependent);
+        byOwner.set(uid, siblings);
+      }
+    }
+    return byOwner;
+  }
+
+  /** Returns the object if all of it can be decoded. Otherwise it records in the plan why not. */
+  #readWhole(place: Place, { key, value, modRevision }: StateVersion, plan: Plan): ApiObject | undefined {
+    const decoded = this.#decode(key, value, modRevision);
+    if (decoded.kind === "encrypted" || decoded.kind === "unknown") {
+      plan.miss(place, `they cannot be read: ${decoded.why}`);
+      return undefined;
+    }
+
+    const object = objectOf(decoded);
+    if (object === undefined) plan.leaveOut(place, "they are not objects");
+    return object;
+  }
+
+  #referredObject(path: string): ApiObject | undefined {
+    const version = this.#referred.get(path);
+    return version && this.#objectOf(version);
+  }
+
+  #objectOf({ key, value, modRevision }: StateVersion): ApiObject | undefined {
+    return objectOf(this.#decode(key, value, modRevision));
+  }
+
+  *#pairs(): Generator<Pair> {
+    let past: StateVersion | undefined;
+    let present: StateVersion | undefined;
+
+    for (const { place, version, isLastOfKey } of placedVersions(this.#selection.root, this.#versions)) {
+      if (version.tag === "past") past = version;
+      else present = version;
+      if (!isLastOfKey) continue;
+
+      yield { place, past, present };
+      past = undefined;
+      present = undefined;
+    }
+  }
+}
+
+function isSameValue(a: Uint8Array, b: Uint8Array): boolean {
+  return a.length === b.length && a.every((byte, i) => byte === b[i]);
+}
+
+const EXAMPLES_MAX = 3;
+
+function examplesOf(dependents: readonly Dependent[]): string {
+  const paths = dependents.slice(0, EXAMPLES_MAX).map(({ path }) => path);
+  const restCount = dependents.length - paths.length;
+  return restCount === 0 ? paths.join(", ") : `${paths.join(", ")} and ${restCount} more`;
+}

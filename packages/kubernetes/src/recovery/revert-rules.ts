@@ -1,0 +1,80 @@
+/** What `revert` must not take back of the objects that exist, because Kubernetes has decided it, or data depends on it. */
+import { type ApiObject, controllerOf, remove } from "./object-fields.ts";
+import { DEPLOYMENT_REVISION, isRootCertificate, isToken, JOB_LABELS, ruleOf } from "./resource-rules.ts";
+import { CLAIMS, NAMESPACES, type Place, SERVICES, VOLUMES } from "./storage-keys.ts";
+
+export const MAINTAINED = "a controller maintains them";
+
+export function isStorage({ resource }: Place): boolean {
+  return resource === CLAIMS || resource === VOLUMES;
+}
+
+/** True for an object that a controller writes, and brings in line with the objects that are reverted. */
+export function isMaintained(place: Place, object: ApiObject): boolean {
+  const isGenerated = isRootCertificate(place) || (place.resource === "secrets" && isToken(object));
+  return isGenerated || controllerOf(object.metadata) !== undefined;
+}
+
+/** True for an object that the controller would make again as it is. */
+export function isPlaceholder(place: Place, object: ApiObject): boolean {
+  return ruleOf(place).isPlaceholder?.(object) === true;
+}
+
+/** The past state does not tell whether such an object has finished before it was deleted. */
+export function runsOnce({ resource }: Place): boolean {
+  return resource === "jobs" || resource === "pods";
+}
+
+/** Changes `wanted`, the content of a past version, so that it has what must stay as it is in `present`. */
+export function keepPresentFields({ resource }: Place, wanted: ApiObject, present: ApiObject): void {
+  // The garbage collector deletes an object whose owner is gone, and a finalizer stands for a cleanup that is still due.
+  copy(present.metadata, wanted.metadata, "ownerReferences", "finalizers");
+
+  if (resource === NAMESPACES) copy(present, wanted, "spec");
+  if (resource === "pods") copy(present.spec, wanted.spec, "nodeName", "ephemeralContainers");
+  if (resource === "deployments") keepRevision(wanted, present);
+  if (resource === SERVICES) keepClusterIps(wanted, present);
+  if (resource === "jobs") keepSelector(wanted, present);
+}
+
+/** True if the StatefulSet's controller would delete claims after the change. */
+export function deletesClaims({ resource }: Place, wanted: ApiObject, present: ApiObject): boolean {
+  const shrinks = (wanted.spec?.replicas ?? 1) < (present.spec?.replicas ?? 1);
+  const policy = wanted.spec?.persistentVolumeClaimRetentionPolicy?.whenScaled;
+  return resource === "statefulsets" && shrinks && policy === "Delete";
+}
+
+/** The Deployment's controller numbers its rollouts, and a revert is one more. */
+function keepRevision(wanted: ApiObject, present: ApiObject): void {
+  const annotations = wanted.metadata.annotations ?? {};
+  copy(present.metadata.annotations, annotations, DEPLOYMENT_REVISION);
+
+  if (Object.keys(annotations).length > 0) wanted.metadata.annotations = annotations;
+  else remove(wanted.metadata, "annotations");
+}
+
+/** A Service that was made again has other cluster IPs, which cannot be changed. */
+function keepClusterIps(wanted: ApiObject, present: ApiObject): void {
+  const bothHaveIps = [wanted, present].every(({ spec }) => (spec?.clusterIPs?.[0] ?? "None") !== "None");
+  if (bothHaveIps) copy(present.spec, wanted.spec, "clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy");
+}
+
+/** A Job that was made again has another UID, from which its selector is generated. */
+function keepSelector(wanted: ApiObject, present: ApiObject): void {
+  if (present.spec?.manualSelector === true) return;
+
+  copy(present.spec, wanted.spec, "selector");
+  copy(present.metadata.labels, wanted.metadata.labels, ...JOB_LABELS);
+  copy(present.spec?.template?.metadata?.labels, wanted.spec?.template?.metadata?.labels, ...JOB_LABELS);
+}
+
+/** Makes the named fields of `target` as they are in `source`, also by removing them. */
+function copy(source: object | undefined, target: object | undefined, ...names: readonly string[]): void {
+  if (target === undefined) return;
+
+  for (const name of names) {
+    const value: unknown = source && Reflect.get(source, name);
+    if (value === undefined) remove(target, name);
+    else Reflect.set(target, name, value);
+  }
+}
