@@ -1,11 +1,11 @@
 /**
  * Keeps plain `quorate undelete` from putting back Kubernetes objects that are being deleted. The last value of such an
  * object has a deletionTimestamp, so the controllers would delete it again. What was in its namespace, or of its
- * definition, stays deleted with it: it would be an orphan, and `undelete -w yaml` would take it for one that is back.
+ * definition, stays deleted with it: it would be an orphan, and `undelete --kubectl` would take it for one that is back.
  */
 import { textOf } from "@quorate/kubernetes/decoding/values";
 import { isBeingDeleted, objectOf } from "@quorate/kubernetes/recovery/object-fields";
-import { containersOf, placeOf, rootOf, SERVICES } from "@quorate/kubernetes/recovery/storage-keys";
+import { CLAIMS, containersOf, placeOf, rootOf, SERVICES } from "@quorate/kubernetes/recovery/storage-keys";
 import { errorKindOf } from "../ctl/command.ts";
 import type { Session } from "../ctl/session.ts";
 import type { Row } from "../history/external-sort.ts";
@@ -21,28 +21,40 @@ export async function refuseBeingDeleted(
   output: Output,
 ): Promise<Plan> {
   const decode = await decoderOf(session);
-  const [marked, containers] = [new Set<string>(), new Set<string>()];
+  const marked = new Set<string>();
+  const containers = new Set<string>();
   let encryptedCount = 0;
-  for (const { key, value, tag } of plan.keys) {
-    if (tag !== "put-back") continue;
-    const decoded = decode(key, value);
+
+  for (const row of plan.keys) {
+    if (row.tag !== "put-back") continue;
+
+    const decoded = decode(row.key, row.value);
+    if (decoded.kind === "other") continue;
     if (decoded.kind === "encrypted") encryptedCount++;
+
+    const [own, namespace, definition] = wholesOf(row, decode);
+    containers.add(namespace!).add(definition!);
+
     // A claim holds back its namespace, because a StatefulSet without its claim would make an empty one.
-    const [object, wholes] = [objectOf(decoded), decoded.kind === "other" ? [] : wholesOf({ key, value }, decode)];
-    if (isBeingDeleted(object)) marked.add(wholes[0]!.includes("/persistentvolumeclaims/") ? wholes[1]! : textOf(key));
-    for (const each of wholes.slice(1)) containers.add(each);
+    const isClaim = own!.includes(`/${CLAIMS}/`);
+    if (isBeingDeleted(objectOf(decoded))) marked.add(isClaim ? namespace! : textOf(row.key));
   }
-  if (encryptedCount > 0)
+  if (encryptedCount > 0) {
     output.notice(`${counted(encryptedCount, "encrypted value")} could not be checked for a deletionTimestamp`);
+  }
+
   try {
     // A namespace or definition that is stuck in its deletion still exists, and so is not in the plan.
-    for await (const batch of reader?.read(containers, (key) => [{ key: Buffer.from(key), revision: 0 }]) ?? [])
-      for (const [key, [now]] of batch)
+    for await (const batch of reader?.read(containers, (key) => [{ key: Buffer.from(key), revision: 0 }]) ?? []) {
+      for (const [key, [now]] of batch) {
         if (now && isBeingDeleted(objectOf(decode(now.key, now.value)))) marked.add(key);
+      }
+    }
   } catch (error) {
     if (errorKindOf(error) !== "PermissionDenied") throw error;
     output.notice("this user may not read whether the objects' namespaces and definitions are being deleted");
   }
+
   return marked.size === 0 ? plan : withRefusals(plan, (row) => wholesOf(row, decode).some((key) => marked.has(key)));
 }
 
