@@ -7,7 +7,7 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:h
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { DefragmentRequest, DefragmentResponse, RangeRequest } from "@quorate/api/messages";
 import { CTL_TIMEOUTS, freePorts, MAIN, runQuorate, ServerProcess, until } from "./harness/processes.ts";
 import { otherNodes } from "./harness/programs.ts";
@@ -167,8 +167,8 @@ test("with two gigabytes of address space, a member rejects keys that would not 
   }
 });
 
-test("space free deletes in parts through a member with plenty of memory, if another voter has little", async (context) => {
-  if (process.platform !== "linux") return context.skip("other systems do not limit it");
+/** Starts a cluster of a member with plenty of memory and one with two gigabytes of address space. */
+async function roomyAndSmall(context: TestContext) {
   const cluster = [
     { name: "roomy", ports: await freePorts() },
     { name: "small", ports: await freePorts() },
@@ -180,10 +180,32 @@ test("space free deletes in parts through a member with plenty of memory, if ano
   context.after(() => Promise.all([roomy.dispose(), small.dispose()]));
   const calls = new Calls(roomy.ports.client);
   context.after(() => calls.close());
+
+  const free = async (): Promise<string> => {
+    const freed = await runQuorate(["space", "free", "long/", "--yes", `--endpoints=${roomy.endpoint}`]);
+    assert.equal(freed.code, 0, `${freed.stderr}\n${small.log}`);
+    return freed.stdout;
+  };
+  return { roomy, calls, free };
+}
+
+test("space free deletes in parts through a member with plenty of memory, if another voter has little", async (context) => {
+  if (process.platform !== "linux") return context.skip("other systems do not limit it");
+  const { roomy, calls, free } = await roomyAndSmall(context);
   // Two such names do not fit in one request.
+  for (let i = 0; i < 5; i++) await calls.put(`long/${i}`.padEnd(800_000, "."));
+  await fillMemoryAndSaveSnapshot(roomy);
+  assert.match(await free(), /Deleting in parts.*Deleted [\d,]+ keys.*Writes work/s);
+});
+
+test("a delete needs no memory for the names of its keys, although they fill most of a voter's", async (context) => {
+  if (process.platform !== "linux") return context.skip("other systems do not limit it");
+  const { calls, free } = await roomyAndSmall(context);
   for (let i = 0; i < 150; i++) await calls.put(`long/${i}`.padEnd(800_000, "."));
-  const freed = await runQuorate(["space", "free", "long/", "--yes", `--endpoints=${roomy.endpoint}`]);
-  assert.match(freed.stdout, /Deleting in parts.*Deleted 150 keys.*Writes work/s, `${freed.stderr}\n${small.log}`);
+
+  const output = await free();
+  assert.match(output, /Deleted 150 keys.*Writes work/s);
+  assert.doesNotMatch(output, /in parts/);
 });
 
 const node26 = otherNodes().find((path) => path.endsWith("node-26"));

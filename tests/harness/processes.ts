@@ -102,6 +102,8 @@ export interface StartOptions {
   readonly isProcess1?: boolean;
   /** `ulimit -v`, in KiB; default: the test's. */
   readonly addressSpaceKiB?: number;
+  /** The directory of the cgroup to run in (memory-cgroup.ts); default: the test's. */
+  readonly cgroup?: string;
 }
 
 const IN_PID_NAMESPACE = ["unshare", "--pid", "--fork", "--mount-proc", "--kill-child"] as const;
@@ -140,12 +142,13 @@ export class ServerProcess extends MemberProcess {
       clientUrl: `http://127.0.0.1:${ports.client}`,
       peerUrl: peerUrlOf(ports),
     };
-    const { cluster = [{ name, ports }], openFiles, addressSpaceKiB, isProcess1 = false } = options;
+    const { cluster = [{ name, ports }], openFiles, addressSpaceKiB, cgroup, isProcess1 = false } = options;
     const seats = cluster.map((each) => ({ name: each.name, peerUrl: peerUrlOf(each.ports) }));
     const flags = [...memberFlags(place, initialClusterOf(seats)), CHEAP_PASSWORDS, ...(options.flags ?? [])];
     const limits = [
       ...(openFiles === undefined ? [] : [`ulimit -n ${openFiles}`]),
       ...(addressSpaceKiB === undefined ? [] : [`ulimit -v ${addressSpaceKiB}`]),
+      ...(cgroup === undefined ? [] : [`echo $$ > '${cgroup}/cgroup.procs' || exit`]),
     ];
     const limited = limits.length === 0 ? [] : ["sh", "-c", `${limits.join("; ")}; exec "$@"`, "sh"];
     const [program, ...args] = [...(isProcess1 ? IN_PID_NAMESPACE : []), ...limited, ...command, ...flags];

@@ -10,8 +10,6 @@ import { type DeadlineEntry, NOT_IN_HEAP } from "./deadline-heap.ts";
  * Keys are stored as strings with one character per byte, which are compact and sort like the bytes.
  */
 export class KeySet implements Ascending {
-  /** The total length of the keys. */
-  nameBytes = 0;
   #only: string | null = null;
   /** All keys of the lease, if there are several; `#only` is null in that case. */
   #many: SortedStringSet | null = null;
@@ -34,7 +32,6 @@ export class KeySet implements Ascending {
       this.#many.add(text);
       this.#only = null;
     }
-    this.nameBytes += (this.size - size) * key.length;
     return this.size > size;
   }
 
@@ -48,7 +45,6 @@ export class KeySet implements Ascending {
     } else if (this.#only === text) {
       this.#only = null;
     }
-    this.nameBytes -= (size - this.size) * key.length;
     return this.size < size;
   }
 

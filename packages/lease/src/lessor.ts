@@ -74,8 +74,6 @@ const RETRY_INTERVAL_MS = 3000;
 /** The address space of a lease on the leader, with its timers and its row, and that of an attached key beyond its length. */
 const LEASE_BYTES = 480;
 const KEY_BYTES = 32;
-/** The memory of a key's tombstone in the store, beyond the key's length. */
-const TOMBSTONE_BYTES = 72;
 
 /**
  * The database table `lease`. A null value deletes the row. The lessor does not modify the bytes after passing them.
@@ -143,7 +141,7 @@ export class Lessor {
   #isPrimary = false;
   #ownCheckpointCount = 0;
   #keyBytes = 0;
-  #largestRevokeBytes = 0;
+  #largestKeyCount = 0;
   /** Non-null while a new leader is still starting the timers of a very large number of leases. */
   #promotion: Promotion | null = null;
 
@@ -166,7 +164,7 @@ export class Lessor {
     this.demote();
     this.#leases.clear();
     this.#keyBytes = 0;
-    this.#largestRevokeBytes = 0;
+    this.#largestKeyCount = 0;
     scan((key, value) => {
       const record = decodeLeaseRecord(key, value);
       const ttlSeconds = this.effectiveTtlSeconds(record.ttlSeconds);
@@ -244,7 +242,7 @@ export class Lessor {
     const keys = this.#leases.get(id)?.keys;
     if (keys === undefined || !keys.add(key)) return;
     this.#keyBytes += KEY_BYTES + key.length;
-    this.#largestRevokeBytes = Math.max(this.#largestRevokeBytes, keys.nameBytes + keys.size * TOMBSTONE_BYTES);
+    this.#largestKeyCount = Math.max(this.#largestKeyCount, keys.size);
   }
 
   /**
@@ -275,9 +273,9 @@ export class Lessor {
     return this.#leases.size * LEASE_BYTES + this.#keyBytes;
   }
 
-  /** Estimates the memory that revoking the largest lease since {@link load} takes, or would have taken. */
-  get largestRevokeBytes(): number {
-    return this.#largestRevokeBytes;
+  /** The most keys that one lease has had since {@link load}. */
+  get largestKeyCount(): number {
+    return this.#largestKeyCount;
   }
 
   /** The number of scheduled expiries, checkpoints and holds; 0 on a follower. */

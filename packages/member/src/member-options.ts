@@ -89,9 +89,11 @@ export interface MemberSettings {
   readonly stopsServingOnDefrag: boolean;
 }
 
+/** The sizes of the record buffer; see `BackendOptions` of mvcc. */
 export interface RecordMemory {
   readonly chunkBytes: number;
   readonly cacheBytes: number;
+  readonly copiedTombstoneBytes?: number;
 }
 
 /** Overrides for the watch limits, whose defaults are sized for megabytes of events and thousands of watchers. */

@@ -6,7 +6,7 @@ import { SMALL_DELETE_BYTES } from "@quorate/health";
 import type { Session } from "../ctl/session.ts";
 import { longCallLimits } from "./member-usage.ts";
 
-/** The limits of one part. A member adds about 75 bytes to each name, so every part is a small delete. */
+/** The limits of one part. Each is a small delete, even for release 1.2.0, which needs each name and 75 bytes more. */
 const PART_KEYS = 20_000;
 const PART_NAME_BYTES = SMALL_DELETE_BYTES / 2;
 /**

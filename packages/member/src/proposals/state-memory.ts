@@ -1,12 +1,12 @@
 /**
  * Accounts for the memory of a member's keys, history and leases, which `MemberOptions.stateLimits` bounds.
- * space-quota.ts rejects puts by it. A range delete is checked here, because it needs memory before it frees any: it
- * buffers the names of all its keys. Once committed, such a delete would end every member, and again at each restart.
+ * space-quota.ts rejects puts by it. A range delete is checked here, because it needs memory before it frees any: each
+ * key gets a tombstone in the index. Once committed, such a delete would end every member, and again at each restart.
  */
 
 import { StatusCode } from "@quorate/api";
 import { SMALL_DELETE_BYTES } from "@quorate/health";
-import { type DeleteRangeInput, deleteFits, type TxnInput, walkOps } from "@quorate/mvcc";
+import { DELETED_KEY_BYTES, type DeleteRangeInput, deleteFits, type TxnInput, walkOps } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
 import type { MemberOptions } from "../member-options.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
@@ -15,7 +15,7 @@ import type { StateMachine } from "../state-machine/state-machine.ts";
 export const DELETE_TOO_LARGE =
   'too little memory to delete so many keys at once: delete smaller ranges and compact, or run "quorate space free PREFIX"';
 
-type State = Pick<StateMachine, "backend" | "lessor" | "store">;
+type State = Pick<StateMachine, "lessor" | "store">;
 
 export class StateMemory {
   readonly #state: State;
@@ -29,20 +29,19 @@ export class StateMemory {
   /** The fraction of the limits that is in use. Hot path: read for every put. */
   get share(): number {
     if (this.#limits === undefined) return 0;
-    const { backend, lessor } = this.#state;
-    // The record buffer never shrinks, so a large delete keeps its memory until the member restarts. The expiry of a
-    // lease cannot be refused, so its memory is set aside.
-    const bufferBytes = Math.max(backend.largestEntryBytes, lessor.largestRevokeBytes);
-    const retainedBytes = Math.max(0, bufferBytes - SMALL_DELETE_BYTES);
+
+    // The expiry of a lease cannot be refused, so its memory is set aside.
+    const { lessor } = this.#state;
+    const reservedBytes = Math.max(0, lessor.largestKeyCount * DELETED_KEY_BYTES - SMALL_DELETE_BYTES);
     return Math.max(
-      (this.#usedBytes() + retainedBytes) / this.#limits.totalBytes,
+      (this.#usedBytes() + reservedBytes) / this.#limits.totalBytes,
       lessor.usedBytes / this.#limits.leaseBytes,
     );
   }
 
   /** True if some delete might not fit. */
   get limitsDeletes(): boolean {
-    return this.#state.store.index.usedBytes > this.#roomBytes();
+    return this.#state.store.index.liveKeyCount * DELETED_KEY_BYTES > this.#roomBytes();
   }
 
   /** True if the memory suffices for the deletes of this txn, in both branches. Otherwise fails the call. */

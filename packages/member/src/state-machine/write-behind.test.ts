@@ -75,8 +75,11 @@ test("an entry that deletes very many keys causes no backpressure, but other wri
   const unflushedBytes = 4 * 1024 * 1024;
   start({ ...FULL_QUEUE_LIMITS, unflushedBytes });
   const value = Buffer.alloc(64 * 1024);
-  for (let sub = 0; sub < 260_000; sub++) backend.append(2, sub, true, value, 0, 30);
-  assert.ok(backend.unflushedBytes > 2 * unflushedBytes);
+  const keys = {
+    copyTombstone: (_key, _into, at) => at + 30,
+    readTombstone: (_key, _main, _sub, _into, at) => at + 30,
+  };
+  for (let sub = 0; sub < 260_000; sub++) backend.appendTombstone(2, sub, 30, sub, keys);
   assert.equal(writeBehind.isLagging, false, "while it is applied");
   backend.applied(1, 1);
   writeBehind.applied(10);
@@ -90,7 +93,7 @@ test("an entry that deletes very many keys causes no backpressure, but other wri
   while (storage.step() || platform.fireNext(platform.nowMs + 1000)) {
     // Complete the current flush and the following ones.
   }
-  assert.deepEqual([writeBehind.isLagging, backend.largeEntryBytes], [false, 0]);
+  assert.equal(writeBehind.isLagging, false);
 });
 
 test("a light write load commits the database once a second, compared with a hundred WAL fsyncs", () => {

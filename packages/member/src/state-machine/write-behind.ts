@@ -169,10 +169,10 @@ export class WriteBehind {
 
   /** True if storage lags too far behind the applied state. */
   get isLagging(): boolean {
-    const { unflushedBytes, largeEntryBytes, unflushedChanges } = this.#deps.backend;
+    const { unflushedBytes, unflushedChanges } = this.#deps.backend;
     if (this.#isFull) return unflushedBytes > FULL_LAG_BYTES;
     if (this.#accumulatedBytes + this.#flushingBytes > LAG_WINDOWS * this.#callbacks.windowBytes()) return true;
-    return unflushedBytes - largeEntryBytes > this.#options.limits.unflushedBytes || unflushedChanges > LAG_CHANGES;
+    return unflushedBytes > this.#options.limits.unflushedBytes || unflushedChanges > LAG_CHANGES;
   }
 
   /**

@@ -180,16 +180,14 @@ export class SimulatedDatabases implements Databases {
       return {
         send: (request, answered) => {
           if (request.kind === "digest") return ask(request, answered);
-          this.#work.set(setup.directory, request.kind === "commit" ? "commit" : "tidying");
+          const isCommit = request.kind === "commit" || request.kind === "tombstones";
+          this.#work.set(setup.directory, isCommit ? "commit" : "tidying");
           const steps = this.reclaimSteps.get(setup.directory) ?? 0;
-          if (request.kind !== "commit") this.reclaimSteps.set(setup.directory, steps + 1);
+          if (!isCommit) this.reclaimSteps.set(setup.directory, steps + 1);
           // Check that no space is reclaimed while a snapshot is being written. The simulation writes a snapshot in a
           // single step, but a real worker thread reads the database files for a long time, and reclaiming space would
           // delete files that it still needs.
-          assert(
-            request.kind === "commit" || !copied.has(setup.directory),
-            "no space is reclaimed while a snapshot is written",
-          );
+          assert(isCommit || !copied.has(setup.directory), "no space is reclaimed while a snapshot is written");
           ask(request, (answer) => {
             this.#work.delete(setup.directory);
             answered(answer);

@@ -10,6 +10,8 @@
  * - A batch contains all effects of the entries up to its index, no effects of later entries, and that index and term.
  *   After a crash, storage is therefore exactly the state at `flushedIndex`, and no entry is applied twice or skipped.
  * - A record is evicted from memory only after it is in storage, so every record is always readable.
+ * - A large delete keeps its tombstones as runs (record-frame.ts), whose keys are read from the key index. A tombstone
+ *   is never read after it was dropped, and is not dropped while a flush may read it.
  * - A dropped record is hidden from scans immediately, even while it is still in storage.
  * - A failed flush is never retried: the OS may mark the unwritten pages clean, so a second fsync could succeed without
  *   them. Reads and applies continue until the member exits. A full disk is the exception: that batch is requeued and
@@ -18,10 +20,11 @@
 
 import { assert, copyBytes } from "@quorate/platform";
 import { CompactedRevisionList } from "./compacted-revision-list.ts";
-import { RecordBuffer } from "./record-buffer.ts";
+import { type BufferVisitor, RecordBuffer } from "./record-buffer.ts";
 import { readBigEndian64, writeBigEndian64 } from "./revision-key.ts";
 import { RevisionMetadataTable } from "./revision-metadata.ts";
 import {
+  type DeletedKeys,
   type RecordHead,
   RecordSpan,
   type RecordVisitor,
@@ -41,16 +44,16 @@ export interface BackendOptions {
   chunkBytes?: number;
   /** The memory for caching flushed records, in bytes, used in whole chunks. Default 64 MiB. */
   cacheBytes?: number;
+  /**
+   * The bytes of tombstones that are copied into the record buffer between two flushes. Further ones are kept as runs,
+   * which saves memory and costs the event loop time during the flush. Default 1 MiB.
+   */
+  copiedTombstoneBytes?: number;
 }
 
 const DEFAULT_CHUNK_BYTES = 1024 * 1024;
 const DEFAULT_CACHE_BYTES = 64 * 1024 * 1024;
-
-/**
- * A Raft entry that writes more than this many records is treated as a mass delete. Only a delete can write so many
- * records, because no request is large enough to put that many keys.
- */
-const LARGE_ENTRY_RECORDS = 250_000;
+const DEFAULT_COPIED_TOMBSTONE_BYTES = 1024 * 1024;
 
 /** Keys in the table "meta". As in etcd, their values are 8-byte big-endian integers. */
 const CONSISTENT_INDEX: Uint8Array = Buffer.from("consistent_index");
@@ -81,9 +84,9 @@ export class Backend {
   #writtenRecords = 0;
   #sealedRecordCount = 0;
   #sealedPosition = 0;
-  /** The bytes written by mass deletes (very large Raft entries) that are fully applied but not yet being flushed. */
-  #sealedLargeBytes = 0;
-  #largestEntryBytes = 0;
+  readonly #copiedTombstoneBytesMax: number;
+  /** The bytes of the tombstones that were copied into the record buffer since the last flush began. */
+  #copiedTombstoneBytes = 0;
 
   #appliedIndex: number;
   #appliedTerm: number;
@@ -94,7 +97,6 @@ export class Backend {
   #flushingDrops = new CompactedRevisionList();
   #flushingChanges = new TableChanges();
   #flushingRecordCount = 0;
-  #flushingLargeBytes = 0;
   #hasFailed = false;
   #isScanning = false;
 
@@ -105,6 +107,7 @@ export class Backend {
       options.chunkBytes ?? DEFAULT_CHUNK_BYTES,
       options.cacheBytes ?? DEFAULT_CACHE_BYTES,
     );
+    this.#copiedTombstoneBytesMax = options.copiedTombstoneBytes ?? DEFAULT_COPIED_TOMBSTONE_BYTES;
     this.#merging = new MergingVisitor(this);
     this.#flushedIndex = this.#storedNumber(CONSISTENT_INDEX);
     this.#flushedTerm = this.#storedNumber(TERM);
@@ -179,24 +182,6 @@ export class Backend {
     );
   }
 
-  /**
-   * The part of {@link unflushedBytes} that belongs to mass deletes (Raft entries that delete very many keys). That
-   * memory is already allocated, so throttling other writes until it is flushed would not help.
-   */
-  get largeEntryBytes(): number {
-    return this.#sealedLargeBytes + this.#flushingLargeBytes + this.#openLargeBytes;
-  }
-
-  /** The most bytes that one Raft entry has added to the record buffer since the backend was created. */
-  get largestEntryBytes(): number {
-    return this.#largestEntryBytes;
-  }
-
-  get #openLargeBytes(): number {
-    const openRecords = this.#recordCount - this.#sealedRecordCount;
-    return openRecords > LARGE_ENTRY_RECORDS ? this.#recordBuffer.endPosition - this.#sealedPosition : 0;
-  }
-
   /** Returns the database size reported to clients, which is never less than the size in use. */
   sizeBytes(): number {
     return Math.max(this.storage.sizeBytes(), this.sizeInUseBytes());
@@ -223,11 +208,39 @@ export class Backend {
    * transaction ends.
    */
   reserve(main: number, sub: number, isTombstone: boolean, sizeBytes: number): RecordSpan {
-    assert(!this.#isScanning, "nothing is added during a scan");
+    this.#countRecord();
     this.#recordBuffer.reserve(main, sub, isTombstone, sizeBytes, this.#reserved);
+    return this.#reserved;
+  }
+
+  /**
+   * Adds the tombstone of a key, which takes `sizeBytes`, and returns its position. `keys` supplies its bytes, now or
+   * at any time until it is dropped, and must be the same object in every call.
+   */
+  appendTombstone(main: number, sub: number, sizeBytes: number, keyId: number, keys: DeletedKeys): number {
+    this.#copiedTombstoneBytes += sizeBytes;
+    if (this.#copiedTombstoneBytes <= this.#copiedTombstoneBytesMax) {
+      const { buffer, start, position } = this.reserve(main, sub, true, sizeBytes);
+      keys.copyTombstone(keyId, buffer, start);
+      return position;
+    }
+
+    this.#countRecord();
+    return this.#recordBuffer.addToRun(main, sub, sizeBytes, keyId, keys);
+  }
+
+  #countRecord(): void {
+    assert(!this.#isScanning, "nothing is added during a scan");
     this.#recordCount += 1;
     this.#writtenRecords += 1;
-    return this.#reserved;
+  }
+
+  /** True if the flush in progress may still read the keys of tombstones up to this revision, which must not be dropped. */
+  readsDeletedKeys(revision: number): boolean {
+    if (!this.#isFlushing || this.#recordBuffer.unflushedKeys === undefined) return false;
+
+    const first = { main: 0, sub: 0 };
+    return this.#recordBuffer.firstUnflushed(first) && first.main <= revision;
   }
 
   /** Removes a compacted record. Scans skip it immediately, and the next batch removes it from storage. */
@@ -271,8 +284,6 @@ export class Backend {
     assert(term >= this.#appliedTerm, "the applied term never goes back");
     this.#appliedIndex = index;
     this.#appliedTerm = term;
-    this.#sealedLargeBytes += this.#openLargeBytes;
-    this.#largestEntryBytes = Math.max(this.#largestEntryBytes, this.#recordBuffer.endPosition - this.#sealedPosition);
     this.#sealedPosition = this.#recordBuffer.endPosition;
     this.#sealedRecordCount = this.#recordCount;
     this.#sealedDrops = this.#drops.length;
@@ -365,8 +376,7 @@ export class Backend {
     this.#flushingDrops = this.#takeSealedDrops();
     this.#flushingChanges = changes;
     this.#flushingRecordCount = this.#sealedRecordCount;
-    this.#flushingLargeBytes = this.#sealedLargeBytes;
-    this.#sealedLargeBytes = 0;
+    this.#copiedTombstoneBytes = 0;
     this.#recordCount -= this.#sealedRecordCount;
     this.#sealedRecordCount = 0;
     this.#sealedChanges = new TableChanges();
@@ -374,6 +384,7 @@ export class Backend {
     const batch = {
       regions: this.#recordBuffer.regionsBefore(position),
       recordCount: this.#flushingRecordCount,
+      deletedKeys: this.#recordBuffer.unflushedKeys,
       drops: this.#flushingDrops.toPairs(),
       unreadableDrops,
       changes: changes.toArray(),
@@ -413,6 +424,7 @@ export class Backend {
     return {
       regions: this.#recordBuffer.regionsBefore(this.#sealedPosition),
       recordCount: this.#flushingRecordCount + this.#sealedRecordCount,
+      deletedKeys: this.#recordBuffer.unflushedKeys,
       drops: drops.toPairs().subarray(0, 2 * (this.#flushingDrops.length + this.#sealedDrops)),
       changes: changes.toArray(),
     };
@@ -430,7 +442,6 @@ export class Backend {
     this.#drops = this.#flushingDrops;
     this.#recordCount += this.#flushingRecordCount;
     this.#sealedRecordCount += this.#flushingRecordCount;
-    this.#sealedLargeBytes += this.#flushingLargeBytes;
     this.#clearBatch();
   }
 
@@ -438,7 +449,6 @@ export class Backend {
     this.#flushingDrops = new CompactedRevisionList();
     this.#flushingChanges = new TableChanges();
     this.#flushingRecordCount = 0;
-    this.#flushingLargeBytes = 0;
   }
 
   #isAppliedAhead(): boolean {
@@ -474,7 +484,7 @@ const DROP_BYTES = 16;
  * that is being flushed may be in both places. To avoid visiting it twice, the scan of storage stops before the first
  * unflushed record.
  */
-class MergingVisitor implements RecordVisitor {
+class MergingVisitor implements RecordVisitor, BufferVisitor {
   readonly #backend: Backend;
   #visitor: RecordVisitor | null = null;
   #limit = { main: Number.POSITIVE_INFINITY, sub: 0 };
@@ -516,6 +526,10 @@ class MergingVisitor implements RecordVisitor {
     if (this.#visitor!.visit(main, sub, isTombstone, bytes, start, end)) return true;
     this.isEnded = true;
     return false;
+  }
+
+  isTombstoneDropped(main: number, sub: number): boolean {
+    return this.#backend.isDropped(main, sub, true);
   }
 
   #forwardHead(main: number, sub: number, head: RecordHead): boolean {

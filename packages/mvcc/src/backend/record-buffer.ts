@@ -16,9 +16,9 @@
  * - Positions are never reused, so a position below `first` is known to be stale.
  * - Only chunks entirely below `flushed` are evicted, oldest first, and their memory is reused for new chunks.
  */
-import { assert } from "@quorate/platform";
-import { FRAME_HEADER_BYTES, FrameView, frameBytes, SUB_MAX } from "./record-frame.ts";
-import type { RecordRegion, RecordSpan, RecordVisitor } from "./storage.ts";
+import { assert, NO_BYTES } from "@quorate/platform";
+import { FRAME_HEADER_BYTES, FrameView, frameBytes, RUN_ENTRY_BYTES, SUB_MAX } from "./record-frame.ts";
+import type { DeletedKeys, RecordRegion, RecordSpan, RecordVisitor } from "./storage.ts";
 
 /**
  * A piece of one large shared-memory allocation (an arena). The piece consists of `slots` consecutive fixed-size units:
@@ -119,6 +119,12 @@ export const RECORD_BYTES_MAX: number = 512 * 1024 * 1024 + 4096;
 const LARGE_RECORDS_SHARE = 1 / 8;
 const SMALL_RECORD_BYTES = 2048;
 
+/** Visits the unflushed records. */
+export interface BufferVisitor extends Pick<RecordVisitor, "visit"> {
+  /** True if a compaction has dropped this tombstone, whose key may then be gone. It is not visited. Default: false. */
+  isTombstoneDropped?(main: number, sub: number): boolean;
+}
+
 export class RecordBuffer {
   readonly #chunkBytes: number;
   readonly #cacheBytes: number;
@@ -138,6 +144,11 @@ export class RecordBuffer {
   #recordCount = 0;
   #lastMain = -1;
   #lastSub = 0;
+  /** The position of the newest run of tombstones, and the source of all runs' keys. -1 and null before the first. */
+  #runPosition = -1;
+  #deletedKeys: DeletedKeys | null = null;
+  /** Holds the tombstone that was last read from a run; grows as needed. */
+  #tombstone: Uint8Array = NO_BYTES;
 
   /**
    * @param chunkBytes a multiple of 8.
@@ -179,19 +190,61 @@ export class RecordBuffer {
    * as described for `Backend.reserve`.
    */
   reserve(main: number, sub: number, isTombstone: boolean, sizeBytes: number, span: RecordSpan): void {
-    assert(main > this.#lastMain || (main === this.#lastMain && sub > this.#lastSub), "revisions ascend");
-    assert(sub >= 0 && sub <= SUB_MAX, "a sub revision is below 2^31");
     assert(sizeBytes <= RECORD_BYTES_MAX, "a record is no longer than a Raft entry");
     const frame = frameBytes(sizeBytes);
-    let chunk = this.#active;
-    if (chunk === null || chunk.used + frame > chunk.capacity) chunk = this.#startChunk(frame, main, sub);
+    const chunk = this.#chunkFor(frame, main, sub);
     const at = chunk.origin + chunk.used;
     chunk.frames.writeHeader(at, main, sub, isTombstone, sizeBytes);
     span.buffer = chunk.frames.bytes;
     span.start = at + FRAME_HEADER_BYTES;
     span.end = span.start + sizeBytes;
     span.position = chunk.base + chunk.used;
-    chunk.used += frame;
+    this.#added(chunk, frame, main, sub);
+  }
+
+  /**
+   * Adds a tombstone of `sizeBytes` to a run, without its bytes, and returns its position. `keys` supplies the bytes
+   * whenever they are needed, and must be the same object in every call.
+   */
+  addToRun(main: number, sub: number, sizeBytes: number, keyId: number, keys: DeletedKeys): number {
+    assert(this.#deletedKeys === null || this.#deletedKeys === keys, "the runs have one source of keys");
+    this.#deletedKeys = keys;
+
+    if (!this.#continuesRun(main, sub)) {
+      const chunk = this.#chunkFor(FRAME_HEADER_BYTES + RUN_ENTRY_BYTES, main, sub);
+      chunk.frames.beginRun(chunk.origin + chunk.used, main, sub);
+      this.#runPosition = chunk.base + chunk.used;
+      chunk.used += FRAME_HEADER_BYTES;
+    }
+
+    const chunk = this.#active!;
+    chunk.frames.extendRun(chunk.offsetOf(this.#runPosition), keyId, sizeBytes);
+    this.#added(chunk, RUN_ENTRY_BYTES, main, sub);
+    return this.#runPosition;
+  }
+
+  /** True if the last frame is an unflushed run that ends just before (main, sub), and its chunk is not full. */
+  #continuesRun(main: number, sub: number): boolean {
+    const chunk = this.#active!;
+    if (this.#runPosition < this.#flushed || this.#runPosition < chunk.base) return false;
+
+    const { frames } = chunk;
+    const at = chunk.offsetOf(this.#runPosition);
+    const isLastFrame = frames.next(at) === chunk.origin + chunk.used;
+    const hasRoom = chunk.used + RUN_ENTRY_BYTES <= chunk.capacity;
+    return isLastFrame && hasRoom && frames.main(at) === main && frames.runEnd(at) === sub;
+  }
+
+  #chunkFor(frame: number, main: number, sub: number): Chunk {
+    const chunk = this.#active;
+    return chunk === null || chunk.used + frame > chunk.capacity ? this.#startChunk(frame, main, sub) : chunk;
+  }
+
+  /** Counts a record that takes the next `sizeBytes` of the active chunk. */
+  #added(chunk: Chunk, sizeBytes: number, main: number, sub: number): void {
+    assert(main > this.#lastMain || (main === this.#lastMain && sub > this.#lastSub), "revisions ascend");
+    assert(sub >= 0 && sub <= SUB_MAX, "a sub revision is below 2^31");
+    chunk.used += sizeBytes;
     chunk.recordCount += 1;
     this.#recordCount += 1;
     this.#end = chunk.base + chunk.used;
@@ -199,19 +252,44 @@ export class RecordBuffer {
     this.#lastSub = sub;
   }
 
-  /** Points `span` at the record, or returns false if it has been evicted. `position` must come from `reserve`. */
+  /** The source of the keys in runs if some run is not flushed yet; otherwise undefined. */
+  get unflushedKeys(): DeletedKeys | undefined {
+    return this.#runPosition >= this.#flushed ? this.#deletedKeys! : undefined;
+  }
+
+  /**
+   * Points `span` at the record, or returns false if it has been evicted. `position` must come from `reserve` or
+   * `addToRun`. The bytes are valid until the next call.
+   */
   read(position: number, main: number, sub: number, isTombstone: boolean, span: RecordSpan): boolean {
     const slot = Math.floor(position / this.#chunkBytes) - this.#firstSlot;
     if (slot < 0) return false;
     const chunk = this.#slots[slot];
     assert(chunk !== undefined, "a position is before the end of the record buffer");
-    const at = chunk.origin + (position - chunk.base);
+    const at = chunk.offsetOf(position);
+    span.position = position;
+    if (isTombstone && chunk.frames.isRun(at)) {
+      span.start = 0;
+      span.end = this.#readFromRun(chunk.frames, at, main, sub);
+      span.buffer = this.#tombstone;
+      return true;
+    }
+
     assert(chunk.frames.is(at, main, sub, isTombstone), "the frame at a position has the requested revision");
     span.buffer = chunk.frames.bytes;
     span.start = at + FRAME_HEADER_BYTES;
     span.end = span.start + chunk.frames.sizeBytes(at);
-    span.position = position;
     return true;
+  }
+
+  /** Writes a tombstone of the run at `at` to `#tombstone`, and returns its size. */
+  #readFromRun(frames: FrameView, at: number, main: number, sub: number): number {
+    const isInRun = frames.main(at) === main && sub >= frames.sub(at) && sub < frames.runEnd(at);
+    assert(isInRun, "the run at a position has the requested revision");
+
+    const sizeBytes = frames.sizeBytesInRun(at, sub);
+    if (sizeBytes > this.#tombstone.length) this.#tombstone = Buffer.allocUnsafeSlow(2 * sizeBytes);
+    return this.#deletedKeys!.readTombstone(frames.keyIdInRun(at, sub), main, sub, this.#tombstone, 0);
   }
 
   /**
@@ -253,7 +331,7 @@ export class RecordBuffer {
   }
 
   /** Visits the unflushed records from (main, sub) on. Returns false if the visitor stopped the scan. */
-  scanUnflushed(main: number, sub: number, visitor: RecordVisitor): boolean {
+  scanUnflushed(main: number, sub: number, visitor: BufferVisitor): boolean {
     const frame = this.#firstFrameFrom(this.#flushed);
     if (frame === null) return true;
     let { chunk, at } = frame;
@@ -268,7 +346,15 @@ export class RecordBuffer {
       for (const end = chunk.origin + chunk.used; at < end; at = frames.next(at)) {
         const frameMain = frames.main(at);
         const frameSub = frames.sub(at);
-        if (frameMain < main || (frameMain === main && frameSub < sub)) continue;
+        if (frameMain < main) continue;
+
+        const firstSub = frameMain === main ? sub : 0;
+        if (frames.isRun(at)) {
+          if (!this.#scanRun(frames, at, Math.max(frameSub, firstSub), visitor)) return false;
+          continue;
+        }
+        if (frameSub < firstSub) continue;
+
         const start = at + FRAME_HEADER_BYTES;
         const stop = start + frames.sizeBytes(at);
         if (!visitor.visit(frameMain, frameSub, frames.isTombstone(at), frames.bytes, start, stop)) return false;
@@ -278,6 +364,17 @@ export class RecordBuffer {
       chunk = next;
       at = next.origin;
     }
+  }
+
+  #scanRun(frames: FrameView, at: number, firstSub: number, visitor: BufferVisitor): boolean {
+    const main = frames.main(at);
+    for (let sub = firstSub; sub < frames.runEnd(at); sub++) {
+      if (visitor.isTombstoneDropped?.(main, sub)) continue;
+
+      const end = this.#readFromRun(frames, at, main, sub);
+      if (!visitor.visit(main, sub, true, this.#tombstone, 0, end)) return false;
+    }
+    return true;
   }
 
   #startChunk(frame: number, main: number, sub: number): Chunk {
@@ -362,5 +459,10 @@ class Chunk {
     this.base = base;
     this.firstMain = firstMain;
     this.firstSub = firstSub;
+  }
+
+  /** Returns the offset in `frames` of a buffer position in this chunk. */
+  offsetOf(position: number): number {
+    return this.origin + (position - this.base);
   }
 }

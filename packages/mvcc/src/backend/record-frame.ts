@@ -8,9 +8,20 @@
  *        └────────────┴────────────┴─────────────────────┴──────────────┴┄┄┄┄┄┄┘
  *
  * t is 1 for a tombstone. Frames start at multiples of 8, so that typed arrays can read the header in place.
+ *
+ * A *run* is a frame that stands for consecutive tombstones of one transaction. A tombstone is nothing but its key, which
+ * the key index has anyway, so a run only names the keys (see `DeletedKeys` in storage.ts).
+ *
+ *        ┌────────────┬────────────┬─────────────────────┬──────────────┬────────────┬┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┐
+ *        │ size (u32) │ sub·2 + 1  │ −main (f64)         │ key ID (u32) │ size (u32) │ the next tombstones   │
+ *        └────────────┴────────────┴─────────────────────┴──────────────┴────────────┴┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┘
+ *
+ * The negative revision marks it. A writer thread of a release without runs rejects such a frame as out of order.
  */
 
 export const FRAME_HEADER_BYTES = 16;
+/** The memory of one tombstone in a run. */
+export const RUN_ENTRY_BYTES = 8;
 
 /**
  * The largest sub revision (the index of a change within its transaction). A transaction runs out of memory long before
@@ -46,7 +57,7 @@ export class FrameView {
   }
 
   main(at: number): number {
-    return this.#doubles[(at >>> 3) + 1]!;
+    return Math.abs(this.#doubles[(at >>> 3) + 1]!);
   }
 
   sub(at: number): number {
@@ -55,6 +66,42 @@ export class FrameView {
 
   isTombstone(at: number): boolean {
     return (this.#words[(at >>> 2) + 1]! & 1) === 1;
+  }
+
+  isRun(at: number): boolean {
+    return this.#doubles[(at >>> 3) + 1]! < 0;
+  }
+
+  /** Writes the header of an empty run, whose first tombstone will be (main, sub). */
+  beginRun(at: number, main: number, sub: number): void {
+    this.writeHeader(at, -main, sub, true, 0);
+  }
+
+  /** Adds a tombstone of `sizeBytes` to a run. The {@link RUN_ENTRY_BYTES} after the run must be free. */
+  extendRun(at: number, keyId: number, sizeBytes: number): void {
+    const word = this.next(at) >>> 2;
+    this.#words[word] = keyId;
+    this.#words[word + 1] = sizeBytes;
+    this.#words[at >>> 2]! += RUN_ENTRY_BYTES;
+  }
+
+  /** Returns the sub revision after that of a run's last tombstone. */
+  runEnd(at: number): number {
+    return this.sub(at) + this.sizeBytes(at) / RUN_ENTRY_BYTES;
+  }
+
+  /** Returns the key ID of the tombstone with this sub revision in a run. */
+  keyIdInRun(at: number, sub: number): number {
+    return this.#words[this.#entryWord(at, sub)]!;
+  }
+
+  /** Returns the record size of the tombstone with this sub revision in a run. */
+  sizeBytesInRun(at: number, sub: number): number {
+    return this.#words[this.#entryWord(at, sub) + 1]!;
+  }
+
+  #entryWord(at: number, sub: number): number {
+    return (at + FRAME_HEADER_BYTES + (sub - this.sub(at)) * RUN_ENTRY_BYTES) >>> 2;
   }
 
   /** True if the record whose header starts at offset `at` has exactly this revision. */

@@ -214,6 +214,8 @@ export interface StorageBatch {
   /** The new records, as frames (record-frame.ts) in ascending order. All are newer than every stored record. */
   readonly regions: readonly RecordRegion[];
   readonly recordCount: number;
+  /** Supplies the tombstones that the regions hold as runs, until the commit is done. Absent if there are no runs. */
+  readonly deletedKeys?: DeletedKeys | undefined;
   /**
    * The revisions of the records to remove, as pairs of numbers. The first number is `main`. The second is `sub` × 2,
    * plus 1 if the record is a tombstone. Revisions that are not in storage are ignored.
@@ -226,6 +228,17 @@ export interface StorageBatch {
   readonly unreadableDrops?: readonly UnreadableDrop[];
   /** The table changes, at most one per key. */
   readonly changes: readonly TableChange[];
+}
+
+/**
+ * Makes tombstones from the keys in the key index, so that a large delete need not copy its keys into the record buffer.
+ * A key stays in the index until a compaction has dropped its tombstone.
+ */
+export interface DeletedKeys {
+  /** Writes the tombstone of a key that is being deleted to `into` at `at`, and returns its end. */
+  copyTombstone(keyId: number, into: Uint8Array, at: number): number;
+  /** Like {@link copyTombstone}, later. Asserts that the key still has the tombstone (main, sub) in the index. */
+  readTombstone(keyId: number, main: number, sub: number, into: Uint8Array, at: number): number;
 }
 
 export interface UnreadableDrop {

@@ -50,7 +50,7 @@ const CURSOR_STRIDE = 8192;
 const WALK_MAX = 64;
 
 /** The memory of a revision node, with its lease. */
-export const NODE_BYTES = 48;
+const NODE_BYTES = 48;
 
 export class KeyIndex {
   readonly #slab: KeySlab;

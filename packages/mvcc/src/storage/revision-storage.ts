@@ -39,6 +39,7 @@ import {
   StorageFullError,
   type Table,
 } from "../backend/storage.ts";
+import { TombstoneParts, withoutRuns } from "../backend/tombstone-runs.ts";
 import { openDirectory, removeDirectory, VERSION } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
 import { FILE_BYTES } from "./file-writer.ts";
@@ -92,6 +93,8 @@ const EMPTY_BYTES = 20_480;
  * keeps corrupting the manifest cannot be trusted.
  */
 const MANIFEST_REWRITES_MAX = 3;
+/** The size of the parts in which the writer gets a large delete's tombstones, as a fraction of a full revision file. */
+const TOMBSTONE_PART_SHARE = 1 / 128;
 const CANCELLED: SerializedError = { detail: "the storage is being closed", code: "ECANCELED" };
 const FILES_GONE: WriterResponse = { kind: "failed", problem: { detail: "its files are gone", code: "ENOENT" } };
 
@@ -117,6 +120,7 @@ export class RevisionStorage implements Storage {
   readonly #log: Log;
   readonly #catalog: Catalog;
   readonly #reader: RecordReader;
+  readonly #tombstoneParts: TombstoneParts;
   #manifestBytes: number;
   #sizeBytes = 0;
   #droppedBytes = 0;
@@ -154,7 +158,7 @@ export class RevisionStorage implements Storage {
    * @throws StorageVersionError for a different storage format, StorageCorruptError, or a disk error.
    */
   constructor(options: RevisionStorageOptions) {
-    const { platform, directory, cacheBytes = DEFAULT_CACHE_BYTES } = options;
+    const { platform, directory, cacheBytes = DEFAULT_CACHE_BYTES, fileBytes = FILE_BYTES } = options;
     const { disk, clock, openFilesMax } = platform;
     const { catalog, sizeBytes } = openDirectory(disk, directory);
     this.#options = options;
@@ -163,6 +167,7 @@ export class RevisionStorage implements Storage {
     this.#manifestBytes = sizeBytes;
     const limits = { cacheBytes, openFilesMax, cachedFilesMax: CACHED_FILES_MAX };
     this.#reader = new RecordReader({ disk, directory, catalog, clock, ...limits });
+    this.#tombstoneParts = new TombstoneParts(Math.ceil(fileBytes * TOMBSTONE_PART_SHARE));
     this.#measure();
     this.#reportFiles();
   }
@@ -334,8 +339,10 @@ export class RevisionStorage implements Storage {
       );
     };
     const isEmpty = batch.recordCount === 0 && batch.drops.length === 0 && batch.changes.length === 0;
-    if (isEmpty || this.#failure !== null) this.#runWithoutWriter(end);
-    else this.#send({ kind: "commit", batch }, end);
+    if (isEmpty || this.#failure !== null) return this.#runWithoutWriter(end);
+
+    const request = { kind: "commit", batch: { ...batch, deletedKeys: undefined } } as const;
+    this.#send(request, end, this.#tombstoneParts.of(batch));
   }
 
   #beginDigest(): void {
@@ -372,6 +379,7 @@ export class RevisionStorage implements Storage {
     const catalog = this.#catalog;
     // A failed request may have replaced the manifest without reporting its new size, which would look like corruption.
     const isFromMemory = unflushed !== undefined || this.#failure !== null;
+    const batch = unflushed === undefined ? undefined : withoutRuns(unflushed());
     const task = {
       ...others,
       kind: "write",
@@ -382,7 +390,7 @@ export class RevisionStorage implements Storage {
       directory,
       manifestBytes,
       reserveBytes,
-      fromMemory: isFromMemory ? { edit: catalog.toEdit(catalog.tables.toSection()), batch: unflushed?.() } : undefined,
+      fromMemory: isFromMemory ? { edit: catalog.toEdit(catalog.tables.toSection()), batch } : undefined,
     } as const;
     snapshot.running = platform.startTask(task, (outcome) => {
       if (outcome.kind === "failed" && this.#detectCorruptManifest(outcome.problem)) {
@@ -409,11 +417,21 @@ export class RevisionStorage implements Storage {
 
   /**
    * Sends a request to the writer thread, starting the thread if necessary. If the request fails, `onResponse` receives
-   * null and the storage accepts no further commits.
+   * null and the storage accepts no further commits. `tombstones` are the parts that a commit may ask for.
    */
-  #send(request: WriterRequest, onResponse: (report: WriterReport | null) => void): void {
+  #send(
+    request: WriterRequest,
+    onResponse: (report: WriterReport | null) => void,
+    tombstones?: Iterator<Uint8Array, undefined>,
+  ): void {
     const { platform, directory, fileBytes = FILE_BYTES } = this.#options;
     const handle = (given: WriterResponse): void => {
+      if (given.kind === "done" && given.needsTombstones === true) {
+        const bytes = tombstones?.next().value;
+        assert(bytes !== undefined, "the writer needs only the tombstones of its batch");
+        return this.#writer!.send({ kind: "tombstones", bytes }, handle);
+      }
+
       // A change whose files are gone is ignored, so that the catalog goes on describing files that can be read.
       const response = given.kind === "failed" || this.#reportFiles(given.fileNames) ? given : FILES_GONE;
       if (response.kind === "failed" && this.#detectCorruptManifest(response.problem)) return this.#resume(() => {});

@@ -7,7 +7,7 @@
  * full, and clean up on failure.
  */
 import { assert, type DiskFile, withFile } from "@quorate/platform";
-import { FRAME_HEADER_BYTES } from "../backend/record-frame.ts";
+import { dropsFrom, KeptRecords } from "../backend/kept-records.ts";
 import {
   type ProgressCheck,
   readDatabase,
@@ -21,7 +21,6 @@ import type { RecordVisitor, SnapshotInfo, StorageBatch } from "../backend/stora
 import { fillFrom } from "./database-builder.ts";
 import { buildDirectory, parentOf } from "./database-directory.ts";
 import { Catalog } from "./file-catalog.ts";
-import { dropsFrom, forKeptRecords } from "./kept-records.ts";
 import { readManifest } from "./manifest.ts";
 import { isPacked, packFiles, unpackFiles } from "./native-snapshot.ts";
 import { RecordReader } from "./record-reader.ts";
@@ -136,15 +135,14 @@ function writeInto(
   }
 }
 
-/** Visits all records as they would be after a commit of the batch. The visitor cannot stop the scan. */
+/** Visits all records as they would be after a commit of the batch, which has no runs. The visitor cannot stop the scan. */
 function scanWithBatch(reader: RecordReader, batch: StorageBatch, visitor: RecordVisitor): void {
   const dropped = dropsFrom(0, batch.drops);
   reader.scan(0, 0, { visit: (...record) => dropped.has(record[0], record[1], record[2]) || visitor.visit(...record) });
-  forKeptRecords(batch, (frames, at) => {
-    const from = at + FRAME_HEADER_BYTES;
-    const end = from + frames.sizeBytes(at);
-    visitor.visit(frames.main(at), frames.sub(at), frames.isTombstone(at), frames.bytes, from, end);
-  });
+  for (const records = new KeptRecords(batch); records.next(); ) {
+    const { main, sub, isTombstone, bytes, start, sizeBytes } = records;
+    visitor.visit(main, sub, isTombstone, bytes, start, start + sizeBytes);
+  }
 }
 
 function readSnapshot(platform: StorageDisk, task: TaskOf<"read">, checkCancelled: () => void): void {

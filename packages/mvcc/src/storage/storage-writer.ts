@@ -6,9 +6,9 @@
  * request wrote and reloads its catalog from the manifest, as after a crash. A retried commit therefore writes its whole
  * batch again.
  */
+import { keptBytesOf } from "../backend/kept-records.ts";
 import { FRAME_HEADER_BYTES } from "../backend/record-frame.ts";
 import type { StorageBatch } from "../backend/storage.ts";
-import { forKeptRecords, keptBytesOf } from "./kept-records.ts";
 import {
   OutOfSpace,
   type SerializedError,
@@ -56,24 +56,27 @@ export class StorageWriter {
     if (request.kind === "commit" && rejected !== null && this.#shouldSkipRetry(request.batch, rejected)) {
       return database.report({ obstacle: rejected.problem });
     }
+
+    if (request.kind === "commit") this.#rejected = null;
+    const batch = request.kind === "commit" ? request.batch : database.unfinishedBatch;
     try {
-      if (request.kind === "commit") this.#rejected = null;
       return database.handle(request);
     } catch (error) {
-      if (!(error instanceof OutOfSpace) || (request.kind === "commit" && !this.#setup.retriesCommits)) throw error;
+      if (!(error instanceof OutOfSpace) || (batch !== null && !this.#setup.retriesCommits)) throw error;
+
       this.#database = null;
-      this.#database = database.rollBack(request.kind === "commit");
-      if (request.kind !== "commit") return this.#database.report({ obstacle: serializeError(error) });
-      const sizeBytes = keptBytesOf(request.batch);
-      // One share stays free for the WAL. The other is an allowance for dictionaries and the manifest's new entry.
-      let neededBytes = sizeBytes + 2 * this.#setup.fileBytes * SMALL_COMMIT_SHARE;
-      forKeptRecords(request.batch, () => {
-        neededBytes += FRAME_HEADER_BYTES;
-      });
-      const problem = { ...serializeError(error), neededBytes };
-      this.#rejected = { problem, sizeBytes, freeBytes: this.#freeBytes(), count: 0 };
-      return this.#database.report({ obstacle: problem });
+      this.#database = database.rollBack(batch !== null);
+      const obstacle = batch === null ? serializeError(error) : this.#reject(batch, error);
+      return this.#database.report({ obstacle });
     }
+  }
+
+  #reject(batch: StorageBatch, error: OutOfSpace): SerializedError {
+    // One share stays free for the WAL. The other is an allowance for dictionaries and the manifest's new entry.
+    const neededBytes = keptBytesOf(batch, FRAME_HEADER_BYTES) + 2 * this.#setup.fileBytes * SMALL_COMMIT_SHARE;
+    const problem = { ...serializeError(error), neededBytes };
+    this.#rejected = { problem, sizeBytes: keptBytesOf(batch), freeBytes: this.#freeBytes(), count: 0 };
+    return problem;
   }
 
   /**

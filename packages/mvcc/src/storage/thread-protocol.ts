@@ -76,7 +76,10 @@ export interface WriterSetup {
 }
 
 export type WriterRequest =
+  /** The batch has no `deletedKeys`, which cannot be sent to a thread. */
   | { readonly kind: "commit"; readonly batch: StorageBatch }
+  /** Continues a commit that needs tombstones (../backend/tombstone-runs.ts). */
+  | { readonly kind: "tombstones"; readonly bytes: Uint8Array }
   /**
    * Runs one step of disk space reclamation. The step may delete files and replace the manifest (the database's
    * journal), so no snapshot may be in progress.
@@ -116,6 +119,8 @@ export interface WriterReport {
    * defragmentation in progress.
    */
   readonly obstacle: SerializedError | null;
+  /** If true, the commit is not done, nothing else in this report counts, and the next request must be "tombstones". */
+  readonly needsTombstones?: boolean;
   /** The result of a "digest" request. */
   readonly digests?: Float64Array;
 }

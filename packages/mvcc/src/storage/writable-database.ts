@@ -18,8 +18,7 @@
  *   reclamation step that meets a resource shortage or corrupt input before it has changed anything. Such a step
  *   aborts, and the writer stays usable.
  */
-import { type DiskFile, nullOnError } from "@quorate/platform";
-import { FRAME_HEADER_BYTES } from "../backend/record-frame.ts";
+import { assert, type DiskFile, nullOnError } from "@quorate/platform";
 import {
   type DigestRequest,
   isInRange,
@@ -27,6 +26,7 @@ import {
   StorageCorruptError,
   type UnreadableDrop,
 } from "../backend/storage.ts";
+import { BatchAppender } from "./batch-appender.ts";
 import { CRC_CACHE } from "./crc-cache.ts";
 import { removeUncommitted } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
@@ -40,7 +40,6 @@ import {
   withNeighbors,
 } from "./file-rewrite.ts";
 import { Appender, sealedBytesOf } from "./file-writer.ts";
-import { forKeptRecords, keptBytesOf } from "./kept-records.ts";
 import {
   appendEdit,
   MANIFEST,
@@ -55,7 +54,6 @@ import { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
 import {
   checkSpace,
-  OutOfSpace,
   type SerializedError,
   type StorageDisk,
   serializeError,
@@ -93,7 +91,7 @@ export const SMALL_COMMIT_SHARE: number = 1 / 128;
 /** The error codes for resource exhaustion, after which a retry may succeed. */
 const RESOURCE_ERROR_CODES: readonly string[] = ["ENOSPC", "EDQUOT", "EFBIG", "EMFILE", "ENFILE"];
 
-type Change = Partial<Pick<WriterReport, "edit" | "section" | "obstacle" | "digests">>;
+type Change = Partial<Pick<WriterReport, "edit" | "section" | "obstacle" | "digests" | "needsTombstones">>;
 
 interface NewManifest {
   readonly section: Uint8Array;
@@ -115,6 +113,8 @@ export class WritableDatabase {
    * appended.
    */
   #baseManifestBytes: number;
+  /** The commit whose records are being appended. Between requests, it is one that needs tombstones. */
+  #appending: BatchAppender | null = null;
   #rewrite: Rewrite | null = null;
   /** Files that are no longer part of the database and are waiting to be deleted from the disk. */
   readonly #obsolete: RevisionFile[] = [];
@@ -150,16 +150,25 @@ export class WritableDatabase {
     this.#baseManifestBytes = firstEnd;
   }
 
+  /** The batch of a commit that needs tombstones; otherwise null. */
+  get unfinishedBatch(): StorageBatch | null {
+    return this.#appending?.batch ?? null;
+  }
+
   handle(request: WriterRequest): WriterReport {
+    const isContinuation = request.kind === "tombstones";
+    assert(isContinuation === (this.#appending !== null), "no request comes between the parts of a commit");
+    if (isContinuation) return this.report(this.#continueCommit(request.bytes));
     if (request.kind === "digest") return this.report({ digests: this.#digest(request.range) });
+
     if (request.kind === "defragment") this.#beginDefragmentation();
     this.#isOutOfResources = false;
-    const change = request.kind === "commit" ? this.#commit(request.batch) : this.#reclaim();
+    const change = request.kind === "commit" ? this.#beginCommit(request.batch) : this.#reclaim();
     return this.report(change);
   }
 
   /**
-   * Recovers from {@link OutOfSpace}: closes this instance and reopens the database at its last durable commit. Space
+   * Recovers from OutOfSpace: closes this instance and reopens the database at its last durable commit. Space
    * reclamation continues afterwards, unless reclamation itself ran out of space.
    */
   rollBack(isCommit: boolean): WritableDatabase {
@@ -220,8 +229,26 @@ export class WritableDatabase {
     nullOnError(() => this.#delete({ name: CRC_CACHE }));
   }
 
-  #commit(batch: StorageBatch): Change {
-    unlessFull(() => this.#append(batch));
+  #beginCommit(batch: StorageBatch): Change {
+    if (batch.regions.length > 0) unlessFull(() => this.#resumeLastFile());
+
+    this.#appending = new BatchAppender(batch, {
+      platform: this.#platform,
+      directory: this.#directory,
+      appender: this.#appender,
+      smallBytes: this.#fileBytes * SMALL_COMMIT_SHARE,
+    });
+    return this.#continueCommit();
+  }
+
+  #continueCommit(tombstones?: Uint8Array): Change {
+    const appending = this.#appending!;
+    const isAppended = unlessFull(() => appending.append(tombstones));
+    if (!isAppended) return { needsTombstones: true };
+
+    const { batch } = appending;
+    this.#appending = null;
+    this.#committedBytes = appending.appendedBytes;
     this.#undigestedBytes = this.#committedBytes + batch.recordCount * DIGEST_OVERHEAD_BYTES;
     for (const drop of batch.unreadableDrops ?? []) this.#dropUnreadable(drop);
     this.#drop(batch.drops);
@@ -235,27 +262,6 @@ export class WritableDatabase {
     const setup = { directory: this.#directory, fileBytes: this.#fileBytes };
     this.#digester ??= new RecordDigester(this.#platform, setup, this.#catalog, this.#reader);
     return this.#digester.digest(range, budgetBytes);
-  }
-
-  #append(batch: StorageBatch): void {
-    if (batch.regions.length > 0) this.#resumeLastFile();
-    const smallBytes = this.#fileBytes * SMALL_COMMIT_SHARE;
-    // A large commit checks before its first record. If it filled the volume even briefly, a WAL write could fail.
-    let checkAtBytes = keptBytesOf(batch) > smallBytes ? 0 : smallBytes;
-    this.#committedBytes = 0;
-    forKeptRecords(batch, (frames, at) => {
-      const from = at + FRAME_HEADER_BYTES;
-      const sizeBytes = frames.sizeBytes(at);
-      this.#committedBytes += FRAME_HEADER_BYTES + sizeBytes;
-      if (this.#committedBytes > checkAtBytes) {
-        const spareBytes = this.#platform.disk.spaceOf(this.#directory).writableBytes - smallBytes - sizeBytes;
-        if (spareBytes < 0) throw new OutOfSpace(`no space left in ${this.#directory}`);
-        checkAtBytes = this.#committedBytes + Math.max(smallBytes, spareBytes) / 2;
-      }
-      this.#appender.add(frames.main(at), frames.sub(at), frames.isTombstone(at), frames.bytes, from, from + sizeBytes);
-      this.#platform.worked?.(FRAME_HEADER_BYTES + sizeBytes);
-    });
-    this.#appender.sync();
   }
 
   /** Reopens the last file for appending. Otherwise every restart and idle period would leave a small file behind. */

@@ -14,7 +14,7 @@
  *   compaction interrupted by a crash restarts when the store is opened. The store's revision is then at least the
  *   scheduled revision, even if the newest records were removed.
  * - Compactions run one at a time, in order. None starts while a read in progress has pinned (reserved) an older
- *   revision.
+ *   revision, and none removes a deleted key from the index while a flush makes its tombstone from there.
  * - At most one compaction waits behind the current one. A newer compaction takes the place of the waiting one, because
  *   it removes everything that the older one would. The current compaction is never replaced unless it is stuck, so it
  *   finishes however many more arrive.
@@ -109,9 +109,11 @@ export class Compactor {
     return this.#jobs[0]?.isStuck === true;
   }
 
-  /** True if the current compaction can do nothing until storage's thread has read more records. */
+  /** True if the current compaction can do nothing until storage's thread has read more records, or ended a flush. */
   get isWaiting(): boolean {
-    return this.#jobs[0]?.sweep?.isWaiting === true;
+    const job = this.#jobs[0];
+    if (job === undefined) return false;
+    return job.sweep?.isWaiting === true || this.#state.backend.readsDeletedKeys(job.revision);
   }
 
   /** Replaces all queued compactions with a single compaction at the newest compact revision. */
@@ -168,13 +170,15 @@ export class Compactor {
   /**
    * Continues compacting, for about as long as processing `budget` records takes. Returns true if more work can be done
    * now. Returns false if no compaction is queued, or if a reader's pinned revision blocks the next compaction, in
-   * which case the caller retries after an unpin. Throws StorageCorruptError once when a compaction gets stuck on
+   * which case the caller retries after an unpin, or if a flush needs the deleted keys (see {@link isWaiting}). Throws StorageCorruptError once when a compaction gets stuck on
    * unreadable records. See Store.compactionStep for `mayWait`.
    */
   step(budget: number, mayWait: boolean): boolean {
     const job = this.#jobs[0];
     if (job === undefined || job.isStuck || this.isBlockedByPin) return false;
     const { index, backend, counts } = this.#state;
+    if (backend.readsDeletedKeys(job.revision)) return false;
+
     job.sweep ??= this.#sweepOf(job);
     if (job.cursor === 0) counts.recordSlices++;
     if (!job.sweep.step(budget, mayWait)) {

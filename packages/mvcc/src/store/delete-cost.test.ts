@@ -1,10 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { deleteFits } from "./delete-cost.ts";
+import { DELETED_KEY_BYTES, deleteFits } from "./delete-cost.ts";
 import { deleteRange, TestStore } from "./testing/harness.ts";
-
-/** A key of one byte: the frame's header, three bytes with their padding, and a node. */
-const TOMBSTONE_BYTES = 16 + 8 + 48;
 
 test("a delete costs one tombstone for each live key of its ranges, however they overlap", () => {
   const simulated = new TestStore();
@@ -22,7 +19,7 @@ test("a delete costs one tombstone for each live key of its ranges, however they
     const inputs = ranges.map(([key, rangeEnd]) => deleteRange(key!, rangeEnd));
     const fits = (limitBytes: number) => deleteFits(simulated.store.index, inputs, limitBytes);
     assert.deepEqual(
-      [fits(keyCount * TOMBSTONE_BYTES), fits(keyCount * TOMBSTONE_BYTES - 1)],
+      [fits(keyCount * DELETED_KEY_BYTES), fits(keyCount * DELETED_KEY_BYTES - 1)],
       [true, false],
       `${ranges}`,
     );

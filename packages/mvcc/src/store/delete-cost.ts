@@ -1,19 +1,20 @@
-/** Estimates the memory that a delete takes: until its revision is flushed, each tombstone holds a copy of its key. */
-import { frameBytes } from "../backend/record-frame.ts";
-import { type KeyIndex, NODE_BYTES } from "../key-index/key-index.ts";
-import { tombstoneSize } from "./key-value.ts";
+/** Estimates the memory that a delete takes: each key gets one more revision in the key index, whatever its length. */
+import type { KeyIndex } from "../key-index/key-index.ts";
 import { compareKeys, type DeleteRangeInput, isSingleKey, upperBound } from "./requests.ts";
+
+/** A tombstone's node in the index and its entry in a run take 48 bytes. The rest is a margin for garbage. */
+export const DELETED_KEY_BYTES = 72;
 
 /**
  * True if deleting the live keys of these ranges would take at most `limitBytes`. Ranges may overlap. Single keys are
  * left out, because the size of a request bounds them. Visits each key at most once, without pausing.
  */
 export function deleteFits(index: KeyIndex, ranges: readonly DeleteRangeInput[], limitBytes: number): boolean {
-  // A key takes more in the index than its tombstone would.
-  if (index.usedBytes <= limitBytes) return true;
+  if (index.liveKeyCount * DELETED_KEY_BYTES <= limitBytes) return true;
+
   let leftBytes = limitBytes;
   const visit = (slot: number): boolean => {
-    if (index.isLive(slot)) leftBytes -= frameBytes(tombstoneSize(index.keyLength(slot))) + NODE_BYTES;
+    if (index.isLive(slot)) leftBytes -= DELETED_KEY_BYTES;
     return leftBytes >= 0;
   };
   const sorted = ranges.filter(({ rangeEnd }) => !isSingleKey(rangeEnd)).sort((a, b) => compareKeys(a.key, b.key));

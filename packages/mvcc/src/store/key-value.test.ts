@@ -1,6 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { RecordCorruptError, RecordView, recordSize, tombstoneSize, writeRecord, writeTombstone } from "./key-value.ts";
+import {
+  RecordCorruptError,
+  RecordView,
+  recordSize,
+  tombstoneSize,
+  writeRecord,
+  writeTombstoneHead,
+} from "./key-value.ts";
 import { bytes, decode } from "./testing/harness.ts";
 
 // covers: MV-08
@@ -29,7 +36,7 @@ function encode(key: string, create: number, mod: number, version: number, value
 test("a record is byte-identical to etcd's KeyValue", () => {
   assert.equal(Buffer.from(encode("foo", 2, 2, 1, "bar", 0n)).toString("hex"), "0a03666f6f1002180220012a03626172");
   const tombstone = new Uint8Array(tombstoneSize(3));
-  assert.equal(writeTombstone(tombstone, 0, bytes("foo"), 0, 3), 5);
+  tombstone.set(bytes("foo"), writeTombstoneHead(tombstone, 0, 3));
   assert.equal(Buffer.from(tombstone).toString("hex"), "0a03666f6f");
 });
 

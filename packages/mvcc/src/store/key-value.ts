@@ -62,21 +62,15 @@ export function writeRecordAround(
   return valueAt;
 }
 
-/** Returns the number of bytes that {@link writeTombstone} writes. */
+/** Returns the size of a tombstone, whose only field is the key. */
 export function tombstoneSize(keyLength: number): number {
   return 1 + varintSize(keyLength) + keyLength;
 }
 
-export function writeTombstone(
-  into: Uint8Array,
-  at: number,
-  key: Uint8Array,
-  keyStart: number,
-  keyEnd: number,
-): number {
+/** Writes what precedes the key in a tombstone. Returns the offset to which the caller must copy the key. */
+export function writeTombstoneHead(into: Uint8Array, at: number, keyLength: number): number {
   into[at] = KEY;
-  const position = writeVarint(into, at + 1, keyEnd - keyStart);
-  return copyBytes(key, keyStart, keyEnd, into, position);
+  return writeVarint(into, at + 1, keyLength);
 }
 
 /**

@@ -16,7 +16,7 @@ import { deleteRange, op, put, TestLeases, txn } from "./testing/harness.ts";
 function open(fileBytes: number, mayWait = true) {
   const storages = new SimulatedStorages(1, fileBytes);
   const storage = storages.open();
-  const backend = new Backend({ storage, chunkBytes: 4096, cacheBytes: 0 });
+  const backend = new Backend({ storage, chunkBytes: 4096, cacheBytes: 0, copiedTombstoneBytes: 8 });
   const store = Store.open({ backend, leases: new TestLeases(), log: silentLog });
   const counts = { read: 0 };
   const scanRecords = storage.scanRecords.bind(storage);

@@ -30,7 +30,7 @@ interface Opened {
 }
 
 function openOver(storage: Storage): Opened {
-  const backend = new Backend({ storage, chunkBytes: 4096, cacheBytes: 0 });
+  const backend = new Backend({ storage, chunkBytes: 4096, cacheBytes: 0, copiedTombstoneBytes: 8 });
   const leases = new TestLeases(leaseIds(storage));
   return { storage, backend, leases, store: Store.open({ backend, leases, log: silentLog }) };
 }

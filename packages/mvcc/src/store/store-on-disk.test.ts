@@ -21,7 +21,7 @@ interface Opened {
 function open(storages: SimulatedStorages): Opened {
   const storage = storages.open();
   // No cache, so that flushed records are read from disk.
-  const backend = new Backend({ storage, chunkBytes: 4096, cacheBytes: 0 });
+  const backend = new Backend({ storage, chunkBytes: 4096, cacheBytes: 0, copiedTombstoneBytes: 8 });
   const leases = new TestLeases([1n, 2n]);
   const store = Store.open({ backend, leases, log: silentLog, restoreChunkRecords: 7 });
   const settled = (start: (done: (error: Error | null) => void) => void) =>

@@ -388,7 +388,7 @@ export class Store {
   /**
    * Continues the pending compaction, for about as long as processing `budget` small records takes. Returns true if
    * more work can be done now. Returns false if the compaction is finished, or must wait for a read in progress at an
-   * older revision. Call this only between Raft entries, because it marks all changes so far as ready to flush, under
+   * older revision, or for the flush of a large delete. Call this only between Raft entries, because it marks all changes so far as ready to flush, under
    * the current applied index.
    *
    * With `mayWait`, the compaction leaves most of its work to storage's thread. The caller must then let that thread's
@@ -399,7 +399,7 @@ export class Store {
     return this.#compactor.step(budget, mayWait);
   }
 
-  /** True if a compaction step would do nothing, because storage's thread has yet to read the next records. */
+  /** True if a compaction step would do nothing, because storage's thread has yet to read records or end a flush. */
   get isCompactionWaiting(): boolean {
     return this.#compactor.isWaiting;
   }

@@ -17,7 +17,8 @@ import { StorageCorruptError } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
 import { NodeList } from "../key-index/revision-nodes.ts";
 import { readingCost } from "./compare.ts";
-import { recordSize, tombstoneSize, writeRecord, writeRecordAround, writeTombstone } from "./key-value.ts";
+import { IndexTombstones } from "./index-tombstones.ts";
+import { recordSize, tombstoneSize, writeRecord, writeRecordAround } from "./key-value.ts";
 import { RangeWalk } from "./range-walk.ts";
 import { isSingleKey } from "./requests.ts";
 import type { StoreState } from "./state.ts";
@@ -92,6 +93,7 @@ export interface CommitListener {
 export class WriteTxn {
   readonly #state: StoreState;
   readonly #changes: ChangeList;
+  readonly #tombstones: IndexTombstones;
   #changeCount = 0;
   /** Holds a copy of the key that is being deleted; grows as needed. */
   #key = new Uint8Array(256);
@@ -103,6 +105,7 @@ export class WriteTxn {
   constructor(state: StoreState) {
     this.#state = state;
     this.#changes = new ChangeList(state);
+    this.#tombstones = new IndexTombstones(state.index);
   }
 
   get isOpen(): boolean {
@@ -340,18 +343,19 @@ export class WriteTxn {
     const main = this.#state.revision + 1;
     const sub = this.#changeCount;
     const keyLength = index.keyLength(slot);
-    if (keyLength > this.#key.length) this.#key = new Uint8Array(2 * keyLength);
-    const key = this.#key;
-    index.copyKey(slot, key, 0);
     const size = tombstoneSize(keyLength);
-    const span = backend.reserve(main, sub, true, size);
     const createRevision = index.createRevision(slot);
-    writeTombstone(span.buffer, span.start, key, 0, keyLength);
-    index.tombstone(slot, main, sub, span.position, size);
+    const position = backend.appendTombstone(main, sub, size, slot, this.#tombstones);
+    index.tombstone(slot, main, sub, position, size);
     this.#changed(slot);
+
     const { createRevisionCache: creations } = this.#state;
-    if (!creations.isEmpty) creations.deleted(key.subarray(0, keyLength), createRevision, main);
-    if (oldLease !== 0n) this.#moveLease(key.subarray(0, keyLength), oldLease, 0n);
+    if (creations.isEmpty && oldLease === 0n) return;
+
+    if (keyLength > this.#key.length) this.#key = new Uint8Array(2 * keyLength);
+    const key = this.#key.subarray(0, index.copyKey(slot, this.#key, 0));
+    if (!creations.isEmpty) creations.deleted(key, createRevision, main);
+    if (oldLease !== 0n) this.#moveLease(key, oldLease, 0n);
   }
 
   /** Returns the lease ID of a live key, or 0n if it has none. */

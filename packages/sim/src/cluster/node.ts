@@ -156,7 +156,11 @@ export class SimNode {
       segmentBytes,
       fileBytes,
       checkpointSchedule: { dueRevisions: prngs.parameter("checkpoint every", [20, 200]), slice: 10 },
-      recordMemory: { chunkBytes: fileBytes / 4, cacheBytes: fileBytes },
+      recordMemory: {
+        chunkBytes: fileBytes / 4,
+        cacheBytes: fileBytes,
+        copiedTombstoneBytes: prngs.parameter("copied tombstone bytes", [0, 32, 1024]),
+      },
       defer: (run) => this.process.diskDone(run),
     });
     this.diskCalls = new DiskInterceptor(this.machine, listener.sim);

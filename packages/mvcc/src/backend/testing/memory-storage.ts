@@ -18,6 +18,7 @@ import {
   StorageFailedError,
   type Table,
 } from "../storage.ts";
+import { withoutRuns } from "../tombstone-runs.ts";
 
 export interface MemoryStorageOptions {
   /** The state of the simulated disk. Default: empty. */
@@ -231,7 +232,7 @@ export class MemoryImage implements SnapshotTarget {
   }
 
   apply(batch: StorageBatch): void {
-    this.#add(batch);
+    this.#add(withoutRuns(batch));
     this.#drop(batch.drops);
     for (const change of batch.changes) {
       const entries = this.table(change.table);

@@ -61,6 +61,8 @@ interface TestStoreOptions {
   restoreChunkRecords?: number;
   /** The size of the record cache. With 0, flushed records are read from storage. */
   cacheBytes?: number;
+  /** Default: so few that most tests also have runs of tombstones. */
+  copiedTombstoneBytes?: number;
 }
 
 /** A store together with its backend, in-memory storage and lease registry. */
@@ -75,7 +77,8 @@ export class TestStore {
   constructor(options: TestStoreOptions = {}) {
     this.options = options;
     this.storage = new MemoryStorage({ image: options.image ?? new MemoryImage() });
-    this.backend = new Backend({ storage: this.storage, chunkBytes: 4096, cacheBytes: options.cacheBytes ?? 0 });
+    const { cacheBytes = 0, copiedTombstoneBytes = 8 } = options;
+    this.backend = new Backend({ storage: this.storage, chunkBytes: 4096, cacheBytes, copiedTombstoneBytes });
     this.leases = new TestLeases(options.leases);
     this.store = Store.open({
       backend: this.backend,

@@ -5,7 +5,7 @@
  */
 
 import type { RecordSpan, RecordVisitor } from "../../backend/storage.ts";
-import { recordSize, tombstoneSize, writeRecord, writeTombstone } from "../../store/key-value.ts";
+import { recordSize, tombstoneSize, writeRecord, writeTombstoneHead } from "../../store/key-value.ts";
 import type { CommittedChanges, WatchSource } from "../store-interface.ts";
 import type { WatchHub } from "../watch-hub.ts";
 
@@ -160,7 +160,7 @@ function encode(key: string, value: string | null, createRevision: number, revis
   const { length } = keyBytes;
   if (value === null) {
     const record = new Uint8Array(tombstoneSize(length));
-    writeTombstone(record, 0, keyBytes, 0, length);
+    record.set(keyBytes, writeTombstoneHead(record, 0, length));
     return record;
   }
   const valueBytes = Buffer.from(value);
