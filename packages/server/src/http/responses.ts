@@ -64,7 +64,8 @@ export class Compression {
     this.#inProgress = { body, waiting };
     gzip(body, { level: LEVEL }, (error, compressed) => {
       this.#inProgress = null;
-      for (const each of waiting) each(error === null ? compressed : null);
+      // zlib's handle keeps this callback until a full garbage collection. The list is emptied, or the body would stay too.
+      for (const each of waiting.splice(0)) each(error === null ? compressed : null);
     });
   }
 }
