@@ -10,6 +10,7 @@ import { abandonedHistory } from "@quorate/backups/catalog/empty-start";
 import { isRecorded } from "@quorate/backups/catalog/ownership";
 import type { ServerSideEncryption } from "../config/backups.ts";
 import { isSharedByAll } from "../config/destination-kinds.ts";
+import { V8Heap } from "../system/garbage-collection.ts";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { exitWithParent, SHARED_DESCRIPTOR } from "../system/worker-process.ts";
@@ -28,6 +29,8 @@ const keptOpen = (() => {
   return async (destination: string, encryption: ServerSideEncryption | null): Promise<BackupDestination> =>
     (opened ??= await openDestination(destination, process.env, encryption));
 })();
+
+const heap = new V8Heap();
 
 const COMMANDS: WorkerCommands = {
   checkVolume: async (destination, dataDirectory) => {
@@ -140,4 +143,7 @@ process.on("message", async ({ kind, args }: WorkerRequest) => {
   } catch (error) {
     answer({ problem: (error as Error).message });
   }
+
+  // One worker serves a whole chain. Left alone, V8 would keep the dead buffers of many increments, up to 64 MB.
+  if (kind === "putIncrement") heap.collectAll();
 });
