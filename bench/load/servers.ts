@@ -173,6 +173,13 @@ export class MeasuredServer extends MemberProcess {
     return StatusResponse.decode(await callOnce(this.port, call, { limitMs: STATUS_LIMIT_MS, isTls: this.isTls }));
   }
 
+  /** Scrapes `/metrics`, and returns the text. */
+  async metrics(): Promise<string> {
+    const response = await fetch(`${this.#healthUrl}/metrics`);
+    if (!response.ok) throw new Error(`${this.kind} ${this.name} answers a scrape with ${response.status}`);
+    return response.text();
+  }
+
   /** Stops the server gracefully and restarts it on the same directory and ports. Resolves once it serves. */
   async restart(): Promise<void> {
     await this.stop();
