@@ -62,7 +62,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   "sim/src/run.ts": "node:fs node:util",
   "local-cluster": "platform server node:*",
   cli: "platform api membership rpc health backups kubernetes key-files lifecycle client local-cluster server node:*",
-  "cli/src/kubernetes/encryption-at-rest.ts": "platform kubernetes @noble/ciphers yaml node:*",
+  "cli/src/kubernetes/encryption-at-rest.ts": "platform kubernetes server @noble/ciphers node:*",
   "cli/src/key-files/env-reader.ts": "key-files dotenv",
   "cli/src/key-files/yaml-": "key-files yaml",
   library: "platform membership local-cluster server node:*",

@@ -31,6 +31,10 @@ const PROVIDERS: Readonly<Record<string, Decrypt>> = {
   secretbox: (secret, data) => xsalsa20poly1305(secret, data.subarray(0, 24)).decrypt(data.subarray(24)),
 };
 
+/** The API server also accepts the kind's older name. */
+const KINDS: readonly unknown[] = ["EncryptionConfiguration", "EncryptionConfig"];
+const SECRET_SIZES_BYTES: readonly number[] = [16, 24, 32];
+
 export interface EncryptionKey {
   /** What the values that it has encrypted begin with. */
   readonly prefix: Buffer;
@@ -43,38 +47,57 @@ export function hasLocalKeys(provider: string): boolean {
   return Object.hasOwn(PROVIDERS, provider);
 }
 
-/** Returns the keys of all resources in an EncryptionConfiguration. Rejects with CommandError, which quotes no secret. */
+/**
+ * Returns the keys of all resources in an EncryptionConfiguration. It accepts every file that the API server does, and
+ * checks only what decryption needs. Rejects with CommandError, which quotes no secret.
+ */
 export async function readEncryptionKeys(path: string): Promise<EncryptionKey[]> {
-  const unusable = (why: string): CommandError =>
-    new CommandError(EXIT.error, `--encryption-provider-config ${quoted(path)}: ${why}`);
-  let text: string;
+  const config = await readConfiguration(path);
+  const providers = listAt(config, "resources").flatMap((resource) => listAt(resource, "providers"));
+
+  return Object.keys(PROVIDERS).flatMap((provider) => {
+    const entries = providers.flatMap((each) => listAt(fieldOf(each, provider), "keys"));
+    return entries.map((entry) => keyOf(provider, entry, path));
+  });
+}
+
+async function readConfiguration(path: string): Promise<unknown> {
+  let bytes: Buffer;
   try {
-    text = readFileSync(path, "utf8");
+    bytes = readFileSync(path);
   } catch (error) {
-    throw unusable(reasonOf(error as NodeJS.ErrnoException));
+    throw unusable(path, reasonOf(error as NodeJS.ErrnoException));
   }
-  const { parse } = await import("yaml");
-  // The parser's own errors show the offending line.
-  const config: unknown = nullOnError(() => parse(text, { schema: "failsafe", logLevel: "error" }));
-  if (fieldOf(config, "kind") !== "EncryptionConfiguration") {
-    throw unusable("it is not YAML or JSON of the kind EncryptionConfiguration");
+
+  const { readYaml } = await import("@quorate/server/yaml");
+  // The parser's own errors may quote a secret.
+  const config = nullOnError(() => readYaml(bytes));
+  if (!KINDS.includes(fieldOf(config, "kind"))) {
+    throw unusable(path, "it is not YAML or JSON of the kind EncryptionConfiguration");
   }
-  const listAt = (parent: unknown, name: string): unknown[] => [fieldOf(parent, name) ?? []].flat();
-  const entries = listAt(config, "resources").flatMap((resource) => listAt(resource, "providers"));
-  return Object.entries(PROVIDERS).flatMap(([provider, decrypt]) =>
-    entries
-      .flatMap((entry) => listAt(fieldOf(entry, provider), "keys"))
-      .map((entry): EncryptionKey => {
-        const [name, base64] = [fieldOf(entry, "name"), fieldOf(entry, "secret")];
-        const secret = Buffer.from(typeof base64 === "string" ? base64 : "", "base64");
-        if (typeof name !== "string" || ![16, 24, 32].includes(secret.length)) {
-          throw unusable(`each key of ${provider} needs a name, and a secret of 16, 24 or 32 bytes in base64`);
-        }
-        const prefix = Buffer.from(`k8s:enc:${provider}:v1:${name}:`);
-        return {
-          prefix,
-          decrypt: (key, value) => nullOnError(() => decrypt(secret, value.subarray(prefix.length), key)),
-        };
-      }),
-  );
+  return config;
+}
+
+function keyOf(provider: string, entry: unknown, path: string): EncryptionKey {
+  const name = fieldOf(entry, "name");
+  const base64 = fieldOf(entry, "secret");
+  const secret = Buffer.from(typeof base64 === "string" ? base64 : "", "base64");
+  if (typeof name !== "string" || !SECRET_SIZES_BYTES.includes(secret.length)) {
+    throw unusable(path, `each key of ${provider} needs a name, and a secret of 16, 24 or 32 bytes in base64`);
+  }
+
+  const prefix = Buffer.from(`k8s:enc:${provider}:v1:${name}:`);
+  const decrypt = PROVIDERS[provider]!;
+  return {
+    prefix,
+    decrypt: (key, value) => nullOnError(() => decrypt(secret, value.subarray(prefix.length), key)),
+  };
+}
+
+function listAt(parent: unknown, name: string): unknown[] {
+  return [fieldOf(parent, name) ?? []].flat();
+}
+
+function unusable(path: string, why: string): CommandError {
+  return new CommandError(EXIT.error, `--encryption-provider-config ${quoted(path)}: ${why}`);
 }

@@ -3,9 +3,11 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { storedSecret, withAesCbc } from "@quorate/kubernetes/decoding/testing/stored-objects";
 import { readFlags } from "../command-line/flags.ts";
 import { type Decoder, decoderOf } from "./object-decoder.ts";
 import { ENCRYPTION_FLAG } from "./object-flags.ts";
+import { ACCEPTED_CONFIGURATIONS, SECRET } from "./testing/encryption-configurations.ts";
 
 /** What kube-apiserver 1.34 has stored with each provider, whose key "key1" was 32 times the byte `fill`. */
 const STORED = [
@@ -39,7 +41,7 @@ const directory = mkdtempSync(join(tmpdir(), "quorate-encryption-"));
 after(() => rmSync(directory, { recursive: true }));
 const file = join(directory, "encryption.yaml");
 
-function decoderWith(text: string): Promise<Decoder> {
+function decoderWith(text: string | Buffer): Promise<Decoder> {
   writeFileSync(file, text);
   return decoderOf(readFlags([ENCRYPTION_FLAG], [`--${ENCRYPTION_FLAG.name}=${file}`]));
 }
@@ -64,6 +66,14 @@ for (const { provider, fill, kind, key, base64 } of STORED) {
     assert.match(`${await outcome(configOf(provider, "key1", 9))}`, /does not decrypt it$/);
     assert.match(`${await outcome(configOf(provider, "key1", fill), value.subarray(0, 40))}`, /does not decrypt it$/);
     assert.match(`${await outcome(configOf(provider, "key2", fill))}`, /has no such key$/);
+  });
+}
+
+for (const [form, text] of Object.entries(ACCEPTED_CONFIGURATIONS)) {
+  test(`a configuration that the API server accepts is read: ${form}`, async () => {
+    const decode = await decoderWith(text);
+    const value = withAesCbc("key1", SECRET, storedSecret("hunter2"));
+    assert.equal(decode(Buffer.from("/registry/secrets/shop/db"), value).kind, "object");
   });
 }
 

@@ -15,6 +15,7 @@ import {
   parseAllDocuments,
   type YAMLMap,
 } from "yaml";
+import { decodeText } from "../system/text-decoding.ts";
 import { ConfigError } from "./settings.ts";
 
 export type FileValue = FileScalar | FileList | FileMap;
@@ -73,6 +74,29 @@ export function parseYaml(given: string): FileDocument {
     });
   }
   return { root, warnings: reader.warnings };
+}
+
+/**
+ * Parses a file that a Go program reads, such as one of Kubernetes', into objects, arrays and strings. Returns null if
+ * it is empty. Throws like {@link parseYaml}.
+ */
+export function readYaml(bytes: Buffer): unknown {
+  const text = decodeText(bytes).replace(/^\ufeff/, "");
+  const { root } = parseYaml(text);
+  return root === null ? null : plainValueOf(root, new Map());
+}
+
+/** An alias gets the `converted` value of its anchor, because copies could grow exponentially. */
+function plainValueOf(value: FileValue, converted: Map<FileValue, unknown>): unknown {
+  if (value.kind === "scalar") return value.text;
+  if (converted.has(value)) return converted.get(value);
+
+  const plain =
+    value.kind === "list"
+      ? value.items.map((item) => plainValueOf(item, converted))
+      : Object.fromEntries([...value.entries].map(([name, entry]) => [name, plainValueOf(entry.value, converted)]));
+  converted.set(value, plain);
+  return plain;
 }
 
 class DocumentReader {
