@@ -11,6 +11,8 @@ const SIMPLE: Readonly<Record<number, boolean | null>> = { 20: false, 21: true, 
 /** In the low five bits, this says that the items run until the byte BREAK. */
 const INDEFINITE = 31;
 const BREAK = 0xff;
+/** The low five bits that announce a number of 1, 2, 4 or 8 bytes. Smaller ones are the number itself. */
+const FOLLOWS = { oneByte: 24, twoBytes: 25, eightBytes: 27 } as const;
 
 /** `depth` is the nesting at which the bytes stand. Throws MalformedValue. */
 export function parseCbor(bytes: Uint8Array, depth = 0): unknown {
@@ -35,20 +37,42 @@ class CborReader {
   /** Reads the next item. `stringOf` converts its byte strings. */
   item(depth: number, stringOf: (bytes: Uint8Array) => string): unknown {
     checkDepth(depth);
+
     const first = this.#take(1)[0]!;
-    const [major, info] = [first >> 5, first & 31];
+    const major = first >> 5;
+    const info = first & 31;
     const inner = (): unknown => this.item(depth + 1, stringOf);
-    if (major === MAJOR.array) return this.#repeat(info, inner);
-    if (major === MAJOR.map) return Object.fromEntries(this.#repeat(info, () => [this.#name(depth), inner()]));
-    if (major === MAJOR.simple) return this.#simple(info);
-    const argument = this.#argument(info);
-    if (major === MAJOR.unsigned) return integerOf(argument);
-    if (major === MAJOR.negative) return integerOf(-1n - argument);
-    if (major === MAJOR.bytes) return stringOf(this.#take(Number(argument)));
-    if (major === MAJOR.text) return textOf(this.#take(Number(argument)));
-    const tag = Number(argument);
+
+    switch (major) {
+      case MAJOR.unsigned:
+        return integerOf(this.#argument(info));
+      case MAJOR.negative:
+        return integerOf(-1n - this.#argument(info));
+      case MAJOR.bytes:
+        return stringOf(this.#string(info));
+      case MAJOR.text:
+        return textOf(this.#string(info));
+      case MAJOR.array:
+        return this.#repeat(info, inner);
+      case MAJOR.map:
+        return Object.fromEntries(this.#repeat(info, () => [this.#name(depth), inner()]));
+      case MAJOR.tag:
+        return this.#tagged(info, depth, stringOf);
+      default:
+        return this.#simple(info);
+    }
+  }
+
+  #string(info: number): Uint8Array {
+    const length = Number(this.#argument(info));
+    return this.#take(length);
+  }
+
+  #tagged(info: number, depth: number, stringOf: (bytes: Uint8Array) => string): unknown {
+    const tag = Number(this.#argument(info));
     if (tag === TAG.base64) return this.item(depth + 1, base64Of);
-    if (tag === TAG.selfDescribed || tag === TAG.time) return inner();
+    if (tag === TAG.selfDescribed || tag === TAG.time) return this.item(depth + 1, stringOf);
+
     throw new MalformedValue(`its CBOR has the unknown tag ${tag}`);
   }
 
@@ -60,39 +84,64 @@ class CborReader {
 
   /** Reads the items of an array or map one by one, so that a wrong count allocates nothing. */
   #repeat<Item>(info: number, read: () => Item): Item[] {
-    const count = info === INDEFINITE ? null : Number(this.#argument(info));
     const items: Item[] = [];
-    while (count === null ? this.#bytes[this.#at] !== BREAK : items.length < count) items.push(read());
-    if (count === null) this.#at++;
+    if (info === INDEFINITE) {
+      while (this.#bytes[this.#at] !== BREAK) items.push(read());
+      this.#at++;
+      return items;
+    }
+
+    const count = Number(this.#argument(info));
+    while (items.length < count) items.push(read());
     return items;
   }
 
   /** Reads the number that the low five bits of the first byte hold or announce. */
   #argument(info: number): bigint {
-    if (info < 24) return BigInt(info);
-    if (info > 27) throw new MalformedValue("its CBOR has a length that Kubernetes does not write");
-    return this.#take(2 ** (info - 24)).reduce((sum, byte) => (sum << 8n) | BigInt(byte), 0n);
+    if (info < FOLLOWS.oneByte) return BigInt(info);
+    if (info > FOLLOWS.eightBytes) throw new MalformedValue("its CBOR has a length that Kubernetes does not write");
+
+    return this.#announced(info).reduce((sum, byte) => (sum << 8n) | BigInt(byte), 0n);
   }
 
   #simple(info: number): boolean | number | null {
-    if (SIMPLE[info] !== undefined) return SIMPLE[info];
-    if (info < 25 || info > 27) throw new MalformedValue("its CBOR has a value that JSON lacks");
-    const { buffer, byteOffset, length } = this.#take(2 ** (info - 24));
-    const view = new DataView(buffer, byteOffset, length);
-    return finite(length === 8 ? view.getFloat64(0) : length === 4 ? view.getFloat32(0) : float16(view.getUint16(0)));
+    const constant = SIMPLE[info];
+    if (constant !== undefined) return constant;
+
+    const isFloat = info >= FOLLOWS.twoBytes && info <= FOLLOWS.eightBytes;
+    if (!isFloat) throw new MalformedValue("its CBOR has a value that JSON lacks");
+    return finite(floatOf(this.#announced(info)));
+  }
+
+  #announced(info: number): Uint8Array {
+    return this.#take(2 ** (info - FOLLOWS.oneByte));
   }
 
   #take(count: number): Uint8Array {
     if (count > this.#bytes.length - this.#at) throw new MalformedValue("its CBOR is truncated");
+
+    const start = this.#at;
     this.#at += count;
-    return this.#bytes.subarray(this.#at - count, this.#at);
+    return this.#bytes.subarray(start, this.#at);
   }
+}
+
+/** Converts a big-endian float of 2, 4 or 8 bytes. */
+function floatOf({ buffer, byteOffset, length }: Uint8Array): number {
+  const view = new DataView(buffer, byteOffset, length);
+  if (length === 8) return view.getFloat64(0);
+  if (length === 4) return view.getFloat32(0);
+  return float16(view.getUint16(0));
 }
 
 /** Converts the bits of a half-precision float, which DataView reads only from Node 24 on. */
 function float16(bits: number): number {
-  const [exponent, fraction] = [(bits >> 10) & 31, bits & 1023];
+  const isNegative = bits >> 15 === 1;
+  const exponent = (bits >> 10) & 31;
+  const fraction = bits & 1023;
   if (exponent === 31) return Number.NaN;
-  const size = exponent === 0 ? fraction * 2 ** -24 : (1024 + fraction) * 2 ** (exponent - 25);
-  return bits >> 15 ? -size : size;
+
+  const isSubnormal = exponent === 0;
+  const size = isSubnormal ? fraction * 2 ** -24 : (1024 + fraction) * 2 ** (exponent - 25);
+  return isNegative ? -size : size;
 }

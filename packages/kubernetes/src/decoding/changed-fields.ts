@@ -28,50 +28,89 @@ interface Owner {
   readonly tree: KubernetesObject;
 }
 
-/** These change with every write. */
-const IGNORED: readonly string[] = [".metadata.resourceVersion", ".metadata.managedFields"];
-
-/** Returns the fields that differ, in the order of the object. */
-export function changedFields(before: KubernetesObject, after: KubernetesObject): ChangedField[] {
-  const entries = fieldOf(after.metadata, "managedFields");
-  const owners = (Array.isArray(entries) ? entries : []).flatMap((entry): Owner[] => {
-    const [manager, tree] = [fieldOf(entry, "manager"), fieldOf(entry, "fieldsV1")];
-    const ownsAny = isMap(tree) && Object.keys(tree).length > 0;
-    return typeof manager === "string" && ownsAny ? [{ manager: wordOf(manager), tree }] : [];
-  });
-  return [...changesAt("", before, after, owners)];
-}
-
-function* changesAt(path: string, before: unknown, after: unknown, owners: readonly Owner[]): Generator<ChangedField> {
-  if (before === after || IGNORED.includes(path)) return;
-  let hasParts = false;
-  for (const part of partsOf(before, after, owners)) {
-    for (const change of changesAt(path + part.step, part.before, part.after, part.owners)) {
-      hasParts = true;
-      yield change;
-    }
-  }
-  if (hasParts || (isMap(before) && isMap(after)) || inlineOf(before) === inlineOf(after)) return;
-  // An owner with a tree below a list owns some of its items, which says nothing about their order.
-  const isReordered = Array.isArray(before) && Array.isArray(after) && !isAtomic(owners);
-  const manager = after === undefined || isReordered ? "" : [...new Set(owners.map((each) => each.manager))].join(", ");
-  yield { path: path.replace(/^\./, ""), before, after, ...(manager === "" ? {} : { manager }) };
-}
-
+/** A field or an item of the compared values. */
 interface Part {
+  /** What it adds to the path. */
   readonly step: string;
   readonly before: unknown;
   readonly after: unknown;
   readonly owners: readonly Owner[];
 }
 
+/** An entry `k:` or `v:` of a manager's tree, which selects one item of a list. */
+interface Selector {
+  /** The fields that identify the item, or the item itself. */
+  readonly item: unknown;
+  readonly owners: readonly Owner[];
+}
+
+/** These change with every write. */
+const IGNORED: readonly string[] = [".metadata.resourceVersion", ".metadata.managedFields"];
+/** Stands for a selector in a list that has none, whose items are paired by their names. */
+const BY_NAME: KubernetesObject = { name: "" };
+
+/** Returns the fields that differ, in the order of the object. */
+export function changedFields(before: KubernetesObject, after: KubernetesObject): ChangedField[] {
+  return [...changesAt("", before, after, ownersOf(after))];
+}
+
+function ownersOf(object: KubernetesObject): Owner[] {
+  const entries = fieldOf(object.metadata, "managedFields");
+  if (!Array.isArray(entries)) return [];
+
+  return entries.flatMap((entry): Owner[] => {
+    const manager = fieldOf(entry, "manager");
+    const tree = fieldOf(entry, "fieldsV1");
+    const ownsAny = isMap(tree) && Object.keys(tree).length > 0;
+    return typeof manager === "string" && ownsAny ? [{ manager: wordOf(manager), tree }] : [];
+  });
+}
+
+function* changesAt(path: string, before: unknown, after: unknown, owners: readonly Owner[]): Generator<ChangedField> {
+  if (before === after || IGNORED.includes(path)) return;
+
+  let hasChangedParts = false;
+  for (const part of partsOf(before, after, owners)) {
+    for (const change of changesAt(path + part.step, part.before, part.after, part.owners)) {
+      hasChangedParts = true;
+      yield change;
+    }
+  }
+  if (hasChangedParts) return;
+
+  // Two maps are equal if all their fields are.
+  const areEqual = (isMap(before) && isMap(after)) || inlineOf(before) === inlineOf(after);
+  if (areEqual) return;
+
+  const change = { path: path.replace(/^\./, ""), before, after };
+  const manager = managersOf(before, after, owners).join(", ");
+  yield manager === "" ? change : { ...change, manager };
+}
+
+/** Returns who has written a value that has changed as a whole. */
+function managersOf(before: unknown, after: unknown, owners: readonly Owner[]): string[] {
+  if (after === undefined) return [];
+
+  // An owner with a tree below a list owns some of its items, which says nothing about their order.
+  const isReordered = Array.isArray(before) && Array.isArray(after) && !isAtomic(owners);
+  if (isReordered) return [];
+
+  return distinct(owners.map(({ manager }) => manager));
+}
+
 /** Pairs the fields or items of two values. Returns none if the values are compared as a whole. */
 function partsOf(before: unknown, after: unknown, owners: readonly Owner[]): Part[] {
-  if (Array.isArray(before) && Array.isArray(after)) return itemsOf(before, after, owners);
+  if (Array.isArray(before) && Array.isArray(after)) {
+    return itemsByKey(before, after, owners) ?? itemsByIndex(before, after, owners);
+  }
+
   // A map that was added or removed is compared with an empty one, because its fields may have different owners.
-  const [old = {}, now = {}] = [before, after];
+  const old = before === undefined ? {} : before;
+  const now = after === undefined ? {} : after;
   if (!isMap(old) || !isMap(now)) return [];
-  return [...new Set([...Object.keys(now), ...Object.keys(old)])].map((name) => ({
+
+  const names = distinct([...Object.keys(now), ...Object.keys(old)]);
+  return names.map((name) => ({
     step: /^[\w$-]+$/.test(name) ? `.${name}` : `[${inlineOf(name)}]`,
     before: fieldOf(old, name),
     after: fieldOf(now, name),
@@ -79,32 +118,55 @@ function partsOf(before: unknown, after: unknown, owners: readonly Owner[]): Par
   }));
 }
 
-function itemsOf(before: readonly unknown[], after: readonly unknown[], owners: readonly Owner[]): Part[] {
-  const selectors = owners.flatMap((owner) =>
-    Object.keys(owner.tree)
-      .filter((name) => /^[kv]:/.test(name))
-      .map((name) => ({ item: nullOnError(() => parseJson(name.slice(2))), owners: ownerAt(owner, name) })),
-  );
-  const sample = selectors.length > 0 ? selectors[0]!.item : { name: "" };
-  const stepOf = (item: unknown): string => {
-    if (!isMap(sample)) return `[${wordOf(item)}]`;
-    return `[${Object.keys(sample).map((name) => `${wordOf(name)}=${wordOf(fieldOf(item, name))}`)}]`;
-  };
-  const [old, now] = [before, after].map((items) => new Map(items.map((item) => [stepOf(item), item])));
+/** Pairs the items by the fields that identify them. Returns null if nothing tells them apart. */
+function itemsByKey(before: readonly unknown[], after: readonly unknown[], owners: readonly Owner[]): Part[] | null {
+  const selectors = owners.flatMap(selectorsOf);
   const hasKeys = selectors.length > 0 || [...before, ...after].every((item) => fieldOf(item, "name") !== undefined);
-  if (!hasKeys || old!.size < before.length || now!.size < after.length) {
-    if (before.length !== after.length || !after.every(isMap)) return [];
-    const whole = isAtomic(owners) ? owners : [];
-    return after.map((item, i) => ({ step: `[${i}]`, before: before[i], after: item, owners: whole }));
+  if (!hasKeys) return null;
+
+  const sample = selectors.length > 0 ? selectors[0]!.item : BY_NAME;
+  const old = new Map(before.map((item) => [stepOf(item, sample), item]));
+  const now = new Map(after.map((item) => [stepOf(item, sample), item]));
+  const hasDuplicates = old.size < before.length || now.size < after.length;
+  if (hasDuplicates) return null;
+
+  const ownersByStep = new Map<string, Owner[]>();
+  for (const selector of selectors) {
+    const step = stepOf(selector.item, sample);
+    ownersByStep.set(step, [...(ownersByStep.get(step) ?? []), ...selector.owners]);
   }
-  const owned = new Map<string, Owner[]>();
-  for (const each of selectors) owned.set(stepOf(each.item), [...(owned.get(stepOf(each.item)) ?? []), ...each.owners]);
-  return [...new Set([...now!.keys(), ...old!.keys()])].map((step) => ({
+
+  const steps = distinct([...now.keys(), ...old.keys()]);
+  return steps.map((step) => ({
     step,
-    before: old!.get(step),
-    after: now!.get(step),
-    owners: isAtomic(owners) ? owners : (owned.get(step) ?? []),
+    before: old.get(step),
+    after: now.get(step),
+    owners: isAtomic(owners) ? owners : (ownersByStep.get(step) ?? []),
   }));
+}
+
+/** Pairs the maps of two lists of one length by their positions. Returns none for other lists. */
+function itemsByIndex(before: readonly unknown[], after: readonly unknown[], owners: readonly Owner[]): Part[] {
+  if (before.length !== after.length || !after.every(isMap)) return [];
+
+  const ownersOfAll = isAtomic(owners) ? owners : [];
+  return after.map((item, i) => ({ step: `[${i}]`, before: before[i], after: item, owners: ownersOfAll }));
+}
+
+function selectorsOf(owner: Owner): Selector[] {
+  const names = Object.keys(owner.tree).filter((name) => /^[kv]:/.test(name));
+  return names.map((name) => ({
+    item: nullOnError(() => parseJson(name.slice("k:".length))),
+    owners: ownerAt(owner, name),
+  }));
+}
+
+/** Names an item by the fields that the selector `sample` has, as in `[name=web]`, or else by its value. */
+function stepOf(item: unknown, sample: unknown): string {
+  if (!isMap(sample)) return `[${wordOf(item)}]`;
+
+  const keys = Object.keys(sample).map((name) => `${wordOf(name)}=${wordOf(fieldOf(item, name))}`);
+  return `[${keys.join(",")}]`;
 }
 
 /** True if the owners own the value as a whole, and so everything in it. */
@@ -119,4 +181,8 @@ function ownerAt({ manager, tree }: Owner, name: string): Owner[] {
 
 function wordOf(value: unknown): string {
   return typeof value === "string" && /^[\w./:-]+$/.test(value) ? value : inlineOf(value);
+}
+
+function distinct(texts: readonly string[]): string[] {
+  return [...new Set(texts)];
 }

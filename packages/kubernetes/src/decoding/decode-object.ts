@@ -7,7 +7,7 @@
  */
 import { nullOnError } from "@quorate/platform/assert";
 import { parseCbor } from "./cbor.ts";
-import { formatOf } from "./formats.ts";
+import { type Format, formatOf } from "./formats.ts";
 import { parseJson } from "./json.ts";
 import { decodeMessage, UNKNOWN_FIELD } from "./protobuf.ts";
 import { KUBERNETES_VERSION, typeOfKind } from "./schema.ts";
@@ -32,6 +32,9 @@ export type Decoded =
 const VALUE_BYTES_MAX = 16 * 1024 * 1024;
 const ENCRYPTED = /^k8s:enc:([\w-]+):v\d+:([^:\p{C}]*):/u;
 const ENCRYPTED_HEAD_BYTES = 512;
+/** The field numbers of the envelope and of its TypeMeta. */
+const ENVELOPE = { typeMeta: 1, object: 2 } as const;
+const TYPE_META = { apiVersion: 1, kind: 2 } as const;
 
 /**
  * Decodes the value of `key`. The API server stores no resource version, and reports the key's `modRevision` as that.
@@ -40,28 +43,48 @@ const ENCRYPTED_HEAD_BYTES = 512;
 export function decodeObject(key: Uint8Array, value: Uint8Array, modRevision = 0): Decoded {
   const format = formatOf(value);
   if (format === null) return { kind: "other" };
-  if (format === "encrypted") {
-    const [, provider = "unknown", keyName = ""] =
-      ENCRYPTED.exec(textOf(value.subarray(0, ENCRYPTED_HEAD_BYTES))) ?? [];
-    const why = `the API server encrypted it with the key ${inlineOf(keyName)} of the provider ${provider}`;
-    return { kind: "encrypted", provider, keyName, why };
-  }
+  if (format === "encrypted") return fromCiphertext(value);
+
   try {
-    if (value.length > VALUE_BYTES_MAX) throw new MalformedValue(`it has more than ${VALUE_BYTES_MAX} bytes`);
-    const decoded =
-      format === "protobuf"
-        ? fromEnvelope(value.subarray("k8s\0".length))
-        : fromDocument(format === "cbor" ? parseCbor(value) : parseJson(textOf(value)));
+    const decoded = fromPlaintext(value, format);
     if (decoded.kind !== "object") return decoded;
-    const { object } = decoded;
-    if (modRevision > 0 && isMap(object.metadata)) object.metadata.resourceVersion ||= `${modRevision}`;
-    return textOf(key).includes("/customresourcedefinitions/")
-      ? { ...decoded, object: servedDefinition(object) }
-      : decoded;
+
+    return { ...decoded, object: asServed(decoded.object, key, modRevision) };
   } catch (error) {
     if (!(error instanceof MalformedValue)) throw error;
+
     const isOfKubernetes = format === "protobuf" || textOf(key).startsWith("/registry/");
     return isOfKubernetes ? { kind: "unknown", why: error.message } : { kind: "other" };
+  }
+}
+
+/** Completes a stored object as the API server does when it reads one. May change `object`. */
+function asServed(object: KubernetesObject, key: Uint8Array, modRevision: number): KubernetesObject {
+  if (modRevision > 0 && isMap(object.metadata)) object.metadata.resourceVersion ||= `${modRevision}`;
+
+  const isDefinition = textOf(key).includes("/customresourcedefinitions/");
+  return isDefinition ? servedDefinition(object) : object;
+}
+
+function fromCiphertext(value: Uint8Array): Decoded {
+  const head = textOf(value.subarray(0, ENCRYPTED_HEAD_BYTES));
+  const [, provider = "unknown", keyName = ""] = ENCRYPTED.exec(head) ?? [];
+
+  const why = `the API server encrypted it with the key ${inlineOf(keyName)} of the provider ${provider}`;
+  return { kind: "encrypted", provider, keyName, why };
+}
+
+/** Throws MalformedValue. */
+function fromPlaintext(value: Uint8Array, format: Exclude<Format, "encrypted">): Decoded {
+  if (value.length > VALUE_BYTES_MAX) throw new MalformedValue(`it has more than ${VALUE_BYTES_MAX} bytes`);
+
+  switch (format) {
+    case "protobuf":
+      return fromEnvelope(value.subarray("k8s\0".length));
+    case "cbor":
+      return fromDocument(parseCbor(value));
+    case "json":
+      return fromDocument(parseJson(textOf(value)));
   }
 }
 
@@ -72,16 +95,21 @@ function fromDocument(object: unknown): Decoded {
 
 function fromEnvelope(bytes: Uint8Array): Decoded {
   const envelope = splitFields(bytes);
-  const typeMeta = splitFields(bytesAt(envelope, 1));
-  const [apiVersion, kind] = [textOf(bytesAt(typeMeta, 1)), textOf(bytesAt(typeMeta, 2))];
-  if (kind === "" || !envelope.has(2)) throw new MalformedValue("its envelope lacks the kind or the object");
+  const typeMeta = splitFields(bytesAt(envelope, ENVELOPE.typeMeta));
+  const apiVersion = textOf(bytesAt(typeMeta, TYPE_META.apiVersion));
+  const kind = textOf(bytesAt(typeMeta, TYPE_META.kind));
+  if (kind === "" || !envelope.has(ENVELOPE.object))
+    throw new MalformedValue("its envelope lacks the kind or the object");
+
   const unknownFields: string[] = [];
   const decodeAs = (type: string): KubernetesObject => {
-    const fields = decodeMessage(type, bytesAt(envelope, 2), { path: "", depth: 0, unknownFields });
+    const fields = decodeMessage(type, bytesAt(envelope, ENVELOPE.object), { path: "", depth: 0, unknownFields });
     return { apiVersion, kind, ...(fields as KubernetesObject) };
   };
+
   const type = typeOfKind(apiVersion, kind);
   if (type !== null) return { kind: "object", object: decodeAs(type), unknownFields };
+
   const why = `Kubernetes ${KUBERNETES_VERSION} has no built-in kind ${inlineOf(kind)} in ${inlineOf(apiVersion)}`;
   // Every stored kind begins with its metadata.
   const partial = nullOnError(() => decodeAs("meta/v1.PartialObjectMetadata"));
@@ -92,6 +120,7 @@ function fromEnvelope(bytes: Uint8Array): Decoded {
 export function withoutUnknownFields<Value>(value: Value): Value {
   if (Array.isArray(value)) return value.map(withoutUnknownFields) as Value;
   if (!isMap(value)) return value;
+
   const known = Object.entries(value).filter(([name]) => !name.startsWith(UNKNOWN_FIELD));
   return Object.fromEntries(known.map(([name, field]) => [name, withoutUnknownFields(field)])) as Value;
 }

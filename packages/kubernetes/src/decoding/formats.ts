@@ -12,5 +12,13 @@ const PREFIXES: readonly (readonly [Format, string])[] = [
 
 /** Returns the format that the value begins like, or null. Other programs store JSON and CBOR too. */
 export function formatOf(value: Uint8Array): Format | null {
-  return PREFIXES.find(([, prefix]) => [...prefix].every((each, i) => value[i] === each.charCodeAt(0)))?.[0] ?? null;
+  for (const [format, prefix] of PREFIXES) {
+    if (startsWith(value, prefix)) return format;
+  }
+  return null;
+}
+
+/** Each character of `prefix` stands for one byte. */
+function startsWith(value: Uint8Array, prefix: string): boolean {
+  return [...prefix].every((character, i) => value[i] === character.charCodeAt(0));
 }

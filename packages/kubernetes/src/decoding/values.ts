@@ -49,8 +49,13 @@ export function textOf(bytes: Uint8Array): string {
   return UTF8.decode(bytes);
 }
 
+/** Each byte becomes an argument of a call, and their number is limited. */
+const BASE64_CHUNK_BYTES = 0x2000;
+
 export function base64Of(bytes: Uint8Array): string {
   let binary = "";
-  for (let i = 0; i < bytes.length; i += 0x2000) binary += String.fromCharCode(...bytes.subarray(i, i + 0x2000));
+  for (let start = 0; start < bytes.length; start += BASE64_CHUNK_BYTES) {
+    binary += String.fromCharCode(...bytes.subarray(start, start + BASE64_CHUNK_BYTES));
+  }
   return btoa(binary);
 }

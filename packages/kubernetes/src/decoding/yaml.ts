@@ -16,6 +16,9 @@ const DATE = /^\d{4}-\d\d?-\d\d?(?:$|[Tt ])/;
 const SYNTAX = /^(?:[ ,[\]{}#&*!|>'"%@`]|[-?](?: |$)|---|\.\.\.)|:(?: |$)| #| $/;
 /** A longer name gets a line of its own, because YAML limits how far a reader looks for the colon. */
 const NAME_LENGTH_MAX = 128;
+/** White space that a literal block would hide: at the start, at a line's end, or as empty lines at the end. */
+const HIDDEN_SPACE = /^\s|[ \t](?:\n|$)|\n\n$/;
+const INDENT = "  ";
 
 /** Returns one YAML document, without `---`. Names are sorted, and it has no control characters but newlines. */
 export function yamlOf(value: unknown): string {
@@ -25,26 +28,40 @@ export function yamlOf(value: unknown): string {
 /** Returns a value as one line of JSON without control characters. Unlike `JSON.stringify`, it accepts a bigint. */
 export function inlineOf(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(inlineOf).join(",")}]`;
-  if (isMap(value)) return `{${sortedEntries(value).map(([name, field]) => `${inlineOf(name)}:${inlineOf(field)}`)}}`;
+  if (isMap(value)) {
+    const fields = sortedEntries(value).map(([name, field]) => `${inlineOf(name)}:${inlineOf(field)}`);
+    return `{${fields.join(",")}}`;
+  }
   if (typeof value !== "string") return String(value);
-  const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  return JSON.stringify(value.toWellFormed()).replace(UNSAFE, escaped);
+
+  return JSON.stringify(value.toWellFormed()).replace(UNSAFE, unicodeEscapeOf);
+}
+
+function unicodeEscapeOf(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
 }
 
 /** Returns a value's text, whose first line continues the caller's. Its other lines begin with `indent`. */
 function nodeText(value: unknown, indent: string): string {
-  if (typeof value === "string") return blockText(value, indent || "  ") ?? lineText(value);
+  if (typeof value === "string") return blockText(value, indent || INDENT) ?? lineText(value);
   if (!isNested(value)) return inlineOf(value);
-  const inner = `${indent}  `;
-  if (Array.isArray(value)) return value.map((item) => `- ${nodeText(item, inner)}`).join(`\n${indent}`);
-  const lines = sortedEntries(value).map(([name, field]) => {
-    const head = lineText(name);
-    if (head.length > NAME_LENGTH_MAX) return `? ${head}\n${indent}: ${nodeText(field, inner)}`;
-    if (!isNested(field)) return `${head}: ${nodeText(field, inner)}`;
-    const own = Array.isArray(field) ? indent : inner;
-    return `${head}:\n${own}${nodeText(field, own)}`;
-  });
-  return lines.join(`\n${indent}`);
+
+  const parts = Array.isArray(value)
+    ? value.map((item) => `- ${nodeText(item, indent + INDENT)}`)
+    : sortedEntries(value).map(([name, field]) => fieldText(name, field, indent));
+  return parts.join(`\n${indent}`);
+}
+
+/** Like {@link nodeText}, for one field of a map. */
+function fieldText(name: string, field: unknown, indent: string): string {
+  const head = lineText(name);
+  const inner = indent + INDENT;
+  if (head.length > NAME_LENGTH_MAX) return `? ${head}\n${indent}: ${nodeText(field, inner)}`;
+  if (!isNested(field)) return `${head}: ${nodeText(field, inner)}`;
+
+  // kubectl does not indent a list below its name.
+  const below = Array.isArray(field) ? indent : inner;
+  return `${head}:\n${below}${nodeText(field, below)}`;
 }
 
 function isNested(value: unknown): value is object {
@@ -53,24 +70,43 @@ function isNested(value: unknown): value is object {
 
 /** Sorts names as kubectl does: other characters come before digits, those before letters, and numbers by their value. */
 function sortedEntries(map: object): [string, unknown][] {
-  const rankOf = (part: string): string => (/\d/.test(part) ? `\x02${part.padStart(20, "0")}` : `\x01${part}`);
   return Object.entries(map)
     .filter(([, field]) => field !== undefined)
-    .map((entry) => ({ entry, rank: `${entry[0].replace(/\d+|\P{L}/gu, rankOf)}\0${entry[0]}` }))
-    .sort((a, b) => (a.rank < b.rank ? -1 : 1))
+    .map((entry) => ({ entry, sortKey: sortKeyOf(entry[0]) }))
+    .sort((a, b) => (a.sortKey < b.sortKey ? -1 : 1))
     .map(({ entry }) => entry);
 }
 
+/** Puts a low character before whatever is no letter, and pads numbers. The name itself breaks a tie, as of 1 and 01. */
+function sortKeyOf(name: string): string {
+  const ranked = name.replace(/\d+|\P{L}/gu, (part) => {
+    const isNumber = /\d/.test(part);
+    return isNumber ? `\x02${part.padStart(20, "0")}` : `\x01${part}`;
+  });
+  return `${ranked}\0${name}`;
+}
+
 function lineText(text: string): string {
-  const isTyped = WORD.test(text) || NUMBER.test(text.replaceAll("_", "")) || DATE.test(text);
-  if (isTyped || text.search(UNSAFE) >= 0) return inlineOf(text);
+  const looksLikeOtherType = WORD.test(text) || NUMBER.test(text.replaceAll("_", "")) || DATE.test(text);
+  if (looksLikeOtherType || hasUnsafe(text)) return inlineOf(text);
+
   return SYNTAX.test(text) ? `'${text.replaceAll("'", "''")}'` : text;
 }
 
 /** Returns text of several lines as a literal block. Returns null if it is one line, or a block would hide some of it. */
 function blockText(text: string, indent: string): string | null {
-  const isPlain = !/^\s|[ \t](?:\n|$)|\n\n$/.test(text) && text.replace(/[\n\t]/g, "").search(UNSAFE) < 0;
-  if (!isPlain || !text.includes("\n")) return null;
+  if (!text.includes("\n")) return null;
+
+  const showsAll = !HIDDEN_SPACE.test(text) && !hasUnsafe(text.replace(/[\n\t]/g, ""));
+  if (!showsAll) return null;
+
+  const header = text.endsWith("\n") ? "|" : "|-";
   const lines = text.replace(/\n$/, "").split("\n");
-  return [text.endsWith("\n") ? "|" : "|-", ...lines.map((line) => line && indent + line)].join("\n");
+  const indented = lines.map((line) => (line === "" ? "" : indent + line));
+  return [header, ...indented].join("\n");
+}
+
+/** `search` is used because `test` would keep the global pattern's position between calls. */
+function hasUnsafe(text: string): boolean {
+  return text.search(UNSAFE) >= 0;
 }
