@@ -43,6 +43,7 @@ export interface Manifest {
       Record<"startupProbe" | "readinessProbe" | "livenessProbe", Probe> & {
         readonly image: string;
         readonly command: readonly string[];
+        readonly env?: readonly { readonly name: string; readonly value: string }[];
         readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
         readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
       },
@@ -104,6 +105,16 @@ export class KubeadmNode {
     const command = this.#start(["sh", "-ec", script]);
     const timer = setTimeout(() => command.child.kill("SIGKILL"), COMMAND_TIMEOUT_MS);
     return command.end().finally(() => clearTimeout(timer));
+  }
+
+  /** Starts a program as the node's root user. The caller stops it. */
+  start(...words: readonly string[]): RunningCommand {
+    return this.#start(words);
+  }
+
+  /** Waits until the kubelet has stopped the pod whose manifest was moved away. */
+  async untilStopped(component: string): Promise<void> {
+    await until(`${component} has stopped on ${this.name}`, () => !this.pods.has(`${component}.yaml`));
   }
 
   /** Waits until the kubelet runs the manifest that is now on disk, and its probes pass. */
@@ -203,11 +214,12 @@ export class KubeadmNode {
   }
 
   #launch({ metadata, spec }: Manifest): Process | null {
-    const [{ image, command, volumeMounts }] = spec.containers;
+    const [{ image, command, env = [], volumeMounts }] = spec.containers;
     if (metadata.name === "etcd" && !image.startsWith("registry.k8s.io/")) {
       const sourceOf = (name: string): string => spec.volumes.find((each) => each.name === name)!.hostPath.path;
       const mounts = Object.fromEntries(volumeMounts.map((each) => [each.mountPath, this.path(sourceOf(each.name))]));
-      return new Container({ args: command, mounts, network: this.#namespace });
+      const variables = Object.fromEntries(env.map(({ name, value }) => [name, value]));
+      return new Container({ args: command, env: variables, mounts, network: this.#namespace });
     }
     if (metadata.name !== "etcd" && (metadata.name !== "kube-apiserver" || this.#first !== this)) return null;
     const running = this.#start(command);

@@ -13,12 +13,14 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { connect } from "node:tls";
 import { parse, stringify } from "yaml";
+import { IMAGE_FILE } from "../../packaging/image.ts";
 import { HOW_TO_INSTALL } from "../../packaging/tools.ts";
+import { MINIO_KEYS, type Minio, startMinio } from "../harness/minio.ts";
 import { NamespacedNetwork } from "../harness/network.ts";
 import { sleep, until } from "../harness/processes.ts";
 import { ROOT, VERSION, withoutTools } from "./harness.ts";
 import { KubeadmNode, PROGRAMS } from "./kubeadm-node.ts";
-import { KUBEADM_TAG, unpackedImage, withoutRunc } from "./runc.ts";
+import { IMAGE_REPOSITORY, KUBEADM_TAG, unpackedImage, withoutRunc } from "./runc.ts";
 
 const GUIDE = readFileSync(join(ROOT, "docs/guides/kubeadm.md"), "utf8");
 const BLOCKS = [...GUIDE.matchAll(/^( *)```\w+\n(.*?)^ *```$/gms)].map(([, indent, text]) =>
@@ -27,14 +29,17 @@ const BLOCKS = [...GUIDE.matchAll(/^( *)```\w+\n(.*?)^ *```$/gms)].map(([, inden
 /** Returns the guide's block that contains `text`. */
 const block = (text: string): string => BLOCKS.find((each) => each.includes(text)) ?? assert.fail(`no block: ${text}`);
 
-interface ImageSettings {
+interface EtcdSettings {
   readonly imageRepository?: string;
   readonly imageTag?: string;
+  readonly extraEnvs?: readonly { readonly name: string; readonly value: string }[];
 }
-const QUORATE: ImageSettings = parse(block("imageRepository")).etcd.local;
+const QUORATE: EtcdSettings = parse(block("imageRepository")).etcd.local;
 const QUORATE_IMAGE = `${QUORATE.imageRepository}/etcd:${QUORATE.imageTag}`;
 const ETCD_IMAGE = "registry.k8s.io/etcd:3.6.5-0";
 const CONFIG_MAPS = "/api/v1/namespaces/default/configmaps";
+const KUBECONFIG = "export KUBECONFIG=/etc/kubernetes/admin.conf\n";
+const MANIFEST = "/etc/kubernetes/manifests/etcd.yaml";
 const API_VERSION = "kubeadm.k8s.io/v1beta4";
 
 const missing = Object.values(PROGRAMS).find((path) => !existsSync(path));
@@ -46,6 +51,7 @@ class Cluster {
   readonly nodes: KubeadmNode[] = [];
   #directory: string | undefined;
   #network: NamespacedNetwork | undefined;
+  #minio: Minio | undefined;
   readonly #acknowledged: string[] = [];
   #writer: Promise<void> | undefined;
   #isStopping = false;
@@ -56,16 +62,30 @@ class Cluster {
 
   async addNode(): Promise<KubeadmNode> {
     unpackedImage();
-    this.#directory ??= mkdtempSync(join(tmpdir(), "quorate-kubeadm-"));
-    this.#network ??= new NamespacedNetwork();
     const name = `cp${this.nodes.length + 1}`;
-    const node = new KubeadmNode(name, join(this.#directory, name), await this.#network.addHost(), this.nodes[0]);
+    const node = new KubeadmNode(name, this.#pathOf(name), await this.#addHost(), this.nodes[0]);
     this.nodes.push(node);
     return node;
   }
 
+  /** Starts an S3 server with the bucket "vault", and resolves with its URL. */
+  async addBucket(): Promise<string> {
+    this.#minio = await startMinio(this.#pathOf("minio"), {}, await this.#addHost());
+    return this.#minio.environment.AWS_ENDPOINT_URL!;
+  }
+
+  #pathOf(name: string): string {
+    this.#directory ??= mkdtempSync(join(tmpdir(), "quorate-kubeadm-"));
+    return join(this.#directory, name);
+  }
+
+  #addHost(): ReturnType<NamespacedNetwork["addHost"]> {
+    this.#network ??= new NamespacedNetwork();
+    return this.#network.addHost();
+  }
+
   /** Makes the first node with the phases of `kubeadm init`, and starts to write through its API server. */
-  async init(image: ImageSettings): Promise<void> {
+  async init(image: EtcdSettings): Promise<void> {
     const node = await this.addNode();
     await initPhases(node, image, ["certs all", "kubeconfig all", "etcd local"]);
     await node.untilReady("etcd");
@@ -100,7 +120,7 @@ class Cluster {
   }
 
   /** Runs a script of the guide in which `kubectl edit` changes the stored image settings to these. */
-  async editConfiguration(script: string, image: ImageSettings): Promise<void> {
+  async editConfiguration(script: string, image: EtcdSettings): Promise<void> {
     const lines = Object.entries(image).map(([key, value]) => `\\n        ${key}: ${value}`);
     const edits = `/^        image(Repository|Tag):/d\ns|dataDir: /var/lib/etcd|&${lines.join("")}|\n`;
     writeFileSync(this.first.path("/root/edit.sed"), edits);
@@ -130,6 +150,7 @@ class Cluster {
     this.#isStopping = true;
     await this.#writer;
     await Promise.all(this.nodes.map((node) => node.stop()));
+    await this.#minio?.process.stop();
     this.#network?.dispose();
     if (this.#directory !== undefined) rmSync(this.#directory, { recursive: true });
   }
@@ -144,18 +165,32 @@ class Cluster {
   }
 }
 
-/** Runs a script after the guide's exports, and resolves with its output. It must succeed. */
+/** Runs a script with an administrator's kubeconfig, and resolves with its output. It must succeed. */
 async function type(node: KubeadmNode, script: string): Promise<string> {
-  const { code, stdout, stderr } = await node.run(block("export KUBECONFIG") + script);
+  const { code, stdout, stderr } = await node.run(KUBECONFIG + script);
   assert.equal(code, 0, `${node.name}: ${script}\n${stdout}${stderr}`);
   return stdout + stderr;
+}
+
+/** Resolves with the value of a key, which `quorate` reads without any flags. */
+async function valueAt(node: KubeadmNode, key: string): Promise<string> {
+  const { code, stdout, stderr } = await node.run(`quorate get --raw ${key}`);
+  assert.equal(code, 0, stderr);
+  return stdout;
+}
+
+/** Returns the command in a command's output that begins like this. */
+function printedIn(output: string, beginning: string): string {
+  const start = output.indexOf(`  ${beginning}`);
+  assert.ok(start >= 0, `${beginning} is not in:\n${output}`);
+  return output.slice(start).split("\n")[0]!.trim();
 }
 
 /** Repeats a script until it succeeds with an output that `isDone` accepts. */
 async function typeUntil(node: KubeadmNode, script: string, isDone = (_: string) => true): Promise<string> {
   let last = "";
   const attempt = async (): Promise<boolean> => {
-    const { code, stdout, stderr } = await node.run(block("export KUBECONFIG") + script);
+    const { code, stdout, stderr } = await node.run(KUBECONFIG + script);
     last = stdout + stderr;
     return code === 0 && isDone(last);
   };
@@ -163,7 +198,7 @@ async function typeUntil(node: KubeadmNode, script: string, isDone = (_: string)
   return last;
 }
 
-function initPhases(node: KubeadmNode, image: ImageSettings, phases: readonly string[]): Promise<string> {
+function initPhases(node: KubeadmNode, image: EtcdSettings, phases: readonly string[]): Promise<string> {
   const documents = [
     { kind: "InitConfiguration", localAPIEndpoint: { advertiseAddress: node.address } },
     {
@@ -221,6 +256,12 @@ test("the guide's tag has the form of the release's", () => {
   assert.equal(QUORATE.imageTag!.replace(/[\d.]+$/, `.${VERSION}`), KUBEADM_TAG);
 });
 
+test("the guide imports the release's archive, and gives its image the name that kubeadm asks for", () => {
+  const [importing, tagging] = block("ctr -n").split("\n");
+  assert.ok(importing!.endsWith(` ${IMAGE_FILE}`));
+  assert.ok(tagging!.endsWith(` ${IMAGE_REPOSITORY}/etcd:${KUBEADM_TAG} ${QUORATE_IMAGE}`));
+});
+
 for (const imageTag of ["1.3.0", "latest"]) {
   test(`a member starts with the flags that kubeadm passes for the tag ${imageTag}`, {
     skip,
@@ -254,7 +295,7 @@ describe("a new cluster", { skip, timeout: TIMEOUT_MS }, () => {
 
   test("a higher tag upgrades Quorate, and renews its certificates", async () => {
     const imageTag = QUORATE.imageTag!.replace(/\d+$/, "99");
-    await cluster.editConfiguration(block("kubectl"), { ...QUORATE, imageTag });
+    await cluster.editConfiguration(block("edit configmap"), { ...QUORATE, imageTag });
     for (const node of cluster.nodes) {
       await assertRenews(node, () => type(node, block("kubeadm upgrade")));
       assert.equal(await imageOn(node), `${QUORATE.imageRepository}/etcd:${imageTag}`);
@@ -263,30 +304,153 @@ describe("a new cluster", { skip, timeout: TIMEOUT_MS }, () => {
     await cluster.assertNothingLost();
   });
 
+  test("a lost node is removed as status advises, and a new one joins", async () => {
+    const [first, , third] = cluster.nodes;
+    await third!.stop();
+
+    const advice = await typeUntil(first!, "! quorate cluster status", (text) => text.includes("cluster remove"));
+    assert.match(advice, /kubeadm join --control-plane/);
+    assert.doesNotMatch(advice, /cluster (replace|resize)/);
+
+    const [removal, deletion] = block("cluster remove").split("\n");
+    assert.equal(printedIn(advice, "quorate cluster"), removal);
+    await type(first!, `${removal} --yes\n${deletion}`);
+    // The pod garbage collector does this in a real cluster.
+    await type(first!, "kubectl -n kube-system delete pod etcd-cp3 --force");
+
+    assert.match(
+      await type(first!, block("--print-join-command")),
+      /^kubeadm join .* --control-plane --certificate-key [\da-f]{64}$/m,
+    );
+    assert.match(await cluster.join(), /learner was promoted/);
+    await cluster.untilHealthy(first!);
+  });
+
   test("kubeadm reset removes a member", async () => {
-    const [first, second, third] = cluster.nodes;
-    assert.doesNotMatch(await type(third!, "kubeadm reset phase remove-etcd-member"), /Failed/);
-    assert.doesNotMatch(await cluster.untilHealthy(first!), /cp3/);
+    const [first, second, , fourth] = cluster.nodes;
+    assert.doesNotMatch(await type(fourth!, "kubeadm reset phase remove-etcd-member"), /Failed/);
+
+    const status = await cluster.untilHealthy(first!);
+    assert.doesNotMatch(status, /cp4|cluster resize/);
     await cluster.assertNothingLost([first!, second!]);
   });
 
-  const restore = `${block("cluster restore").trim()} --yes`;
+  test("a restore on one node returns all members to a snapshot, and prints the guide's steps around it", async () => {
+    const nodes = cluster.nodes.slice(0, 2);
+    const restore = block("cluster restore").trim();
+    await type(cluster.first, "quorate put k old\nquorate snapshot save /root/snapshot.db\nquorate put k new");
 
-  test("a restore on one node returns all members to a snapshot", async () => {
-    await type(
-      cluster.first,
-      "quorate ctl put k old\nquorate ctl snapshot save /root/snapshot.db\nquorate ctl put k new",
-    );
-    assert.match(await type(cluster.first, restore), /Done: 2 of 2 voters/);
+    const plan = await type(cluster.first, `${restore} --dry-run`);
+    assert.ok(block("pgrep").startsWith(printedIn(plan, "(cd ")));
+    for (const node of nodes) await type(node, block("pgrep"));
+
+    const output = await type(cluster.first, `${restore} --yes`);
+    assert.match(output, /Done: 2 of 2 voters/);
+    const start = block("kube-scheduler.yaml manifests");
+    assert.ok(output.includes(start), output);
+    for (const node of nodes) await type(node, start);
+
     await cluster.untilHealthy(cluster.first);
-    assert.equal(await type(cluster.nodes[1]!, "quorate ctl get k"), "k\nold\n");
+    assert.equal(await valueAt(nodes[1]!, "k"), "old");
   });
 
-  test("a rescue with the same flags recovers from quorum loss", async () => {
+  test("after a quorum loss, the rescue that status prints works as it is typed", async () => {
     await cluster.nodes[1]!.stop();
-    assert.match(await type(cluster.first, restore.replace(/restore \S+/, "rescue")), /Done: 1 of 1 voter/);
+    const advice = await typeUntil(cluster.first, "! quorate cluster status", (text) =>
+      text.includes("  quorate cluster rescue"),
+    );
+    const rescue = printedIn(advice, "quorate cluster rescue");
+    assert.equal(`${rescue}\n`, block("cluster rescue"));
+
+    const output = await type(cluster.first, `${rescue} --yes`);
+    assert.match(output, /Done: 1 of 1 voter.*kubeadm join --control-plane/s);
+    assert.doesNotMatch(output, /cluster resize/);
     await cluster.untilHealthy(cluster.first);
-    assert.equal(await type(cluster.first, "quorate ctl get k"), "k\nold\n");
+    assert.equal(await valueAt(cluster.first, "k"), "old");
+  });
+});
+
+describe("the commands on a node with continuous backup", {
+  skip: skip || withoutTools("minio"),
+  timeout: TIMEOUT_MS,
+}, () => {
+  const cluster = new Cluster();
+  let node: KubeadmNode;
+  before(
+    async () => {
+      const guides: EtcdSettings = parse(block("extraEnvs").replace("s3://backups/", "s3://vault/")).etcd.local;
+      const extraEnvs = [...guides.extraEnvs!, { name: "AWS_ENDPOINT_URL", value: await cluster.addBucket() }];
+      node = await cluster.addNode();
+      await initPhases(node, QUORATE, ["certs all"]);
+
+      const keys = Object.entries(MINIO_KEYS).map(([name, value]) => `${name.toLowerCase()} = ${value}\n`);
+      writeFileSync(node.path("/etc/kubernetes/pki/etcd/aws-credentials"), `[default]\n${keys.join("")}`);
+      await initPhases(node, { ...QUORATE, extraEnvs }, ["etcd local"]);
+      await node.untilReady("etcd");
+    },
+    { timeout: TIMEOUT_MS },
+  );
+  after(() => cluster.dispose(), { timeout: TIMEOUT_MS });
+
+  test("say on standard error what they take from the manifest", async () => {
+    const put = await node.run("quorate put k kept");
+    assert.equal(put.stdout, "OK\n");
+    assert.equal(put.stderr, `Using the endpoint and certificates in ${MANIFEST}.\n`);
+
+    const named = await type(node, `quorate get k --endpoints=https://${node.address}:2379`);
+    assert.equal(named, `k\nkept\nUsing the certificates in ${MANIFEST}.\n`);
+    assert.match(await type(node, "quorate cluster certificates"), /cp1/);
+    assert.doesNotMatch((await node.untilReady("etcd")).process!.log, /rejected connection/);
+  });
+
+  test("read the bucket with the manifest's credentials", async () => {
+    const exporting = "rm -f moment.db; quorate backup export moment.db --to latest && quorate get k --from moment.db";
+    const output = await typeUntil(node, exporting, (text) => text.includes("kept"));
+    assert.match(output, /Using the endpoint, certificates and backup settings/);
+    assert.match(await type(node, "quorate backup list s3://vault/quorate"), /\.db/);
+  });
+
+  test("take nothing if endpoints and certificates are configured", async () => {
+    const flags = "--endpoints=https://127.0.0.1:2379 --cacert ca.crt --cert peer.crt --key peer.key";
+    const output = await type(
+      node,
+      `cd /etc/kubernetes/pki/etcd\nquorate get k ${flags}\nquorate cluster status ${flags}`,
+    );
+    assert.doesNotMatch(output, /Using/);
+  });
+
+  test("tell another user than root why the manifest is of no use", async () => {
+    const { code, stderr } = await node.run("setpriv --reuid=1000 quorate cluster status");
+    assert.equal(code, 2);
+    assert.match(stderr, /the settings of kubeadm's member cannot be used: EACCES/);
+  });
+
+  test("keep to a store of the user's at the default address while the member is stopped", async (t) => {
+    await type(node, block("mv manifests/etcd.yaml"));
+    await node.untilStopped("etcd");
+
+    const store = node.start("quorate", "serve", "--data-dir=/tmp/own");
+    t.after(() => store.stop());
+    await until("the store serves", () => store.output.includes("ready to serve client requests"));
+    assert.equal(await type(node, "quorate put k own\nquorate get k"), "OK\nk\nown\n");
+    assert.doesNotMatch(await type(node, "quorate cluster status\nquorate ls"), /Using/);
+  });
+
+  test("say how to start a stopped member that needs no rescue", async () => {
+    const { code, stderr } = await node.run("quorate cluster rescue --yes");
+    assert.equal(code, 1);
+    assert.match(stderr, /start the member here instead.*\nStart it: {2}mv \/etc\/kubernetes\/etcd\.yaml /);
+  });
+
+  test("restore a lost disk from the bucket, by the manifest that was moved aside", async () => {
+    rmSync(node.path("/var/lib/etcd"), { recursive: true });
+    const output = await type(node, "quorate cluster restore --to latest --yes");
+    assert.match(output, /Using the data directory, certificates and backup settings in \/etc\/kubernetes\/etcd\.yaml/);
+
+    await type(node, printedIn(output, "mv "));
+    await node.untilReady("etcd");
+    assert.equal(await valueAt(node, "k"), "kept");
+    assert.match(await type(node, "quorate member list"), new RegExp(`cp1, https://${node.address}:2380`));
   });
 });
 
@@ -302,9 +466,15 @@ describe("a running cluster of etcd", { skip, timeout: TIMEOUT_MS }, () => {
   );
   after(() => cluster.dispose(), { timeout: TIMEOUT_MS });
 
+  test("a restore leaves etcd's data directory alone", async () => {
+    const { code, stderr } = await cluster.first.run("quorate snapshot save s.db\nquorate cluster restore s.db --yes");
+    assert.equal(code, 1);
+    assert.match(stderr, /is the data directory of an etcd member: it was not touched/);
+  });
+
   test("its members are swapped one at a time", async () => {
     assert.equal(await imageOn(cluster.first), ETCD_IMAGE);
-    await cluster.editConfiguration(block("kubectl"), QUORATE);
+    await cluster.editConfiguration(block("edit configmap"), QUORATE);
     for (const node of cluster.nodes) {
       await type(node, block("> etcd.yaml"));
       await cluster.untilHealthy(node);
@@ -327,11 +497,11 @@ describe("a running cluster of etcd", { skip, timeout: TIMEOUT_MS }, () => {
   test("without the stored settings, an upgrade skips the member and its certificates", async () => {
     const node = cluster.nodes[1]!;
     const certificate = pkiFile(node, "server.crt");
-    await cluster.editConfiguration(block("kubectl"), {});
+    await cluster.editConfiguration(block("edit configmap"), {});
     assert.match(await upgradeApply(node, "v1.34.4"), /Skipping etcd upgrade/);
     assert.equal(await imageOn(node), QUORATE_IMAGE);
     assert.deepEqual(pkiFile(node, "server.crt"), certificate);
-    await cluster.editConfiguration(block("kubectl"), QUORATE);
+    await cluster.editConfiguration(block("edit configmap"), QUORATE);
   });
 
   test("etcd exits on the converted directory, and the swap's step brings the member back", async () => {
@@ -357,7 +527,7 @@ describe("a running cluster of etcd", { skip, timeout: TIMEOUT_MS }, () => {
       await cluster.untilHealthy(node);
       assert.equal(await imageOn(node), ETCD_IMAGE);
     }
-    await cluster.editConfiguration(block("kubectl"), {});
+    await cluster.editConfiguration(block("edit configmap"), {});
     const node = cluster.nodes[2]!;
     await assertRenews(node, () => type(node, block("kubeadm upgrade")));
     assert.equal(await imageOn(node), ETCD_IMAGE);

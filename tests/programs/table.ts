@@ -102,7 +102,7 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [TESTS, goSource("k8s.io/kube-aggregator")],
   // The S3 servers. Debian's rclone is too old to have one. MinIO has Object Lock and STS, and SeaweedFS queues conditional writes.
   [TESTS, conda("rclone>=1.65", "rclone")],
-  [TESTS, conda("minio-server", "minio")],
+  [BOTH, conda("minio-server", "minio")],
   [TESTS, conda("seaweedfs", "weed")],
 
   // The runtimes besides the repository's own Node.

@@ -25,7 +25,7 @@ if (process.getBuiltinModule === undefined) {
   process.exit(1);
 }
 // Importing node:fs would load all of its lazy exports, such as promises, streams and node:readline, which takes 6 ms.
-const { writeFileSync } = process.getBuiltinModule("node:fs");
+const { existsSync, writeFileSync } = process.getBuiltinModule("node:fs");
 
 // Set the process name that `top`, systemd, `pkill` and `killall` use on Linux. Node names every process "MainThread".
 if (process.platform === "linux") {
@@ -112,6 +112,13 @@ async function certificatesFor(endpoints: readonly string[]): Promise<string[]> 
   return (await import("./ctl/local-member-certificates.ts")).localMemberCertificateFlags(endpoints);
 }
 
+/** Returns the flags that reach kubeadm's member. Other machines load no code for that, and keep etcdctl's default. */
+async function kubeadmFlags(): Promise<string[]> {
+  if (!existsSync("/etc/kubernetes")) return [];
+
+  return (await import("./cluster/connection/connection-options.ts")).kubeadmConnectionFlags();
+}
+
 /**
  * Returns standard error if a person reads it. The terminal of a container's main process is a log that programs read,
  * and under the name `etcd` the output is etcd's.
@@ -165,6 +172,7 @@ switch (command) {
       certificatesFor,
       rangeOfSnapshot: async (...given) => (await import("./history/snapshot-range.ts")).rangeOfSnapshot(...given),
       ...(!IS_ETCDCTL && {
+        localClusterFlags: kubeadmFlags,
         compactedAdvice: async (...given) => (await import("./history/compacted-advice.ts")).compactedAdvice(...given),
       }),
       printYaml: async (...given) => (await import("./kubernetes/object-decoder.ts")).printYaml(...given),

@@ -1,5 +1,6 @@
 /** `quorate backup list`: lists the backups that members have taken. */
 import { localTimeText, sizeText } from "@quorate/platform/formats";
+import { adoptSettingsOfDestination } from "../cluster/kubeadm/kubeadm-member.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { Printer, type Result } from "../command-line/result-printer.ts";
 import { badArguments, type CtlGroup } from "../ctl/command.ts";
@@ -39,13 +40,15 @@ quorate backup list s3://backups/quorate -w json`,
       async run(session, operands) {
         if (operands.length > 1) throw badArguments("backup list takes at most one destination");
         const { environment, err, out } = session.io;
-        const [place] = operands;
+        const place = operands.length === 0 ? undefined : placeOf(sourceOf(operands[0]!, environment));
         if (place === undefined) await session.connect();
+        else await adoptSettingsOfDestination(place, environment);
+
         const printer =
           place === undefined ? session.printer : new Printer(session.values.text("write-out"), false, out);
         const inventory = await (place === undefined
           ? inventoryOfMembers(session)
-          : inventoryOfDestination(placeOf(sourceOf(place, environment)), environment));
+          : inventoryOfDestination(place, environment));
         for (const problem of inventory.problems) err(`${printable(problem)}\n`);
         if (inventory.places.length === 0) throw noDestinationError(inventory);
         printer.print(resultOf(inventory));

@@ -5,6 +5,7 @@ import type { Catalog } from "@quorate/backups/catalog/catalog";
 import type { OwnCluster } from "@quorate/backups/catalog/own-cluster";
 import { throwIfBroken } from "@quorate/platform";
 import { syncDirectory } from "@quorate/server/directory-sync";
+import { adoptSettingsOfDestination } from "../cluster/kubeadm/kubeadm-member.ts";
 import { CommandError } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand, failureOf, onlyOperand } from "../ctl/command.ts";
@@ -78,6 +79,7 @@ async function catalogFor(session: Session, place: string | undefined, output: O
     throw errorOfLines([`${noDestinationText(cluster)}: --from names a directory or an s3:// URL with backups`]);
   }
 
+  await adoptSettingsOfDestination(place, session.io.environment);
   const namesCluster = ["endpoints", "client-file"].some((name) => session.values.isSet(name));
   const cluster = namesCluster ? await askIfRunning(session, output) : null;
   const isOwnPlace = cluster !== null && placesOf(cluster).includes(place);

@@ -57,11 +57,11 @@ export async function consoleCommand(args: readonly string[]): Promise<number> {
 
 async function serve(values: OptionValues): Promise<number> {
   const port = wholeNumber(values, "port", 0, 65_535) ?? 0;
-  const { addresses } = await resolveConnection(values, { ignoresUser: true });
+  const connection = await resolveConnection(values, { ignoresUser: true });
   const source = setting(values, "endpoints") === undefined ? clientFileOf(values) : null;
   const cluster = new Failover({
-    addresses: () => source?.file.endpoints.map((text) => addressOf(text, values)) ?? addresses,
-    dialer: new TlsDialer(() => tlsOptionsOf(values)),
+    addresses: () => source?.file.endpoints.map((text) => addressOf(text, values)) ?? connection.addresses,
+    dialer: new TlsDialer(() => tlsOptionsOf(values, connection)),
     report: (sentence) => process.stderr.write(`quorate console: ${sentence}\n`),
   });
   const { endpoint } = await cluster.select();

@@ -78,7 +78,10 @@ export function ctl(args: readonly string[], path: string, io: CommandIo): Promi
 export function startCtl(
   args: readonly string[],
   path: string,
-  more: Pick<CommandIo, "certificatesFor" | "compactedAdvice" | "rangeOfSnapshot" | "printYaml"> = {},
+  more: Pick<
+    CommandIo,
+    "certificatesFor" | "compactedAdvice" | "localClusterFlags" | "rangeOfSnapshot" | "printYaml"
+  > = {},
 ): Promise<number> {
   // When invoked as etcdctl, the output matches etcdctl's exactly, even in a terminal.
   return ctl(exactArguments(args), path, Object.assign(terminal({ isExact: path === "etcdctl" }), more));

@@ -5,13 +5,20 @@
 
 import { readCachedMemberList } from "@quorate/server/certificate-inspection";
 import { directoryWithCa, ownCertificates } from "@quorate/server/local-ca";
+import { announce, kubeadmMemberToReach, tlsFlagsOf } from "../cluster/kubeadm/kubeadm-member.ts";
 
 /**
  * Returns the --cacert, --cert and --key flags for `endpoints`, which are https URLs. Returns no flags unless this
- * machine has a member with a built-in CA, the user can read that member's key, and one of the endpoints belongs to its
- * cluster. Other servers are verified against the system's CAs.
+ * machine has a member of kubeadm or with a built-in CA, the user can read that member's key, and the endpoints belong
+ * to its cluster. Other servers are verified against the system's CAs.
  */
-export function localMemberCertificateFlags(endpoints: readonly string[]): string[] {
+export async function localMemberCertificateFlags(endpoints: readonly string[]): Promise<string[]> {
+  const kubeadm = await kubeadmMemberToReach({ endpoints });
+  if (kubeadm !== null) {
+    announce(kubeadm, ["certificates"]);
+    return tlsFlagsOf(kubeadm.clientTls);
+  }
+
   const directory = directoryWithCa(process.env.ETCD_DATA_DIR || undefined, process.cwd());
   const files = directory === null ? null : ownCertificates(directory);
   if (directory === null || files === null) return [];
@@ -20,7 +27,7 @@ export function localMemberCertificateFlags(endpoints: readonly string[]): strin
   // yet, but it has a peer URL on the same host.
   const hosts = members.flatMap(({ clientUrls, peerUrls }) => [...clientUrls, ...peerUrls]).map(hostOf);
   if (!endpoints.map(hostOf).some((host) => host !== null && hosts.includes(host))) return [];
-  return [`--cacert=${files.caFile}`, `--cert=${files.certFile}`, `--key=${files.keyFile}`];
+  return tlsFlagsOf(files);
 }
 
 function hostOf(url: string): string | null {

@@ -6,6 +6,7 @@
  * newest acknowledged writes are among them. They may include a few writes that were never acknowledged.
  */
 
+import { RangeRequest } from "@quorate/api/messages";
 import type { BackupSettings, LogEnd } from "@quorate/health";
 import {
   type AppliedState,
@@ -52,6 +53,8 @@ export interface CopyContents {
   /** The counter of changes to users and roles (`authVersionOf`), as of `committedRevision`. */
   readonly committedAuthVersion: number;
   readonly isAuthEnabled: boolean;
+  /** True if a Kubernetes API server has used this store. Default: false. */
+  readonly isOfKubernetes?: boolean;
   /** The backup settings stored in this data, if the data is a backup or its cluster was restored from a backup. */
   readonly backups?: BackupSettings | undefined;
   /**
@@ -61,6 +64,9 @@ export interface CopyContents {
    */
   readonly rescuePoints?: readonly LineagePoint[];
 }
+
+/** An API server writes the first at its start, and the second under any --etcd-prefix, at its first compaction. */
+const KUBERNETES_KEYS: readonly string[] = ["/registry/namespaces/kube-system", "compact_rev_key"];
 
 interface Opened {
   readonly parts: MemberResources;
@@ -136,7 +142,13 @@ export function knownOf(
     rescuePoints: rescuePointsOf(storedLineage(state)),
     backups: storedBackupSettings(state) ?? storedLineage(state)?.backups,
     isAuthEnabled: state.auth.isEnabled,
+    isOfKubernetes: KUBERNETES_KEYS.some((key) => hasKey(store, Buffer.from(key))),
   };
+}
+
+/** Reads only the key index, so a corrupt record cannot fail it. */
+function hasKey(store: AppliedState["store"], key: Uint8Array): boolean {
+  return store.range({ ...RangeRequest.zero(), key, countOnly: true }).count > 0;
 }
 
 function nothing(): void {}

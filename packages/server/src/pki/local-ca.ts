@@ -41,8 +41,7 @@ export function directoryWithCa(given: string | undefined, workingDirectory: str
   if (hasCa(INSTALLED)) found.push(INSTALLED);
   // Behind NAT, a member's certificate lists none of this machine's addresses. So look for the directory that a running
   // member has locked. A mere copy of another member's directory is never locked.
-  const running =
-    found.length > 0 ? [] : here.filter((directory) => lockedFiles(lockPathsIn(`${directory}/member`))?.length);
+  const running = found.length > 0 ? [] : here.filter(hasRunningMember);
   if (running.length === 1) return running[0]!;
   // Prefer a member's directory to that of an observer, because only a member can sign certificates.
   const isKnownMember = (directory: string): boolean => nullOnError(() => hasObserverState(directory)) === false;
@@ -134,6 +133,13 @@ function isOfThisMachine(directory: string): boolean {
 /** True if a member or observer has run on this directory. */
 export function hasMember(directory: string): boolean {
   return exists(`${directory}/member`);
+}
+
+/** True if a member of Quorate or etcd is seen to hold its lock on this directory. False also if that cannot be seen. */
+export function hasRunningMember(directory: string): boolean {
+  const paths = [...lockPathsIn(`${directory}/member`), `${directory}/member/snap/db`];
+  const locked = nullOnError(() => lockedFiles(paths)) ?? [];
+  return locked.length > 0;
 }
 
 /** True if the member in this directory has deleted its keys on its removal. False if the files cannot be read. */

@@ -44,7 +44,7 @@ export async function scanCertificates(connection: ConnectionOptions, values: Op
   const chain = presentations.flatMap((presented) => presented.chain);
   const nowMs = Date.now();
   const validMs = Math.min(Math.max(nowMs, ...chain.map(fromMsOf)), ...chain.map(untilMsOf));
-  const earlier = validMs === nowMs ? "" : await membersAt(secure, credentialsAsOf(values, validMs));
+  const earlier = validMs === nowMs ? "" : await membersAt(secure, credentialsAsOf(values, connection, validMs));
   if (typeof earlier !== "string") return { presentations: await scanMembers(earlier), memberListError: null };
   return { presentations, memberListError: earlier || (asked as string) };
 }
@@ -64,7 +64,8 @@ function membersAt(addresses: readonly Address[], credentials: Credentials): Pro
  */
 function cachedMembersFor(connection: ConnectionOptions, values: OptionValues): readonly Listed[] | null {
   // The local member cannot be determined if there are several data directories, or that one belongs to another user.
-  const directory = givenDirectory(values) ?? nullOnError(() => directoryWithData(process.cwd()));
+  const directory =
+    givenDirectory(values) ?? connection.kubeadm?.dataDirectory ?? nullOnError(() => directoryWithData(process.cwd()));
   const members = directory ? readCachedMemberList(directory)?.members : undefined;
   const urls = members?.flatMap(({ clientUrls }) => clientUrls) ?? [];
   return members !== undefined && meansLocalCluster(values, connection, urls) ? members : null;

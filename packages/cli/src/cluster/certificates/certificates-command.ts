@@ -122,7 +122,9 @@ async function run(flags: OptionValues, names: readonly string[]): Promise<numbe
     presentations = await scanCertificates(connection, values);
     printLine("");
   }
-  const [source, own, trustedCa] = [clientFileOf(values), setting(values, "cert"), trustedCaOf(values)];
+  const source = clientFileOf(values);
+  const own = setting(values, "cert");
+  const trustedCa = trustedCaOf(values, connection);
   const allFiles = [
     ...files,
     ...(source === null ? [] : [certificateFileOf(source)]),

@@ -4,14 +4,23 @@
  * `quorate ctl`.
  *
  * Without any of these, the command uses what exists on this machine: the development cluster of `quorate cluster up`,
- * or the certificates of a member that was started with --address or --join.
+ * the certificates of a member that was started with --address or --join, or the manifest of kubeadm's member.
  */
 import { resolve } from "node:path";
 import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
 import { TlsDialer, type TlsOptions } from "@quorate/client/machine";
 import { ClientTls } from "@quorate/server/client-tls";
-import { directoryWithCa, divergedDirectory, ownCertificates } from "@quorate/server/local-ca";
+import { existsForThisUser } from "@quorate/server/file-lookup";
+import { directoryWithCa, divergedDirectory, hasRunningMember, ownCertificates } from "@quorate/server/local-ca";
 import { type ClientFileChoice, chooseClientFile, endpointConflictWarning } from "../../ctl/client-file-precedence.ts";
+import {
+  adoptBackupSettings,
+  announce,
+  connectionFlagsFor,
+  type KubeadmMember,
+  kubeadmMemberToReach,
+  otherEndpointsOf,
+} from "../kubeadm/kubeadm-member.ts";
 import { endpointsOf, readClusterConfig } from "../local/cluster-config.ts";
 import { connectToSupervisor } from "../local/control-api.ts";
 import { type OptionTable, type OptionValues, textOf, UsageError } from "../option-parser.ts";
@@ -29,7 +38,7 @@ export const CONNECTION_OPTIONS: OptionTable = {
     value: "127.0.0.1:2379",
     help:
       "Members to connect to, separated by commas; the other members are discovered through them. Default: $ETCDCTL_ENDPOINTS, or the " +
-      "cluster that quorate cluster up runs from this directory.",
+      "cluster that quorate cluster up runs from this directory, or the member that kubeadm runs here.",
   },
   cacert: {
     type: "string",
@@ -62,7 +71,11 @@ export interface ConnectionOptions {
    * were used as the default endpoints.
    */
   readonly local: string | null;
+  /** The member that kubeadm runs on this machine, if the endpoints are those of its cluster. Default: none. */
+  readonly kubeadm?: KubeadmMember | undefined;
 }
+
+const DEFAULT_ENDPOINT = "127.0.0.1:2379";
 
 /** The RPC timeout for collecting status, and the delay before a lagging member is checked again. */
 export const STATUS_TIMEOUTS = { timeoutMs: 2000, recheckDelayMs: 1000 } as const;
@@ -80,33 +93,72 @@ export async function resolveConnection(
   }: { readonly allowExpired?: boolean; readonly ignoresUser?: boolean } = {},
 ): Promise<ConnectionOptions> {
   const source = clientFileOf(values);
-  const credentials = {
-    ...(ignoresUser ? { tls: tlsOf(values), user: undefined } : credentialsOf(values)),
-    ...(source === null ? {} : { tls: tlsFromClientFile(source, values, allowExpired) }),
-  };
   const given = setting(values, "endpoints") ?? source?.file.endpoints.join();
   const local = given === undefined ? await endpointsOfLocalCluster() : null;
-  const addresses = (given ?? local ?? (await peerEndpointsIfDiverged(givenDirectory(values))) ?? "127.0.0.1:2379")
-    .split(",")
-    .filter((text) => text !== "")
-    .map((text) => addressOf(text, values));
+  const known = given ?? local ?? (await peerEndpointsIfDiverged(givenDirectory(values)));
+  const kubeadm = source === null ? await kubeadmMemberFor(values, known) : undefined;
+
+  const credentials = {
+    user: ignoresUser ? undefined : userOf(values),
+    tls: tlsOf(values, kubeadm),
+    ...(source === null ? {} : { tls: tlsFromClientFile(source, values, allowExpired) }),
+  };
+
+  const addresses = addressesOf(known ?? (kubeadm ? await endpointsOfKubeadm(kubeadm) : DEFAULT_ENDPOINT), values);
   if (addresses.length === 0) throw new UsageError("--endpoints names no endpoint");
-  return { addresses, areGiven: given !== undefined, credentials, local };
+
+  if (kubeadm !== undefined) {
+    const taken = [...(known === null ? ["endpoint"] : []), ...(hasTlsFiles(values) ? [] : ["certificates"])];
+    announce(kubeadm, taken);
+  }
+  return { addresses, areGiven: given !== undefined, credentials, local, kubeadm };
 }
 
 /**
  * Returns the `quorate ctl` flags that connect to the cluster on this machine. They are the defaults of
- * {@link resolveConnection}.
+ * {@link resolveConnection}. Under kubeadm, the process's environment also gets the manifest's backup settings.
  */
 export async function defaultConnectionFlags(dataDirectory?: string): Promise<string[]> {
   const values = dataDirectory === undefined ? {} : { "data-dir": dataDirectory };
-  const endpoints =
-    (await endpointsOfLocalCluster()) ??
-    (await peerEndpointsIfDiverged(givenDirectory(values))) ??
-    "http://127.0.0.1:2379";
-  const { caFile, certFile, keyFile } = tlsFilesOf(values);
+  const known = (await endpointsOfLocalCluster()) ?? (await peerEndpointsIfDiverged(givenDirectory(values)));
+
+  const kubeadm = known === null ? await kubeadmMemberFor(values, null) : undefined;
+  if (kubeadm !== undefined) return connectionFlagsFor(kubeadm, adoptBackupSettings(kubeadm));
+
+  const { caFile, certFile, keyFile } = tlsFilesOf(values, undefined);
   const files = Object.entries({ cacert: caFile, cert: certFile, key: keyFile }).filter(([, path]) => path !== null);
-  return [`--endpoints=${endpoints}`, ...files.map(([name, path]) => `--${name}=${path}`)];
+  return [`--endpoints=${known ?? `http://${DEFAULT_ENDPOINT}`}`, ...files.map(([name, path]) => `--${name}=${path}`)];
+}
+
+/** Like {@link defaultConnectionFlags} for `quorate ctl`, which has no default but kubeadm's member and etcdctl's. */
+export async function kubeadmConnectionFlags(): Promise<string[]> {
+  // Whoever types a command beside a development cluster does not mean the store of Kubernetes.
+  if (existsForThisUser(resolve(DIRECTORY_DEFAULT, "cluster.json"))) return [];
+
+  const kubeadm = await kubeadmMemberFor({}, null);
+  return kubeadm === undefined ? [] : connectionFlagsFor(kubeadm);
+}
+
+/** Returns kubeadm's member if the command means its cluster. `known` are the endpoints from any other source. */
+async function kubeadmMemberFor(values: OptionValues, known: string | null): Promise<KubeadmMember | undefined> {
+  // With certificates of the user's, the default endpoint is reached with TLS, and needs no other setting.
+  const chosen = known ?? (hasTlsFiles(values) ? DEFAULT_ENDPOINT : null);
+  const urlOf = (address: Address): string => `${address.isTls ? "https" : "http"}://${addressText(address)}`;
+  const endpoints = chosen === null ? undefined : addressesOf(chosen, values).map(urlOf);
+
+  return (await kubeadmMemberToReach({ endpoints, dataDirectory: givenDirectory(values) })) ?? undefined;
+}
+
+/** Adds the other members if this one serves no clients, because the cluster would otherwise appear down. */
+async function endpointsOfKubeadm(member: KubeadmMember): Promise<string> {
+  const { clientUrls, dataDirectory } = member;
+  const others = hasRunningMember(dataDirectory) ? [] : otherEndpointsOf(member);
+  return (await peerEndpointsIfDiverged(dataDirectory)) ?? [clientUrls[0], ...others].join();
+}
+
+function addressesOf(endpoints: string, values: OptionValues): Address[] {
+  const texts = endpoints.split(",").filter((text) => text !== "");
+  return texts.map((text) => addressOf(text, values));
 }
 
 /**
@@ -138,23 +190,24 @@ async function endpointsOfLocalCluster(): Promise<string | null> {
  * kubeconfig-like credentials file) is ignored. Throws {@link UsageError}.
  */
 export function credentialsOf(values: OptionValues): Credentials {
+  return { user: userOf(values), tls: tlsOf(values, undefined) };
+}
+
+function userOf(values: OptionValues): Credentials["user"] {
   const user = setting(values, "user");
   const colon = user?.indexOf(":") ?? -1;
   const password = setting(values, "password") ?? (colon < 0 ? undefined : user!.slice(colon + 1));
   if (user !== undefined && password === undefined)
     throw new UsageError("--user needs a password: NAME:PASSWORD or --password");
-  return {
-    tls: tlsOf(values),
-    user: user === undefined ? undefined : { name: colon < 0 ? user : user.slice(0, colon), password: password! },
-  };
+  return user === undefined ? undefined : { name: colon < 0 ? user : user.slice(0, colon), password: password! };
 }
 
 /**
  * Returns credentials for connecting to members whose certificates have expired. The members' certificates are verified
  * as if the time were `wallMs`, and no password is sent. Throws {@link UsageError}.
  */
-export function credentialsAsOf(values: OptionValues, wallMs: number): Credentials {
-  return { tls: tlsOf(values, () => wallMs), user: undefined };
+export function credentialsAsOf(values: OptionValues, { kubeadm }: ConnectionOptions, wallMs: number): Credentials {
+  return { tls: tlsOf(values, kubeadm, () => wallMs), user: undefined };
 }
 
 function tlsFromClientFile(source: ClientFileSource, values: OptionValues, allowExpired: boolean): Credentials["tls"] {
@@ -171,11 +224,11 @@ function givenTlsOptions(values: OptionValues): TlsOptions {
  * Returns the TLS options for a new connection of a long-running command. Each call rereads the client file, and throws
  * `UnusableClientFile` if it has expired.
  */
-export function tlsOptionsOf(values: OptionValues): TlsOptions {
+export function tlsOptionsOf(values: OptionValues, { kubeadm }: ConnectionOptions): TlsOptions {
   const given = givenTlsOptions(values);
   const source = clientFileOf(values);
   if (source !== null) return source.tls(given);
-  const { caFile, certFile, keyFile } = tlsFilesOf(values);
+  const { caFile, certFile, keyFile } = tlsFilesOf(values, kubeadm);
   return { ...given, ca: caFile ?? undefined, cert: certFile ?? undefined, key: keyFile ?? undefined };
 }
 
@@ -216,14 +269,14 @@ function asUsage<T>(read: () => T): T {
   }
 }
 
-function tlsOf(values: OptionValues, wallMs: () => number = Date.now): ClientTls {
+function tlsOf(values: OptionValues, kubeadm: KubeadmMember | undefined, wallMs: () => number = Date.now): ClientTls {
   const file = (name: string): string | null => setting(values, name) ?? null;
   if ((file("cert") === null) !== (file("key") === null)) {
     throw new UsageError("--cert and --key belong together: give both, or none");
   }
   try {
     return new ClientTls({
-      ...tlsFilesOf(values),
+      ...tlsFilesOf(values, kubeadm),
       checksServer: values["insecure-skip-tls-verify"] !== true,
       wallMs,
     });
@@ -238,27 +291,36 @@ function tlsOf(values: OptionValues, wallMs: () => number = Date.now): ClientTls
  * Returns the trusted CA certificates: a file path, or the PEM text from a client file. Null means the system's trust
  * store.
  */
-export function trustedCaOf(values: OptionValues): string | null {
+export function trustedCaOf(values: OptionValues, { kubeadm }: ConnectionOptions): string | null {
   const source = setting(values, "cacert") === undefined ? clientFileOf(values) : null;
-  return source === null ? tlsFilesOf(values).caFile : pemsOf(source.file).ca;
+  return source === null ? tlsFilesOf(values, kubeadm).caFile : pemsOf(source.file).ca;
 }
 
 /**
- * Returns the TLS files that the user has named. If there are none, falls back to the certificates of a member on this
- * machine that was started with --address or --join.
+ * Returns the TLS files that the user has named. If there are none, falls back to those of the `kubeadm` member, or of a
+ * member on this machine that was started with --address or --join.
  */
-export function tlsFilesOf(values: OptionValues): Record<"caFile" | "certFile" | "keyFile", string | null> {
+export function tlsFilesOf(
+  values: OptionValues,
+  kubeadm: KubeadmMember | undefined,
+): Record<"caFile" | "certFile" | "keyFile", string | null> {
   const file = (name: string): string | null => setting(values, name) ?? null;
   const given = { caFile: file("cacert"), certFile: file("cert"), keyFile: file("key") };
-  if (given.caFile !== null || given.certFile !== null) return given;
+  if (hasTlsFiles(values)) return given;
+  if (kubeadm !== undefined) return kubeadm.clientTls;
+
   const directory = directoryWithCa(givenDirectory(values), process.cwd());
   return (directory === null ? null : ownCertificates(directory)) ?? given;
+}
+
+function hasTlsFiles(values: OptionValues): boolean {
+  return (setting(values, "cacert") ?? setting(values, "cert")) !== undefined;
 }
 
 /** False if the user has named endpoints and no --data-dir, and none of them is among these URLs of the local cluster. */
 export function meansLocalCluster(values: OptionValues, given: ConnectionOptions, urls: readonly string[]): boolean {
   const isListed = given.addresses.some((each) => urls.some((url) => url.endsWith(`//${addressText(each)}`)));
-  return !given.areGiven || isListed || values["data-dir"] !== undefined;
+  return !given.areGiven || isListed || values["data-dir"] !== undefined || given.kubeadm !== undefined;
 }
 
 /** Returns the data directory from --data-dir or $ETCD_DATA_DIR. */
@@ -273,7 +335,7 @@ export function setting(values: OptionValues, name: string): string | undefined 
 
 /** Parses one endpoint. Throws {@link UsageError}. */
 export function addressOf(text: string, values: OptionValues): Address {
-  const isTls = (setting(values, "cacert") ?? setting(values, "cert") ?? choiceOf(values).given) !== undefined;
+  const isTls = hasTlsFiles(values) || choiceOf(values).given !== undefined;
   try {
     return parseAddress(text.trim(), isTls);
   } catch (error) {

@@ -29,6 +29,7 @@ import {
   trustedCaOf,
 } from "../connection/connection-options.ts";
 import { clusterMismatch, HOST_MEMBER_OPTIONS, NAME_ENDPOINTS, onVoter } from "../connection/member-on-this-host.ts";
+import { KUBEADM_ADDITION } from "../kubeadm/kubeadm-advice.ts";
 import { connectToSupervisor, optionalSupervisor } from "../local/control-api.ts";
 import { localRemoveChange, localReplaceChange, localResizeChange } from "../local/member-arguments.ts";
 import {
@@ -183,22 +184,37 @@ async function run(
   });
   if (moved !== undefined)
     throw new CommandFailure(`${sentencesOf(moved)} "${ownCommand()} cluster status" prints the command`);
-  const trustedCa = trustedCaOf(values);
+  const trustedCa = trustedCaOf(values, connection);
   const usesJoinTokens =
     (trustedCa === null ? hasOwnCa(report.members) : isBuiltInCaFile(trustedCa)) &&
     report.members.every(({ peerUrls }) => peerUrls[0]!.startsWith("https:"));
   const joinStrategy = usesJoinTokens ? joinByToken(change, report, values, waitMs) : joinByFlags(report);
-  const remarks = change.toAdd.length > 0 ? unknownSettingsWarnings(report.members) : [];
-  // Without its data, the machine that began a cluster looks new, and in these two cases nothing can refuse its start.
-  for (const each of report.members) {
-    const risk = `${nameOf(each)}: started without its data, it may begin a second cluster.`;
-    if (change.toRemove.includes(each.id)) {
-      if (!change.toAdd.some((url) => each.peerUrls.includes(url))) remarks.push(`Disable the service of ${risk}`);
-    } else if (report.members.length === 1 && !usesJoinTokens)
-      remarks.push(`Add "--initial-cluster-state existing" to the flags of ${risk}`);
-  }
+  const isOfKubeadm = connection.kubeadm !== undefined;
+  const remarks = isOfKubeadm ? kubeadmRemarks(change) : remarksOn(change, report, usesJoinTokens);
   await executor.execute(change, report, { ...joinStrategy, remarks }, values, waitMs);
   return 0;
+}
+
+function remarksOn({ toAdd, toRemove }: Change, { members }: StatusReport, usesJoinTokens: boolean): string[] {
+  const remarks = toAdd.length > 0 ? unknownSettingsWarnings(members) : [];
+
+  // Without its data, the machine that began a cluster looks new, and in these two cases nothing can refuse its start.
+  for (const each of members) {
+    const risk = `${nameOf(each)}: started without its data, it may begin a second cluster.`;
+    if (toRemove.includes(each.id)) {
+      if (!toAdd.some((url) => each.peerUrls.includes(url))) remarks.push(`Disable the service of ${risk}`);
+    } else if (members.length === 1 && !usesJoinTokens) {
+      remarks.push(`Add "--initial-cluster-state existing" to the flags of ${risk}`);
+    }
+  }
+  return remarks;
+}
+
+function kubeadmRemarks({ toAdd }: Change): string[] {
+  const warning = "Warning: this command writes no manifest, so the new member would have to be started by hand.";
+  const removal =
+    'Run "kubeadm reset" on a removed node: started without its data, its member may begin a second cluster.';
+  return toAdd.length > 0 ? [warning, KUBEADM_ADDITION] : [removal, KUBEADM_ADDITION];
 }
 
 /**

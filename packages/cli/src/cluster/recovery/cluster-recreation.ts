@@ -5,9 +5,16 @@ import { memberName } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { idText, type Member } from "@quorate/membership";
 import { INSTALLED, isBesideService, isTyped } from "@quorate/server/installed-service";
 import { askOwnMember, ROUTES } from "@quorate/server/own-key-requests";
-import type { NewClusterPlan, OldWitnessAccess } from "@quorate/server/recovery";
+import type { NewClusterPlan, OldWitnessAccess, RecoveryTarget } from "@quorate/server/recovery";
 import { CommandFailure, confirmPlan, printLine, sleep, stepLines } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
+import {
+  imageWarnings,
+  KUBEADM_ADDITION,
+  startControlPlaneLines,
+  startMemberLine,
+  stopControlPlaneLines,
+} from "../kubeadm/kubeadm-advice.ts";
 import type { ControlClient } from "../local/control-api.ts";
 import { textOf } from "../option-parser.ts";
 import { directoryFlag, ownCommand, shellQuote } from "../suggested-commands.ts";
@@ -36,16 +43,14 @@ export async function recreateCluster(
   witness: OldWitnessAccess | null,
   finalCheck: () => Promise<void>,
 ): Promise<void> {
-  const { recoveryTarget, values, isRunning, local } = context;
-  const isNewMember = !recoveryTarget.hasMember && context.cachedMembers === null && local === null;
+  const { recoveryTarget, values, isRunning, local, kubeadm } = context;
+  const isNewMember = !recoveryTarget.hasMember && context.cachedMembers === null && local === null && kubeadm === null;
   if (isNewMember && givenDirectory(values) === undefined && isBesideService() && isTyped())
     throw new CommandFailure(
       `say where the data goes: for this machine's service, use sudo and --data-dir ${INSTALLED}`,
     );
   const { by, copy, own, along, left, revision } = recreation;
   const taken = [own, ...along];
-  const names = (members: readonly Pick<Member, "id" | "name">[]): string => members.map(memberName).join(", ");
-  const voters = taken.map(() => ({ isLearner: false, isReachable: true }));
   const keptWarning = await keptWitnessWarning(witness, recreation);
   const fenced = keptWarning === null ? witness : null;
   // With --to, the path is only that of the full backup to which the increments were applied.
@@ -54,7 +59,7 @@ export async function recreateCluster(
   const usersSource = isAtMoment ? "the restored data" : "the backup";
   const steps = [
     ...(fenced ? [`delete the witness's record ${fenced.recordPath}, so that no old member can lead with it`] : []),
-    `begin a new cluster of ${names(taken)} with ${data}: after this step ${quorumText(voters)}`,
+    `begin a new cluster of ${names(taken)} with ${data}: after this step ${fullQuorumText(taken)}`,
     `raise the revision to ${revision} and compact what is before, so that old watches resync`,
     ...(recoveryTarget.hasMember || along.length > 0
       ? ["keep each member's old files in aside/ of its data directory"]
@@ -94,6 +99,11 @@ export async function recreateCluster(
         "If the clock is wrong, set it first: the new revision depends on it, and may be below those that clients have seen.",
     );
   }
+  if (kubeadm !== null && !isRunning) imageWarnings(kubeadm).forEach(printLine);
+
+  // Without a quorum, the controllers have lost their leases and exited, so a rescue needs no such advice.
+  const undoesKubernetes = by === "restore" && (kubeadm !== null || copy.isOfKubernetes === true);
+  if (undoesKubernetes) printLine(stopControlPlaneLines(kubeadm));
   if (!(await confirmPlan(values))) return;
 
   // Raise the new cluster's revision further, because the old cluster may have accepted more writes while the operator
@@ -127,11 +137,26 @@ export async function recreateCluster(
     );
   }
   if (!isRunning && left.length > 0) {
-    printLine(
-      `Do not run this on the other machines: when the member here runs, "${ownCommand()} cluster resize" lets them in.`,
-    );
+    const resize = `when the member here runs, "${ownCommand()} cluster resize" lets them in.`;
+    printLine(`Do not run this on the other machines${kubeadm === null ? `: ${resize}` : `. ${KUBEADM_ADDITION}`}`);
   }
   if (!isRunning && local === null) printOwner(context);
+
+  await untilStarted(context, recreation, created, lostVoters.length > 0);
+  if (undoesKubernetes) printLine(startControlPlaneLines(kubeadm));
+}
+
+/** Waits until the new cluster serves, or says how to start it. `advisesRotation` is true if the CA is to be rotated next. */
+async function untilStarted(
+  context: RecoveryContext,
+  recreation: Recreation,
+  created: Parameters<RecoveryTarget["membersOf"]>[0],
+  advisesRotation: boolean,
+): Promise<void> {
+  const { recoveryTarget, isRunning, local, kubeadm } = context;
+  const { by, own, along, left } = recreation;
+  const taken = [own, ...along];
+
   if (local?.control) await startAll(local.control);
   else if (!isRunning) return printLine(startLines("Start it", context, recreation));
   else if (along.some(({ dataDirectory }) => dataDirectory !== undefined))
@@ -141,8 +166,8 @@ export async function recreateCluster(
     const late = members?.filter(({ clientUrls }) => clientUrls.length === 0) ?? taken;
     if (late.length === 0) {
       await untilServing(recoveryTarget.config.dataDirectory);
-      if (lostVoters.length > 0) await untilCaCanRotate(recoveryTarget.config.dataDirectory);
-      printLine(`Done: ${quorumText(voters)}.`);
+      if (advisesRotation) await untilCaCanRotate(recoveryTarget.config.dataDirectory);
+      printLine(`Done: ${fullQuorumText(taken)}.`);
       printLine(`Clients find the cluster at ${members!.flatMap(({ clientUrls }) => clientUrls).join()}`);
       break;
     }
@@ -152,10 +177,22 @@ export async function recreateCluster(
       );
     }
   }
+
   if (left.length === 0) return;
+  if (kubeadm !== null) return printLine(`The cluster is without ${names(left)}. ${KUBEADM_ADDITION}`);
+
   const all = [...taken, ...left].map(({ peerUrls }) => shellQuote(placeOf(peerUrls[0]!))).join(" ");
   const which = by === "rescue" ? "with the addresses of the new machines" : "when their machines are back";
   printLine(`To have ${taken.length + left.length} members again, ${which}:  ${ownCommand()} cluster resize ${all}`);
+}
+
+function names(members: readonly Pick<Member, "id" | "name">[]): string {
+  return members.map(memberName).join(", ");
+}
+
+/** Describes the quorum of these voters when all of them answer. */
+function fullQuorumText(voters: readonly unknown[]): string {
+  return quorumText(voters.map(() => ({ isLearner: false, isReachable: true })));
 }
 
 /** Resolves with a warning if the old cluster has a witness whose record is not to be deleted, and otherwise with null. */
@@ -203,14 +240,16 @@ function printOwner({ recoveryTarget: { owner }, cachedMembers }: RecoveryContex
 
 function startLines(
   action: string,
-  { recoveryTarget, values, local, cachedMembers }: RecoveryContext,
+  { recoveryTarget, values, local, cachedMembers, kubeadm }: RecoveryContext,
   { backups, reporters, along, left }: Recreation,
 ): string[] {
   const ready = `The data is ready. ${action}:`;
   if (local !== null) return [`${ready}  ${ownCommand()} cluster up${directoryFlag(local.directory)}`];
-  if (recoveryTarget.hasMember || cachedMembers !== null) {
+  if (recoveryTarget.hasMember || cachedMembers !== null || kubeadm !== null) {
     const hasPeers = along.length + left.length > 0;
     const warnings = hasPeers ? [NO_REHEARSAL] : copyWarnings(backups);
+    if (kubeadm !== null) return [...warnings, `The data is ready. ${startMemberLine(kubeadm)}`];
+
     return [...warnings, `${ready}  the command by which the member here is always started`];
   }
 

@@ -146,7 +146,8 @@ function finishWithoutWork(target: Target, why: string): void {
 }
 
 async function dismissAll(target: Target, values: OptionValues): Promise<void> {
-  const diverged = divergedDirectory(givenDirectory(values), process.cwd());
+  const directory = givenDirectory(values) ?? target.connection.kubeadm?.dataDirectory;
+  const diverged = divergedDirectory(directory, process.cwd());
   if (diverged === null && target.records.length === 0) return finishWithoutWork(target, "no diverged member is here");
   for (const { peerUrl, rescue, revision, cause } of target.records) {
     const what =
@@ -166,7 +167,9 @@ async function dismissAll(target: Target, values: OptionValues): Promise<void> {
 
 async function merge(target: Target, values: OptionValues, path: string | undefined): Promise<void> {
   // In this command the TLS flags are for the client port, so they must not be used as peer credentials.
-  const context = await openRecoveryContext({ ...values, cacert: undefined, cert: undefined, key: undefined }, true);
+  const withoutTls = { ...values, cacert: undefined, cert: undefined, key: undefined };
+  const ignoresKubeadm = path !== undefined || target.connection.kubeadm === undefined;
+  const context = await openRecoveryContext(withoutTls, { allowsObserver: true, ignoresKubeadm });
   try {
     const { recoveryTarget, cachedMembers, isRunning } = context;
     const source = path ?? recoveryTarget.config.dataDirectory;

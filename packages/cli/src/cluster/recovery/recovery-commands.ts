@@ -1,5 +1,6 @@
 import { lacksSpace } from "@quorate/platform";
 import { CONFIRMATION_OPTIONS, CommandFailure, throwAsFailure } from "../confirmation-prompt.ts";
+import { adviceAfterRefusal } from "../kubeadm/kubeadm-advice.ts";
 import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../option-parser.ts";
 import { IDENTITY_OPTIONS, openRecoveryContext } from "./recovery-context.ts";
 
@@ -85,7 +86,12 @@ async function run(values: OptionValues, names: readonly string[], isRescue: boo
     });
   }
   try {
-    await recover(context, isRescue, names).catch(throwRecoveryFailure);
+    await recover(context, isRescue, names).catch((error: Error) => {
+      if (context.kubeadm === null || !(error instanceof CommandFailure)) return throwRecoveryFailure(error);
+      throw new CommandFailure([...error.message.split("\n"), ...adviceAfterRefusal(error.message, context.kubeadm)], {
+        cause: error,
+      });
+    });
     return 0;
   } finally {
     context.recoveryTarget.close();

@@ -10,6 +10,12 @@ import type { CachedMemberList, RecoveryTarget } from "@quorate/server/recovery"
 import { waitNoticeAt } from "@quorate/server/wait-notice";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
+import {
+  adoptBackupSettings,
+  announce,
+  type KubeadmMember,
+  kubeadmMemberToRecover,
+} from "../kubeadm/kubeadm-member.ts";
 import { peerUrl as peerUrlOf, readClusterConfig } from "../local/cluster-config.ts";
 import { type ControlClient, connectToSupervisor, optionalSupervisor } from "../local/control-api.ts";
 import { type OptionTable, type OptionValues, textOf, UsageError } from "../option-parser.ts";
@@ -46,21 +52,34 @@ export interface RecoveryContext {
     /** The client for the supervisor of `cluster up`; null if `cluster up` is not running. */
     readonly control: ControlClient | null;
   } | null;
+  /** The member's static pod, if kubeadm runs it. */
+  readonly kubeadm: KubeadmMember | null;
+}
+
+interface ContextOptions {
+  /** True for a command that begins no cluster. Default: false. */
+  readonly allowsObserver?: boolean;
+  /** True if the command does not mean kubeadm's member. Default: false. */
+  readonly ignoresKubeadm?: boolean;
 }
 
 /**
  * Locates the member on this machine for a recovery command. The caller must close the `recoveryTarget` of the result.
- * `allowsObserver` is for a command that begins no cluster. Rejects with a user-facing Error.
+ * Rejects with a user-facing Error.
  */
-export async function openRecoveryContext(values: OptionValues, allowsObserver = false): Promise<RecoveryContext> {
+export async function openRecoveryContext(
+  values: OptionValues,
+  { allowsObserver = false, ignoresKubeadm = false }: ContextOptions = {},
+): Promise<RecoveryContext> {
   // Import the recovery module lazily, because it loads the storage engine. A static import would make shell
   // completion, which imports this file, load the engine too.
   const { isRunningIn, readCachedMemberList, RecoveryTarget } = await import("@quorate/server/recovery");
   const [caFile, certFile, keyFile] = ["cacert", "cert", "key"].map((name) => textOf(values, name));
-  const tls =
+  const givenTls =
     caFile === undefined || certFile === undefined || keyFile === undefined ? null : { caFile, certFile, keyFile };
-  if (tls === null && (caFile ?? certFile ?? keyFile) !== undefined)
+  if (givenTls === null && (caFile ?? certFile ?? keyFile) !== undefined)
     throw new UsageError("--cacert, --cert and --key belong together");
+
   const given = givenDirectory(values);
   const address = textOf(values, "address");
   const found = given ?? (address === undefined ? directoryWithData(process.cwd(), allowsObserver) : undefined);
@@ -74,8 +93,19 @@ export async function openRecoveryContext(values: OptionValues, allowsObserver =
       `there are several data directories, of which --data-dir has to name one: ${found}, ${DIRECTORY_DEFAULT}`,
     );
   }
-  let dataDirectory = found;
-  let peerUrl = textOf(values, "peer-url");
+
+  const describesNewMember = (address ?? textOf(values, "peer-url")) !== undefined;
+  const kubeadm =
+    ignoresKubeadm || describesNewMember
+      ? null
+      : await kubeadmMemberToRecover({ given, found: found ?? local?.directory });
+  if (kubeadm !== null) {
+    const taken = [...(given === undefined ? ["data directory"] : []), ...(givenTls === null ? ["certificates"] : [])];
+    announce(kubeadm, [...taken, ...adoptBackupSettings(kubeadm)]);
+  }
+
+  let dataDirectory = found ?? kubeadm?.dataDirectory;
+  let peerUrl = textOf(values, "peer-url") ?? kubeadm?.peerUrls;
   if (local !== null) {
     // Prefer a running member, then a member that has data.
     const members = [...local.members];
@@ -83,8 +113,9 @@ export async function openRecoveryContext(values: OptionValues, allowsObserver =
     const withData = members.find(([, member]) => exists(join(member.dataDirectory, "member")));
     [peerUrl, { dataDirectory }] = members[runs.indexOf(true)] ?? withData ?? members[0]!;
   }
-  const walDirectory = textOf(values, "wal-dir") ?? (process.env.ETCD_WAL_DIR || undefined);
-  const name = local?.members.get(peerUrl!)?.name;
+
+  const walDirectory = textOf(values, "wal-dir") ?? (process.env.ETCD_WAL_DIR || kubeadm?.walDirectory);
+  const name = local?.members.get(peerUrl!)?.name ?? kubeadm?.name;
   const settings = {
     name,
     address,
@@ -94,11 +125,13 @@ export async function openRecoveryContext(values: OptionValues, allowsObserver =
   };
   const defined = Object.entries(settings).filter((each): each is [string, string] => each[1] !== undefined);
   const identityFiles = [values.identity ?? []].flat().map(String);
+  const tls = givenTls ?? kubeadm?.peerTls ?? null;
   const recoveryTarget = await RecoveryTarget.open({ settings: new Map(defined), tls, identityFiles, allowsObserver });
+
   const isRunning = await isRunningIn(recoveryTarget.config.dataDirectory);
   const cachedMembers = readCachedMemberList(recoveryTarget.config.dataDirectory);
   const waitNotice = isRunning ? await waitNoticeAt(clientAddressOf(cachedMembers)) : null;
-  return { recoveryTarget, values, isRunning, waitNotice, cachedMembers, local };
+  return { recoveryTarget, values, isRunning, waitNotice, cachedMembers, local, kubeadm };
 }
 
 /**

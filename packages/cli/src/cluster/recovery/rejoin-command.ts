@@ -18,6 +18,7 @@ import {
 } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS, givenDirectory, resolveConnection } from "../connection/connection-options.ts";
 import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
+import { announce, kubeadmMemberToRecover } from "../kubeadm/kubeadm-member.ts";
 import { ChangeExecutor, memberStatesIn } from "../membership/change-executor.ts";
 import { replaceChange } from "../membership/member-arguments.ts";
 import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../option-parser.ts";
@@ -75,7 +76,7 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
   const request = text === null ? { peerUrls: [] } : requestIn(text);
   // Imported lazily: this module loads much of the server, and shell completion imports this file.
   const { readCachedMemberList, switchOutcomeIn } = await import("@quorate/server/recovery");
-  const directory = givenDirectory(values) ?? directoryWithData(process.cwd());
+  const directory = givenDirectory(values) ?? directoryWithData(process.cwd()) ?? (await kubeadmDirectory());
   const cachedMembers = directory === undefined ? null : readCachedMemberList(directory);
   if (directory === undefined || cachedMembers === null) {
     const location = directory === undefined ? "here" : `in ${directory}`;
@@ -181,4 +182,10 @@ function requestIn(text: string): ReturnType<typeof switchRequestIn> {
       cause: error,
     });
   }
+}
+
+async function kubeadmDirectory(): Promise<string | undefined> {
+  const member = await kubeadmMemberToRecover({ given: undefined, found: undefined });
+  if (member !== null) announce(member, ["data directory"]);
+  return member?.dataDirectory;
 }

@@ -6,6 +6,7 @@ import { isElectableWithWitness, type WitnessReading } from "@quorate/lifecycle/
 import type { Member } from "@quorate/membership";
 import type { CachedMemberList, Copy, OldWitnessAccess, RunningPeer } from "@quorate/server/recovery";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
+import { KUBEADM_ADDITION } from "../kubeadm/kubeadm-advice.ts";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
 import type { RecoveryContext } from "./recovery-context.ts";
 
@@ -51,7 +52,7 @@ export async function rejectIfElectable(
  * running, or if starting this machine's member would complete a quorum and `canStart` returns true.
  */
 export async function hasLeaderStill(
-  { recoveryTarget }: RecoveryContext,
+  { recoveryTarget, kubeadm }: RecoveryContext,
   cachedMembers: CachedMemberList,
   canStart: (running: readonly RunningPeer[]) => boolean = () => false,
 ): Promise<boolean> {
@@ -81,9 +82,8 @@ export async function hasLeaderStill(
       if (isOwnLeaderless && (await recoveryTarget.replacementClusterOf(cachedMembers)) !== null) return false;
       const viewOf = (id: bigint) => running.find(({ member }) => member.id === id)?.report?.witness;
       const reported = memberStates.map((each) => ({ ...each, witness: viewOf(each.id) }));
-      printLine(
-        `There is nothing to rescue: ${quorumText(reported)}. "${ownCommand()} cluster replace" is for single members.`,
-      );
+      const forOne = kubeadm === null ? `"${ownCommand()} cluster replace" is for single members.` : KUBEADM_ADDITION;
+      printLine(`There is nothing to rescue: ${quorumText(reported)}. ${forOne}`);
       return true;
     }
     const mayElect = hasMajority(memberStates) || running.some(mayGetWitnessVote);

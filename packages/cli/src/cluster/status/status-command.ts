@@ -26,6 +26,7 @@ import {
 } from "../connection/connection-options.ts";
 import { type Address, addressText, parseAddress } from "../connection/endpoint-client.ts";
 import { clusterMismatch, HOST_MEMBER_OPTIONS, NAME_ENDPOINTS } from "../connection/member-on-this-host.ts";
+import { withKubeadmAdvice } from "../kubeadm/kubeadm-advice.ts";
 import { type OptionValues, type Subcommand, textOf, UsageError } from "../option-parser.ts";
 import { type CommandFormatter, commandFormatterFor } from "../suggested-commands.ts";
 import { trustedCaFindings } from "./ca-validity-check.ts";
@@ -75,7 +76,7 @@ async function run(values: OptionValues): Promise<number> {
     throw new UsageError(`--write-out must be table or json, not ${JSON.stringify(format)}`);
   }
   const connection = await resolveConnection(values);
-  const { addresses, areGiven, credentials, local } = connection;
+  const { addresses, areGiven, credentials, local, kubeadm } = connection;
   // Beside named endpoints, a data directory supplies only certificates. A diverged member's names the other members.
   const given = areGiven ? undefined : givenDirectory(values);
   let uncheckedDirectory = given === undefined || divergedDirectory(given, process.cwd()) !== null ? undefined : given;
@@ -113,9 +114,9 @@ async function run(values: OptionValues): Promise<number> {
     const found = diagnoseStatus(seen, Date.now(), [
       ...(await waitFindings(seen)),
       ...atPeerPorts,
-      ...trustedCaFindings(trustedCaOf(values), Date.now()),
+      ...trustedCaFindings(trustedCaOf(values, connection), Date.now()),
     ]);
-    const diagnosis = withRestarts(found, await restartableMembers(report));
+    const diagnosis = kubeadm ? withKubeadmAdvice(found) : withRestarts(found, await restartableMembers(report));
     const { health, findings } = diagnosis;
     const observerIds = report && observersOf(report).map(({ id }) => id);
     const security = values.security !== true ? undefined : report === null ? [] : securityChecksOf(report);

@@ -24,12 +24,13 @@ const ABOUT_QUORUM: readonly FindingKind[] = ["no-quorum", "no-leader", "unreach
 /** Resolves with no findings unless the endpoints are those of a cluster that has a member here. */
 export async function findingsAtPeerPorts(values: OptionValues, connection: ConnectionOptions): Promise<Finding[]> {
   try {
-    const given = givenDirectory(values);
+    const { kubeadm } = connection;
+    const given = givenDirectory(values) ?? kubeadm?.dataDirectory;
     const list = cachedListIn(given ?? directoryWithData(process.cwd()) ?? DIRECTORY_DEFAULT);
     const urls = list?.members.flatMap(({ clientUrls }) => clientUrls) ?? [];
     // A cluster in which no member has published a client URL is still forming, and has lost nothing.
     if (list === undefined || urls.length === 0 || !meansLocalCluster(values, connection, urls)) return [];
-    const { caFile, certFile, keyFile } = tlsFilesOf(values);
+    const { caFile, certFile, keyFile } = kubeadm?.peerTls ?? tlsFilesOf(values, undefined);
     const tls = caFile === null || certFile === null || keyFile === null ? null : { caFile, certFile, keyFile };
     const { reportsAtPeerPorts } = await import("@quorate/server/recovery");
     const members = await reportsAtPeerPorts(list, tls);
