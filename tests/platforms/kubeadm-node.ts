@@ -11,7 +11,7 @@
  * its probes pass.
  */
 import { createHash } from "node:crypto";
-import { mkdirSync, readdirSync, readFileSync, symlinkSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
@@ -30,6 +30,8 @@ export const PROGRAMS: Readonly<Record<string, string>> = {
 };
 const PODS = "/api/v1/namespaces/kube-system/pods";
 const COMMAND_TIMEOUT_MS = 300_000;
+/** A node sees all processes of the host. Its own are those in its network namespace. */
+const PGREP_OF_NODE = '#!/bin/sh\nexec /usr/bin/pgrep --ns $$ --nslist net "$@"\n';
 
 interface Probe {
   readonly httpGet: { readonly host: string; readonly path: string; readonly port: string; readonly scheme: string };
@@ -92,6 +94,7 @@ export class KubeadmNode {
     for (const path of "dev proc root tmp opt/bin opt/quorate etc/kubernetes/manifests".split(" ")) {
       mkdirSync(this.path(path), { recursive: true });
     }
+    writeFileSync(this.path("/opt/bin/pgrep"), PGREP_OF_NODE, { mode: 0o755 });
     this.#kubelet = this.#runKubelet();
   }
 

@@ -317,6 +317,8 @@ describe("a new cluster", { skip, timeout: TIMEOUT_MS }, () => {
     await type(first!, `${removal} --yes\n${deletion}`);
     // The pod garbage collector does this in a real cluster.
     await type(first!, "kubectl -n kube-system delete pod etcd-cp3 --force");
+    // Without a configured address, kubeadm wants a default route. No host has this gateway's address.
+    await type(first!, `/usr/sbin/ip route add default via ${first!.address.replace(/\d+$/, "253")}`);
 
     assert.match(
       await type(first!, block("--print-join-command")),
