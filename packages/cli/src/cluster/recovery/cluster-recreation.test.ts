@@ -28,7 +28,7 @@ test("the old witness's record is deleted after the last check, and before the r
   };
   const own = { id: 1n, name: "m1", peerUrls: [] };
   const plan = { by: "rescue", copy: { path: "/data" }, own, along: [], left: [], others: [], revision: 9 };
-  const context = { recoveryTarget, values: { yes: true }, isRunning: false, local: null };
+  const context = { recoveryTarget, values: { yes: true }, isRunning: false, local: null, kubeadm: null };
   const finalCheck = async (): Promise<void> => void done.push("check");
   await assert.rejects(recreateCluster(context as never, plan as never, witness as never, finalCheck), /crashed/);
   assert.deepEqual(done, ["check", "delete", "install"]);
@@ -49,7 +49,7 @@ test("the start on a new machine has the settings of the old members that run, o
     lockMembers: async () => null,
   };
   const values = { yes: true, "data-dir": "/new" };
-  const context = { recoveryTarget, values, isRunning: false, local: null, cachedMembers: null };
+  const context = { recoveryTarget, values, isRunning: false, local: null, kubeadm: null, cachedMembers: null };
   const printedWith = async (...reporters: object[]): Promise<string> => {
     printed = "";
     const own = { id: 1n, name: "m1", peerUrls: [] };
