@@ -75,10 +75,7 @@ test("an entry that deletes very many keys causes no backpressure, but other wri
   const unflushedBytes = 4 * 1024 * 1024;
   start({ ...FULL_QUEUE_LIMITS, unflushedBytes });
   const value = Buffer.alloc(64 * 1024);
-  const keys = {
-    copyTombstone: (_key, _into, at) => at + 30,
-    readTombstone: (_key, _main, _sub, _into, at) => at + 30,
-  };
+  const keys = { copyTombstone: () => 0, readTombstone: () => 0 };
   for (let sub = 0; sub < 260_000; sub++) backend.appendTombstone(2, sub, 30, sub, keys);
   assert.equal(writeBehind.isLagging, false, "while it is applied");
   backend.applied(1, 1);

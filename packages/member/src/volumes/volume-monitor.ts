@@ -208,7 +208,7 @@ export class VolumeMonitor {
     return {
       appliedIndex: backend.appliedIndex,
       databaseBytes: backend.storage.diskBytes(),
-      unflushedBytes: backend.unflushedBytes,
+      unflushedBytes: backend.unstoredBytes,
       walBytes: wal.allocatedBytes,
       walWrittenBytes: wal.writtenBytes,
       segmentBytes: wal.segmentBytes,
@@ -271,7 +271,7 @@ export class VolumeMonitor {
     }
     // Work out how far the WAL may grow. Space for the next database commit is set aside first, and the WAL grows only
     // by whole segments.
-    const leftBytes = writableBytes - (this.#isWalSeparate || state.isStorageFull ? 0 : state.backend.unflushedBytes);
+    const leftBytes = writableBytes - (this.#isWalSeparate || state.isStorageFull ? 0 : state.backend.unstoredBytes);
     this.#walGrowthBytes = Math.max(0, Math.floor(leftBytes / wal.segmentBytes)) * wal.segmentBytes;
     const headroomBytes = this.#walGrowthBytes + wal.preparedBytes;
     this.#walFullAtBytes = isShort ? wal.writtenBytes + headroomBytes : Number.POSITIVE_INFINITY;

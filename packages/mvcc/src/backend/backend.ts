@@ -87,6 +87,8 @@ export class Backend {
   readonly #copiedTombstoneBytesMax: number;
   /** The bytes of the tombstones that were copied into the record buffer since the last flush began. */
   #copiedTombstoneBytes = 0;
+  /** Running totals of the sizes of the tombstones in runs: all that were added, sealed and flushed. */
+  readonly #runBytes = { added: 0, sealed: 0, flushed: 0 };
 
   #appliedIndex: number;
   #appliedTerm: number;
@@ -182,6 +184,11 @@ export class Backend {
     );
   }
 
+  /** What those changes will add to storage, uncompressed. Unlike {@link unflushedBytes}, it has the keys of runs. */
+  get unstoredBytes(): number {
+    return this.unflushedBytes + this.#runBytes.added - this.#runBytes.flushed;
+  }
+
   /** Returns the database size reported to clients, which is never less than the size in use. */
   sizeBytes(): number {
     return Math.max(this.storage.sizeBytes(), this.sizeInUseBytes());
@@ -189,7 +196,7 @@ export class Backend {
 
   /** Returns the database size in use, including changes that are not yet durable. */
   sizeInUseBytes(): number {
-    return this.storage.sizeInUseBytes() + this.unflushedBytes;
+    return this.storage.sizeInUseBytes() + this.unstoredBytes;
   }
 
   /** Copies the record into the record buffer and returns its position. Revisions must be strictly ascending. */
@@ -226,6 +233,7 @@ export class Backend {
     }
 
     this.#countRecord();
+    this.#runBytes.added += sizeBytes;
     return this.#recordBuffer.addToRun(main, sub, sizeBytes, keyId, keys);
   }
 
@@ -286,6 +294,7 @@ export class Backend {
     this.#appliedTerm = term;
     this.#sealedPosition = this.#recordBuffer.endPosition;
     this.#sealedRecordCount = this.#recordCount;
+    this.#runBytes.sealed = this.#runBytes.added;
     this.#sealedDrops = this.#drops.length;
     if (this.#openChanges.count > 0) this.#sealedChanges.mergeFrom(this.#openChanges);
   }
@@ -363,6 +372,7 @@ export class Backend {
     const index = this.#appliedIndex;
     const term = this.#appliedTerm;
     const position = this.#sealedPosition;
+    const runBytes = this.#runBytes.sealed;
     const changes = this.#sealedChanges;
     this.revisionMetadata.takeChanges((key, value) => changes.put("stamps", key, value));
     const unreadableDrops = this.#unreadableDrops.splice(0);
@@ -405,6 +415,7 @@ export class Backend {
         return;
       }
       this.#recordBuffer.flushedTo(position);
+      this.#runBytes.flushed = runBytes;
       this.#flushedIndex = index;
       this.#flushedTerm = term;
       this.#clearBatch();

@@ -140,6 +140,7 @@ test("the tombstones of a large delete take 8 bytes each until they are flushed,
 
   it.store.deleteRange(deleteRange("1", "2"));
   assert.ok(it.backend.unflushedBytes < 8100, `${it.backend.unflushedBytes} bytes`);
+  assert.ok(it.backend.unstoredBytes > 1000 * 500, "the disk needs space for the keys");
 
   const key = Buffer.from(keyOf(777));
   const { index } = it.store;

@@ -33,7 +33,7 @@ function open(fileBytes: number, mayWait = true) {
   };
   /** Runs the pending compactions, and calls `between` between their steps. */
   const finish = async (budget: () => number, between = (): void => {}): Promise<void> => {
-    while (store.compactionStep(budget(), mayWait)) {
+    while (store.compactionStep(budget(), mayWait) || store.isCompactionWaiting) {
       between();
       await new Promise(setImmediate);
     }
