@@ -1,9 +1,11 @@
 /** Members apply a large delete within the memory limit of a small container. */
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { test } from "node:test";
+import { promisify } from "node:util";
 import { DeleteRangeRequest, DeleteRangeResponse, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { MemoryCgroup, withoutMemoryCgroups } from "./harness/memory-cgroup.ts";
-import { CTL_TIMEOUTS, freePorts, runQuorate, ServerProcess } from "./harness/processes.ts";
+import { freePorts, MAIN, NODE, ServerProcess } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
 
 const KEY_COUNT = 800_000;
@@ -25,6 +27,7 @@ async function fill(calls: Calls): Promise<void> {
 
 test("three members in 256 MiB each delete 800,000 keys at once, restart, and free the history", {
   skip: withoutMemoryCgroups(),
+  timeout: 540_000,
 }, async (t) => {
   const cluster = [];
   for (const name of ["a", "b", "c"]) cluster.push({ name, ports: await freePorts() });
@@ -50,14 +53,9 @@ test("three members in 256 MiB each delete 800,000 keys at once, restart, and fr
   const restarted = await ServerProcess.quorate({ ...starts[2]!, directory: processes[2]!.directory });
   processes.push(restarted);
 
-  const freed = await runQuorate([
-    "space",
-    "free",
-    "--history",
-    "--yes",
-    `--endpoints=${restarted.endpoint}`,
-    ...CTL_TIMEOUTS,
-  ]);
+  // `runQuorate` would replace the long timeout that this command has for a large compaction.
+  const words = ["space", "free", "--history", "--yes", `--endpoints=${restarted.endpoint}`];
+  const freed = await promisify(execFile)(NODE, [MAIN, ...words]);
   assert.match(freed.stdout, /Writes work/, freed.stderr);
   for (const { ports } of starts) {
     const own = new Calls(ports.client);
