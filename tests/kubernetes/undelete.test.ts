@@ -324,12 +324,16 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
     await plane.call("DELETE", WEB);
     await untilPods(2);
     await untilCompacted();
+    await type(`${shown("deployments/shop/web")} --yes`);
+    await untilPods(4);
+
+    await plane.call("DELETE", WEB);
+    await untilPods(2);
+    await untilCompacted();
     const print = shown("-w yaml");
     await type(print);
     const { stdout } = await type("kubectl apply --dry-run=server -f web.yaml");
     assert.equal(stdout, "deployment.apps/web created (server dry run)\n");
-    await type(`${shown("deployments/shop/web")} --yes`);
-    await untilPods(4);
 
     await plane.stop();
     await store.end("SIGTERM");
