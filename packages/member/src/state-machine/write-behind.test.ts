@@ -75,7 +75,8 @@ test("an entry that deletes very many keys causes no backpressure, but other wri
   const unflushedBytes = 4 * 1024 * 1024;
   start({ ...FULL_QUEUE_LIMITS, unflushedBytes });
   const value = Buffer.alloc(64 * 1024);
-  const keys = { copyTombstone: () => 0, readTombstone: () => 0 };
+  const endOf = (...args: unknown[]): number => (args.at(-1) as number) + 30;
+  const keys = { copyTombstone: endOf, readTombstone: endOf };
   for (let sub = 0; sub < 260_000; sub++) backend.appendTombstone(2, sub, 30, sub, keys);
   assert.equal(writeBehind.isLagging, false, "while it is applied");
   backend.applied(1, 1);
