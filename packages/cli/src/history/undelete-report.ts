@@ -236,10 +236,10 @@ export function undeleteCommandLine(typed: FlagValues, words: readonly string[])
  */
 export function resumeHint(values: FlagValues, period: Period): string {
   if (values.isSet("revision")) return "The same command resumes from there.";
-  const [since, until] = [period.since, period.until].map(({ timeMs, revision = period.lastRevision }) =>
-    shellQuote(timeMs === undefined ? `${revision}` : unambiguousTimeText(timeMs)),
-  );
-  return `The same command with --since ${since} --until ${until} resumes from there.`;
+
+  const wordOf = ({ timeMs, revision = period.lastRevision }: Period["since" | "until"]): string =>
+    shellQuote(timeMs === undefined ? `${revision}` : unambiguousTimeText(timeMs));
+  return `The same command with --since ${wordOf(period.since)} --until ${wordOf(period.until)} resumes from there.`;
 }
 
 function givenFlags(values: FlagValues, ...names: readonly string[]): string[] {

@@ -73,7 +73,7 @@ async function propose(task: Task): Promise<Proposal> {
     plan.lack(place, "its deletion has no recorded time, and may be outside the period. Give --since a revision");
   }
 
-  // What is unknown before the deletion of the one selected object or namespace does not matter.
+  // A gap that ends before the selected object's or namespace's deletion began cannot affect the plan.
   const gaps = past.gaps.filter(({ until }) => until >= plan.firstRelevantRevision);
   const uncovered = gaps.map(gapText);
   if (past.unknownEnd !== null) uncovered.push(past.unknownEnd);

@@ -9,7 +9,7 @@
  *     old claim     ──────────────────┤ deleted                                  stays deleted
  *     Secret        ──────────────────┤ deleted    ───────────────┤ deleted      the second comes back
  *
- * Of any other key, the last deletion in the period counts.
+ * For every other key, the plan undoes the last deletion in the period.
  */
 import { type DeletedKey, type Deletion, type DeletionHistory, isDuring } from "./deletion-history.ts";
 import { isRecord, type Selection } from "./selection.ts";
@@ -66,7 +66,7 @@ function undoneAsWhole(path: string, history: DeletionHistory, selection: Select
   const deletion = history.deletionsAt(path).findLast(isInPeriod);
   if (deletion === undefined || !selection.has(deletion.key.place)) return undefined;
 
-  // The API server marks a container before it empties it. Whoever deletes the keys themselves may do so in any order.
+  // The API server marks a container before it empties it. A client of the store may delete keys in any order.
   const wasMadeByKubernetes = deletion.isMarked || deletion.isEndUndated === true;
   return wasMadeByKubernetes ? deletion : undefined;
 }

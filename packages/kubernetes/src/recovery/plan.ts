@@ -11,7 +11,7 @@ export interface CreateStep {
   readonly place: Place;
   /** It has nothing that the API server sets. */
   readonly object: ApiObject;
-  /** Who owned its fields. */
+  /** The `managedFields` to restore after the object is created. */
   readonly managers: readonly ManagedFields[];
   readonly deletion: Deletion;
 }

@@ -132,7 +132,7 @@ export async function defaultConnectionFlags(dataDirectory?: string): Promise<st
 
 /** Like {@link defaultConnectionFlags} for `quorate ctl`, which has no default but kubeadm's member and etcdctl's. */
 export async function kubeadmConnectionFlags(): Promise<string[]> {
-  // Whoever types a command beside a development cluster does not mean the store of Kubernetes.
+  // A user in the directory of a development cluster does not mean Kubernetes' store.
   if (existsForThisUser(resolve(DIRECTORY_DEFAULT, "cluster.json"))) return [];
 
   const kubeadm = await kubeadmMemberFor({}, null);
