@@ -403,7 +403,8 @@ export class StateMachine {
       whenFlushed: (done) => this.whenFlushed(done),
       released: () => this.#compaction.run(),
     });
-    return new WriteBehind({ backend, wal, logStorage, indexCheckpoint, walWriter }, this.#options, {
+    const keyIndex = store.index;
+    return new WriteBehind({ backend, keyIndex, wal, logStorage, indexCheckpoint, walWriter }, this.#options, {
       ...this.#callbacks,
       confState: () => this.#state.confState,
 

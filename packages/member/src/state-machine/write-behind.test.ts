@@ -30,6 +30,7 @@ function start(limits: QueueLimits): void {
   const logStorage = { sizeBytes: 0, firstIndex: () => 1, compact: () => {} };
   const deps = {
     backend,
+    keyIndex: { liveBytes: 0 },
     walWriter,
     logStorage,
     wal: null,

@@ -42,6 +42,7 @@ export type WriteBehindOptions = Pick<
 
 export interface WriteBehindDeps {
   readonly backend: Backend;
+  readonly keyIndex: { readonly liveBytes: number };
   readonly walWriter: WalWriter;
   readonly logStorage: MemoryLogStorage;
   readonly wal: Wal;
@@ -284,7 +285,7 @@ export class WriteBehind {
   }
 
   #flush(): void {
-    const { backend } = this.#deps;
+    const { backend, keyIndex } = this.#deps;
     if (backend.isFlushing || this.#isAbandoned) return;
     this.#flushing = this.#waiters;
     this.#waiters = [];
@@ -313,7 +314,7 @@ export class WriteBehind {
       // backpressure may be blocking Consensus.
       else if (backend.appliedIndex > backend.flushedIndex || backend.unflushedCount > 0) this.#flushLater();
       this.#callbacks.flushed(this.#options.clock.monotonicMs() - startedMs, this.#flushedMetadata());
-    });
+    }, keyIndex.liveBytes);
   }
 
   #rejected(error: StorageFullError): void {

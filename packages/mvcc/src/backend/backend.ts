@@ -355,8 +355,10 @@ export class Backend {
    * Starts a durable commit of everything up to the last `applied` call. Only one flush may run at a time, and `done`
    * is never called synchronously. A {@link StorageFullError} leaves the state as it was before the call. After any
    * other error the process should exit, and every later flush reports the same error.
+   *
+   * @param liveBytes The size of the store's live records, by which the cache is sized. Default: the cache's maximum.
    */
-  flush(done: (error: Error | null) => void): void {
+  flush(done: (error: Error | null) => void, liveBytes?: number): void {
     assert(!this.#isFlushing, "one flush at a time");
     assert(!this.#isScanning, "no flush during a scan");
     this.#isFlushing = true;
@@ -414,7 +416,7 @@ export class Backend {
         done(error);
         return;
       }
-      this.#recordBuffer.flushedTo(position);
+      this.#recordBuffer.flushedTo(position, liveBytes);
       this.#runBytes.flushed = runBytes;
       this.#flushedIndex = index;
       this.#flushedTerm = term;

@@ -152,3 +152,15 @@ test("flushed large records fill only a part of the cache, and small ones all of
   };
   assert.deepEqual([cachedKib(12_000), cachedKib(300)], [128, 1024]);
 });
+
+test("the cache grows to twice the live records, between a sixteenth of its size and all of it", () => {
+  const cachedKib = (liveKib: number): number => {
+    const log = new RecordBuffer(16 * 1024, 1024 * 1024);
+    for (let main = 1; log.endPosition < 2 * 1024 * 1024; main++) {
+      add(log, main, 0, "x".repeat(300));
+      log.flushedTo(log.endPosition, liveKib * 1024);
+    }
+    return log.memoryBytes / 1024;
+  };
+  assert.deepEqual([0, 128, 4096].map(cachedKib), [64, 256, 1024]);
+});

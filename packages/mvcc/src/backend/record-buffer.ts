@@ -118,6 +118,12 @@ export const RECORD_BYTES_MAX: number = 512 * 1024 * 1024 + 4096;
  */
 const LARGE_RECORDS_SHARE = 1 / 8;
 const SMALL_RECORD_BYTES = 2048;
+/**
+ * Reads mostly want live records, and a cache that is much larger than those holds only history. So it grows beyond
+ * this share of its size only up to {@link LIVE_BYTES_FACTOR} times the live records (bench/steady-memory.ts).
+ */
+const SMALL_STORE_SHARE = 1 / 16;
+const LIVE_BYTES_FACTOR = 2;
 
 /** Visits the unflushed records. */
 export interface BufferVisitor extends Pick<RecordVisitor, "visit"> {
@@ -142,6 +148,7 @@ export class RecordBuffer {
   #memoryBytes = 0;
   /** The number of records in the chunks in use. */
   #recordCount = 0;
+  #liveBytes: number = Number.POSITIVE_INFINITY;
   #lastMain = -1;
   #lastSub = 0;
   /** The position of the newest run of tombstones, and the source of all runs' keys. -1 and null before the first. */
@@ -313,10 +320,12 @@ export class RecordBuffer {
 
   /**
    * Marks all records before `position` as readable from storage, then evicts the chunks that exceed the cache size.
+   * `liveBytes` is the size of all live records, in memory or not. Default: unknown, which allows the whole cache.
    */
-  flushedTo(position: number): void {
+  flushedTo(position: number, liveBytes: number = Number.POSITIVE_INFINITY): void {
     assert(position <= this.#end, "the flushed position is at most the end");
     if (position > this.#flushed) this.#flushed = position;
+    this.#liveBytes = liveBytes;
     this.#evictFor(0);
   }
 
@@ -391,8 +400,9 @@ export class RecordBuffer {
 
   /** Evicts flushed chunks until the cache has space for `addedBytes`. */
   #evictFor(addedBytes: number): void {
-    const usefulBytes = Math.max(this.#cacheBytes * LARGE_RECORDS_SHARE, this.#recordCount * SMALL_RECORD_BYTES);
-    const limitBytes = Math.min(this.#cacheBytes, usefulBytes);
+    const byRecordSize = Math.max(this.#cacheBytes * LARGE_RECORDS_SHARE, this.#recordCount * SMALL_RECORD_BYTES);
+    const byLiveData = Math.max(this.#cacheBytes * SMALL_STORE_SHARE, this.#liveBytes * LIVE_BYTES_FACTOR);
+    const limitBytes = Math.min(this.#cacheBytes, byRecordSize, byLiveData);
     while (this.#memoryBytes + addedBytes > limitBytes && this.#evictFirst());
   }
 
