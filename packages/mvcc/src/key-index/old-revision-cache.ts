@@ -242,12 +242,15 @@ export class CompactionFilter {
     const found = this.#found.get(slot);
     if (found !== UNKNOWN) return found;
     const nodes = this.#nodes;
-    let node = this.#slab.newest(slot);
+    const newest = this.#slab.newest(slot);
+    let node = newest;
     while (node !== NONE && nodes.main(node) > this.#revision) {
       node = nodes.older(node);
       this.walked++;
     }
-    if (node !== NONE) this.#found.set(slot, node);
+
+    // Only a walk is worth remembering. A compaction must also fit into a member whose memory is full.
+    if (node !== NONE && node !== newest) this.#found.set(slot, node);
     return node;
   }
 }
