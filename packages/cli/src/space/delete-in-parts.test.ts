@@ -39,9 +39,9 @@ const keysOf = (count: number, lengthOf: (at: number) => number): Buffer[] =>
   Array.from({ length: count }, (_, at) => Buffer.from(`k${1e6 + at}`.padEnd(lengthOf(at), ".")));
 
 test("every part is a small delete, also where long names follow short ones", async () => {
-  assert.deepEqual(await compactionsFor(keysOf(45_020, (at) => (at < 45_000 ? 104 : LONGEST_NAME))), []);
+  assert.deepEqual(await compactionsFor(keysOf(35_020, (at) => (at < 35_000 ? 104 : LONGEST_NAME))), []);
 });
 
-test("the tombstones are compacted after 200,000 keys, and then whenever the count has doubled", async () => {
-  assert.deepEqual(await compactionsFor(keysOf(500_000, () => 8)), [212_767, 432_767]);
+test("the tombstones are compacted after 40,000 keys, and then whenever the count has doubled", async () => {
+  assert.deepEqual(await compactionsFor(keysOf(500_000, () => 8)), [40_095, 84_095, 172_095, 348_095]);
 });

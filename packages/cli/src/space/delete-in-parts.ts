@@ -7,13 +7,15 @@ import type { Session } from "../ctl/session.ts";
 import { longCallLimits } from "./member-usage.ts";
 
 /** The limits of one part. Each is a small delete, even for release 1.2.0, which needs each name and 75 bytes more. */
-const PART_KEYS = 20_000;
-const PART_NAME_BYTES = SMALL_DELETE_BYTES / 2;
+const PART_KEYS = 4000;
+/** This is also less than a request, which holds the prefix and the part's last name. */
+const PART_NAME_BYTES = SMALL_DELETE_BYTES / 4;
 /**
- * A tombstone takes memory until it is compacted. The first compaction comes after this many keys, and each later one
- * when the count has doubled, because the earlier compactions have freed the memory for that many.
+ * A tombstone takes memory until it is compacted. The first compaction comes after this many keys, whose tombstones
+ * fit in a full container, and each later one when the count has doubled, because
+ * the earlier compactions have freed the memory for that many.
  */
-const FIRST_COMPACTION_KEYS = 200_000;
+const FIRST_COMPACTION_KEYS = 40_000;
 
 /** The number of deleted keys, and the store's revision afterwards. */
 export interface Deleted {
