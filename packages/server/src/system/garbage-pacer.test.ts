@@ -184,3 +184,9 @@ test("garbage stays within a small memory limit, although an incremental collect
   const heap = heapWith({ busy: 0.9, startFullCollection: () => {} }).run(1, 300 * MIB);
   assert.ok(heap.peakGarbageBytes <= 45 * MIB, String(heap.peakGarbageBytes));
 });
+
+test("a heap that nearly fills the memory limit keeps little garbage, and is trimmed however busy the event loop is", () => {
+  const heap = heapWith({ busy: 0.9, liveBytes: 160 * MIB }).run(1, 256 * MIB);
+  assert.ok(heap.peakGarbageBytes <= 5 * MIB);
+  assert.equal(heap.trims, heap.fullCollections);
+});

@@ -10,6 +10,7 @@
  *   is short.
  * - An incremental collection can fall behind a burst of large requests. Before that exhausts a small memory limit, a
  *   full collection blocks the event loop.
+ * - A heap that fills most of the memory limit has no room for garbage or free pages, so both go early, at a cost in speed.
  * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
  *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
  * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
@@ -78,6 +79,9 @@ const LIMIT_SHARE = 1 / 8;
  */
 const URGENT_LIMIT_SHARE = 1 / 7;
 const URGENT_OBJECT_BYTES_MAX = 128 * MIB;
+/** A heap of this share of the memory limit is nearly full. It is collected whenever it has grown by the second share. */
+const NEARLY_FULL_LIMIT_SHARE = 0.6;
+const NEARLY_FULL_GROWTH_SHARE = 1 / 64;
 
 /** A busy period is over when the event loop has had time to spare for this long. */
 const BUSY_PERIOD_END_MS = 10_000;
@@ -101,6 +105,8 @@ export class GarbagePacer {
   #oldBufferBytes = Number.POSITIVE_INFINITY;
   /** The smallest size of the buffers since the last full collection, which approximates the live buffers. */
   #liveBufferBytes = Number.POSITIVE_INFINITY;
+  /** The same for objects and buffers together. */
+  #liveBytes = Number.POSITIVE_INFINITY;
   #isCollecting = false;
   #isBusy = false;
   #isGrowthAllowed = false;
@@ -130,11 +136,14 @@ export class GarbagePacer {
     this.#oldBufferBytes = Math.min(this.#oldBufferBytes, bufferBytes);
     this.#liveBufferBytes = Math.min(this.#liveBufferBytes, bufferBytes);
     const totalBytes = objectBytes + bufferBytes;
+    this.#liveBytes = Math.min(this.#liveBytes, totalBytes);
     const youngBytes = Math.max(objectBytes - this.#oldObjectBytes, bufferBytes - this.#oldBufferBytes);
     const isUrgent = bufferBytes - this.#liveBufferBytes >= this.#limitBytes * URGENT_LIMIT_SHARE;
     if (isUrgent && objectBytes <= URGENT_OBJECT_BYTES_MAX) {
       this.#heap.collectAll();
       this.#liveBufferBytes = Number.POSITIVE_INFINITY;
+    } else if (this.#isNearlyFull(totalBytes, objectBytes)) {
+      this.#collectNearlyFull(totalBytes);
     } else if (totalBytes >= PACED_BYTES_MIN && youngBytes >= (this.#isBusy ? BUSY_YOUNG_BYTES : YOUNG_BYTES)) {
       this.#collect();
     }
@@ -153,6 +162,16 @@ export class GarbagePacer {
     const isIdle = !isActive && objectBytes < PACED_BYTES_MIN && !this.#isCollecting;
     if (isIdle && this.#sinceFullMs >= QUIET_FULL_INTERVAL_MS) this.#startFullCollection(() => this.#heap.rest());
     return delayMs;
+  }
+
+  /** A heap of many objects does not count, because each of its full collections takes too long. */
+  #isNearlyFull(totalBytes: number, objectBytes: number): boolean {
+    return totalBytes >= this.#limitBytes * NEARLY_FULL_LIMIT_SHARE && objectBytes <= URGENT_OBJECT_BYTES_MAX;
+  }
+
+  #collectNearlyFull(totalBytes: number): void {
+    const hasGrown = totalBytes - this.#liveBytes >= this.#limitBytes * NEARLY_FULL_GROWTH_SHARE;
+    if (hasGrown && !this.#isCollecting) this.#startFullCollection(() => this.#heap.rest());
   }
 
   #releaseAfterBusyPeriod(elapsedMs: number): void {
@@ -195,6 +214,7 @@ export class GarbagePacer {
     this.#heap.startFullCollection(() => {
       this.#isCollecting = false;
       this.#liveBufferBytes = Number.POSITIVE_INFINITY;
+      this.#liveBytes = Number.POSITIVE_INFINITY;
       done?.();
     });
   }
