@@ -142,7 +142,7 @@ export interface SelfReport {
   readonly descriptors?: ResourceUse;
   /** The open client connections and their limit. */
   readonly connections?: ResourceUse;
-  /** The resident memory and the memory limit of the machine or container, in bytes. */
+  /** The resident memory (on Linux, without the pages of files) and the memory limit of the machine or container, in bytes. */
   readonly memory?: ResourceUse & { readonly limitedBy: "machine" | "container" };
   /** An estimate of the memory that Node has leaked by reading the certificates of others. Absent if none. */
   readonly leakedCertificateBytes?: number;

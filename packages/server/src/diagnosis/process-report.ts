@@ -4,7 +4,7 @@ import type { Link } from "@quorate/health";
 import type { ProcessReport } from "@quorate/member";
 import type { Config } from "../config/config.ts";
 import type { ConnectionLimiter } from "../http/connection-limiter.ts";
-import { descriptorLimit, descriptorsUsed, memoryLimit } from "../system/process-stats.ts";
+import { anonymousBytes, descriptorLimit, descriptorsUsed, memoryLimit } from "../system/process-stats.ts";
 import { expiriesOf } from "../tls/certificate-expiry.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
 
@@ -28,7 +28,7 @@ export function processReportOf({ config, tls, clientLimiter, links }: ProcessSo
     // JSON cannot represent NaN or Infinity.
     ...(Number.isFinite(descriptors.used + descriptors.limit) ? { descriptors } : {}),
     ...(Number.isFinite(clientLimiter.slots) ? { connections } : {}),
-    memory: { used: process.memoryUsage.rss(), ...memoryLimit() },
+    memory: { used: anonymousBytes() || process.memoryUsage.rss(), ...memoryLimit() },
     ...(leakedCertificateBytes() > 0 ? { leakedCertificateBytes: leakedCertificateBytes() } : {}),
     isUnsynced: !config.isSynced,
   };

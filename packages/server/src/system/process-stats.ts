@@ -122,6 +122,11 @@ export function threadCount(): number {
   return numberIn("/proc/self/status", /^Threads:\s+(\d+)$/m);
 }
 
+/** Returns the resident memory that the kernel cannot drop, unlike the pages of Node's executable. */
+export function anonymousBytes(): number {
+  return 1024 * numberIn("/proc/self/status", /^RssAnon:\s+(\d+) kB$/m);
+}
+
 export function virtualMemoryBytes(): number {
   return 1024 * numberIn("/proc/self/status", /^VmSize:\s+(\d+) kB$/m);
 }
