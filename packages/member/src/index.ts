@@ -52,6 +52,7 @@ export {
   type TimeToLiveOutcome,
   type Unreachable,
 } from "./peers/peer-requests.ts";
+export type { MemoryMeasurement } from "./proposals/memory-budget.ts";
 export { FairQueue } from "./responses/fair-queue.ts";
 export {
   BCRYPT_INPUT_BYTES,
@@ -64,7 +65,6 @@ export {
 export { Reconfiguration } from "./services/cluster/cluster.ts";
 export { advanceMembershipChange, type MembershipChangeOutcome } from "./services/cluster/membership-change.ts";
 export { peerRequestsOf } from "./services/cluster/peer-request-handlers.ts";
-
 export { LocalMethods } from "./services/locks/in-process-calls.ts";
 export { type ProcessReport, selfReportOf, witnessReportOf } from "./services/maintenance/health-report.ts";
 export {

@@ -6,6 +6,7 @@ import type { Tokens } from "@quorate/auth";
 import type { SelfReport } from "@quorate/health";
 import type { Member } from "@quorate/membership";
 import type { Clock, Log, Random, Timers } from "@quorate/platform";
+import type { StateLimits } from "./proposals/memory-budget.ts";
 import type { PasswordHasher } from "./services/auth/passwords.ts";
 import type { Traffic } from "./traffic/traffic-accounting.ts";
 
@@ -137,7 +138,7 @@ export interface MemberOptions extends MemberSettings {
   readonly recordMemory?: RecordMemory | undefined;
   readonly watchLimits?: WatchLimits;
   /** The memory for the key index and the leases together, and for the leases alone. Default: unlimited. */
-  readonly stateLimits?: { readonly totalBytes: number; readonly leaseBytes: number } | undefined;
+  readonly stateLimits?: StateLimits | undefined;
   /**
    * The flow-control limits of replication streams. Default: STREAM_LIMITS in observer/replication-stream.ts, which are
    * sized for megabytes of entries.

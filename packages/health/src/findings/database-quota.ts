@@ -20,7 +20,7 @@ const DEFRAGMENT = "defrag --cluster";
 export const DISARM = "alarm disarm";
 const EFFECT = "At 100 % the cluster rejects writes.";
 const FREE_MEMORY =
-  "Restart that member with more memory (ulimit -v, or for leases --max-old-space-size); or revoke leases, or delete keys and free the history.";
+  "Restart that member with more memory (its container's limit or ulimit -v, or for leases --max-old-space-size); or revoke leases, or delete keys and free the history.";
 const COMPARE_QUOTAS =
   "etcd does not report its --quota-backend-bytes: if that member's is smaller than the others', raise it and delete nothing. Otherwise:";
 const RAISE_IF_SMALLER =

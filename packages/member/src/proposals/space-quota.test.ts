@@ -154,7 +154,8 @@ test("an alarm that is still pending during one check is cleared if space is fre
   let disarmed = 0;
   let raise: () => void = () => assert.fail("no alarm was proposed");
   const backend = { sizeInUseBytes: () => usedBytes, sizeBytes: () => QUOTA, storage: { tableBytes: () => usedBytes } };
-  const store = { index: { liveBytes: 0, historyBytes: 0 } };
+  const store = { index: { liveBytes: 0, historyBytes: 0, usedBytes: 0 } };
+  const lessor = { usedBytes: 0, largestKeyCount: 0 };
   const alarms = { isRaised: () => isRaised, originOf: () => (isRaised ? "member" : null) };
   const propose: Proposals["propose"] = (_op, _bytes, _start, _end, handler) => {
     raise = () => {
@@ -166,7 +167,7 @@ test("an alarm that is still pending during one check is cleared if space is fre
   const space = new SpaceQuota(
     {
       memberId: 1n,
-      state: { backend, alarms, store } as unknown as StateMachine,
+      state: { backend, alarms, store, lessor } as unknown as StateMachine,
       proposals: { propose, proposeOwn, pendingBytes: 0 },
       volumes: { hasEnoughSpace: true, reports: [], headroomBytes: Number.POSITIVE_INFINITY },
       guard: { leastHeadroomBytes: Number.POSITIVE_INFINITY },

@@ -106,6 +106,7 @@ export class SpaceQuota {
     this.#historyLimitBytes = limitOf(options.historyLimitBytes || options.quotaBytes);
     this.#compactsForSpace = options.autoCompaction?.mode === "recent";
     this.#noteOrigin();
+    this.memory.check();
   }
 
   /**
@@ -213,7 +214,7 @@ export class SpaceQuota {
     if (this.#isVolumeFull())
       log.warn("the volume is nearly full; raising alarm", { volumes: this.#deps.volumes.reports });
     else if (this.memory.share >= 1)
-      log.warn("keys and leases fill their share of memory; raising alarm", this.#options.stateLimits);
+      log.warn("keys and leases fill their share of memory; raising alarm", this.memory.limits);
     else log.warn("message exceeded backend quota; raising alarm", this.#logFields());
     const bytes = noSpaceRequest(this.#deps.memberId);
     this.#raising++;
@@ -231,6 +232,8 @@ export class SpaceQuota {
 
   /** Clears the alarm if enough space has been freed. Call about twice a second. */
   check(): void {
+    this.memory.check();
+
     const { autoDisarmNoSpace, log } = this.#options;
     const refilledBytes = this.#deps.state.alarms.isRaised(AlarmType.NOSPACE)
       ? this.#rejectBudgetBytes + REJECTED_BYTES_PER_CHECK

@@ -10,6 +10,7 @@ import {
 import { SMALL_DELETE_BYTES } from "@quorate/health";
 import { DELETED_KEY_BYTES } from "@quorate/mvcc";
 import { SimulatedMember } from "../testing/simulated-member.ts";
+import type { StateLimits } from "./memory-budget.ts";
 import { DELETE_TOO_LARGE, StateMemory } from "./state-memory.ts";
 
 const MIB = 1024 * 1024;
@@ -24,9 +25,9 @@ const keyOf = (number: number): Buffer => Buffer.from(`k${100 + number}`.padEnd(
 const firstKeys = (count: number) => ({ key: keyOf(0).subarray(0, 4), rangeEnd: keyOf(count).subarray(0, 4) });
 
 /** Starts a member with memory for twenty keys of almost 1 MiB, and puts `keyCount` of them. */
-async function memberWith(keyCount: number) {
+async function memberWith(keyCount: number, stateLimits: StateLimits = LIMITS) {
   const simulated = new SimulatedMember({ settings: { compactionSleepMs: 1 } });
-  await simulated.boot({ stateLimits: LIMITS });
+  await simulated.boot({ stateLimits });
   /** Returns "" on success, or the error message. */
   const send = <Request>(method: string, type: { encode(request: Request): Uint8Array }, request: Request): string => {
     const call = simulated.send(`/etcdserverpb.${method}`, type as never, request as never);
@@ -99,4 +100,14 @@ test("the memory for revoking the largest lease is set aside, less a small delet
   const { share } = new StateMemory({ store, lessor }, LIMITS);
   const reservedBytes = share * LIMITS.totalBytes - store.index.usedBytes - lessor.usedBytes;
   assert.equal(Math.round(reservedBytes), keyCount * DELETED_KEY_BYTES - SMALL_DELETE_BYTES);
+});
+
+test("a full container raises NOSPACE, and a larger one clears it without a restart", async () => {
+  const container = { expectedBytes: 17.5 * MIB, freeBytes: 0 };
+  const { send, put } = await memberWith(18, { ...LIMITS, totalBytes: Infinity, measure: (done) => done(container) });
+  assert.equal(put(18), NO_SPACE);
+
+  container.freeBytes = 100 * MIB;
+  assert.equal(send("KV/DeleteRange", DeleteRangeRequest, { key: Buffer.from("absent") }), "");
+  assert.equal(put(18), "");
 });

@@ -1,5 +1,5 @@
 /**
- * Accounts for the memory of a member's keys, history and leases, which `MemberOptions.stateLimits` bounds.
+ * Accounts for the memory of a member's keys, history and leases, which memory-budget.ts bounds.
  * space-quota.ts rejects puts by it. A range delete is checked here, because it needs memory before it frees any: each
  * key gets a tombstone in the index. Once committed, such a delete would end every member, and again at each restart.
  */
@@ -8,8 +8,8 @@ import { StatusCode } from "@quorate/api";
 import { SMALL_DELETE_BYTES } from "@quorate/health";
 import { DELETED_KEY_BYTES, type DeleteRangeInput, deleteFits, type TxnInput, walkOps } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
-import type { MemberOptions } from "../member-options.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
+import { MemoryBudget, type StateLimits } from "./memory-budget.ts";
 
 /** The error for a delete that does not fit. */
 export const DELETE_TOO_LARGE =
@@ -17,26 +17,35 @@ export const DELETE_TOO_LARGE =
 
 type State = Pick<StateMachine, "lessor" | "store">;
 
+const UNLIMITED: StateLimits = { totalBytes: Number.POSITIVE_INFINITY, leaseBytes: Number.POSITIVE_INFINITY };
+
 export class StateMemory {
   readonly #state: State;
-  readonly #limits: MemberOptions["stateLimits"];
+  readonly #budget: MemoryBudget;
+  readonly #leaseBytes: number;
 
-  constructor(state: State, limits: MemberOptions["stateLimits"]) {
+  constructor(state: State, limits: StateLimits = UNLIMITED) {
     this.#state = state;
-    this.#limits = limits;
+    this.#budget = new MemoryBudget(limits);
+    this.#leaseBytes = limits.leaseBytes;
+  }
+
+  /** The limits in force, for the log. */
+  get limits(): Record<string, number> {
+    return { totalBytes: this.#budget.bytes, leaseBytes: this.#leaseBytes };
+  }
+
+  /** Keeps the budget current. Call about twice a second. */
+  check(): void {
+    this.#budget.check(this.#usedBytes());
   }
 
   /** The fraction of the limits that is in use. Hot path: read for every put. */
   get share(): number {
-    if (this.#limits === undefined) return 0;
-
     // The expiry of a lease cannot be refused, so its memory is set aside.
     const { lessor } = this.#state;
     const reservedBytes = Math.max(0, lessor.largestKeyCount * DELETED_KEY_BYTES - SMALL_DELETE_BYTES);
-    return Math.max(
-      (this.#usedBytes() + reservedBytes) / this.#limits.totalBytes,
-      lessor.usedBytes / this.#limits.leaseBytes,
-    );
+    return Math.max((this.#usedBytes() + reservedBytes) / this.#budget.bytes, lessor.usedBytes / this.#leaseBytes);
   }
 
   /** True if some delete might not fit. */
@@ -46,7 +55,8 @@ export class StateMemory {
 
   /** True if the memory suffices for the deletes of this txn, in both branches. Otherwise fails the call. */
   admitsTxn(call: ServerCall, txn: TxnInput): boolean {
-    if (this.#roomBytes() === Number.POSITIVE_INFINITY) return true;
+    if (!this.limitsDeletes) return true;
+
     const ranges: DeleteRangeInput[] = [];
     walkOps(txn, { deleteRange: (range) => ranges.push(range) > 0 });
     return this.admitsDelete(call, ranges);
@@ -60,8 +70,7 @@ export class StateMemory {
   }
 
   #roomBytes(): number {
-    if (this.#limits === undefined) return Number.POSITIVE_INFINITY;
-    return Math.max(SMALL_DELETE_BYTES, this.#limits.totalBytes - this.#usedBytes());
+    return SMALL_DELETE_BYTES + Math.max(0, this.#budget.bytes - this.#usedBytes());
   }
 
   #usedBytes(): number {

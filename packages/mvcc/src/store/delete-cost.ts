@@ -2,8 +2,8 @@
 import type { KeyIndex } from "../key-index/key-index.ts";
 import { compareKeys, type DeleteRangeInput, isSingleKey, upperBound } from "./requests.ts";
 
-/** A tombstone's node in the index and its entry in a run take 48 bytes. The rest is a margin for garbage. */
-export const DELETED_KEY_BYTES = 72;
+/** A tombstone takes 48 bytes for its node in the index, and 8 for its entry in a run. */
+export const DELETED_KEY_BYTES = 56;
 
 /**
  * True if deleting the live keys of these ranges would take at most `limitBytes`. Ranges may overlap. Single keys are

@@ -5,9 +5,9 @@ import { addressableBytes } from "./process-stats.ts";
 
 const MIB = 1024 * 1024;
 
-test("the record cache is a sixteenth of the memory limit, in whole chunks from 4 to 64 MiB", () => {
-  const sizes = [10, 256, 300, 1024, 65_536].map((limit) => recordMemoryFor(limit * MIB).cacheBytes / MIB);
-  assert.deepEqual(sizes, [4, 16, 18, 64, 64]);
+test("the record cache is a sixteenth of the memory beyond 256 MiB, in whole chunks from 4 to 64 MiB", () => {
+  const sizes = [10, 256, 556, 1280, 65_536].map((limit) => recordMemoryFor(limit * MIB).cacheBytes / MIB);
+  assert.deepEqual(sizes, [4, 4, 18, 64, 64]);
 });
 
 test("the state and the watchers are limited only near the end of the address space", () => {
@@ -16,8 +16,9 @@ test("the state and the watchers are limited only near the end of the address sp
   assert.equal(memoryLimitsFor(Number.POSITIVE_INFINITY).stateLimits!.totalBytes, Number.POSITIVE_INFINITY);
 });
 
-test("a container's memory limit rejects no data", (t) => {
-  const unconstrained = memoryLimitsFor(addressableBytes());
+test("a container's memory limit lowers no fixed limit, because only a measurement can tell that it is reached", (t) => {
+  const fixedLimits = (): string => JSON.stringify(memoryLimitsFor(addressableBytes()));
+  const unconstrained = fixedLimits();
   t.mock.method(process, "constrainedMemory", () => 256 * MIB);
-  assert.deepEqual(memoryLimitsFor(addressableBytes()), unconstrained);
+  assert.equal(fixedLimits(), unconstrained);
 });

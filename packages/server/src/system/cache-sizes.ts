@@ -1,8 +1,10 @@
 /** Sizes the member's caches, and limits what clients can make it keep, by its memory limit. */
 import { getHeapStatistics } from "node:v8";
-import type { MemberOptions, Platform } from "@quorate/member";
+import type { MemberOptions, MemoryMeasurement, Platform } from "@quorate/member";
+import { freeMemory } from "./free-memory.ts";
 
 const MIB = 1024 * 1024;
+const SMALL_MEMORY_BYTES = 256 * MIB;
 const RECORD_CACHE_SHARE = 1 / 16;
 const RECORD_CACHE_MIB_MIN = 4;
 const RECORD_CACHE_MIB_MAX = 64;
@@ -10,22 +12,34 @@ const WATCHER_BYTES = 600;
 /** Stays free at the limits: what a thread needs to start (address-space.ts), and a margin for garbage and deletes. */
 const FREE_BYTES = 128 * MIB;
 
-/** Returns the size of the cache of recent records: a sixteenth of `limitBytes`, from 4 to 64 MiB. */
+/** Returns the size of the cache of recent records: a sixteenth of the memory beyond 256 MiB, from 4 to 64 MiB. */
 export function recordMemoryFor(limitBytes: number): NonNullable<Platform["recordMemory"]> {
-  const chunks = Math.floor((limitBytes * RECORD_CACHE_SHARE) / MIB);
+  const chunks = Math.floor(((limitBytes - SMALL_MEMORY_BYTES) * RECORD_CACHE_SHARE) / MIB);
   return { chunkBytes: MIB, cacheBytes: Math.min(Math.max(chunks, RECORD_CACHE_MIB_MIN), RECORD_CACHE_MIB_MAX) * MIB };
 }
 
 /**
- * Returns the limits near which the process would abort, or could start no thread to write or save its data. They are no
- * lower, and ignore a container's limit, because a member must not reject data on which an earlier release runs.
+ * Returns the limits near which the process would be killed or abort, or could start no thread to write or save its
+ * data. They are no lower, because a member must not reject data on which an earlier release runs.
  */
 export function memoryLimitsFor(addressBytes: number): Pick<MemberOptions, "stateLimits" | "watchLimits"> {
-  // Measured: a busy member takes 80 MiB more than an idle one, and its state about a tenth more than is counted.
-  const totalBytes = Math.floor(0.9 * Math.max(addressBytes - 80 * MIB - FREE_BYTES, 48 * MIB));
+  const totalBytes = stateBytesIn(addressBytes - FREE_BYTES);
+  // A third of what a lease counts is address space for garbage, which does not count against the heap's limit.
+  const leaseBytes = Math.floor(1.25 * getHeapStatistics().heap_size_limit);
+
   return {
-    // A third of what a lease counts is address space for garbage, which does not count against the heap's limit.
-    stateLimits: { totalBytes, leaseBytes: Math.floor(1.25 * getHeapStatistics().heap_size_limit) },
+    stateLimits: { totalBytes, leaseBytes, measure: (done) => void measureMemory().then(done) },
     watchLimits: { maxWatchers: Math.floor(totalBytes / WATCHER_BYTES) },
   };
+}
+
+async function measureMemory(): Promise<MemoryMeasurement | null> {
+  const memory = await freeMemory("/", { withCgroupSwap: true });
+  if (memory === null) return null;
+  return { expectedBytes: stateBytesIn(memory.limitBytes), freeBytes: memory.freeBytes };
+}
+
+/** A busy member takes 80 MiB beside its state, and the state up to a tenth more than is counted. Both are measured. */
+function stateBytesIn(memoryBytes: number): number {
+  return Math.floor(0.9 * Math.max(memoryBytes - 80 * MIB, 48 * MIB));
 }

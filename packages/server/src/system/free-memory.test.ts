@@ -7,14 +7,18 @@ import { type FreeMemory, freeMemory } from "./free-memory.ts";
 
 const MACHINE = { "proc/meminfo": "MemTotal:    100 kB\nMemFree:  1 kB\nMemAvailable:   40 kB\nSwapFree:   10 kB\n" };
 
-function freeWith(t: TestContext, files: Readonly<Record<string, string>>): Promise<FreeMemory | null> {
+function freeWith(
+  t: TestContext,
+  files: Readonly<Record<string, string>>,
+  withCgroupSwap = false,
+): Promise<FreeMemory | null> {
   const root = mkdtempSync(join(tmpdir(), "quorate-"));
   t.after(() => rmSync(root, { recursive: true }));
   for (const [name, text] of Object.entries(files)) {
     mkdirSync(dirname(join(root, name)), { recursive: true });
     writeFileSync(join(root, name), text);
   }
-  return freeMemory(root);
+  return freeMemory(root, { withCgroupSwap });
 }
 
 function v2(path: string, max: string, current: number, high = "max"): Record<string, string> {
@@ -52,4 +56,27 @@ test("cgroup v1: a container finds its group at the root of the mount, whatever 
   });
   assert.deepEqual(await freeWith(t, files("1000")), { freeBytes: 400, limitBytes: 1000, limitedBy: "cgroup" });
   assert.equal((await freeWith(t, files("9223372036854771712")))?.limitedBy, "machine");
+});
+
+test("on request, a cgroup's free memory includes as much of the machine's swap as it may still use", async (t) => {
+  const freeBytes = async (files: Record<string, string>) =>
+    (await freeWith(t, { ...MACHINE, ...files }, true))?.freeBytes;
+  const inV2 = (max: string) => ({
+    "proc/self/cgroup": "0::/a\n",
+    ...v2("a", "1000", 900),
+    "sys/fs/cgroup/a/memory.swap.max": `${max}\n`,
+    "sys/fs/cgroup/a/memory.swap.current": "50\n",
+  });
+  assert.equal(await freeBytes(inV2("0")), 400);
+  assert.equal(await freeBytes(inV2("1000")), 400 + 950);
+  assert.equal(await freeBytes(inV2("max")), 400 + 10_240);
+
+  const inV1 = (fields: string) => ({
+    "proc/self/cgroup": "4:memory:/\n",
+    "sys/fs/cgroup/memory/memory.usage_in_bytes": "900\n",
+    "sys/fs/cgroup/memory/memory.stat": `hierarchical_memory_limit 1000\n${fields}`,
+  });
+  assert.equal(await freeBytes(inV1("hierarchical_memsw_limit 1000\ntotal_swap 50\n")), 50);
+  assert.equal(await freeBytes(inV1("hierarchical_memsw_limit 2000\ntotal_swap 50\n")), 100 + 950);
+  assert.equal(await freeBytes(inV1("")), 100 + 10_240);
 });

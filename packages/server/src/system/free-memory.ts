@@ -22,25 +22,30 @@ const NO_LIMIT_BYTES = 2 ** 60;
 
 /**
  * Returns the free memory under the tightest limit, or null without /proc. `root` is the directory that contains proc/
- * and sys/. Never rejects.
+ * and sys/. With `withCgroupSwap`, a cgroup's free memory includes the swap that it may use. Never rejects.
  */
-export async function freeMemory(root = "/"): Promise<FreeMemory | null> {
+export async function freeMemory(
+  root = "/",
+  { withCgroupSwap = false }: { readonly withCgroupSwap?: boolean } = {},
+): Promise<FreeMemory | null> {
+  const machine = await textOf(join(root, "proc/meminfo"));
+  const swapBytes = withCgroupSwap ? 1024 * (fieldOf(machine, "SwapFree:") ?? 0) : 0;
+
   const groups = await textOf(join(root, "proc/self/cgroup"));
   const v1 = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(groups)?.[1];
   const v2 = /^0::(.*)$/m.exec(groups)?.[1];
-  const found = [await ofMachine(root)];
+  const found = [ofMachine(machine)];
   const mount = join(root, v1 === undefined ? "sys/fs/cgroup" : "sys/fs/cgroup/memory");
   const names = (v1 ?? v2 ?? "").split("/").filter((name) => name !== "" && name !== "..");
   // Check the process's cgroup and each ancestor up to the root. In a container, the reported cgroup path may be the
   // host's and not exist, because the container's own cgroup is mounted as the root.
   for (let depth = names.length; depth >= 0; depth--) {
-    found.push(await (v1 === undefined ? ofV2 : ofV1)(join(mount, ...names.slice(0, depth))));
+    found.push(await (v1 === undefined ? ofV2 : ofV1)(join(mount, ...names.slice(0, depth)), swapBytes));
   }
   return found.filter((each) => each !== null).sort((a, b) => a.freeBytes - b.freeBytes)[0] ?? null;
 }
 
-async function ofMachine(root: string): Promise<FreeMemory | null> {
-  const text = await textOf(join(root, "proc/meminfo"));
+function ofMachine(text: string): FreeMemory | null {
   const [total, available, swap] = ["MemTotal:", "MemAvailable:", "SwapFree:"].map((name) => fieldOf(text, name));
   if (total === undefined || available === undefined) return null;
   return { freeBytes: 1024 * (available + (swap ?? 0)), limitBytes: 1024 * total, limitedBy: "machine" };
@@ -50,20 +55,31 @@ async function ofMachine(root: string): Promise<FreeMemory | null> {
  * Returns the free memory of a cgroup v2. memory.high counts as a limit too. Exceeding it kills no process, but the
  * kernel then throttles the whole cgroup, including the member.
  */
-async function ofV2(directory: string): Promise<FreeMemory | null> {
+async function ofV2(directory: string, swapBytes: number): Promise<FreeMemory | null> {
   const limits = [await numberIn(directory, "memory.max"), await numberIn(directory, "memory.high")];
   const limitBytes = Math.min(...limits.map((limit) => limit ?? NO_LIMIT_BYTES));
   if (limitBytes >= NO_LIMIT_BYTES) return null;
   const stat = await textOf(join(directory, "memory.stat"));
-  return leftOf(limitBytes, await numberIn(directory, "memory.current"), stat, "");
+  const left = leftOf(limitBytes, await numberIn(directory, "memory.current"), stat, "");
+  if (left === null || swapBytes === 0) return left;
+
+  const swapLimitBytes = (await numberIn(directory, "memory.swap.max")) ?? NO_LIMIT_BYTES;
+  const swappedBytes = (await numberIn(directory, "memory.swap.current")) ?? 0;
+  return { ...left, freeBytes: left.freeBytes + Math.min(swapBytes, Math.max(0, swapLimitBytes - swappedBytes)) };
 }
 
-async function ofV1(directory: string): Promise<FreeMemory | null> {
+async function ofV1(directory: string, swapBytes: number): Promise<FreeMemory | null> {
   const stat = await textOf(join(directory, "memory.stat"));
   // hierarchical_memory_limit includes the limits of ancestor cgroups that a container cannot see.
   const limitBytes = fieldOf(stat, "hierarchical_memory_limit") ?? (await numberIn(directory, "memory.limit_in_bytes"));
   if (limitBytes === undefined || limitBytes >= NO_LIMIT_BYTES) return null;
-  return leftOf(limitBytes, await numberIn(directory, "memory.usage_in_bytes"), stat, "total_");
+  const left = leftOf(limitBytes, await numberIn(directory, "memory.usage_in_bytes"), stat, "total_");
+  if (left === null || swapBytes === 0) return left;
+
+  // This limit is for memory and swap together.
+  const swapLimitBytes = (fieldOf(stat, "hierarchical_memsw_limit") ?? NO_LIMIT_BYTES) - limitBytes;
+  const swappedBytes = fieldOf(stat, "total_swap") ?? 0;
+  return { ...left, freeBytes: Math.max(0, left.freeBytes + Math.min(swapBytes, swapLimitBytes - swappedBytes)) };
 }
 
 /**

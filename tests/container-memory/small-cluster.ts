@@ -1,0 +1,99 @@
+/** Three members, each in a memory cgroup of its own, and the many small keys that fill them. */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import type { TestContext } from "node:test";
+import { promisify } from "node:util";
+import { DeleteRangeRequest, DeleteRangeResponse, TxnRequest, TxnResponse } from "@quorate/api/messages";
+import { MemoryCgroup } from "../harness/memory-cgroup.ts";
+import { freePorts, MAIN, NODE, ServerProcess } from "../harness/processes.ts";
+import { Calls } from "../harness/rpc.ts";
+
+const TXN_KEYS = 125;
+const VALUE = Buffer.alloc(32, "v");
+const ALL_KEYS = { key: Buffer.from("big/"), rangeEnd: Buffer.from("big0") };
+
+export interface SmallCluster {
+  /** A connection to the first member. */
+  readonly calls: Calls;
+  /** The number of keys that `fill` has written. */
+  keyCount(): number;
+  /** Puts keys under big/, with names of 67 bytes and values of 32. */
+  fill(keyCount: number, lease?: bigint): Promise<void>;
+  /** Resolves with the number of deleted keys. */
+  deleteAll(): Promise<number>;
+  /** Kills the last member and starts it again, so that it applies once more what it had not flushed. */
+  restartOne(): Promise<void>;
+  /** Runs `quorate space free` at the last member, from outside the cgroups. Asserts that writes work afterwards. */
+  freeSpace(what: string): Promise<void>;
+  /** Asserts that each member has deleted the keys, and that the kernel has killed none. */
+  assertEmptyAndAlive(): Promise<void>;
+}
+
+export async function smallCluster(t: TestContext, limitMiB: number): Promise<SmallCluster> {
+  const seats = [];
+  for (const name of ["a", "b", "c"]) seats.push({ name, ports: await freePorts() });
+  const cgroups = seats.map(() => new MemoryCgroup(limitMiB));
+  const starts = seats.map((seat, i, cluster) => ({ ...seat, cluster, cgroup: cgroups[i]!.directory }));
+
+  const processes: ServerProcess[] = [];
+  t.after(async () => {
+    for (const each of processes.reverse()) await each.dispose();
+    for (const each of cgroups) each.remove();
+  });
+  processes.push(...(await Promise.all(starts.map((start) => ServerProcess.quorate(start)))));
+
+  const connect = (port: number): Calls => {
+    const connection = new Calls(port);
+    t.after(() => connection.close());
+    return connection;
+  };
+  const calls = connect(starts[0]!.ports.client);
+  let writtenCount = 0;
+
+  return {
+    calls,
+    keyCount: () => writtenCount,
+
+    async fill(keyCount, lease = 0n) {
+      for (; writtenCount < keyCount; writtenCount += TXN_KEYS) {
+        const keys = Array.from({ length: TXN_KEYS }, (_, i) => Buffer.from(keyOf(writtenCount + i)));
+        const success = keys.map((key) => ({ requestPut: { key, value: VALUE, lease } }));
+        await calls.unary("etcdserverpb.KV/Txn", TxnRequest, TxnResponse, { success });
+      }
+    },
+
+    async deleteAll() {
+      const response = await calls.unary(
+        "etcdserverpb.KV/DeleteRange",
+        DeleteRangeRequest,
+        DeleteRangeResponse,
+        ALL_KEYS,
+      );
+      return response.deleted;
+    },
+
+    async restartOne() {
+      const last = processes.at(-1)!;
+      await last.kill("SIGKILL");
+      processes.push(await ServerProcess.quorate({ ...starts.at(-1)!, directory: last.directory }));
+    },
+
+    async freeSpace(what) {
+      // `runQuorate` would replace the long timeout that this command has for a large compaction.
+      const words = ["space", "free", what, "--yes", `--endpoints=${processes.at(-1)!.endpoint}`];
+      const { stdout, stderr } = await promisify(execFile)(NODE, [MAIN, ...words], { signal: t.signal });
+      assert.match(stdout, /Writes work/, stderr);
+    },
+
+    async assertEmptyAndAlive() {
+      for (const { ports } of starts) assert.equal(await connect(ports.client).get(keyOf(writtenCount - 1)), undefined);
+
+      const killCounts = cgroups.map(({ killCount }) => killCount);
+      assert.deepEqual(killCounts, [0, 0, 0]);
+    },
+  };
+}
+
+function keyOf(number: number): string {
+  return `big/${String(number).padStart(63, "0")}`;
+}
