@@ -26,6 +26,7 @@ test("a full collection reports its end, and prints no warning", async (t) => {
 test("code that a member caches under load is valid for the next start", () => {
   const startupTag = cachedDataVersionTag();
   const heap = new V8Heap();
+  heap.expectLoad();
   heap.collectYoung();
   heap.allowGrowth(true);
   const loadedTag = cachedDataVersionTag();

@@ -75,10 +75,13 @@ export class V8Heap implements PacedHeap {
     return { objectBytes: used_heap_size, bufferBytes: external_memory };
   }
 
-  collectYoung(): void {
+  expectLoad(): void {
     if (!this.#isPaced) setBufferLimit(true);
     this.#isPaced = true;
     this.#malloc?.keepFreePages(true);
+  }
+
+  collectYoung(): void {
     this.#collector()({ type: "minor", execution: "sync" });
   }
 

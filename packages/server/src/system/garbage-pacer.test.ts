@@ -20,6 +20,8 @@ class FakeHeap implements PacedHeap {
     return { objectBytes: this.objectBytes, bufferBytes: this.liveBytes + this.youngBytes + this.oldGarbageBytes };
   }
 
+  expectLoad(): void {}
+
   collectYoung(): void {
     this.youngCollections++;
     this.youngBytes = 0;
@@ -187,6 +189,10 @@ test("garbage stays within a small memory limit, although an incremental collect
 
 test("a heap that nearly fills the memory limit keeps little garbage, and is trimmed however busy the event loop is", () => {
   const heap = heapWith({ busy: 0.9, liveBytes: 160 * MIB }).run(1, 256 * MIB);
-  assert.ok(heap.peakGarbageBytes <= 5 * MIB);
-  assert.equal(heap.trims, heap.fullCollections);
+  assert.ok(heap.peakGarbageBytes <= 12 * MIB);
+  assert.equal(heap.trims, heap.fullCollections + heap.youngCollections);
+});
+
+test("a nearly full heap gets no full collection for garbage that dies young", () => {
+  assert.equal(heapWith({ busy: 0.9, liveBytes: 160 * MIB }).run(0, 256 * MIB).fullCollections, 0);
 });

@@ -10,7 +10,7 @@
  *   is short.
  * - An incremental collection can fall behind a burst of large requests. Before that exhausts a small memory limit, a
  *   full collection blocks the event loop.
- * - A heap that fills most of the memory limit has no room for garbage or free pages, so both go early, at a cost in speed.
+ * - A heap that fills most of the memory limit has no room for old garbage or free pages, so both go early.
  * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
  *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
  * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
@@ -28,6 +28,8 @@ export interface HeapSizes {
 
 export interface PacedHeap {
   sizes(): HeapSizes;
+  /** Tunes V8 and the C library for speed rather than size. */
+  expectLoad(): void;
   /** Collects the young generation. Its buffers may be freed a moment later, by another thread. */
   collectYoung(): void;
   /** Starts an incremental collection of the whole heap, and calls `done` when it has finished. */
@@ -79,7 +81,10 @@ const LIMIT_SHARE = 1 / 8;
  */
 const URGENT_LIMIT_SHARE = 1 / 7;
 const URGENT_OBJECT_BYTES_MAX = 128 * MIB;
-/** A heap of this share of the memory limit is nearly full. It is collected whenever it has grown by the second share. */
+/**
+ * A heap of this share of the memory limit is nearly full. It gets a full collection whenever its old generation has grown
+ * by the second share, or by a quarter of its objects if that is more.
+ */
 const NEARLY_FULL_LIMIT_SHARE = 0.6;
 const NEARLY_FULL_GROWTH_SHARE = 1 / 64;
 
@@ -139,11 +144,12 @@ export class GarbagePacer {
     this.#liveBytes = Math.min(this.#liveBytes, totalBytes);
     const youngBytes = Math.max(objectBytes - this.#oldObjectBytes, bufferBytes - this.#oldBufferBytes);
     const isUrgent = bufferBytes - this.#liveBufferBytes >= this.#limitBytes * URGENT_LIMIT_SHARE;
+    const isNearlyFull = totalBytes >= this.#limitBytes * NEARLY_FULL_LIMIT_SHARE;
     if (isUrgent && objectBytes <= URGENT_OBJECT_BYTES_MAX) {
       this.#heap.collectAll();
       this.#liveBufferBytes = Number.POSITIVE_INFINITY;
-    } else if (this.#isNearlyFull(totalBytes, objectBytes)) {
-      this.#collectNearlyFull(totalBytes);
+    } else if (isNearlyFull) {
+      this.#collectNearlyFull(youngBytes);
     } else if (totalBytes >= PACED_BYTES_MIN && youngBytes >= (this.#isBusy ? BUSY_YOUNG_BYTES : YOUNG_BYTES)) {
       this.#collect();
     }
@@ -164,16 +170,6 @@ export class GarbagePacer {
     return delayMs;
   }
 
-  /** A heap of many objects does not count, because each of its full collections takes too long. */
-  #isNearlyFull(totalBytes: number, objectBytes: number): boolean {
-    return totalBytes >= this.#limitBytes * NEARLY_FULL_LIMIT_SHARE && objectBytes <= URGENT_OBJECT_BYTES_MAX;
-  }
-
-  #collectNearlyFull(totalBytes: number): void {
-    const hasGrown = totalBytes - this.#liveBytes >= this.#limitBytes * NEARLY_FULL_GROWTH_SHARE;
-    if (hasGrown && !this.#isCollecting) this.#startFullCollection(() => this.#heap.rest());
-  }
-
   #releaseAfterBusyPeriod(elapsedMs: number): void {
     if (this.#sinceBusyMs === null) return;
     this.#sinceBusyMs += elapsedMs;
@@ -183,6 +179,7 @@ export class GarbagePacer {
   }
 
   #collect(): void {
+    this.#heap.expectLoad();
     this.#heap.collectYoung();
     this.#isBusy = this.#heap.busyShare() >= BUSY_SHARE_MAX;
     this.#activeCollections++;
@@ -195,6 +192,20 @@ export class GarbagePacer {
     }
     if (this.#isFullCollectionDue()) this.#startFullCollection();
     ({ objectBytes: this.#oldObjectBytes, bufferBytes: this.#oldBufferBytes } = this.#heap.sizes());
+  }
+
+  #collectNearlyFull(youngBytes: number): void {
+    const garbageBytesMax = this.#limitBytes * NEARLY_FULL_GROWTH_SHARE;
+    const grownBytes = this.#oldObjectBytes + this.#oldBufferBytes - this.#liveBytes;
+    const isFullCollectionDue = grownBytes >= Math.max(garbageBytesMax, this.#oldObjectBytes / 4);
+    if (isFullCollectionDue && !this.#isCollecting) {
+      this.#startFullCollection(() => this.#heap.rest());
+    } else if (youngBytes >= Math.min(garbageBytesMax / 2, BUSY_YOUNG_BYTES)) {
+      this.#heap.collectYoung();
+      this.#heap.rest();
+      this.#oldObjectBytes = Number.POSITIVE_INFINITY;
+      this.#oldBufferBytes = Number.POSITIVE_INFINITY;
+    }
   }
 
   #isFullCollectionDue(): boolean {
