@@ -63,6 +63,7 @@ export type { CaReport, InsecureSetting, SecurityReport } from "./security-repor
 export { newMemberFlags, unknownSettingsWarnings } from "./shared-settings.ts";
 export { type SharedSettings, shellQuote } from "./shell-quoting.ts";
 export {
+  ALWAYS_DELETABLE_KEYS,
   DISARM_SHARE,
   type Fullness,
   fullnessOf,

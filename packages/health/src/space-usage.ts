@@ -8,8 +8,10 @@
 export const NEARLY_FULL = 0.8;
 /** The NOSPACE alarm may be cleared when at most this share of each limit is in use. */
 export const DISARM_SHARE = 0.9;
-/** A member admits a delete whose tombstones take at most this much, however full its memory is. */
+/** A member admits a delete whose tombstones take at most this much, although its memory budget is used up. */
 export const SMALL_DELETE_BYTES: number = 4 * 1024 * 1024;
+/** A member admits a delete of this many keys even if its container is about to run out of memory. */
+export const ALWAYS_DELETABLE_KEYS = 5000;
 
 /** A database's usage and limits, in bytes. A negative limit means no limit. */
 export interface SpaceUsage {

@@ -37,27 +37,31 @@ const CHECKS_PER_RARE_MEASUREMENT = 120;
 
 export class MemoryBudget {
   readonly #limits: StateLimits;
-  #bytes: number;
+  #measuredBytes: number = Number.POSITIVE_INFINITY;
   #isMeasuring = false;
   #checksToSkip = 0;
 
   constructor(limits: StateLimits) {
     this.#limits = limits;
-    this.#bytes = limits.totalBytes;
   }
 
   /** The size that the state may reach. Infinity if no limit is known. */
   get bytes(): number {
-    return this.#bytes;
+    return Math.min(this.#limits.totalBytes, this.#measuredBytes);
+  }
+
+  /** The size that the container or machine alone would allow. */
+  get measuredBytes(): number {
+    return this.#measuredBytes;
   }
 
   /** Starts a measurement if one is due. Call about twice a second, with the size of the state. */
   check(usedBytes: number): void {
-    const { measure, totalBytes } = this.#limits;
+    const { measure } = this.#limits;
     if (measure === undefined || this.#isMeasuring || usedBytes < MEASURED_BYTES_MIN) return;
 
     this.#checksToSkip--;
-    const isWatched = usedBytes >= WATCHED_SHARE * this.#bytes;
+    const isWatched = usedBytes >= WATCHED_SHARE * this.bytes;
     if (!isWatched && this.#checksToSkip > 0) return;
 
     this.#checksToSkip = CHECKS_PER_RARE_MEASUREMENT;
@@ -66,8 +70,8 @@ export class MemoryBudget {
       this.#isMeasuring = false;
       if (measurement === null) return;
 
-      const measuredBytes = usedBytes + measurement.freeBytes - MARGIN_BYTES;
-      this.#bytes = Math.min(totalBytes, Math.max(measurement.expectedBytes, measuredBytes));
+      const fittingBytes = usedBytes + measurement.freeBytes - MARGIN_BYTES;
+      this.#measuredBytes = Math.max(measurement.expectedBytes, fittingBytes);
     });
   }
 }

@@ -114,13 +114,14 @@ export class SpaceQuota {
    * if a voter's disk or this member's memory cannot hold that much.
    */
   get historyLimitBytes(): number {
-    const inMemoryBytes = Math.max(KEPT_HISTORY_BYTES, this.#deps.state.store.index.historyBytes) / this.memory.share;
+    const inMemoryBytes =
+      Math.max(KEPT_HISTORY_BYTES, this.#deps.state.store.index.historyBytes) / this.memory.pressure;
     return Math.min(this.#historyLimitBytes, this.#historyOnVolumesBytes, inMemoryBytes);
   }
 
   /** True if this member is a voter whose key index and leases nearly fill their memory. */
   get isShortOfMemory(): boolean {
-    return this.memory.share >= NEARLY_FULL && this.#isVoter();
+    return this.memory.pressure >= NEARLY_FULL && this.#isVoter();
   }
 
   get usage(): SpaceUsage {
@@ -179,7 +180,7 @@ export class SpaceQuota {
    * no write is arriving at this member.
    */
   measured(): void {
-    const isFull = this.#isVolumeFull() || (this.memory.share >= 1 && this.#isVoter());
+    const isFull = this.#isVolumeFull() || (this.memory.pressure >= 1 && this.#isVoter());
     if (isFull && this.#raising === 0 && !this.#isRaised()) this.#raise(null);
     if (!this.#compactsForSpace) return;
     const { store, backend } = this.#deps.state;
@@ -213,7 +214,7 @@ export class SpaceQuota {
     const { log } = this.#options;
     if (this.#isVolumeFull())
       log.warn("the volume is nearly full; raising alarm", { volumes: this.#deps.volumes.reports });
-    else if (this.memory.share >= 1)
+    else if (this.memory.pressure >= 1)
       log.warn("keys and leases fill their share of memory; raising alarm", this.memory.limits);
     else log.warn("message exceeded backend quota; raising alarm", this.#logFields());
     const bytes = noSpaceRequest(this.#deps.memberId);
@@ -290,7 +291,7 @@ export class SpaceQuota {
   /** True if usage stays within the fraction `share` of the storage limits after a write of this size. */
   #fits(costBytes: number, share = 1): boolean {
     const { state, proposals } = this.#deps;
-    if (this.memory.share >= share) return false;
+    if (this.memory.pressure >= share) return false;
     const leftBytes = share * this.#quotaBytes - this.#liveBytes() - proposals.pendingBytes - costBytes;
     // With automatic compaction, the revision history may also use the unused part of the live-data quota. A large
     // delete turns live data into history at once, and compacting that history takes time.

@@ -111,3 +111,25 @@ test("a full container raises NOSPACE, and a larger one clears it without a rest
   assert.equal(send("KV/DeleteRange", DeleteRangeRequest, { key: Buffer.from("absent") }), "");
   assert.equal(put(18), "");
 });
+
+/** The keys of one small delete take 1,800 MiB, which is more than was expected to fit. */
+function inContainerWith(freeMiB: number): StateMemory {
+  const store = { index: { usedBytes: 1800 * MIB, liveKeyCount: SMALL_DELETE_KEYS } };
+  const lessor = { usedBytes: 0, largestKeyCount: 0 };
+  const measure: StateLimits["measure"] = (done) => done({ expectedBytes: 1700 * MIB, freeBytes: freeMiB * MIB });
+  const memory = new StateMemory({ store, lessor } as never, { ...LIMITS, totalBytes: Infinity, measure });
+  memory.check();
+  return memory;
+}
+
+test("a nearly full container is reported, but keeps its history and clears its alarm while 32 MiB are free", () => {
+  assert.ok(inContainerWith(32).share > 0.99);
+  assert.equal(inContainerWith(32).pressure, 0);
+  assert.ok(inContainerWith(31).pressure > 0.99);
+  assert.equal(inContainerWith(24).pressure, 1);
+});
+
+test("small deletes are limited too once they have used a third of a container's margin", () => {
+  assert.equal(inContainerWith(16).limitsDeletes, false);
+  assert.equal(inContainerWith(15).limitsDeletes, true);
+});

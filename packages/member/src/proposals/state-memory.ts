@@ -5,7 +5,7 @@
  */
 
 import { StatusCode } from "@quorate/api";
-import { SMALL_DELETE_BYTES } from "@quorate/health";
+import { ALWAYS_DELETABLE_KEYS, SMALL_DELETE_BYTES } from "@quorate/health";
 import { DELETED_KEY_BYTES, type DeleteRangeInput, deleteFits, type TxnInput, walkOps } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
 import type { StateMachine } from "../state-machine/state-machine.ts";
@@ -17,22 +17,24 @@ export const DELETE_TOO_LARGE =
 
 type State = Pick<StateMachine, "lessor" | "store">;
 
+/** A state within this distance of a measured limit is near it. */
+const NEAR_BYTES = 8 * 1024 * 1024;
 const UNLIMITED: StateLimits = { totalBytes: Number.POSITIVE_INFINITY, leaseBytes: Number.POSITIVE_INFINITY };
 
 export class StateMemory {
   readonly #state: State;
   readonly #budget: MemoryBudget;
-  readonly #leaseBytes: number;
+  readonly #limits: StateLimits;
 
   constructor(state: State, limits: StateLimits = UNLIMITED) {
     this.#state = state;
     this.#budget = new MemoryBudget(limits);
-    this.#leaseBytes = limits.leaseBytes;
+    this.#limits = limits;
   }
 
   /** The limits in force, for the log. */
   get limits(): Record<string, number> {
-    return { totalBytes: this.#budget.bytes, leaseBytes: this.#leaseBytes };
+    return { totalBytes: this.#budget.bytes, leaseBytes: this.#limits.leaseBytes };
   }
 
   /** Keeps the budget current. Call about twice a second. */
@@ -40,12 +42,19 @@ export class StateMemory {
     this.#budget.check(this.#usedBytes());
   }
 
-  /** The fraction of the limits that is in use. Hot path: read for every put. */
+  /** The fraction of the limits that is in use. */
   get share(): number {
-    // The expiry of a lease cannot be refused, so its memory is set aside.
-    const { lessor } = this.#state;
-    const reservedBytes = Math.max(0, lessor.largestKeyCount * DELETED_KEY_BYTES - SMALL_DELETE_BYTES);
-    return Math.max((this.#usedBytes() + reservedBytes) / this.#budget.bytes, lessor.usedBytes / this.#leaseBytes);
+    return this.#shareOf(this.#neededBytes(), this.#budget.bytes);
+  }
+
+  /**
+   * The share by which a member compacts early, and raises and clears NOSPACE. It ignores a measured limit until that is
+   * near, because the last fifth of a container is memory that people use. Hot path: read for every put.
+   */
+  get pressure(): number {
+    const neededBytes = this.#neededBytes();
+    const isNearMeasuredLimit = neededBytes > this.#budget.measuredBytes - NEAR_BYTES;
+    return this.#shareOf(neededBytes, isNearMeasuredLimit ? this.#budget.bytes : this.#limits.totalBytes);
   }
 
   /** True if some delete might not fit. */
@@ -69,8 +78,23 @@ export class StateMemory {
     return false;
   }
 
+  #shareOf(neededBytes: number, totalBytes: number): number {
+    return Math.max(neededBytes / totalBytes, this.#state.lessor.usedBytes / this.#limits.leaseBytes);
+  }
+
+  /** The expiry of a lease cannot be refused, so its memory is set aside. */
+  #neededBytes(): number {
+    const revocationBytes = this.#state.lessor.largestKeyCount * DELETED_KEY_BYTES;
+    return this.#usedBytes() + Math.max(0, revocationBytes - SMALL_DELETE_BYTES);
+  }
+
   #roomBytes(): number {
-    return SMALL_DELETE_BYTES + Math.max(0, this.#budget.bytes - this.#usedBytes());
+    const usedBytes = this.#usedBytes();
+    // Small deletes without a compaction between them add up.
+    const isMarginRunningOut = usedBytes > this.#budget.measuredBytes + NEAR_BYTES;
+    if (isMarginRunningOut) return ALWAYS_DELETABLE_KEYS * DELETED_KEY_BYTES;
+
+    return SMALL_DELETE_BYTES + Math.max(0, this.#budget.bytes - usedBytes);
   }
 
   #usedBytes(): number {

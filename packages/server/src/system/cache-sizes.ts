@@ -2,6 +2,7 @@
 import { getHeapStatistics } from "node:v8";
 import type { MemberOptions, MemoryMeasurement, Platform } from "@quorate/member";
 import { freeMemory } from "./free-memory.ts";
+import { memoryLimit } from "./process-stats.ts";
 
 const MIB = 1024 * 1024;
 const SMALL_MEMORY_BYTES = 256 * MIB;
@@ -36,7 +37,10 @@ export function memoryLimitsFor(addressBytes: number): Pick<MemberOptions, "stat
 async function measureMemory(): Promise<MemoryMeasurement | null> {
   const memory = await freeMemory("/", { withCgroupSwap: true });
   if (memory === null) return null;
-  return { expectedBytes: stateBytesIn(memory.limitBytes), freeBytes: memory.freeBytes };
+
+  // A large host may have less free memory than the container, whose limit still holds.
+  const limitBytes = Math.min(memory.limitBytes, memoryLimit().limit);
+  return { expectedBytes: stateBytesIn(limitBytes), freeBytes: memory.freeBytes };
 }
 
 /** A busy member takes 80 MiB beside its state, and the state up to a tenth more than is counted. Both are measured. */
