@@ -196,3 +196,14 @@ test("a heap that nearly fills the memory limit keeps little garbage, and is tri
 test("a nearly full heap gets no full collection for garbage that dies young", () => {
   assert.equal(heapWith({ busy: 0.9, liveBytes: 160 * MIB }).run(0, 256 * MIB).fullCollections, 0);
 });
+
+test("a light load keeps a few megabytes of garbage, with at most three full collections a minute", () => {
+  const heap = new FakeHeap();
+  const pacer = new GarbagePacer(heap, 16_384 * MIB);
+  for (let ms = 0; ms < 600_000; ms += pacer.check()) {
+    heap.youngBytes += 80_000;
+    heap.oldGarbageBytes += 40_000;
+    assert.ok(heap.youngBytes < 2 * MIB && heap.oldGarbageBytes < 5 * MIB);
+  }
+  assert.ok(heap.fullCollections <= 30);
+});

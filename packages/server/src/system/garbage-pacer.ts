@@ -15,6 +15,7 @@
  *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
  * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
  * - Even an idle member leaves old garbage, and its compilers leave free pages for hours. Both go once a minute.
+ * - Under a light load, small collections in quiet moments keep the young generation small (bench/steady-memory.ts).
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/control-plane.ts, bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
@@ -47,7 +48,7 @@ export interface PacedHeap {
 }
 
 const MIB = 1024 * 1024;
-/** A heap of less than this size, as in a member that starts or has no load, is left to V8. */
+/** A heap of less than this size, as in a member that starts or has no load, is collected only while it is quiet. */
 const PACED_BYTES_MIN = 40 * MIB;
 /**
  * A young collection runs when this many bytes of objects, or of buffers, have been allocated. A busy event loop waits
@@ -93,6 +94,10 @@ const BUSY_PERIOD_END_MS = 10_000;
 
 /** A quiet heap with fewer objects than {@link PACED_BYTES_MIN} gets a full collection in this interval. */
 const QUIET_FULL_INTERVAL_MS = 60_000;
+/** Such a heap gets a young collection after this much allocation, and an early full one for this much old garbage. */
+const QUIET_YOUNG_BYTES = MIB;
+const QUIET_OLD_BYTES = 3 * MIB;
+const QUIET_EARLY_INTERVAL_MS = 20_000;
 
 /** The heap is checked often while more than {@link QUIET_BYTES} are allocated between two checks. */
 const ACTIVE_INTERVAL_MS = 20;
@@ -165,9 +170,27 @@ export class GarbagePacer {
     const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
     this.#sinceFullMs += delayMs;
     this.#releaseAfterBusyPeriod(delayMs);
-    const isIdle = !isActive && objectBytes < PACED_BYTES_MIN && !this.#isCollecting;
-    if (isIdle && this.#sinceFullMs >= QUIET_FULL_INTERVAL_MS) this.#startFullCollection(() => this.#heap.rest());
+    const isQuiet = !isActive && objectBytes < PACED_BYTES_MIN && !this.#isCollecting;
+    if (isQuiet) this.#collectQuiet(youngBytes);
     return delayMs;
+  }
+
+  #collectQuiet(youngBytes: number): void {
+    const hasOldGarbage = this.#oldBufferBytes - this.#liveBufferBytes >= QUIET_OLD_BYTES;
+    const intervalMs = hasOldGarbage ? QUIET_EARLY_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
+    if (this.#sinceFullMs >= intervalMs) {
+      this.#startFullCollection(() => this.#heap.rest());
+    } else if (youngBytes >= QUIET_YOUNG_BYTES) {
+      this.#collectYoungEarly();
+      this.#heap.trim();
+    }
+  }
+
+  /** The next check finds the size of the old generation, when the buffers have been freed. */
+  #collectYoungEarly(): void {
+    this.#heap.collectYoung();
+    this.#oldObjectBytes = Number.POSITIVE_INFINITY;
+    this.#oldBufferBytes = Number.POSITIVE_INFINITY;
   }
 
   #releaseAfterBusyPeriod(elapsedMs: number): void {
@@ -201,10 +224,8 @@ export class GarbagePacer {
     if (isFullCollectionDue && !this.#isCollecting) {
       this.#startFullCollection(() => this.#heap.rest());
     } else if (youngBytes >= Math.min(garbageBytesMax / 2, BUSY_YOUNG_BYTES)) {
-      this.#heap.collectYoung();
+      this.#collectYoungEarly();
       this.#heap.rest();
-      this.#oldObjectBytes = Number.POSITIVE_INFINITY;
-      this.#oldBufferBytes = Number.POSITIVE_INFINITY;
     }
   }
 
