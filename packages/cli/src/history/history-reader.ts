@@ -11,7 +11,6 @@ import {
   type KeyValue,
   MomentRequest,
   MomentResponse,
-  type RangeResponse,
   type ResponseHeader,
   STAMPS_MAX,
   type Stamp,
@@ -22,6 +21,7 @@ import {
 } from "@quorate/api/messages";
 import { CompactedError, StoreError, TimeoutError, UnavailableError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
+import { RangeReader } from "@quorate/client/range-reader";
 import { RpcError } from "@quorate/rpc";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { errorKindOf } from "../ctl/command.ts";
@@ -56,8 +56,6 @@ const VERSIONS = ownMethod("History/Versions", VersionsRequest, VersionsResponse
 export const TXN_OPERATIONS = 128;
 /** Reads are batched into one transaction until the response reaches about this size. */
 const RESPONSE_BYTES = 1024 * 1024;
-/** Short keys take far more memory as objects than in a response. */
-const PAGE_KEYS_MAX = 10_000;
 
 /** With --from, a command goes on without a member once all endpoints have refused connections for this long. */
 const REFUSED_MS = 2000;
@@ -152,27 +150,14 @@ export class HistoryReader {
     if (batch.length > 0) yield await answered();
   }
 
-  /** Yields the range's keys at `revision`, in pages that shrink when values are large. Rejects with CompactedError. */
+  /** Yields the range's keys at `revision`, which must not be 0, in pages. Rejects with CompactedError. */
   async *keysAt(revision: number): AsyncGenerator<readonly KeyValue[]> {
-    for (let { key } = this.range, limit = 16; ; ) {
-      const { kvs, more } = await this.#readPage({ key, revision }, limit);
-      yield kvs;
-      if (!more) return;
-
-      const sizeBytes = kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 1);
-      const fitting = Math.ceil((4 * RESPONSE_BYTES * kvs.length) / sizeBytes);
-      limit = Math.min(2 * kvs.length, fitting, PAGE_KEYS_MAX);
-      key = Buffer.concat([kvs.at(-1)!.key, Buffer.of(0)]);
-    }
-  }
-
-  /** Asks for fewer keys after a timeout, which a slow link or a run of large values causes. */
-  async #readPage(start: KeyAt, limit: number): Promise<RangeResponse> {
+    // A stream's messages are limited in bytes, whereas a first page of large values could take any amount of memory.
+    const reader = new RangeReader(this.cluster, this.range, { revision, keysOnly: false, streamsFromStart: true });
     try {
-      return await this.cluster.call(methods.range, { ...this.range, ...start, limit });
-    } catch (error) {
-      if (!(error instanceof TimeoutError) || limit === 1) throw error;
-      return this.#readPage(start, Math.ceil(limit / 16));
+      while (!reader.isAtEnd) yield await reader.next();
+    } finally {
+      reader.close();
     }
   }
 

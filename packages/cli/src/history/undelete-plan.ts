@@ -12,6 +12,7 @@
 import type { Stamp } from "@quorate/api/messages";
 import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { methods } from "@quorate/client/cluster";
+import { isWaiterKey } from "@quorate/client/wait-queue";
 import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { Tallies } from "../desired-state/tallies.ts";
@@ -353,8 +354,8 @@ function outcomeOfMissingKey(
 ): KeyOutcome {
   if (lease === 0n || leased === "all") return "put-back";
   if (!isAlive) return "lease-ended";
-  const name = Buffer.from(key).toString("latin1");
-  if ([name, name.replace(/-\d+$/, "")].some((each) => each.endsWith(`/${lease.toString(16)}`))) return "lock";
+  if (isWaiterKey({ key: Buffer.from(key).toString("latin1"), lease })) return "lock";
+
   return leased === "living" ? "put-back" : "leased";
 }
 

@@ -114,7 +114,8 @@ async function planOf(task: Task): Promise<{ plan: Plan; past: Past }> {
     // A backup from before a restore or rebuild may have deleted a key at a higher revision than it has now.
     if (reader !== null && past.source !== null) {
       const isNeededNow = selection.newVersionFilter();
-      for await (const records of reader.keysAt(0)) {
+      const { revision } = await reader.header();
+      for await (const records of reader.keysAt(revision)) {
         for (const record of records.filter(isNeededNow)) versions.add(record, "outside", SORTED_LAST);
       }
     }
