@@ -61,7 +61,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   sim: "platform protobuf api raft wal mvcc membership member backups lifecycle health node:crypto{createHash}",
   "sim/src/run.ts": "node:fs node:util",
   "local-cluster": "platform server node:*",
-  cli: "platform api membership rpc health backups kubernetes key-files lifecycle client local-cluster server node:*",
+  cli: "platform protobuf api membership rpc health backups kubernetes key-files lifecycle client local-cluster server node:*",
   "cli/src/kubernetes/encryption-at-rest.ts": "platform kubernetes server @noble/ciphers node:*",
   "cli/src/key-files/env-reader.ts": "key-files dotenv",
   "cli/src/key-files/yaml-": "key-files yaml",

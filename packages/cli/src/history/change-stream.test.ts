@@ -51,3 +51,10 @@ test("a compaction, or repeated streams without progress, fail instead of ending
   await assert.rejects(read([events("a2"), { canceled: true, compactRevision: 4 }]), CompactedError);
   await assert.rejects(read(), /the watch of the history fails/);
 });
+
+test("a response that is decoded in parts delivers each change once, also when it is sent again", async () => {
+  const keys = [..."abcdefg".repeat(500)];
+  const changes = keys.map((key) => `${key}3`);
+  const scripts = [[events(...changes.slice(0, 2000))], [events(...changes), {}]];
+  assert.deepEqual(await read(...scripts), [keys.join(""), [2, 3]]);
+});

@@ -11,6 +11,7 @@ import { FilterType } from "@quorate/api";
 import { type KeyValue, WatchResponse } from "@quorate/api/messages";
 import { CompactedError, type StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
+import { Reader } from "@quorate/protobuf";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { HistoryReader } from "./history-reader.ts";
 
@@ -22,6 +23,9 @@ export interface RevisionRange {
 }
 
 const PROGRESS_MS = 50;
+/** A fragment of 2 MiB may have tens of thousands of events, which take ten times that much memory when decoded. */
+const DECODED_EVENTS_MAX = 1000;
+const EVENT_TAG = WatchResponse.fields.find(({ property }) => property === "events")!.tag;
 /** The maximum number of consecutive streams that may fail without delivering a change. */
 const STREAM_FAILURES_MAX = 5;
 
@@ -103,7 +107,8 @@ async function* responsesOf(
       if (next !== undefined) {
         isCreated = true;
         silentMs = 0;
-        yield next instanceof Error ? next : WatchResponse.decode(next);
+        if (next instanceof Error) yield next;
+        else yield* decodeInParts(next);
         continue;
       }
       if (!isCreated && silentMs > cluster.timeoutMs) return;
@@ -124,4 +129,25 @@ async function* responsesOf(
   } finally {
     stream.cancel();
   }
+}
+
+/** Decodes a response as several, which are cut between two events. Only the first has the header. */
+function* decodeInParts(bytes: Uint8Array): Generator<WatchResponse> {
+  const fields = new Reader();
+  fields.reset(bytes, 0, bytes.length);
+  let partStart = 0;
+  let eventCount = 0;
+
+  while (fields.position < bytes.length) {
+    const fieldStart = fields.position;
+    const tag = fields.tag();
+    fields.skip(tag);
+    if (tag === EVENT_TAG) eventCount++;
+    if (eventCount <= DECODED_EVENTS_MAX) continue;
+
+    yield WatchResponse.decode(bytes, partStart, fieldStart);
+    partStart = fieldStart;
+    eventCount = 1;
+  }
+  yield WatchResponse.decode(bytes, partStart);
 }

@@ -86,3 +86,25 @@ test("rows that were added in order stay sorted when a smaller one follows", (t)
   [2000, 0].forEach(add);
   assert.deepEqual(revisions(), [0, ...ascending, 2000]);
 });
+
+for (const [count, place] of [
+  [20_000, "missing"],
+  [60_000, ""],
+] as const) {
+  test(`${count} short rows are sorted stably, ${place === "" ? "with" : "without"} a temporary directory`, (t) => {
+    useTemporaryFolder(t, place);
+    const sorter = new ExternalSorter((a, b) => a.modRevision - b.modRevision);
+    t.after(() => sorter.close());
+
+    const numbers = Array.from({ length: count }, (_, i) => i);
+    for (const i of numbers) {
+      sorter.add({ key: Buffer.of(1), value: Buffer.of(2), modRevision: i % 97, createRevision: i, lease: 0n }, "");
+    }
+
+    const sorted = Array.from(sorter, ({ createRevision }) => createRevision);
+    assert.deepEqual(
+      sorted,
+      numbers.toSorted((a, b) => (a % 97) - (b % 97)),
+    );
+  });
+}

@@ -1,17 +1,13 @@
 /**
  * An external merge sort for any number of keys and values, in bounded memory. Rows that do not fit are spilled to a
- * temporary file in sorted runs, which are merged on reading. Values may be secrets, so the file is accessible only to
- * its owner, and is unlinked before the first byte is written. Nothing remains on disk, however the process exits.
+ * temporary file (spill-file.ts) in sorted runs, which are merged on reading.
  *
  *     row:  key length (4) │ value length (4) │ revision (8) │ create revision (8) │ lease (8) │ tag (1) │ source (2) │
  *           time (8) │ caller (4) │ key │ value
  */
-import { closeSync, readSync, writeSync } from "node:fs";
-import { tmpdir } from "node:os";
 import type { KeyValue, Stamp } from "@quorate/api/messages";
-import { openUnlinked } from "@quorate/server/unlinked-file";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { reasonOf } from "../command-line/go-formatting.ts";
+import { SpillFile } from "./spill-file.ts";
 
 /** A version of a key. Its `createRevision` is 0 for a deletion. */
 export interface Row<Tag extends string = string> extends Readonly<Omit<KeyValue, "version">> {
@@ -47,10 +43,22 @@ interface Run {
   readonly end: number;
 }
 
+/** The next row of a run that is being merged. */
+interface Head<Tag extends string> {
+  readonly row: Row<Tag>;
+  readonly runIndex: number;
+}
+
 const HEAD_BYTES = 47;
 /** The approximate memory overhead of a row's objects, in addition to its key and value bytes. */
 const OBJECT_BYTES = 300;
 const MEMORY_BYTES = 16 * 1024 * 1024;
+/**
+ * A short row takes far less memory in a run than as objects. So a run ends after this many rows, or after this share
+ * of all rows so far if that is more, which keeps the runs few.
+ */
+const RUN_ROWS_MIN = 4096;
+const RUN_SHARE = 1 / 16;
 const BLOCK_BYTES = 64 * 1024;
 /**
  * The maximum number of sorted runs that are merged at once. Each run holds one block of the temporary file in memory,
@@ -72,8 +80,9 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   /** True while all rows were added in order, and so form one run. A thinned sorter needs separate runs. */
   #isAscending: boolean;
   #last: Row<Tag> | null = null;
-  #descriptor: number | null = null;
-  #fileBytes = 0;
+  #addedCount = 0;
+  #addedBytes = 0;
+  #file: SpillFile;
 
   /** Creates a sorter. Call `close` after use. */
   constructor(order: Order, { memoryBytes = MEMORY_BYTES, isThinned = false }: SortOptions = {}) {
@@ -81,6 +90,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
     this.#isThinned = isThinned;
     this.#isAscending = !isThinned;
     this.#memoryBytes = memoryBytes;
+    this.#file = new SpillFile(memoryBytes);
   }
 
   /** Adds a row, copying its bytes. Throws CommandError if the temporary file cannot be written. */
@@ -90,30 +100,40 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
     const copies = { key: Buffer.from(key), value: value.length === 0 ? NOTHING : Buffer.from(value) };
     const row = { key: copies.key, value: copies.value, modRevision, createRevision, lease, tag, source, stamp };
     this.#held.push(row);
-    this.#heldBytes += OBJECT_BYTES + key.length + value.length;
     this.#isAscending &&= this.#last === null || this.#order(this.#last, row) <= 0;
     this.#last = row;
 
-    // Rows that only extend the run are written before V8 promotes them (bench/export-import.ts).
-    const extendsRun = this.#isAscending && this.#runs.length > 0;
-    if (this.#heldBytes < (extendsRun ? 2 * BLOCK_BYTES : this.#memoryBytes)) return;
+    const sizeBytes = OBJECT_BYTES + key.length + value.length;
+    this.#heldBytes += sizeBytes;
+    this.#addedBytes += sizeBytes;
+    this.#addedCount++;
+    if (!this.#isRunFull()) return;
 
+    if (this.#addedBytes >= this.#memoryBytes) this.#file.moveToDisk();
     this.#spill();
-    if (this.#isThinned && this.#fileBytes > 2 * this.#runs[0]!.end + 16 * this.#memoryBytes) this.#rewrite();
+    if (this.#isThinned && this.#file.sizeBytes > 2 * this.#runs[0]!.end + 16 * this.#memoryBytes) this.#rewrite();
   }
 
   /** Iterates over the rows in sorted order. May be called more than once. */
   [Symbol.iterator](): Iterator<Row<Tag>> {
     if (this.#runs.length === 0) return this.#thinned(this.#held.sort(this.#order));
     this.#spill();
-    if (this.#isAscending) return this.#read(this.#descriptor!, this.#runs[0]!);
+    if (this.#isAscending) return this.#read(this.#file, this.#runs[0]!);
     return this.#thinned(this.#sorted());
   }
 
   close(): void {
-    if (this.#descriptor !== null) closeSync(this.#descriptor);
-    this.#descriptor = null;
+    this.#file.close();
     this.#held = [];
+  }
+
+  #isRunFull(): boolean {
+    // Rows that only extend the run are written before V8 promotes them (bench/export-import.ts).
+    const extendsRun = this.#isAscending && this.#runs.length > 0;
+    if (extendsRun) return this.#heldBytes >= 2 * BLOCK_BYTES;
+
+    const rowsMax = Math.max(RUN_ROWS_MIN, RUN_SHARE * this.#addedCount);
+    return this.#held.length >= rowsMax || this.#heldBytes >= this.#memoryBytes;
   }
 
   #spill(): void {
@@ -126,17 +146,19 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   /** Merges all runs into the only run of a new file, so that the replaced rows take no more space. */
   #rewrite(): void {
     const rows = this.#sorted();
-    const descriptor = this.#descriptor!;
-    [this.#descriptor, this.#fileBytes, this.#runs] = [null, 0, []];
+    const replaced = this.#file;
+    this.#file = new SpillFile(0);
+    this.#runs = [];
+
     try {
       this.#write(this.#thinned(rows));
     } finally {
-      closeSync(descriptor);
+      replaced.close();
     }
   }
 
   #sorted(): Generator<Row<Tag>> {
-    const merged = (runs: Run[]) => this.#merged(runs.map((run) => this.#read(this.#descriptor!, run)));
+    const merged = (runs: Run[]) => this.#merged(runs.map((run) => this.#read(this.#file, run)));
     while (this.#runs.length > MERGED_RUNS_MAX) this.#write(merged(this.#runs.splice(0, MERGED_RUNS_MAX)));
     return merged(this.#runs);
   }
@@ -160,13 +182,13 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
 
   #write(rows: Iterable<Row<Tag>>): void {
     const extended = this.#isAscending ? this.#runs.pop() : undefined;
-    const start = extended?.start ?? this.#fileBytes;
+    const start = extended?.start ?? this.#file.sizeBytes;
     let block = Buffer.allocUnsafe(BLOCK_BYTES);
     let at = 0;
     for (const { key, value, modRevision, createRevision, lease, tag, source, stamp } of rows) {
       const sizeBytes = HEAD_BYTES + key.length + value.length;
       if (at + sizeBytes > block.length) {
-        this.#append(block.subarray(0, at));
+        this.#file.append(block.subarray(0, at));
         at = 0;
         if (sizeBytes > block.length) block = Buffer.allocUnsafe(sizeBytes);
       }
@@ -183,45 +205,48 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
       block.set(value, at + key.length);
       at += key.length + value.length;
     }
-    this.#append(block.subarray(0, at));
-    this.#runs.push({ start, end: this.#fileBytes });
+    this.#file.append(block.subarray(0, at));
+    this.#runs.push({ start, end: this.#file.sizeBytes });
   }
 
-  #append(bytes: Uint8Array): void {
-    try {
-      this.#descriptor ??= openUnlinked(tmpdir());
-      for (let at = 0; at < bytes.length; ) {
-        at += writeSync(this.#descriptor, bytes, at, bytes.length - at, this.#fileBytes + at);
-      }
-      this.#fileBytes += bytes.length;
-    } catch (error) {
-      const reason = reasonOf(error as NodeJS.ErrnoException);
-      const cause = new Error("set the environment variable TMPDIR to use another directory");
-      throw new CommandError(EXIT.error, `so many keys need a temporary file in ${tmpdir()}: ${reason}`, { cause });
-    }
-  }
-
+  /** Of equal rows, that of the earlier run comes first. */
   *#merged(runs: readonly Iterator<Row<Tag>>[]): Generator<Row<Tag>> {
     /** The next row of each run, sorted so that the smallest row is last. */
-    const heads: { readonly row: Row<Tag>; readonly rest: Iterator<Row<Tag>> }[] = [];
-    const advance = (rest: Iterator<Row<Tag>>): void => {
-      const { done, value: row } = rest.next();
+    const heads: Head<Tag>[] = [];
+    const advance = (runIndex: number): void => {
+      const { done, value: row } = runs[runIndex]!.next();
       if (done === true) return;
-      heads.splice(heads.findLastIndex((head) => this.#order(head.row, row) >= 0) + 1, 0, { row, rest });
+
+      const head = { row, runIndex };
+      heads.splice(this.#placeAmong(heads, head), 0, head);
     };
-    for (const run of runs) advance(run);
+
+    for (const runIndex of runs.keys()) advance(runIndex);
     for (let head = heads.pop(); head !== undefined; head = heads.pop()) {
       yield head.row;
-      advance(head.rest);
+      advance(head.runIndex);
     }
+  }
+
+  /** A binary search in descending `heads`. It begins with the last, because runs often do not overlap. */
+  #placeAmong(heads: readonly Head<Tag>[], { row, runIndex }: Head<Tag>): number {
+    let low = 0;
+    let high = heads.length;
+    for (let at = high - 1; low < high; at = (low + high) >> 1) {
+      const other = heads[at]!;
+      const order = this.#order(other.row, row) || other.runIndex - runIndex;
+      if (order > 0) low = at + 1;
+      else high = at;
+    }
+    return low;
   }
 
   /** Reads one run from the file. The rows point into block buffers that are never reused, so callers may keep them. */
-  *#read(descriptor: number, { start, end }: Run): Generator<Row<Tag>> {
+  *#read(file: SpillFile, { start, end }: Run): Generator<Row<Tag>> {
     let neededBytes = HEAD_BYTES;
     for (let position = start; position < end; ) {
       const block = Buffer.allocUnsafe(Math.min(end - position, Math.max(BLOCK_BYTES, neededBytes)));
-      const readBytes = readSync(descriptor, block, 0, block.length, position);
+      const readBytes = file.read(block, position);
       if (readBytes < neededBytes) throw new CommandError(EXIT.error, "a temporary file is truncated");
       let at = 0;
       for (neededBytes = HEAD_BYTES; at + HEAD_BYTES <= readBytes; neededBytes = HEAD_BYTES) {
