@@ -2,6 +2,7 @@
  * One run of a `quorate ctl` command: its flags, its connection to the cluster, and its output. The connection is
  * opened lazily, so that invalid arguments are reported without connecting.
  */
+
 import type { Readable } from "node:stream";
 import type { Init, KeyValue, RangeRequest, RangeResponse, ResponseHeader } from "@quorate/api/messages";
 import type { ClientFileSource } from "@quorate/client/client-file";
@@ -10,6 +11,7 @@ import { nullOnError, parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT, type Output } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, readFlags } from "../command-line/flags.ts";
 import { messageResult, Printer, type Result } from "../command-line/result-printer.ts";
+import type { MemoryWatch } from "../memory/memory-watch.ts";
 import { type ClientFileChoice, chooseClientFile, endpointConflictWarning } from "./client-file-precedence.ts";
 import type { Screen } from "./commands/progress-bar.ts";
 import { clientFileAt, clusterAt, withFlagNames } from "./connection-options.ts";
@@ -31,6 +33,8 @@ export interface CommandIo {
   readonly isOutShown?: boolean;
   /** Draws progress indicators on stderr. */
   readonly progress: Screen;
+  /** Absent if the command does not own the process. */
+  readonly memory?: MemoryWatch;
   out(bytes: Uint8Array): void;
   err(text: string): void;
   askPassword(prompt: string): Promise<string>;
@@ -45,8 +49,8 @@ export interface CommandIo {
    */
   certificatesFor?(endpoints: readonly string[]): Promise<readonly string[]>;
   /** These two do `get --from` and `get -w yaml`. Their code is passed in, because it would slow the start of `ctl`. */
-  rangeOfSnapshot?(values: FlagValues, request: Init<RangeRequest>): Promise<RangeResponse>;
-  printYaml?(values: FlagValues, records: readonly KeyValue[], out: CommandIo["out"]): Promise<void>;
+  rangeOfSnapshot?(values: FlagValues, request: Init<RangeRequest>, memory?: MemoryWatch): Promise<RangeResponse>;
+  printYaml?(values: FlagValues, batches: Iterable<readonly KeyValue[]>, out: CommandIo["out"]): Promise<void>;
   /** Likewise: resolves with how to read the compacted revision of `get --rev` from backups, or with null. */
   compactedAdvice?(session: Session, typed: FlagValues, keys: readonly string[]): Promise<string | null>;
 }

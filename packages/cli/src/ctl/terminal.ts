@@ -4,6 +4,8 @@ import { isatty } from "node:tty";
 import { printable } from "@quorate/platform/terminal-text";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { escaped, losslessText } from "../command-line/go-formatting.ts";
+import { MemoryWatch } from "../memory/memory-watch.ts";
+import { ownProcess } from "../memory/own-process.ts";
 import type { CommandIo } from "./session.ts";
 
 interface TerminalOptions {
@@ -38,6 +40,7 @@ export function terminal(options: TerminalOptions = {}): CommandIo {
       // Not escaped: a progress bar needs the carriage return, which is escaped in all other output.
       write: (text) => writeAll(2, Buffer.from(text)),
     },
+    memory: new MemoryWatch(ownProcess((text) => writeAll(2, Buffer.from(text)))),
     out: (bytes) => writeAll(1, isOutShown ? Buffer.from(escapeForTerminal(bytes)) : bytes, outlivesReader),
     err: (text) => writeAll(2, Buffer.from(isErrShown ? escapeForTerminal(text) : text)),
     askPassword: carriesKeyFile ? askPasswordWithoutStdout : askPassword,

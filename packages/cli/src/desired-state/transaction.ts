@@ -15,6 +15,8 @@ export type Change = Row;
 export type WriteOutcome = "applied" | "already" | "conflict" | "lease-ended" | "too-large";
 
 export interface Target {
+  /** True if little should be in flight, because the command shares a memory limit with a member. */
+  readonly savesMemory?: boolean;
   /** Sends one transaction. Rejects with StoreError. */
   txn(request: Init<TxnRequest>): Promise<TxnResponse>;
   /** Waits before a retry. */

@@ -34,8 +34,11 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
   };
 
   for (const signal of SIGNALS) process.once(signal, stop);
+  output.memory?.beginWrites(stop);
+
   try {
     const result = await write({
+      savesMemory: output.memory?.isShared === true,
       txn(request) {
         output.progress(state);
         return send(request);

@@ -28,6 +28,7 @@ export type WriteOrder = "any" | "creation";
 
 const ROUND_TRANSACTIONS_MAX = 256;
 const ROUND_BYTES = 2 * 1024 * 1024;
+const SMALL_ROUND_BYTES = 256 * 1024;
 /** The size limit for one transaction: a third of the default --max-request-bytes. */
 const TRANSACTION_BYTES = 512 * 1024;
 
@@ -95,8 +96,9 @@ class PipelinedWriter {
   }
 
   #nextRound(): Batch[] {
+    const roundBytes = this.#target.savesMemory ? SMALL_ROUND_BYTES : ROUND_BYTES;
     const round: Batch[] = [];
-    for (let sizeBytes = 0; round.length < this.#roundSize && sizeBytes < ROUND_BYTES; ) {
+    for (let sizeBytes = 0; round.length < this.#roundSize && sizeBytes < roundBytes; ) {
       const batch = this.#retries.shift() ?? this.#nextBatch();
       if (batch.changes.length === 0) break;
 

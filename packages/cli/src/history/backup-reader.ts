@@ -80,7 +80,11 @@ export async function readBackups(
   });
 
   const names = new Set(plan.backups.map(({ name }) => name));
-  const take: RevisionVisitor = (record, stamp, name) => visit(record, stamp, names.has(name) ? name : INCREMENTS);
+  const take: RevisionVisitor = (record, stamp, name) => {
+    output.memory?.check();
+    visit(record, stamp, names.has(name) ? name : INCREMENTS);
+  };
+
   try {
     return resultOf(plan, await visitRevisions(plan, request, files, take));
   } catch (error) {

@@ -77,6 +77,7 @@ const KEYS_PER_PROGRESS = 100;
 /** The output of one command. Results go to stdout; notices and progress go to stderr. */
 export class Output {
   readonly isJson: boolean;
+  readonly memory: CommandIo["memory"];
   readonly #io: CommandIo;
   readonly #explained = new Set<string>();
   #progressAtMs = performance.now();
@@ -84,16 +85,19 @@ export class Output {
 
   constructor(io: CommandIo, isJson: boolean) {
     this.#io = io;
+    this.memory = io.memory;
     this.isJson = isJson;
   }
 
   lines(lines: readonly string[]): void {
+    this.memory?.check();
     this.endProgress();
     if (lines.length > 0) this.#io.out(Buffer.from(`${lines.join("\n")}\n`));
   }
 
   /** Prints text as it is, and leaves the progress line alone. */
   text(text: string): void {
+    this.memory?.check();
     this.#io.out(Buffer.from(text));
   }
 
@@ -128,9 +132,11 @@ export class Output {
 
   /**
    * Reports progress; may be called often, because output is throttled. A terminal gets one updating line, a log file
-   * gets an occasional line, and short operations print nothing.
+   * gets an occasional line, and short operations print nothing. It also lets the memory watch see a long loop.
    */
   progress(text: () => string): void {
+    this.memory?.check();
+
     const { columns, write } = this.#io.progress;
     const nowMs = performance.now();
     if (nowMs - this.#progressAtMs < (columns === null ? PROGRESS_MS.log : PROGRESS_MS.terminal)) return;

@@ -268,8 +268,10 @@ class PastReader {
     const vanished = this.#vanished ?? [];
     this.#vanished = null;
     const file = this.#files.at(-1)?.name ?? "";
-    for (const name of vanished)
+    for (const name of vanished) {
+      this.#output.memory?.check();
       this.#take(deletionOf(Buffer.from(name, "latin1"), this.#gaps.at(-1)!.until), undefined, file);
+    }
   }
 
   /** Visits a record, unless an earlier pass has done so. */

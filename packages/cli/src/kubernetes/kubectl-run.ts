@@ -157,6 +157,7 @@ async function execute(run: KubectlRun, proxy: KubectlProxy, proposal: Proposal)
     isStopped = true;
   };
   for (const signal of SIGNALS) process.once(signal, stop);
+  output.memory?.beginWrites(stop);
 
   try {
     await executePlan(steps, {

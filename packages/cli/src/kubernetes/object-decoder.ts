@@ -3,6 +3,7 @@ import type { KeyValue } from "@quorate/api/messages";
 import { type Decoded, decodeObject } from "@quorate/kubernetes/decoding/decode-object";
 import { yamlOf } from "@quorate/kubernetes/decoding/yaml";
 import type { FlagValues } from "../command-line/flags.ts";
+import type { CommandIo } from "../ctl/session.ts";
 import { bytesJson } from "../history/output-format.ts";
 import { hasLocalKeys, readEncryptionKeys } from "./encryption-at-rest.ts";
 import { ENCRYPTION_FLAG } from "./object-flags.ts";
@@ -11,10 +12,19 @@ import { ENCRYPTION_FLAG } from "./object-flags.ts";
 export type Decoder = (key: Uint8Array, value: Uint8Array, modRevision?: number) => Decoded;
 
 /** Returns the decoder for a command with ENCRYPTION_FLAG. Rejects with CommandError if the file is unusable. */
-export async function decoderOf({ values }: { readonly values: FlagValues }): Promise<Decoder> {
+export async function decoderOf({
+  values,
+  io,
+}: {
+  readonly values: FlagValues;
+  readonly io?: CommandIo;
+}): Promise<Decoder> {
   const { name } = ENCRYPTION_FLAG;
   const keys = values.isSet(name) ? await readEncryptionKeys(values.text(name)) : null;
   return (key, value, modRevision) => {
+    // A plan decodes and keeps any number of objects without returning to the event loop.
+    io?.memory?.check();
+
     const stored = decodeObject(key, value, modRevision);
     if (stored.kind !== "encrypted") return stored;
     // The keys of different resources often have the same name.
@@ -49,12 +59,17 @@ export function documentOf({ key, value, modRevision }: Omit<KeyValue, "version"
 /** Prints records as a stream of YAML documents. Rejects like {@link decoderOf}. */
 export async function printYaml(
   values: FlagValues,
-  records: readonly KeyValue[],
+  batches: Iterable<readonly KeyValue[]>,
   out: (bytes: Uint8Array) => void,
 ): Promise<void> {
   const decode = await decoderOf({ values });
-  for (const [i, record] of records.entries()) {
-    const document = values.isTrue("keys-only") ? bytesJson("key", record.key) : documentOf(record, decode);
-    out(Buffer.from(`${i === 0 ? "" : "---\n"}${yamlOf(document)}`));
+  let separator = "";
+
+  for (const records of batches) {
+    for (const record of records) {
+      const document = values.isTrue("keys-only") ? bytesJson("key", record.key) : documentOf(record, decode);
+      out(Buffer.from(separator + yamlOf(document)));
+      separator = "---\n";
+    }
   }
 }

@@ -4,7 +4,6 @@ import {
   type DeleteRangeRequest,
   DeleteRangeResponse,
   type Init,
-  type KeyValue,
   type PutRequest,
   PutResponse,
   type RangeRequest,
@@ -23,6 +22,7 @@ import { atFitMember, badArguments, type CtlCommand, errorKindOf, failureOf, onl
 import { bytesOf, type KeyRange, rangeOfPrefix, type Word } from "../input-parsing.ts";
 import type { Session } from "../session.ts";
 import { leaseIdOf } from "./lease.ts";
+import { batchesIn, encodePage, isWholeRange, type PagedRange, piecesOf, readInPages } from "./paged-range.ts";
 import { BOUND_FLAGS, boundOf, isLinearizable, revisionWithin } from "./staleness-flags.ts";
 
 const FILE_FLAGS: readonly Flag[] = [
@@ -46,6 +46,7 @@ export const STANDALONE_FLAGS: readonly Flag[] = [...FILE_FLAGS, RAW_FLAG, TTL_F
 
 export const get: CtlCommand = {
   name: "get",
+  watchesMemory: true,
   writesYaml: true,
   operands: "[options] <key> [range_end]",
   summary: "Gets the key or a range of keys",
@@ -99,11 +100,20 @@ export const get: CtlCommand = {
       if (session.printer.format !== "simple") throw badArguments("print-value-only is only for `--write-out=simple`");
       session.printer.isValueOnly = true;
     }
-    if (isYaml) await session.io.printYaml!(values, response.kvs, session.io.out);
-    else session.print(getResult(response));
+    await printRange(session, values, response);
     if (response.count === 0 && !values.isTrue("count-only")) session.notice(nothingAt(values, operands));
   },
 };
+
+async function printRange({ io, printer }: Session, values: FlagValues, range: PagedRange): Promise<void> {
+  const batches = batchesIn(range, () => io.memory?.check());
+  if (printer.format === "yaml") return io.printYaml!(values, batches, io.out);
+
+  // The printer rejects this format, and names the others.
+  if (printer.format === "table") return printer.print(getResult(range));
+
+  for (const piece of piecesOf(range, batches, printer)) io.out(typeof piece === "string" ? Buffer.from(piece) : piece);
+}
 
 /** `values` are the typed flags alone, so --raw overrides an output format that comes from the environment. */
 function checkRawArguments(values: FlagValues, operands: readonly Word[]): void {
@@ -117,13 +127,17 @@ function printRawValue({ io }: Session, { kvs: [found] }: RangeResponse, key: Wo
   io.out(found.value);
 }
 
-async function rangeOfCluster(session: Session, request: ReturnType<typeof getRequest>): Promise<RangeResponse> {
+async function rangeOfCluster(session: Session, request: ReturnType<typeof getRequest>): Promise<PagedRange> {
   const { values } = session;
   const bound = boundOf(values);
   if (bound !== undefined && !values.isSet("consistency")) request.serializable = true;
   const isPinned = bound !== undefined && values.isTrue("stream");
   const within = isPinned ? await revisionWithin(session, bound, request.key!) : 0;
   if (!values.isTrue("stream")) {
+    // Elsewhere, `get` sends the one request that etcdctl sends.
+    const mustSaveMemory = bound === undefined && isWholeRange(request) && session.io.memory?.isShared === true;
+    if (mustSaveMemory) return readInPages(await session.connect(), request);
+
     return session.call(methods.range, request, { isSerializable: request.serializable, bound });
   }
 
@@ -138,7 +152,7 @@ function rangeOfFile(session: Session, request: Init<RangeRequest>): Promise<Ran
   const needsMember = get.flags!.find(({ name }) => /^(min-|max-|order$|sort-by$)/.test(name) && values.isSet(name));
   if (needsMember !== undefined) throw badArguments(`--${needsMember.name} does not work with --from`);
   session.workOffline();
-  return session.io.rangeOfSnapshot!(values, request);
+  return session.io.rangeOfSnapshot!(values, request, session.io.memory);
 }
 
 function nothingAt(values: FlagValues, [key, end]: readonly Word[]): string {
@@ -205,19 +219,23 @@ export function getRequest(
   };
 }
 
-/** Runs a RangeStream call and merges its chunks into one response. */
-function streamed(cluster: Cluster, request: Init<RangeRequest>): Promise<RangeResponse> {
+/** Runs a RangeStream call and collects its chunks. */
+function streamed(cluster: Cluster, request: Init<RangeRequest>): Promise<PagedRange> {
   return new Promise((resolve, reject) => {
-    const kvs: KeyValue[] = [];
+    let kvs: RangeResponse["kvs"] = [];
+    const laterPages: Uint8Array[] = [];
     let last: RangeResponse | undefined;
     const stream = cluster.stream(methods.rangeStream, {
       message(buffer, start, end) {
         const { rangeResponse } = RangeStreamResponse.decode(buffer, start, end);
-        kvs.push(...(rangeResponse?.kvs ?? []));
+        const page = rangeResponse?.kvs ?? [];
+        if (kvs.length === 0) kvs = page;
+        else laterPages.push(encodePage(page));
+
         last = rangeResponse ?? last;
       },
       ended(error) {
-        if (error === null) resolve({ header: undefined, more: false, count: 0, ...last, kvs });
+        if (error === null) resolve({ header: undefined, more: false, count: 0, ...last, kvs, laterPages });
         else reject(error);
       },
     });

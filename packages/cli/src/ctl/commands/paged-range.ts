@@ -1,0 +1,106 @@
+/**
+ * Reads and prints the result of `get` page by page. Decoded and formatted at once, short keys take over ten times their
+ * size in memory. All pages are read before the first is printed, so that a failed read leaves no partial output.
+ */
+import { keyAfter } from "@quorate/api";
+import { type Init, KeyValue, type RangeRequest, RangeResponse } from "@quorate/api/messages";
+import { type Cluster, methods } from "@quorate/client/cluster";
+import { RangeReader } from "@quorate/client/range-reader";
+import { messageJson } from "../../command-line/go-formatting.ts";
+import { fieldLines, type Printer } from "../../command-line/result-printer.ts";
+
+/** `kvs` has only the first keys. */
+export interface PagedRange extends RangeResponse {
+  /** Each is an encoded RangeResponse with nothing but keys. */
+  readonly laterPages?: readonly Uint8Array[];
+}
+
+/** Even with the largest values, this many fit into a small container. */
+const FIRST_PAGE_KEYS = 8;
+const PRINTED_KEYS_MAX = 200;
+
+/** True if the request asks for all keys of a range, in their natural order. */
+export function isWholeRange(request: Init<RangeRequest>): boolean {
+  const { rangeEnd = [], limit, countOnly, sortOrder, sortTarget } = request;
+  const filters = [
+    request.minCreateRevision,
+    request.maxCreateRevision,
+    request.minModRevision,
+    request.maxModRevision,
+  ];
+  const options = [limit, countOnly, sortOrder, sortTarget, ...filters];
+  return rangeEnd.length > 0 && !options.some(Boolean);
+}
+
+/** Reads a request for which {@link isWholeRange} holds, at one revision. Rejects with StoreError. */
+export async function readInPages(cluster: Cluster, request: Init<RangeRequest>): Promise<PagedRange> {
+  const { serializable = false, keysOnly = false } = request;
+  const limits = { isSerializable: serializable };
+  const first = await cluster.call(methods.range, { ...request, limit: FIRST_PAGE_KEYS }, limits);
+  if (!first.more) return first;
+
+  const rest = { key: keyAfter(first.kvs.at(-1)!.key), rangeEnd: request.rangeEnd! };
+  const revision = request.revision || first.header!.revision;
+  const reader = new RangeReader(cluster, rest, { revision, keysOnly, serializable, streamsFromStart: true });
+  try {
+    const laterPages: Uint8Array[] = [];
+    while (!reader.isAtEnd) laterPages.push(encodePage(await reader.next()));
+    return { ...first, more: false, laterPages };
+  } finally {
+    reader.close();
+  }
+}
+
+export function encodePage(kvs: readonly KeyValue[]): Uint8Array {
+  // The copy has none of the encoder's spare capacity.
+  return Buffer.from(RangeResponse.encode({ kvs }));
+}
+
+/** Yields all keys in small batches, none of which is empty. `onBatch` is called before each. */
+export function* batchesIn(range: PagedRange, onBatch: () => void): Generator<readonly KeyValue[]> {
+  for (const page of [range, ...(range.laterPages ?? [])]) {
+    const { kvs } = page instanceof Uint8Array ? RangeResponse.decode(page) : page;
+
+    for (let at = 0; at < kvs.length; at += PRINTED_KEYS_MAX) {
+      onBatch();
+      yield kvs.slice(at, at + PRINTED_KEYS_MAX);
+    }
+  }
+}
+
+/** Yields in pieces what the printer makes of a whole response, in the formats simple, fields, json and protobuf. */
+export function* piecesOf(
+  { header, more, count }: RangeResponse,
+  batches: Iterable<readonly KeyValue[]>,
+  printer: Printer,
+): Generator<string | Uint8Array> {
+  if (printer.format === "json") {
+    yield* jsonPieces({ header, kvs: [], more, count }, batches);
+  } else if (printer.format === "protobuf") {
+    yield RangeResponse.encode({ header });
+    for (const kvs of batches) yield RangeResponse.encode({ kvs });
+    yield RangeResponse.encode({ more, count });
+  } else if (printer.format === "fields") {
+    yield printer.headerFields(header);
+    for (const kvs of batches) yield kvs.map((kv) => printer.keyValueFields("", kv)).join("");
+    yield fieldLines({ More: more, Count: count });
+  } else {
+    for (const kvs of batches) {
+      const chunks = kvs.flatMap((kv) => printer.keyValue(kv));
+      yield Buffer.concat(chunks.map((chunk) => Buffer.from(chunk)));
+    }
+  }
+}
+
+function* jsonPieces(withoutKeys: RangeResponse, batches: Iterable<readonly KeyValue[]>): Generator<string> {
+  // An empty key marks the place of the list.
+  const [opening, closing] = messageJson(RangeResponse, { ...withoutKeys, kvs: [KeyValue.zero()] }).split("[{}]");
+
+  let hasKeys = false;
+  for (const kvs of batches) {
+    const lead = hasKeys ? "," : `${opening}[`;
+    yield lead + kvs.map((kv) => messageJson(KeyValue, kv)).join(",");
+    hasKeys = true;
+  }
+  yield hasKeys ? `]${closing}\n` : `${messageJson(RangeResponse, withoutKeys)}\n`;
+}

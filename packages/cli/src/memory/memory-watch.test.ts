@@ -1,0 +1,93 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { FreeMemory } from "@quorate/server/free-memory";
+import { MemoryWatch, type WatchedProcess } from "./memory-watch.ts";
+
+const MIB = 1024 * 1024;
+
+/** A command in a container of 256 MiB. */
+class Command implements WatchedProcess {
+  readonly watch: MemoryWatch = new MemoryWatch(this);
+  memberMiB = 150;
+  liveMiB = 20;
+  garbageMiB = 0;
+  printed = "";
+  hasExited = false;
+  #nowMs = 0;
+
+  sharesLimitWithMember = (): boolean => this.memberMiB > 0;
+  residentBytes = (): number => (this.liveMiB + this.garbageMiB) * MIB;
+  heapBytes = (): number => this.residentBytes();
+  sleep = async (): Promise<void> => {};
+
+  async freeMemory(): Promise<FreeMemory> {
+    const freeBytes = (256 - this.memberMiB) * MIB - this.residentBytes();
+    return { freeBytes, limitBytes: 256 * MIB, limitedBy: "cgroup" };
+  }
+
+  monotonicMs(): number {
+    this.#nowMs += 10;
+    return this.#nowMs;
+  }
+
+  collectGarbage(): void {
+    this.garbageMiB = 0;
+  }
+
+  printError(text: string): void {
+    this.printed += text;
+  }
+
+  exitWithError(): void {
+    this.hasExited = true;
+  }
+
+  /** After one measurement, it does not return to the event loop. */
+  async allocate(kind: "liveMiB" | "garbageMiB", sizeMiB: number): Promise<void> {
+    await this.watch.measure();
+
+    for (let i = 0; i < sizeMiB && !this.hasExited; i++) {
+      this[kind]++;
+      this.watch.check();
+    }
+  }
+}
+
+test("any amount of garbage fits", async () => {
+  const command = new Command();
+  await command.allocate("garbageMiB", 1000);
+  assert.equal(command.printed, "");
+});
+
+test("a command that does not fit exits before the memory is used up, and says what to do", async () => {
+  const command = new Command();
+  await command.allocate("liveMiB", 1000);
+  assert.ok(command.hasExited);
+  assert.match(command.printed, /15 MiB of 256 MiB are left.*nothing was changed\nRun the command outside/);
+});
+
+test("a command without a member is not stopped, nor is a small one beside a full member", async () => {
+  const alone = Object.assign(new Command(), { memberMiB: 0 });
+  await alone.allocate("liveMiB", 1000);
+  assert.equal(alone.printed, "");
+
+  const small = Object.assign(new Command(), { memberMiB: 230 });
+  await small.allocate("liveMiB", 5);
+  assert.equal(small.printed, "");
+});
+
+test("writes may use a part of the reserve, and are then stopped without an exit", async (t) => {
+  const command = new Command();
+  const stop = t.mock.fn();
+  await command.allocate("liveMiB", 70);
+  command.watch.beginWrites(stop);
+
+  command.memberMiB += 6;
+  await command.watch.measure();
+  assert.equal(stop.mock.callCount(), 0);
+
+  command.memberMiB += 6;
+  await command.watch.run();
+  assert.deepEqual([stop.mock.callCount(), command.hasExited], [1, false]);
+  assert.match(command.printed, /nothing more is written/);
+});

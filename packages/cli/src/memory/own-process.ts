@@ -1,0 +1,35 @@
+/** The real process for memory-watch.ts. Modules are loaded on first use, because most commands never need them. */
+import { EXIT } from "../command-line/command-tree.ts";
+import { residentBytes, sharesLimitWithMember } from "./container.ts";
+import type { WatchedProcess } from "./memory-watch.ts";
+
+export function ownProcess(printError: (text: string) => void): WatchedProcess {
+  let collect: (() => void) | undefined;
+
+  return {
+    sharesLimitWithMember,
+    freeMemory: async () => (await import("@quorate/server/free-memory")).freeMemory(),
+    residentBytes,
+    heapBytes() {
+      const { used_heap_size, external_memory } = process.getBuiltinModule("node:v8").getHeapStatistics();
+      return used_heap_size + external_memory;
+    },
+    collectGarbage() {
+      collect ??= exposeCollector();
+      collect();
+    },
+    monotonicMs: () => performance.now(),
+    sleep: (delayMs) => new Promise((resolve) => setTimeout(resolve, delayMs).unref()),
+    printError,
+    exitWithError: () => process.exit(EXIT.error),
+  };
+}
+
+/** V8 exposes `gc` only under a flag. A context that is created while the flag is set keeps the function. */
+function exposeCollector(): () => void {
+  const { setFlagsFromString } = process.getBuiltinModule("node:v8");
+  setFlagsFromString("--expose-gc");
+  const collect: () => void = process.getBuiltinModule("node:vm").runInNewContext("gc");
+  setFlagsFromString("--no-expose-gc");
+  return collect;
+}
