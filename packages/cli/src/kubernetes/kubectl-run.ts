@@ -4,6 +4,7 @@
  *     kubectl proxy ─▶ does its API server use this store? ─▶ the command's plan ─▶ question ─▶ check again ─▶ execution
  */
 import { methods, pause } from "@quorate/client/cluster";
+import type { ApiServer } from "@quorate/kubernetes/recovery/api-server";
 import type { Plan, Step } from "@quorate/kubernetes/recovery/plan";
 import { executePlan } from "@quorate/kubernetes/recovery/plan-execution";
 import { Selection } from "@quorate/kubernetes/recovery/selection";
@@ -37,6 +38,8 @@ export interface Proposal {
   readonly isComplete: boolean;
   /** A sentence that says how to go on after a failure. */
   readonly resumeHint: string;
+  /** Called after the question. Rejects with CommandError if the plan has become unsafe. */
+  checkAgain?(): Promise<void>;
   /** Returns the lines that say how to take the changes after this revision back. */
   undoLines?(revision: number): string[];
 }
@@ -78,6 +81,7 @@ export async function applyThroughKubectl(run: KubectlRun, propose: () => Promis
     if (await isApproved(run, proposal)) {
       // The question may have waited for hours, and a tunnel may lead elsewhere by now.
       await requireSameStore(run, proxy, context);
+      await proposal.checkAgain?.();
       await execute(run, proxy, proposal);
     }
     if (!proposal.isComplete) throw new CommandError(EXIT.error, "the plan is incomplete, as explained above");
@@ -116,7 +120,7 @@ function storeOf({ reader, selection, decode }: KubectlRun): Store {
 async function isApproved({ session, output }: KubectlRun, { plan, isComplete }: Proposal): Promise<boolean> {
   const { values } = session;
   if (plan.steps.length === 0) {
-    output.lines(["Nothing to change."]);
+    output.lines([isComplete ? "Nothing to change." : "Nothing can be changed."]);
     return false;
   }
 
@@ -134,10 +138,11 @@ async function isApproved({ session, output }: KubectlRun, { plan, isComplete }:
 }
 
 /** The first signal lets the step in flight finish. A second one terminates the process. */
-async function execute(run: KubectlRun, proxy: KubectlProxy, proposal: Proposal): Promise<void> {
+export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposal): Promise<void> {
   const { reader, output } = run;
   const { steps } = proposal.plan;
   const { revision } = await reader.header();
+  const undoLines = (proposal.undoLines?.(revision) ?? []).map(printable);
 
   let doneCount = 0;
   let failedCount = 0;
@@ -161,7 +166,7 @@ async function execute(run: KubectlRun, proxy: KubectlProxy, proposal: Proposal)
 
   try {
     await executePlan(steps, {
-      api: proxy,
+      api,
       store: storeOf(run),
       pause: () => pause(reader.cluster.platform.timers, PAUSE_MS),
       isStopped: () => isStopped,
@@ -169,13 +174,15 @@ async function execute(run: KubectlRun, proxy: KubectlProxy, proposal: Proposal)
     });
   } catch (error) {
     output.notice(`Stopped after ${state()}, perhaps one more. ${proposal.resumeHint}`);
+    output.lines(undoLines);
     throw error;
   } finally {
     for (const signal of SIGNALS) process.off(signal, stop);
   }
 
-  const undo = doneCount > 0 ? (proposal.undoLines?.(revision) ?? []) : [];
-  output.lines([`Applied ${state()}.`, ...undo.map(printable)]);
+  // A step may fail after its first write.
+  const mayHaveWritten = doneCount + failedCount > 0;
+  output.lines([`Applied ${state()}.`, ...(mayHaveWritten ? undoLines : [])]);
   if (doneCount === steps.length) return;
 
   if (isStopped) {

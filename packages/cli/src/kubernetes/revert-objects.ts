@@ -1,7 +1,7 @@
 /** `quorate revert --kubectl`: takes Kubernetes' objects back to a past moment, through their API server. */
 import type { Moment } from "@quorate/backups/catalog/archive";
 import type { Plan } from "@quorate/kubernetes/recovery/plan";
-import { planRevert, type StateVersion } from "@quorate/kubernetes/recovery/revert-plan";
+import { newOwnersOfData, planRevert, type StateVersion } from "@quorate/kubernetes/recovery/revert-plan";
 import { NAMESPACES } from "@quorate/kubernetes/recovery/storage-keys";
 import { shellQuote } from "../cluster/suggested-commands.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
@@ -25,11 +25,12 @@ interface Task extends KubectlRun {
   /** The flags without the environment's. */
   readonly typed: FlagValues;
   readonly prefix: string;
-  /** Null means the last revision of the file that --from names. */
-  readonly moment: Moment | null;
 }
 
-/** Rejects with CommandError or StoreError unless the objects end up as they were, or this is a dry run. */
+/**
+ * A `moment` of null means the last revision of the file that --from names. Rejects with CommandError or StoreError
+ * unless the objects end up as they were, or this is a dry run.
+ */
 export async function revertObjects(session: Session, prefix: string, moment: Moment | null): Promise<void> {
   const typed = session.values;
   const selection = selectionOf(prefix, typed).withContents();
@@ -42,15 +43,22 @@ export async function revertObjects(session: Session, prefix: string, moment: Mo
   await withHistoryReader(session, rangeOfPrefix(bytesOf(selection.root)), async (reader, output) => {
     if (reader === null) throw new CommandError(EXIT.error, "nothing was changed, because that needs a running member");
 
-    const task = { session, typed, reader, output, prefix, moment, selection, decode };
-    await applyThroughKubectl(task, () => propose(task));
+    const task = { session, typed, reader, output, prefix, selection, decode };
+    let past: PastState | undefined;
+    try {
+      await applyThroughKubectl(task, async () => {
+        past = await stateAt({ session, reader, output, range: reader.range, moment, flagName: "to" });
+        return propose(task, past);
+      });
+    } finally {
+      past?.close();
+    }
   });
 }
 
-async function propose(task: Task): Promise<Proposal> {
-  const { session, typed, reader, output, moment } = task;
-  const past = await stateAt({ session, reader, output, range: reader.range, moment, flagName: "to" });
-  const plan = await retryIfCompacted(output, () => planOf(task, past)).finally(() => past.close());
+async function propose(task: Task, past: PastState): Promise<Proposal> {
+  const { typed, output } = task;
+  const plan = await retryIfCompacted(output, () => planOf(task, past));
 
   const creations = creationLines(plan.steps);
   const lines = [
@@ -69,8 +77,24 @@ async function propose(task: Task): Promise<Proposal> {
     isComplete: plan.isComplete,
     // A relative time would mean another moment later.
     resumeHint: `The same command with --to ${past.revision} finishes it.`,
+    checkAgain: () => checkDeletions(task, past, plan),
     undoLines: (revision) => (createsNamespace ? [] : undoLines(revertCommandLine(task, revision))),
   };
+}
+
+/** Rejects with CommandError if a deletion would now take data along. */
+async function checkDeletions(task: Task, past: PastState, shown: Plan): Promise<void> {
+  const hasWaited = !task.typed.isTrue("yes");
+  const deletes = shown.steps.some(({ action }) => action === "delete");
+  if (!hasWaited || !deletes) return;
+
+  const later = await retryIfCompacted(task.output, () => planOf(task, past));
+  const [owner] = newOwnersOfData(shown, later);
+  if (owner === undefined) return;
+
+  const message = `nothing was changed, because ${owner} has come to own data or older objects since the plan`;
+  const cause = new Error(`the same command with --to ${past.revision} shows a new plan`);
+  throw new CommandError(EXIT.error, printable(message), { cause });
 }
 
 /** Rejects with CompactedError. */

@@ -28,6 +28,7 @@ export interface Spec {
   dataSource?: object;
   dataSourceRef?: object;
   replicas?: number;
+  ordinals?: { start?: number };
   persistentVolumeClaimRetentionPolicy?: { whenScaled?: string };
   renewTime?: string;
   clusterIPs?: string[];

@@ -455,3 +455,23 @@ describe("one selected object", () => {
     assert.deepEqual(owned.remove(owner, service, endpoints).plan(owner).paths, [service, endpoints, owner]);
   });
 });
+
+describe("what happens after a deletion has begun", () => {
+  it("keeps a Job from running again if it completes, but not if it fails", () => {
+    const job = "jobs/shop/migrate";
+    const returnsAfter = (type: string): boolean => {
+      const store = new Store().put("namespaces/shop").put(job).put("namespaces/shop", {}, MARK);
+      store.put(job, { status: { conditions: [{ type, status: "True" }] } }).remove(job, "namespaces/shop");
+      return store.plan().paths.includes(job);
+    };
+    assert.deepEqual(["Complete", "Failed"].map(returnsAfter), [false, true]);
+  });
+
+  it("is named by a resumed run, if an object was brought back and deleted again", () => {
+    const binding = "rolebindings/shop/admin";
+    const store = new Store().put(binding).remove(binding);
+    store.tag = "outside";
+    store.put(binding, {}, { uid: "new" }).remove(binding);
+    assert.match(store.plan().said, /deleted again later/);
+  });
+});

@@ -210,7 +210,8 @@ class Planner {
 
   #noteOtherDeletions(deletion: Deletion): void {
     const { place, deletions } = deletion.key;
-    const next = deletions.find((each) => each.isInPeriod && each.firstRevision > deletion.firstRevision);
+    // A resumed run has the period of the first, and somebody may have deleted on purpose what that has brought back.
+    const next = deletions.find((each) => each.firstRevision > deletion.firstRevision);
     if (next !== undefined) {
       this.#plan.note(place, `it was made and deleted again later. --since ${next.firstRevision} selects that version`);
     }

@@ -268,9 +268,14 @@ function noteOtherData(secret: ApiObject, { before, note }: Context): void {
   if (hasOtherData && !isToken(secret)) note("it exists again with other data, and keeps that");
 }
 
-function hasJobFinished({ status }: ApiObject): string | false {
-  const reached = (status?.conditions ?? []).filter((each) => each.status === "True");
-  return reached.some(({ type }) => type === "Complete" || type === "Failed") && FINISHED;
+/** A Job may complete while its namespace is being deleted. If it fails then, the deletion is the likely cause. */
+function hasJobFinished(job: ApiObject, { last }: Context): string | false {
+  const isComplete = hasCondition(job, "Complete") || hasCondition(last, "Complete");
+  return (isComplete || hasCondition(job, "Failed")) && FINISHED;
+}
+
+function hasCondition({ status }: ApiObject, type: string): boolean {
+  return (status?.conditions ?? []).some((each) => each.type === type && each.status === "True");
 }
 
 /** The API server generates a Job's selector from its UID, and rejects one with another UID. */

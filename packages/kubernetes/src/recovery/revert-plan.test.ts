@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { UNDO_MANAGER } from "./managed-fields.ts";
 import { DEPLOYMENT_REVISION } from "./resource-rules.ts";
+import { newOwnersOfData } from "./revert-plan.ts";
 import { MAINTAINED } from "./revert-rules.ts";
 import { CLAIM, DEFINITION, MARK, ownedBy, type PlanView, Store, VOLUME, volume } from "./testing/history.ts";
 
@@ -120,6 +121,27 @@ describe("an object that exists at both moments", () => {
     assert.deepEqual(revertedObject(DB, set(1, "Retain"), set(3, "Delete")).actions, [`update ${DB}`]);
   });
 
+  it("is left alone if other ordinals would delete claims", () => {
+    const policy = { persistentVolumeClaimRetentionPolicy: { whenScaled: "Delete" } };
+    const set = (start: number, replicas: number): [object] => [{ spec: { ordinals: { start }, replicas, ...policy } }];
+    assert.deepEqual(revertedObject(DB, set(0, 3), set(1, 3)).actions, []);
+    assert.deepEqual(revertedObject(DB, set(1, 3), set(0, 3)).actions, []);
+    assert.deepEqual(revertedObject(DB, set(0, 4), set(1, 3)).actions, [`update ${DB}`]);
+  });
+
+  it("is named if it is a claim with another volume", () => {
+    const plan = revertedObject(CLAIM, [{ spec: { volumeName: "old" } }], [{ spec: { volumeName: "new" } }]);
+    assert.match(plan.said, /does not get its volume old back/);
+  });
+
+  it("is missing from the plan if a client of the store has overwritten it", () => {
+    const plan = reverted(
+      (store) => store.put(SETTINGS),
+      (store) => store.write(SETTINGS, "colour: blue"),
+    );
+    assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
+  });
+
   it("is not replaced if it has fields that this release does not know", () => {
     const plan = revertedObject(WEB, [{ spec: 1 }], [{ spec: 2, "unknown field 17": 1 }]);
     assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
@@ -178,6 +200,34 @@ describe("a newer object", () => {
       ),
     ];
     for (const plan of plans) assert.deepEqual(plan.actions, []);
+  });
+
+  it("stays if it is a volume's snapshot, or owns one", () => {
+    const snapshot = "snapshot.storage.k8s.io/volumesnapshots/shop/before-revert";
+    assert.deepEqual(reverted(nothing, (store) => store.put(snapshot)).actions, []);
+    assert.deepEqual(reverted(nothing, (store) => store.put(WEB).put(snapshot, {}, ownedBy(WEB))).actions, []);
+  });
+
+  it("makes the plan incomplete if it may own an encrypted object", () => {
+    const encrypt = (store: Store, text: string) => store.write("secrets/shop/a", `k8s:enc:kms:v2:vault:${text}`);
+    const planWith = (text: string): PlanView =>
+      reverted(
+        (store) => encrypt(store, "old"),
+        (store) => encrypt(store.put(WEB), text),
+        WEB,
+      );
+
+    assert.equal(planWith("old").isComplete, true);
+    assert.equal(planWith("new").isComplete, false);
+    assert.match(planWith("new").said, /may take along secrets\/shop\/a/);
+  });
+
+  it("is noticed if it has gained data since the plan was shown", () => {
+    const store = new Store().put(NAMESPACE).put(DB).put(WEB);
+    const shown = store.revert(2);
+
+    store.put("replicasets/shop/web-1", {}, ownedBy(WEB)).put(CLAIM, {}, ownedBy(DB));
+    assert.deepEqual(newOwnersOfData(shown, store.revert(2)), [DB]);
   });
 
   it("stays if a controller makes it without a reference", () => {

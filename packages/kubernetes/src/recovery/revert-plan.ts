@@ -20,6 +20,7 @@ import {
   isMaintained,
   isPlaceholder,
   isStorage,
+  isVolumeSnapshot,
   keepPresentFields,
   MAINTAINED,
   runsOnce,
@@ -62,9 +63,21 @@ interface Dependent {
   readonly mustStay: boolean;
 }
 
+const OWN_DATA = "they are newer, but own data or older objects. Delete them yourself";
+
 /** `versions` are those that the selection's filter accepts. They are sorted by key, and are iterated several times. */
 export function planRevert(selection: Selection, versions: Iterable<StateVersion>, decode: Decode): Plan | Refusal {
   return new RevertPlanner(selection, versions, decode).run();
+}
+
+/**
+ * Returns the paths of the objects that `shown` deletes, and that own data by the time of the plan `later`. An owner
+ * does not change when it gains a dependent, so the deletion's preconditions do not notice that.
+ */
+export function newOwnersOfData(shown: Pick<Plan, "steps">, later: Pick<Plan, "leftOut">): string[] {
+  const owners = new Set(later.leftOut.get(OWN_DATA));
+  const deletions = shown.steps.filter(({ action }) => action === "delete");
+  return deletions.map(({ place }) => place.path).filter((path) => owners.has(path));
 }
 
 class RevertPlanner {
@@ -75,6 +88,8 @@ class RevertPlanner {
   readonly #referred = new Map<string, StateVersion>();
   /** By the UID of their owner. Read when it is first needed. */
   #dependents: Map<string | undefined, Dependent[]> | undefined;
+  /** The objects that were written since the moment, and whose owners cannot be read. Found with `#dependents`. */
+  readonly #unreadable: Place[] = [];
 
   constructor(selection: Selection, versions: Iterable<StateVersion>, decode: Decode) {
     this.#selection = selection;
@@ -151,6 +166,10 @@ class RevertPlanner {
     if (present === undefined) return this.#explainNotCreated(place, past!, plan);
     if (past !== undefined && isSameValue(past.value, present.value)) return;
 
+    const isNoObject = this.#decode(present.key, present.value, present.modRevision).kind === "other";
+    const wasOverwritten = isNoObject && past !== undefined && this.#objectOf(past) !== undefined;
+    if (wasOverwritten) return plan.miss(place, 'their values are no objects any more. "quorate del" them first');
+
     const now = this.#readWhole(place, present, plan);
     if (now === undefined) return;
     if (past === undefined) return this.#planDeletion(place, now, plan);
@@ -188,8 +207,9 @@ class RevertPlanner {
       plan.leaveOut(place, MAINTAINED);
     } else if (differs && isStorage(place)) {
       plan.leaveOut(place, "the binding and size of a claim or volume cannot go back");
+      noteOtherVolume(place, { then, now }, plan);
     } else if (differs && deletesClaims(place, object, now)) {
-      return plan.miss(place, "with fewer replicas they would delete claims. Scale them down yourself");
+      return plan.miss(place, "with fewer or other replicas they would delete claims. Scale them down yourself");
     } else if (differs) {
       return plan.update({ place, present: now, definition, object, managers });
     }
@@ -201,16 +221,20 @@ class RevertPlanner {
   #planDeletion(place: Place, now: ApiObject, plan: Plan): void {
     if (isBeingDeleted(now)) return plan.leaveOut(place, "they are being deleted");
     if (this.#isMaintained(place, now) || isPlaceholder(place, now)) return plan.leaveOut(place, MAINTAINED);
-    if (isStorage(place) || isContainer(place)) {
+    if (isStorage(place) || isVolumeSnapshot(place) || isContainer(place)) {
       return plan.leaveOut(place, "they are newer, but may hold data. Delete them yourself");
     }
 
     const dependents = this.#allDependentsOf(now);
     const precious = dependents.find(({ mustStay }) => mustStay);
     if (precious !== undefined) {
-      plan.leaveOut(place, "they are newer, but own data or older objects. Delete them yourself");
+      plan.leaveOut(place, OWN_DATA);
       return plan.note(place, `its deletion would take ${precious.path} along`);
     }
+
+    const unknown = this.#unreadable.filter(({ namespace }) => place.namespace === "" || namespace === place.namespace);
+    if (unknown.length > 0)
+      plan.lack(place, `its deletion may take along ${examplesOf(unknown)}, which cannot be read`);
 
     if (dependents.length > 0) plan.note(place, `its deletion takes along ${examplesOf(dependents)}`);
     plan.steps.push({ action: "delete", place, present: now, definition: this.#referredObject(definitionOf(place)) });
@@ -236,10 +260,17 @@ class RevertPlanner {
   #readDependents(): Map<string | undefined, Dependent[]> {
     const byOwner = new Map<string | undefined, Dependent[]>();
     for (const { place, past, present } of this.#pairs()) {
-      const object = present && this.#objectOf(present);
-      if (object === undefined) continue;
+      if (present === undefined) continue;
 
-      const holdsData = isContainer(place) || (isStorage(place) && !isEphemeral(object));
+      const decoded = this.#decode(present.key, present.value, present.modRevision);
+      const object = objectOf(decoded);
+      if (object === undefined) {
+        const mayHaveNewOwner = past === undefined || !isSameValue(past.value, present.value);
+        if (mayHaveNewOwner && decoded.kind !== "other") this.#unreadable.push(place);
+        continue;
+      }
+
+      const holdsData = isContainer(place) || isVolumeSnapshot(place) || (isStorage(place) && !isEphemeral(object));
       const dependent = { path: place.path, uid: object.metadata.uid, mustStay: holdsData || past !== undefined };
       for (const { uid } of object.metadata.ownerReferences ?? []) {
         const siblings = byOwner.get(uid) ?? [];
@@ -288,13 +319,21 @@ class RevertPlanner {
   }
 }
 
+/** After a new installation, the old passwords come back beside the new data. */
+function noteOtherVolume(place: Place, { then, now }: Record<"then" | "now", ApiObject>, plan: Plan): void {
+  const oldName = then.spec?.volumeName;
+  if (!oldName || oldName === now.spec?.volumeName) return;
+
+  plan.note(place, `it does not get its volume ${oldName} back, so its data may not match the reverted Secrets`);
+}
+
 function isSameValue(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && a.every((byte, i) => byte === b[i]);
 }
 
 const EXAMPLES_MAX = 3;
 
-function examplesOf(dependents: readonly Dependent[]): string {
+function examplesOf(dependents: readonly Pick<Dependent, "path">[]): string {
   const paths = dependents.slice(0, EXAMPLES_MAX).map(({ path }) => path);
   const restCount = dependents.length - paths.length;
   return restCount === 0 ? paths.join(", ") : `${paths.join(", ")} and ${restCount} more`;

@@ -9,6 +9,11 @@ export function isStorage({ resource }: Place): boolean {
   return resource === CLAIMS || resource === VOLUMES;
 }
 
+/** The deletion of such an object may delete a snapshot in the storage system. */
+export function isVolumeSnapshot({ resource }: Place): boolean {
+  return /^(group)?snapshot\.storage\.k8s\.io\/volume(group)?snapshot(content)?s$/.test(resource);
+}
+
 /** True for an object that a controller writes, and brings in line with the objects that are reverted. */
 export function isMaintained(place: Place, object: ApiObject): boolean {
   const isGenerated = isRootCertificate(place) || (place.resource === "secrets" && isToken(object));
@@ -39,9 +44,19 @@ export function keepPresentFields({ resource }: Place, wanted: ApiObject, presen
 
 /** True if the StatefulSet's controller would delete claims after the change. */
 export function deletesClaims({ resource }: Place, wanted: ApiObject, present: ApiObject): boolean {
-  const shrinks = (wanted.spec?.replicas ?? 1) < (present.spec?.replicas ?? 1);
   const policy = wanted.spec?.persistentVolumeClaimRetentionPolicy?.whenScaled;
-  return resource === "statefulsets" && shrinks && policy === "Delete";
+  if (resource !== "statefulsets" || policy !== "Delete") return false;
+
+  const kept = ordinalsOf(wanted);
+  const running = ordinalsOf(present);
+  const hasPods = running.end > running.start;
+  return hasPods && (kept.start > running.start || kept.end < running.end);
+}
+
+/** Returns the numbers of a StatefulSet's Pods. `end` is exclusive. */
+function ordinalsOf({ spec }: ApiObject): { start: number; end: number } {
+  const start = spec?.ordinals?.start ?? 0;
+  return { start, end: start + (spec?.replicas ?? 1) };
 }
 
 /** The Deployment's controller numbers its rollouts, and a revert is one more. */
