@@ -29,7 +29,11 @@ export interface ClusterAccess {
   readonly program: string;
   /** The kubeconfig-like credentials file that supplies the certificates which no flag sets. Default: none. */
   readonly clientFile?: ClientFileSource | null;
+  /** If true, little is received ahead, which is slower over a long distance. Default: false. */
+  readonly savesMemory?: boolean;
 }
+
+const SMALL_WINDOW_BYTES = 256 * 1024;
 
 /** Loads a client file (a kubeconfig-like credentials file). Throws CommandError if it is unusable. */
 export function clientFileAt(given: string): ClientFileSource {
@@ -52,7 +56,10 @@ export function clusterAt(endpoints: string, values: FlagValues, access: Cluster
     const text = `gRPC message recv limit (${answerBytesMax} bytes) must be greater than send limit (${requestBytesMax} bytes)`;
     throw new CommandError(EXIT.badConnection, text);
   }
-  return new Cluster(platformOf(values, flagPrefix, clientFile, access.program), {
+
+  const usual = platformOf(values, flagPrefix, clientFile, access.program);
+  const platform = access.savesMemory ? { ...usual, streamWindowBytes: SMALL_WINDOW_BYTES } : usual;
+  return new Cluster(platform, {
     endpoints: endpointsIn(endpoints, scheme),
     user,
     discovers: false,

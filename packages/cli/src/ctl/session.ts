@@ -191,6 +191,7 @@ export class Session {
       refusedMs,
       clientFile: this.#clientFile,
       program: programNameOf(this.#words),
+      savesMemory: this.io.memory?.isActive === true,
     });
   }
 

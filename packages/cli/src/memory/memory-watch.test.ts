@@ -91,3 +91,16 @@ test("writes may use a part of the reserve, and are then stopped without an exit
   assert.deepEqual([stop.mock.callCount(), command.hasExited], [1, false]);
   assert.match(command.printed, /nothing more is written/);
 });
+
+test("what a command allocates during a measurement is counted once", async () => {
+  const command = new Command();
+  await command.watch.measure();
+
+  const measure = command.freeMemory.bind(command);
+  command.freeMemory = () => {
+    command.liveMiB += 50;
+    return measure();
+  };
+  await command.watch.measure();
+  assert.equal(command.printed, "");
+});

@@ -29,6 +29,7 @@ const MIB = 1024 * 1024;
 const START_MS = 50;
 const MEASURE_MS = 25;
 const CHECK_MS = 5;
+const TOLERANCE_BYTES = 4 * MIB;
 /** V8 lets this much garbage pile up, in objects and buffers. */
 const TIGHT_BYTES = 192 * MIB;
 const GARBAGE_BYTES_MIN = 6 * MIB;
@@ -44,6 +45,7 @@ const ADVICE =
 export class MemoryWatch {
   readonly #process: WatchedProcess;
   #isShared: boolean | undefined;
+  #isStarted = false;
   #hasStoppedCommand = false;
   #stopWriting: (() => void) | null = null;
   /** The last measurement, with the size that this process had then. */
@@ -56,17 +58,22 @@ export class MemoryWatch {
     this.#process = watched;
   }
 
-  /** True if a member runs under the same memory limit. */
-  get isShared(): boolean {
+  /** True if `run` was called, and a member runs under the same memory limit. The command should then save memory. */
+  get isActive(): boolean {
+    return this.#isStarted && this.#sharesLimit();
+  }
+
+  #sharesLimit(): boolean {
     this.#isShared ??= this.#process.sharesLimitWithMember();
     return this.#isShared;
   }
 
   /** Watches until the process exits. Never rejects. */
   async run(): Promise<void> {
+    this.#isStarted = true;
     await this.#process.sleep(START_MS);
 
-    while (this.isShared && !this.#hasStoppedCommand) {
+    while (this.#sharesLimit() && !this.#hasStoppedCommand) {
       await this.measure();
       await this.#process.sleep(MEASURE_MS);
     }
@@ -74,14 +81,16 @@ export class MemoryWatch {
 
   /** `run` calls this. A command that blocks the event loop from its start must await it first. Never rejects. */
   async measure(): Promise<void> {
-    if (!this.isShared) return;
+    if (!this.#sharesLimit()) return;
 
-    // A measurement takes several turns. What the process allocates meanwhile must not be missed.
     const residentBytes = this.#process.residentBytes();
     this.#initialBytes ||= residentBytes;
     const free = await this.#process.freeMemory();
 
-    this.#measured = free && { ...free, residentBytes };
+    // A measurement takes several turns, and may or may not include what the process has allocated in those.
+    const isExact = this.#process.residentBytes() - residentBytes <= TOLERANCE_BYTES;
+    if (isExact || this.#measured === null) this.#measured = free && { ...free, residentBytes };
+
     this.check();
   }
 

@@ -9,6 +9,8 @@ import type { Endpoint } from "./endpoints.ts";
 export interface ClientPlatform {
   /** The program name that is sent to members as the user agent, in printable ASCII. Default: none. */
   readonly program?: string;
+  /** How much a member may send on a stream before the client has read it. Default: 4 MiB. */
+  readonly streamWindowBytes?: number;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;

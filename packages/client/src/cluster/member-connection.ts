@@ -56,6 +56,8 @@ export class Member {
   constructor(platform: ClientPlatform, endpoint: Endpoint, lost: (member: Member) => void) {
     this.endpoint = endpoint;
     this.#platform = platform;
+
+    const { streamWindowBytes } = platform;
     this.rpc = new RpcClient({
       connect: () => {
         // Never reconnect: a new connection may lead to a different member, which must be verified first.
@@ -84,6 +86,7 @@ export class Member {
         keepaliveIntervalMs: SILENCE_MS,
         keepaliveTimeoutMs: PING_ANSWER_MS,
         maxMessageBytes: ANSWER_BYTES_MAX,
+        ...(streamWindowBytes !== undefined && { streamWindowBytes }),
       },
       userAgent: platform.program ?? "quorate-client",
     });

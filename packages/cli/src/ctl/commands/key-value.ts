@@ -135,7 +135,7 @@ async function rangeOfCluster(session: Session, request: ReturnType<typeof getRe
   const within = isPinned ? await revisionWithin(session, bound, request.key!) : 0;
   if (!values.isTrue("stream")) {
     // Elsewhere, `get` sends the one request that etcdctl sends.
-    const mustSaveMemory = bound === undefined && isWholeRange(request) && session.io.memory?.isShared === true;
+    const mustSaveMemory = bound === undefined && isWholeRange(request) && session.io.memory?.isActive === true;
     if (mustSaveMemory) return readInPages(await session.connect(), request);
 
     return session.call(methods.range, request, { isSerializable: request.serializable, bound });
