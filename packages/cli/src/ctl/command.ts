@@ -56,7 +56,8 @@ export function inSession(
   };
 }
 
-async function watchMemory({ memory }: CommandIo, values: FlagValues): Promise<void> {
+/** Does what `watchesMemory` asks for. Call it before the session connects. */
+export async function watchMemory({ memory }: CommandIo, values: FlagValues): Promise<void> {
   void memory?.run();
 
   // Reading a snapshot file blocks the event loop.

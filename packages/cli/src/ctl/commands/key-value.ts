@@ -18,7 +18,15 @@ import { type Flag, type FlagValues, flag } from "../../command-line/flags.ts";
 import { parseInt64, quoted, saturated } from "../../command-line/go-formatting.ts";
 import { messageResult, type Result } from "../../command-line/result-printer.ts";
 import { ENCRYPTION_FLAG } from "../../kubernetes/object-flags.ts";
-import { atFitMember, badArguments, type CtlCommand, errorKindOf, failureOf, onlyOperand } from "../command.ts";
+import {
+  atFitMember,
+  badArguments,
+  type CtlCommand,
+  errorKindOf,
+  failureOf,
+  onlyOperand,
+  watchMemory,
+} from "../command.ts";
 import { bytesOf, type KeyRange, rangeOfPrefix, type Word } from "../input-parsing.ts";
 import type { Session } from "../session.ts";
 import { leaseIdOf } from "./lease.ts";
@@ -46,7 +54,6 @@ export const STANDALONE_FLAGS: readonly Flag[] = [...FILE_FLAGS, RAW_FLAG, TTL_F
 
 export const get: CtlCommand = {
   name: "get",
-  watchesMemory: true,
   writesYaml: true,
   operands: "[options] <key> [range_end]",
   summary: "Gets the key or a range of keys",
@@ -81,6 +88,10 @@ export const get: CtlCommand = {
     const request = getRequest(values, operands);
     if (values.isSet("identity") && !values.isSet("from")) throw badArguments("--identity is only for --from");
     if (values.isTrue("raw")) checkRawArguments(values, operands);
+
+    const isRange = request.rangeEnd!.length > 0;
+    if (isRange) await watchMemory(session.io, values);
+
     const read = values.isSet("from") ? rangeOfFile : rangeOfCluster;
     const response = await read(session, request).catch(async (error: unknown) => {
       if (errorKindOf(error) !== "Compacted") throw error;
