@@ -169,18 +169,20 @@ export class GarbagePacer {
     this.#isGrowthAllowed = mayGrow;
     const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
     this.#sinceFullMs += delayMs;
-    this.#releaseAfterBusyPeriod(delayMs);
     const isQuiet = !isActive && objectBytes < PACED_BYTES_MIN && !this.#isCollecting;
     if (isQuiet) this.#collectQuiet(youngBytes);
+    this.#releaseAfterBusyPeriod(delayMs);
     return delayMs;
   }
 
   #collectQuiet(youngBytes: number): void {
     const hasOldGarbage = this.#oldBufferBytes - this.#liveBufferBytes >= QUIET_OLD_BYTES;
     const intervalMs = hasOldGarbage ? QUIET_EARLY_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
+    const isBetweenBursts = this.#sinceBusyMs !== null;
+
     if (this.#sinceFullMs >= intervalMs) {
       this.#startFullCollection(() => this.#heap.rest());
-    } else if (youngBytes >= QUIET_YOUNG_BYTES) {
+    } else if (youngBytes >= QUIET_YOUNG_BYTES && !isBetweenBursts) {
       this.#collectYoungEarly();
       this.#heap.trim();
     }
