@@ -8,7 +8,7 @@ export function ownProcess(printError: (text: string) => void): WatchedProcess {
 
   return {
     sharesLimitWithMember,
-    freeMemory: async () => (await import("@quorate/server/free-memory")).freeMemory(),
+    freeMemory: async () => (await import("@quorate/server/free-memory")).freeMemory("/", { withCgroupSwap: true }),
     residentBytes,
     heapBytes() {
       const { used_heap_size, external_memory } = process.getBuiltinModule("node:v8").getHeapStatistics();
