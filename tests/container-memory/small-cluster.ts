@@ -10,7 +10,7 @@ import { Calls } from "../harness/rpc.ts";
 
 const TXN_KEYS = 125;
 const VALUE = Buffer.alloc(32, "v");
-const ALL_KEYS = { key: Buffer.from("big/"), rangeEnd: Buffer.from("big0") };
+export const ALL_KEYS: { key: Buffer; rangeEnd: Buffer } = { key: Buffer.from("big/"), rangeEnd: Buffer.from("big0") };
 
 export interface SmallCluster {
   /** A connection to the first member. */

@@ -65,6 +65,8 @@ export interface StateMachineCallbacks extends ApplierCallbacks, StorageCallback
   corruptionFound(error: StorageCorruptError): void;
   /** Called when a snapshot has replaced a corrupt database, or a compaction has dropped all corrupt records. */
   corruptionCleared(): void;
+  /** Returns the memory that the watch events of one revision may take, in bytes. */
+  spareBytes(): number;
 }
 
 /**
@@ -130,7 +132,11 @@ export class StateMachine {
       if (this.corruption.text === null) options.timers.after(0, () => this.#writeBehind.saveIndex());
       this.corruption.found(error);
     });
-    this.hub = new WatchHub({ ...options.watchLimits, source: this.corruption.guard(state.store) });
+    this.hub = new WatchHub({
+      ...options.watchLimits,
+      source: this.corruption.guard(state.store),
+      spareBytes: () => callbacks.spareBytes(),
+    });
     this.#state = state;
     this.#writeBehind = this.#writeBehindOf(state);
     this.#compaction = this.#compactionOf(state);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EventBatch } from "./event-batch.ts";
 import { BLOCK_BYTES, PACK_EVENT_COUNT, WatchBudget } from "./limits.ts";
-import { ChangeEvent, isWanted, VARIANT_COUNT, variantOf, wantsPrevious } from "./shared-events.ts";
+import { ChangeEvent, isWanted, TOO_MANY_EVENTS, VARIANT_COUNT, variantOf, wantsPrevious } from "./shared-events.ts";
 import { NaiveStore, type Write } from "./testing/naive-store.ts";
 import { decodeEvent, type SeenEvent } from "./testing/recording-sink.ts";
 
@@ -31,7 +31,7 @@ for (const [what, keyCount, turnWork] of [
 ] as const) {
   test(`${what} are encoded in order, for the requested variant and start revision`, () => {
     const { store, events } = history(keyCount);
-    const batch = new EventBatch(events[0]!);
+    const batch = new EventBatch(events[0]!, () => Infinity);
     for (const event of events.slice(1)) batch.add(event);
     const work = new WatchBudget();
     for (let variant = 0; variant < VARIANT_COUNT; variant++) {
@@ -67,7 +67,7 @@ test("a few events with very large previous values are encoded incrementally, an
   );
   const deletions = store.changes.slice(keys.length);
   const events = deletions.map(({ revision, record }) => new ChangeEvent(revision, true, record, 0, record.length));
-  const batch = new EventBatch(events[0]!);
+  const batch = new EventBatch(events[0]!, () => Infinity);
   for (const event of events.slice(1)) batch.add(event);
   const work = new WatchBudget();
   let composed = null;
@@ -84,4 +84,24 @@ test("a few events with very large previous values are encoded incrementally, an
     const event = decodeEvent(Buffer.concat(composed.pieces(i, i + 1)));
     assert.deepEqual([event.key, event.previous?.value.length], [key, Math.floor(BLOCK_BYTES / 10) * 5]);
   }
+});
+
+test("events are composed whole or not at all, whatever memory is spare, and previous values need more", () => {
+  const { store, events } = history(PACK_EVENT_COUNT);
+  const work = new WatchBudget();
+  work.renew(Infinity);
+
+  const leastBytesFor = (variant: number): number => {
+    for (let spareBytes = 0; ; spareBytes += 20_000) {
+      const batch = new EventBatch(events[0]!, () => spareBytes);
+      for (const event of events.slice(1)) batch.add(event);
+      const composed = batch.compose(1, variant, store, work)!;
+      if (composed === TOO_MANY_EVENTS) continue;
+
+      assert.equal(composed.count, events.length);
+      assert.ok(composed.sizeBytes < spareBytes);
+      return spareBytes;
+    }
+  };
+  assert.ok(leastBytesFor(variantOf(0, true)) > leastBytesFor(variantOf(0, false)));
 });

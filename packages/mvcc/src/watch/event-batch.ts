@@ -21,6 +21,7 @@ import {
   NO_EVENTS,
   PreviousValue,
   SharedEvents,
+  TOO_MANY_EVENTS,
   VARIANT_COUNT,
   wantsPrevious,
 } from "./shared-events.ts";
@@ -32,9 +33,9 @@ import type { WatchSource } from "./store-interface.ts";
  */
 export type FoundEvents = ChangeEvent | EventBatch;
 
-export function withEvent(found: FoundEvents | null, event: ChangeEvent): FoundEvents {
+export function withEvent(found: FoundEvents | null, event: ChangeEvent, work: WatchBudget): FoundEvents {
   if (found === null) return event;
-  const batch = found instanceof EventBatch ? found : new EventBatch(found);
+  const batch = found instanceof EventBatch ? found : new EventBatch(found, work.spareBytes);
   batch.add(event);
   return batch;
 }
@@ -58,8 +59,12 @@ export class EventBatch {
   #composedFrom: number[] | null = null;
   /** An encoding of events that was paused to yield to the event loop. The next `compose` call resumes it. */
   #unfinished: Composition | null = null;
+  readonly #spareBytes: () => number;
+  /** The memory that the packs have left, counted from the first pack on. Below 0, they have been dropped. */
+  #leftBytes = 0;
 
-  constructor(first: ChangeEvent) {
+  constructor(first: ChangeEvent, spareBytes: () => number) {
+    this.#spareBytes = spareBytes;
     this.#firstRevision = first.revision;
     this.#events = [first];
   }
@@ -71,7 +76,8 @@ export class EventBatch {
 
   /**
    * Encodes the events from `revision` on, for watchers with the filters and prev_kv option given by `variant`. The
-   * result is empty if the filters exclude all events. Returns null if `work` (the limit on work per event-loop turn)
+   * result is empty if the filters exclude all events, and TOO_MANY_EVENTS if they exceed the spare memory.
+   * Returns null if `work` (the limit on work per event-loop turn)
    * runs out; the next call with the same arguments resumes the encoding. Hot path: repeated calls return the cached
    * result.
    */
@@ -99,7 +105,10 @@ export class EventBatch {
 
   #composePacked(from: number, variant: number, source: WatchSource, work: WatchBudget): SharedEvents | null {
     if (this.#events.length > 0) this.#events = this.#pack(this.#events);
-    if (!this.#unfinished?.isOf(from, variant)) this.#unfinished = new Composition(this.#packs!, from, variant);
+    if (this.#leftBytes < 0) return TOO_MANY_EVENTS;
+
+    if (!this.#unfinished?.isOf(from, variant))
+      this.#unfinished = new Composition(this.#packs!, from, variant, this.#leftBytes);
     const fresh = this.#unfinished!.step(source, work);
     if (fresh !== null) this.#unfinished = null;
     return fresh;
@@ -107,8 +116,16 @@ export class EventBatch {
 
   /** Moves the events into a new EventPack, which stores them compactly in typed arrays. Returns an empty list. */
   #pack(events: readonly ChangeEvent[]): ChangeEvent[] {
-    this.#packs ??= [];
-    this.#packs.push(new EventPack(events));
+    if (this.#packs === null) {
+      this.#packs = [];
+      this.#leftBytes = this.#spareBytes();
+    }
+    if (this.#leftBytes < 0) return [];
+
+    const pack = new EventPack(events);
+    this.#packs.push(pack);
+    this.#leftBytes -= pack.memoryBytes;
+    if (this.#leftBytes < 0) this.#packs = [];
     return [];
   }
 }
@@ -206,6 +223,10 @@ class EventPack {
   get length(): number {
     return this.ends.length;
   }
+
+  get memoryBytes(): number {
+    return this.bytes.length + this.ends.byteLength + this.revisions.byteLength + this.deletes.length;
+  }
 }
 
 // A reusable object for looking up prev_kv. It holds no state between calls.
@@ -221,6 +242,7 @@ class Composition {
   readonly #packs: readonly EventPack[];
   readonly #from: number;
   readonly #variant: number;
+  readonly #sizeBytesMax: number;
   /**
    * The next event to encode: the index of the EventPack that holds the event, and the event's index within that pack.
    */
@@ -237,14 +259,15 @@ class Composition {
   #block: Uint8Array = NO_BYTES;
   #used = 0;
 
-  /** Prepares to encode the events in `packs` from revision `from` on. */
-  constructor(packs: readonly EventPack[], from: number, variant: number) {
+  /** Prepares to encode the events in `packs` from revision `from` on, in at most `memoryBytes`. */
+  constructor(packs: readonly EventPack[], from: number, variant: number, memoryBytes: number) {
     let length = 0;
     for (const pack of packs) length += pack.length;
     this.#packs = packs;
     this.#from = from;
     this.#variant = variant;
     this.#ends = new Float64Array(length);
+    this.#sizeBytesMax = memoryBytes - this.#ends.byteLength;
   }
 
   isOf(from: number, variant: number): boolean {
@@ -258,6 +281,8 @@ class Composition {
   step(source: WatchSource, work: WatchBudget): SharedEvents | null {
     if (!this.#encode(source, work)) return null;
     if (this.#count === 0) return NO_EVENTS;
+    if (this.#sizeBytes > this.#sizeBytesMax) return TOO_MANY_EVENTS;
+
     this.#blocks.push(this.#block.subarray(0, this.#used));
     const ends = this.#ends.subarray(0, this.#count);
     return new SharedEvents(this.#blocks, ends, this.#firstRevision, this.#lastRevision);
@@ -279,6 +304,7 @@ class Composition {
         this.#ends[this.#count++] = this.#sizeBytes;
         if (this.#firstRevision === 0) this.#firstRevision = revision;
         this.#lastRevision = revision;
+        if (this.#sizeBytes > this.#sizeBytesMax) return true;
       }
       this.#at = 0;
     }

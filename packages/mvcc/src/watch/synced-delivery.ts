@@ -149,7 +149,7 @@ export class SyncedDelivery implements MatchListener {
 
   found(group: WatchGroup, event: ChangeEvent): void {
     if (group.live === null) this.#touched.push(group);
-    group.live = withEvent(group.live, event);
+    group.live = withEvent(group.live, event, this.#work);
   }
 
   /**

@@ -97,7 +97,7 @@ export class UnsyncedReplay implements MatchListener {
   }
 
   found(group: WatchGroup, event: ChangeEvent): void {
-    group.replay = withEvent(group.replay, event);
+    group.replay = withEvent(group.replay, event, this.#work);
   }
 
   /**

@@ -59,14 +59,16 @@ export interface WatchHubOptions {
   readonly turnWork?: number;
   /** The maximum number of watchers. Default and upper bound: 1,000,000. */
   readonly maxWatchers?: number;
+  /** Returns the memory for one large revision's events. Beyond it, sinks get TOO_MANY_EVENTS. Default: unlimited. */
+  readonly spareBytes?: () => number;
 }
 
 export class WatchHub {
   #source: WatchSource;
   readonly #turnWork: number;
   readonly #maxWatchers: number;
-  readonly #work = new WatchBudget();
-  readonly #registry = new WatcherRegistry(this.#work);
+  readonly #work: WatchBudget;
+  readonly #registry: WatcherRegistry;
   readonly #live: SyncedDelivery;
   readonly #replay: UnsyncedReplay;
   readonly #streams = new Set<WatchStream>();
@@ -76,6 +78,8 @@ export class WatchHub {
 
   constructor(options: WatchHubOptions) {
     this.#source = options.source;
+    this.#work = new WatchBudget(options.spareBytes);
+    this.#registry = new WatcherRegistry(this.#work);
     this.#turnWork = options.turnWork ?? TURN_WORK;
     this.#maxWatchers = Math.min(options.maxWatchers ?? WATCHER_COUNT, WATCHER_COUNT);
     const limits = {

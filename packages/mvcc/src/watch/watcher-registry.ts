@@ -6,7 +6,7 @@
 import { assert } from "@quorate/platform";
 import type { WatchBudget } from "./limits.ts";
 import { STREAM_WORK } from "./limits.ts";
-import type { SharedEvents } from "./shared-events.ts";
+import { type SharedEvents, TOO_MANY_EVENTS } from "./shared-events.ts";
 import { WatchedKeyBloomFilter } from "./watched-key-bloom-filter.ts";
 import type { Watcher, WatchStream } from "./watcher.ts";
 import { LinkedList } from "./watcher.ts";
@@ -106,6 +106,7 @@ export class WatcherRegistry {
       this.setBlocked(stream, true);
       return false;
     }
+    assert(events !== TOO_MANY_EVENTS, "a watcher does not move past events that were dropped");
     watcher.deliveredRevision = events.lastRevision;
     return true;
   }
