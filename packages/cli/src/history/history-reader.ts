@@ -155,7 +155,7 @@ export class HistoryReader {
     // A stream's messages are limited in bytes, whereas a first page of large values could take any amount of memory.
     const reader = new RangeReader(this.cluster, this.range, { revision, keysOnly: false, streamsFromStart: true });
     try {
-      while (!reader.isAtEnd) yield await reader.next();
+      while (!reader.isAtEnd) yield await nextPage(reader);
     } finally {
       reader.close();
     }
@@ -264,4 +264,17 @@ export function isTxnTooLarge(error: unknown): boolean {
   const kind = errorKindOf(error);
   if (kind !== undefined) return kind === "TooManyOperations" || kind === "RequestTooLarge";
   return error instanceof StoreError && error.cause instanceof RpcError && /larger than max/.test(error.cause.message);
+}
+
+/** Asks for fewer keys after a timeout, which a slow link or a run of large values causes. */
+async function nextPage(reader: RangeReader): Promise<readonly KeyValue[]> {
+  try {
+    return await reader.next();
+  } catch (error) {
+    if (!(error instanceof TimeoutError)) throw error;
+
+    const hasShrunk = reader.shrink();
+    if (!hasShrunk) throw error;
+    return nextPage(reader);
+  }
 }

@@ -95,6 +95,15 @@ export class RangeReader {
     this.#limit = Math.min(this.#limit, LIMIT_AFTER_SKIP);
   }
 
+  /** Goes on with unary calls for far fewer keys, after a timeout. Returns false if it asked for only one key already. */
+  shrink(): boolean {
+    if (this.#limit === 1) return false;
+
+    this.#canStream = false;
+    this.#limit = Math.ceil(this.#limit / 16);
+    return true;
+  }
+
   close(): void {
     this.#stream?.close();
     this.#stream = null;
