@@ -90,9 +90,14 @@ async function checkDeletions(task: Task, past: PastState, shown: Plan): Promise
 
   const later = await retryIfCompacted(task.output, () => planOf(task, past));
   const [owner] = newOwnersOfData(shown, later);
-  if (owner === undefined) return;
+  const hasBecomeIncomplete = shown.isComplete && !later.isComplete;
+  if (owner === undefined && !hasBecomeIncomplete) return;
 
-  const message = `nothing was changed, because ${owner} has come to own data or older objects since the plan`;
+  const reason =
+    owner === undefined
+      ? "the plan has become incomplete"
+      : `${owner} has come to own data or older objects since the plan`;
+  const message = `nothing was changed, because ${reason}`;
   const cause = new Error(`the same command with --to ${past.revision} shows a new plan`);
   throw new CommandError(EXIT.error, printable(message), { cause });
 }
