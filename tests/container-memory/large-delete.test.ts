@@ -16,11 +16,13 @@ import { ALL_KEYS, smallCluster } from "./small-cluster.ts";
 const OPTIONS = { skip: withoutMemoryCgroups(), timeout: 540_000 };
 const isSlow = (process.env.QUORATE_SLOW_TESTS ?? "") !== "";
 
-/** Resolves with the error that ends the watch. */
+/** Resolves with the reason for which the watch ends. */
 function watchFailure(calls: Calls, startRevision: number): Promise<string> {
   return new Promise((resolve, reject) => {
-    const received = ({ events }: WatchResponse) =>
-      events.length > 0 && reject(new Error(`got ${events.length} events`));
+    const received = ({ events, canceled, cancelReason }: WatchResponse) => {
+      if (events.length > 0) reject(new Error(`got ${events.length} events`));
+      if (canceled) resolve(cancelReason);
+    };
     const call = calls.stream("etcdserverpb.Watch/Watch", WatchResponse, received, (error) => resolve(String(error)));
     const request = WatchRequest.encode({ createRequest: { ...ALL_KEYS, startRevision } });
     call.send(request, 0, request.length);
@@ -38,6 +40,11 @@ async function deleteAtOnce(t: TestContext, limitMiB: number, keyCount: number):
   // The events do not fit, neither at once nor when the client comes back for them.
   assert.match(await liveWatch, /too little memory for the watch events/);
   assert.match(await watchFailure(cluster.calls, deleteRevision), /too little memory for the watch events/);
+
+  await assert.rejects(
+    cluster.run("undelete", "big/", "--since=1h", "--yes"),
+    /too little memory .* use longer prefixes/,
+  );
 
   await cluster.restartOne();
   await cluster.freeSpace("--history");

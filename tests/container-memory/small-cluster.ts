@@ -23,7 +23,9 @@ export interface SmallCluster {
   deleteAll(): Promise<number>;
   /** Kills the last member and starts it again, so that it applies once more what it had not flushed. */
   restartOne(): Promise<void>;
-  /** Runs `quorate space free` at the last member, from outside the cgroups. Asserts that writes work afterwards. */
+  /** Runs a command at the last member, from outside the cgroups. Rejects if it fails. */
+  run(...words: string[]): Promise<{ stdout: string; stderr: string }>;
+  /** Runs `quorate space free`, and asserts that writes work afterwards. */
   freeSpace(what: string): Promise<void>;
   /** Asserts that each member has deleted the keys, and that the kernel has killed none. */
   assertEmptyAndAlive(): Promise<void>;
@@ -50,8 +52,13 @@ export async function smallCluster(t: TestContext, limitMiB: number): Promise<Sm
   const calls = connect(starts[0]!.ports.client);
   let writtenCount = 0;
 
+  // `runQuorate` would replace the long timeout that `space free` has for a large compaction.
+  const run: SmallCluster["run"] = (...words) =>
+    promisify(execFile)(NODE, [MAIN, ...words, `--endpoints=${processes.at(-1)!.endpoint}`], { signal: t.signal });
+
   return {
     calls,
+    run,
     keyCount: () => writtenCount,
 
     async fill(keyCount, lease = 0n) {
@@ -79,9 +86,7 @@ export async function smallCluster(t: TestContext, limitMiB: number): Promise<Sm
     },
 
     async freeSpace(what) {
-      // `runQuorate` would replace the long timeout that this command has for a large compaction.
-      const words = ["space", "free", what, "--yes", `--endpoints=${processes.at(-1)!.endpoint}`];
-      const { stdout, stderr } = await promisify(execFile)(NODE, [MAIN, ...words], { signal: t.signal });
+      const { stdout, stderr } = await run("space", "free", what, "--yes");
       assert.match(stdout, /Writes work/, stderr);
     },
 

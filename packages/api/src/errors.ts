@@ -181,3 +181,9 @@ export const watchCancelReasons: Readonly<
   EmptyWatcherRange: "mvcc: watcher range is empty",
   DuplicateWatchId: "mvcc: duplicate watch ID provided on the WatchStream",
 };
+
+/**
+ * Begins the cancel reason of a watcher whose events do not fit into the member's memory. The response's
+ * `compact_revision` is then the first revision after those events, which may not exist yet. etcd has no such limit.
+ */
+export const TOO_MANY_WATCH_EVENTS = "too little memory for the watch events";

@@ -7,7 +7,7 @@
  * The stream is complete at the first event past the last revision, or when the member responds to a progress request.
  * A member sends that response only after it has sent all history.
  */
-import { FilterType } from "@quorate/api";
+import { FilterType, TOO_MANY_WATCH_EVENTS } from "@quorate/api";
 import { type KeyValue, WatchResponse } from "@quorate/api/messages";
 import { CompactedError, type StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
@@ -28,6 +28,8 @@ const DECODED_EVENTS_MAX = 1000;
 const EVENT_TAG = WatchResponse.fields.find(({ property }) => property === "events")!.tag;
 /** The maximum number of consecutive streams that may fail without delivering a change. */
 const STREAM_FAILURES_MAX = 5;
+const TOO_LARGE_ADVICE =
+  "Save a snapshot before that history is compacted. Then use longer prefixes, or give the member more memory";
 
 /**
  * Yields the changes in order, each exactly once. A deletion has version 0. Rejects with CompactedError, another
@@ -49,6 +51,8 @@ export async function* changesOf(reader: HistoryReader, revisions: RevisionRange
         break;
       }
       const { header, created, canceled, cancelReason, compactRevision, events } = response;
+      const isTooLarge = compactRevision > 0 && cancelReason.startsWith(TOO_MANY_WATCH_EVENTS);
+      if (isTooLarge) throw new CommandError(EXIT.error, `the member has ${cancelReason}. ${TOO_LARGE_ADVICE}`);
       if (compactRevision > 0) throw new CompactedError(`revision ${revision} was compacted`, { code: "OUT_OF_RANGE" });
       if (canceled) {
         reason = cancelReason;

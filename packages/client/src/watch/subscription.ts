@@ -13,7 +13,7 @@
  * would block progress notifications for its whole stream. So the watcher starts at the next change instead, and the
  * subscription skips the events before the position.
  */
-import { watchCancelReasons } from "@quorate/api";
+import { TOO_MANY_WATCH_EVENTS, watchCancelReasons } from "@quorate/api";
 import type { Event, Init, ResponseHeader, WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
 import { range } from "../cluster/rpc-methods.ts";
 import { UNBOUNDED } from "../cluster/staleness-bounds.ts";
@@ -256,7 +256,10 @@ export class Subscription implements Subscriber {
         return;
       }
       this.#isRunning = false;
-      const text = `the history from revision ${this.#next} on is gone: it begins at ${compactRevision}`;
+      const isOverflow = response.cancelReason.startsWith(TOO_MANY_WATCH_EVENTS);
+      const text = isOverflow
+        ? `the member has ${response.cancelReason}`
+        : `the history from revision ${this.#next} on is gone: it begins at ${compactRevision}`;
       const error = new CompactedError(text, { code: "OUT_OF_RANGE", endpoint }, compactRevision);
       this.#receiver.lost(error, false);
     } else this.#ended(response.cancelReason, endpoint);

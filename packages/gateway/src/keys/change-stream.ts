@@ -3,7 +3,7 @@
  * the listener consumes them.
  */
 
-import { ERRORS, watchCancelReasons } from "@quorate/api";
+import { ERRORS, TOO_MANY_WATCH_EVENTS, watchCancelReasons } from "@quorate/api";
 import { Event, WatchRequest, WatchResponse } from "@quorate/api/messages";
 import { StatusCode } from "@quorate/rpc";
 import type { CallFailure, RunningCall, StreamReader } from "../context.ts";
@@ -90,7 +90,9 @@ export class ChangeStream implements StreamReader {
     const response = WatchResponse.decode(rest);
     if (response.canceled) {
       this.abandon();
-      if (response.compactRevision > 0) this.#reader.compacted(response.compactRevision);
+      // A reader resumes after the revision that it is given.
+      const isOverflow = response.cancelReason.startsWith(TOO_MANY_WATCH_EVENTS);
+      if (response.compactRevision > 0) this.#reader.compacted(response.compactRevision - (isOverflow ? 1 : 0));
       else this.#reader.ended(failureOf(response.cancelReason));
     } else if (response.created) this.#reader.started();
     else if (elements.length === 0) this.#reader.progressed(response.header!.revision);

@@ -40,10 +40,12 @@ test("a full member notices a raised limit at the next check, and any other a lo
   assert.equal(budgets.indexOf(160), 119);
 });
 
-test("a small state is never measured, and measurements do not pile up", () => {
+test("a small state is measured only after the start, and measurements do not pile up", () => {
   const { budget, pending } = budgetWith(100 * MIB);
   budget.check(MIB);
   assert.equal(pending.length, 0);
+  for (let i = 0; i < 9; i++) budget.check(MIB);
+  assert.equal(pending.length, 1);
 
   budget.check(90 * MIB);
   budget.check(90 * MIB);

@@ -29,8 +29,9 @@ export interface StateLimits {
 const MIB = 1024 * 1024;
 /** Stays free for the writes between two measurements, and for the small deletes that free a full member. */
 export const MARGIN_BYTES: number = 24 * MIB;
-/** A smaller state, and its deletion, are within any budget. */
-const MEASURED_BYTES_MIN = 16 * MIB;
+/** A smaller state, and its deletion, are within any budget. Its first measurement waits until the start is over. */
+const SMALL_STATE_BYTES = 16 * MIB;
+const CHECKS_BEFORE_FIRST_MEASUREMENT = 10;
 /** From this share of the budget, each check measures. Below it, a few do, to notice that the limit was lowered. */
 const WATCHED_SHARE = 1 / 3;
 const CHECKS_PER_RARE_MEASUREMENT = 120;
@@ -39,7 +40,7 @@ export class MemoryBudget {
   readonly #limits: StateLimits;
   #measuredBytes: number = Number.POSITIVE_INFINITY;
   #isMeasuring = false;
-  #checksToSkip = 0;
+  #checksToSkip: number = CHECKS_BEFORE_FIRST_MEASUREMENT;
 
   constructor(limits: StateLimits) {
     this.#limits = limits;
@@ -58,10 +59,11 @@ export class MemoryBudget {
   /** Starts a measurement if one is due. Call about twice a second, with the size of the state. */
   check(usedBytes: number): void {
     const { measure } = this.#limits;
-    if (measure === undefined || this.#isMeasuring || usedBytes < MEASURED_BYTES_MIN) return;
+    if (measure === undefined || this.#isMeasuring) return;
 
     this.#checksToSkip--;
-    const isWatched = usedBytes >= WATCHED_SHARE * this.bytes;
+    const isKnown = Number.isFinite(this.#measuredBytes);
+    const isWatched = usedBytes >= (isKnown ? WATCHED_SHARE * this.bytes : SMALL_STATE_BYTES);
     if (!isWatched && this.#checksToSkip > 0) return;
 
     this.#checksToSkip = CHECKS_PER_RARE_MEASUREMENT;

@@ -59,7 +59,7 @@ export class StateMemory {
 
   /** The memory of the container or machine that may be used for a moment. Infinity if it has not been measured. */
   get spareBytes(): number {
-    return NEAR_BYTES + Math.max(0, this.#budget.measuredBytes - this.#usedBytes());
+    return NEAR_BYTES + Math.max(NEAR_BYTES, this.#budget.measuredBytes - this.#usedBytes());
   }
 
   /** True if some delete might not fit. */

@@ -60,8 +60,9 @@ export class EventBatch {
   /** An encoding of events that was paused to yield to the event loop. The next `compose` call resumes it. */
   #unfinished: Composition | null = null;
   readonly #spareBytes: () => number;
-  /** The memory that the packs have left, counted from the first pack on. Below 0, they have been dropped. */
+  /** The memory that the packs have left, counted from the first pack on, and the memory that they have taken. */
   #leftBytes = 0;
+  #packedBytes = 0;
 
   constructor(first: ChangeEvent, spareBytes: () => number) {
     this.#spareBytes = spareBytes;
@@ -105,7 +106,7 @@ export class EventBatch {
 
   #composePacked(from: number, variant: number, source: WatchSource, work: WatchBudget): SharedEvents | null {
     if (this.#events.length > 0) this.#events = this.#pack(this.#events);
-    if (this.#leftBytes < 0) return TOO_MANY_EVENTS;
+    if (this.#hasOverflowed()) return TOO_MANY_EVENTS;
 
     if (!this.#unfinished?.isOf(from, variant))
       this.#unfinished = new Composition(this.#packs!, from, variant, this.#leftBytes);
@@ -114,18 +115,24 @@ export class EventBatch {
     return fresh;
   }
 
+  /** True if the packs were dropped, because their encoding would take about as much memory again. */
+  #hasOverflowed(): boolean {
+    return this.#packedBytes > this.#leftBytes;
+  }
+
   /** Moves the events into a new EventPack, which stores them compactly in typed arrays. Returns an empty list. */
   #pack(events: readonly ChangeEvent[]): ChangeEvent[] {
     if (this.#packs === null) {
       this.#packs = [];
       this.#leftBytes = this.#spareBytes();
     }
-    if (this.#leftBytes < 0) return [];
+    if (this.#hasOverflowed()) return [];
 
     const pack = new EventPack(events);
     this.#packs.push(pack);
     this.#leftBytes -= pack.memoryBytes;
-    if (this.#leftBytes < 0) this.#packs = [];
+    this.#packedBytes += pack.memoryBytes;
+    if (this.#hasOverflowed()) this.#packs = [];
     return [];
   }
 }

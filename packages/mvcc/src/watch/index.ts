@@ -9,7 +9,7 @@ export {
   writeControl,
   writeEventsHead,
 } from "./response.ts";
-export { type SharedEvents, TOO_MANY_EVENTS } from "./shared-events.ts";
+export type { SharedEvents } from "./shared-events.ts";
 export type { WatchSource } from "./store-interface.ts";
 export { DuplicateWatchIdError, EmptyWatcherRangeError, TooManyWatchersError, WatchHub } from "./watch-hub.ts";
 export { type Watcher, WatchFilter, type WatchSink, type WatchStream } from "./watcher.ts";

@@ -140,13 +140,8 @@ function joined(parts: readonly Uint8Array[], sizeBytes: number): Uint8Array {
 
 export const NO_EVENTS: SharedEvents = new SharedEvents([], [], 0, 0);
 
-/** Stands for events that do not fit into the memory. A sink must reject it, so that its watcher skips nothing. */
-export const TOO_MANY_EVENTS: SharedEvents = new SharedEvents(
-  [],
-  [0],
-  Number.POSITIVE_INFINITY,
-  Number.POSITIVE_INFINITY,
-);
+/** Stands for events that do not fit into the memory. Their watchers must not move past them. */
+export const TOO_MANY_EVENTS: SharedEvents = new SharedEvents([], [], 0, 0);
 
 // Scratch objects: they hold no state between calls.
 const scratchKey = new KeyView();

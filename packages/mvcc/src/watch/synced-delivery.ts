@@ -19,7 +19,7 @@ import { assert } from "@quorate/platform";
 import { RecordSpan, type RecordVisitor } from "../backend/storage.ts";
 import { withEvent } from "./event-batch.ts";
 import { BYTES_PER_WORK, GROUP_WORK, type WatchBudget } from "./limits.ts";
-import { type ChangeEvent, NO_EVENTS, type SharedEvents } from "./shared-events.ts";
+import { type ChangeEvent, NO_EVENTS, type SharedEvents, TOO_MANY_EVENTS } from "./shared-events.ts";
 import type { CommittedChanges, WatchSource } from "./store-interface.ts";
 import type { WatchGroup } from "./watcher.ts";
 import { ChangeMatcher, type MatchListener, type WatcherIndex } from "./watcher-index.ts";
@@ -188,6 +188,7 @@ export class SyncedDelivery implements MatchListener {
         const events = watcher.next > revision ? NO_EVENTS : batch.compose(watcher.next, watcher.variant, source, work);
         if (events === null) return;
         registry.cursor = watcher.after;
+        if (events === TOO_MANY_EVENTS) registry.overflowed(watcher, revision);
         if (events.count === 0) continue;
         if (events !== composed) {
           composed = events;

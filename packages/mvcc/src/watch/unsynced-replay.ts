@@ -6,7 +6,7 @@
 import { withEvent } from "./event-batch.ts";
 import type { WatchBudget } from "./limits.ts";
 import { BYTES_PER_WORK } from "./limits.ts";
-import { type ChangeEvent, NO_EVENTS, type SharedEvents, wantsPrevious } from "./shared-events.ts";
+import { type ChangeEvent, NO_EVENTS, type SharedEvents, TOO_MANY_EVENTS, wantsPrevious } from "./shared-events.ts";
 import type { WatchSource } from "./store-interface.ts";
 import type { SyncedDelivery } from "./synced-delivery.ts";
 import { HistoryScan, type ScanLimits } from "./synced-delivery.ts";
@@ -168,6 +168,11 @@ export class UnsyncedReplay implements MatchListener {
       const events = replay === null ? NO_EVENTS : replay.compose(watcher.next, watcher.variant, source, this.#work);
       if (events === null) return advanced;
       this.#at++;
+      if (events === TOO_MANY_EVENTS) {
+        registry.overflowed(watcher, reached);
+        continue;
+      }
+
       if (events !== composed) {
         composed = events;
         this.#work.spend(events.sizeBytes / BYTES_PER_WORK);

@@ -59,7 +59,7 @@ export interface WatchHubOptions {
   readonly turnWork?: number;
   /** The maximum number of watchers. Default and upper bound: 1,000,000. */
   readonly maxWatchers?: number;
-  /** Returns the memory for one large revision's events. Beyond it, sinks get TOO_MANY_EVENTS. Default: unlimited. */
+  /** Returns the memory for one large revision's events. Beyond it, their watchers are cancelled. Default: unlimited. */
   readonly spareBytes?: () => number;
 }
 

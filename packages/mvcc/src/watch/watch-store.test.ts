@@ -150,3 +150,29 @@ test("a compaction is accepted immediately, but runs only after the affected eve
   while (it.store.compactionStep(1000));
   assert.equal(it.store.pendingCompactions, 0);
 });
+
+test("a revision that does not fit into the memory ends its watchers, live or replayed, and a watch after it works", () => {
+  const it = new TestStore();
+  for (let i = 0; i < 3000; i++) it.put(`k${i}`, "v");
+  const hub = new WatchHub({ source: it.store, spareBytes: () => 50_000 });
+  it.store.listen(hub);
+  const sink = new RecordingSink();
+
+  const live = watchAll(hub, sink, 0);
+  it.store.txn(txn([op(deleteRange("k", "l"))]));
+  const { revision } = it.store;
+  const replayed = watchAll(hub, sink, revision);
+  while (hub.step());
+
+  const later = watchAll(hub, sink, revision + 1);
+  it.put("a", "1");
+  while (hub.step());
+
+  for (const watcher of [live, replayed]) {
+    assert.deepEqual(
+      sink.of(watcher).map(({ compactRevision }) => compactRevision),
+      [revision + 1],
+    );
+  }
+  assert.deepEqual(sink.summary(later), [`${revision + 1} a=1`]);
+});

@@ -6,7 +6,7 @@
 import { assert } from "@quorate/platform";
 import type { WatchBudget } from "./limits.ts";
 import { STREAM_WORK } from "./limits.ts";
-import { type SharedEvents, TOO_MANY_EVENTS } from "./shared-events.ts";
+import type { SharedEvents } from "./shared-events.ts";
 import { WatchedKeyBloomFilter } from "./watched-key-bloom-filter.ts";
 import type { Watcher, WatchStream } from "./watcher.ts";
 import { LinkedList } from "./watcher.ts";
@@ -68,6 +68,15 @@ export class WatcherRegistry {
   }
 
   /**
+   * Ends a watcher whose events up to `revision` do not fit into the memory. It ends as after a compaction, on which
+   * clients read their keys again. After any other error they would come back for the same events.
+   */
+  overflowed(watcher: Watcher, revision: number): void {
+    this.compacted(watcher);
+    watcher.stream.sink.compacted(watcher, revision + 1, true);
+  }
+
+  /**
    * Moves a watcher that has received replayed events but is still unsynced to the back of its stream's queue. Also
    * moves that stream to the back of the queue of streams.
    */
@@ -106,7 +115,6 @@ export class WatcherRegistry {
       this.setBlocked(stream, true);
       return false;
     }
-    assert(events !== TOO_MANY_EVENTS, "a watcher does not move past events that were dropped");
     watcher.deliveredRevision = events.lastRevision;
     return true;
   }

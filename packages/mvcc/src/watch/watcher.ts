@@ -13,6 +13,8 @@
  *       │ compacted │                   any state ── cancel, close ──▶ cancelled
  *       └───────────┘
  *
+ * A synced or unsynced watcher whose events do not fit into the memory becomes compacted too.
+ *
  * No events are buffered for a slow watcher. Only its position in history is kept: `next`, the first undelivered
  * revision. A synced watcher has received everything up to `SyncedDelivery.settled`, so its `next` matters only while
  * that revision is in the future. `next` never decreases, and advances only after a delivery or past changes that the
@@ -105,9 +107,10 @@ export interface WatchSink {
   deliver(watcher: Watcher, revision: number, events: SharedEvents): boolean;
   /**
    * Reports that the watcher's next revision is compacted, so it receives no more events. Called once per watcher, when
-   * its stream is not blocked.
+   * its stream is not blocked. With `isOverflow`, the revisions before `compactRevision` exist but cannot be delivered,
+   * and the stream may be blocked.
    */
-  compacted(watcher: Watcher, compactRevision: number): void;
+  compacted(watcher: Watcher, compactRevision: number, isOverflow?: boolean): void;
 }
 
 export class WatchStream implements Linked<WatchStream> {

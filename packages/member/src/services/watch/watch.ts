@@ -20,7 +20,7 @@
  * Hot path: bench/watch.ts, one put to ten thousand watchers.
  */
 
-import { type ErrorKind, FilterType, StatusCode, watchCancelReasons, watchedKeyOf } from "@quorate/api";
+import { type ErrorKind, FilterType, TOO_MANY_WATCH_EVENTS, watchCancelReasons, watchedKeyOf } from "@quorate/api";
 import type { WatchCreateRequest } from "@quorate/api/messages";
 import { WatchRequest } from "@quorate/api/messages";
 import type { ControlFields } from "@quorate/mvcc";
@@ -32,7 +32,6 @@ import {
   NO_WATCH_ID,
   type SharedEvents,
   type StorageCorruptError,
-  TOO_MANY_EVENTS,
   TooManyWatchersError,
   type Watcher,
   WatchFilter,
@@ -355,12 +354,6 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
 
   /** Sends events to a watcher. Returns false if the send queue is full; the hub then redelivers them later. */
   deliver(watcher: Watcher, revision: number, events: SharedEvents): boolean {
-    if (events === TOO_MANY_EVENTS) {
-      if (this.#call.isOpen) this.#call.fail(StatusCode.ResourceExhausted, REVISION_TOO_LARGE);
-      this.#closeAfterDelivery();
-      return false;
-    }
-
     if (!this.#canQueue(events.sizeBytes)) return false;
     watcher.sinkFlags |= HAD_EVENTS;
     this.#member.options.traffic?.setWatchedKeys(this.#call, watcher.group);
@@ -375,9 +368,10 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
    * Notifies the client that revisions which the watcher needed were compacted. The watch ID stays in use until the
    * client cancels it.
    */
-  compacted(watcher: Watcher, compactRevision: number): void {
+  compacted(watcher: Watcher, compactRevision: number, isOverflow = false): void {
+    const cancelReason = isOverflow ? `${TOO_MANY_WATCH_EVENTS} up to revision ${compactRevision - 1}` : "";
     // As in etcd, this is the only response whose header has no revision.
-    this.#control(watcher.id, { canceled: true, compactRevision, revision: 0 });
+    this.#control(watcher.id, { canceled: true, compactRevision, cancelReason, revision: 0 });
   }
 
   /**
@@ -436,18 +430,14 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     const tailBytes = events.endOf(to) - events.endOf(from);
     if (writer.position + tailBytes > MESSAGE_SIZE_MAX) {
       failTooLarge(this.#call, writer.position + tailBytes);
-      this.#closeAfterDelivery();
+      // Close the stream in the next event-loop turn, because the watch hub is in the middle of a delivery.
+      this.#member.options.timers.nextTurn(() => this.#close());
       return false;
     }
     if (pieces.length === 1) this.#call.sendShared(writer.buffer, 0, writer.position, pieces[0]!);
     else this.#call.sendPieces(writer.buffer, 0, writer.position, pieces, tailBytes);
     this.#sentBytes += writer.position + tailBytes;
     return true;
-  }
-
-  /** Closes the stream in the next event-loop turn, because the watch hub is in the middle of a delivery. */
-  #closeAfterDelivery(): void {
-    this.#member.options.timers.nextTurn(() => this.#close());
   }
 
   /** Sends a WatchResponse without events. `revision` is for its header, and defaults to the store's revision. */
@@ -474,9 +464,6 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     watchAnswerSeconds.end(startedMs);
   }
 }
-
-const REVISION_TOO_LARGE =
-  "too little memory for the watch events of one revision: read the keys again and watch from there, or give the member more memory";
 
 /** The cancel reason for a watcher beyond the per-member limit. etcd has no such limit. */
 const TOO_MANY_WATCHERS = "etcdserver: too many watchers on this member";
