@@ -2,10 +2,11 @@
  * `npm test`: runs test files in parallel, and reports them as one run of Node's test runner.
  *
  *   node tests/run.ts              the unit tests, and end-to-end tests of the main features (selection.ts)
- *   node tests/run.ts --all        every test but those of --platforms
+ *   node tests/run.ts --all        every test but those of --platforms and --kubernetes
  *   node tests/run.ts --chief      the chief longer tests, which CI runs
  *   node tests/run.ts --rest       the other longer tests
  *   node tests/run.ts --platforms  the tests of a release's files (platforms/), one file at a time
+ *   node tests/run.ts --kubernetes the tests on real Kubernetes nodes (kubernetes-nodes/), one file at a time
  *   node tests/run.ts --site       the tests of the site, which need its dependencies; tiers can be combined
  *   node tests/run.ts PATH…        these files, or those in these directories, by their paths from the repository's root
  *
@@ -28,7 +29,7 @@ import { bareMachine, environmentOf, programPath } from "./runner/environment.ts
 import { isShared, type Job, jobsOf, runJob } from "./runner/jobs.ts";
 import { Report } from "./runner/report.ts";
 import { runInParallel } from "./runner/scheduler.ts";
-import { ON_PLATFORMS, TIERS, testFiles } from "./selection.ts";
+import { CHECKOUT_TIERS, ON_KUBERNETES_NODES, ON_PLATFORMS, TIERS, testFiles } from "./selection.ts";
 
 /** Test files that are small but slow, and so must start first. */
 const LONG = [
@@ -36,7 +37,7 @@ const LONG = [
   "tests/{faults,kubernetes,manual,operations,power-cuts,soak,upgrades}/*",
   "{site/site.test.ts,**/*.long.test.ts}",
 ];
-/** How many times longer the time limits are for the platform tests, which build releases and start virtual machines. */
+/** How many times longer the time limits are for the platform tests, which build releases and start virtual machines or nodes. */
 const PLATFORMS_SLOWDOWN = 6;
 const TEST_MINUTES_MAX = 5;
 /** Long enough for a file in which one test has used up its own limit. */
@@ -46,13 +47,13 @@ const FLAG = { type: "boolean", default: false } as const;
 const TEXT = { type: "string" } as const;
 const { values: flags, positionals: named } = parseArgs({
   options: {
-    ...{ all: FLAG, chief: FLAG, rest: FLAG, platforms: FLAG, site: FLAG },
+    ...{ all: FLAG, chief: FLAG, rest: FLAG, platforms: FLAG, kubernetes: FLAG, site: FLAG },
     ...{ quick: FLAG, name: TEXT, shard: TEXT, thorough: FLAG, seed: TEXT, node: TEXT, bare: FLAG },
     ...{ verbose: FLAG, times: FLAG },
   },
   allowPositionals: true,
 });
-const tiers = TIERS.filter((tier) => (flags.all && tier !== "platforms") || (tier !== "main" && flags[tier]));
+const tiers = TIERS.filter((tier) => (flags.all && CHECKOUT_TIERS.includes(tier)) || (tier !== "main" && flags[tier]));
 if (tiers.length === 0) tiers.push("main");
 const paths = (named.length > 0 ? named.flatMap(filesAt) : testFiles(...tiers)).filter(
   (path) => !flags.bare || looksForPrograms(path),
@@ -62,7 +63,7 @@ const seed = flags.seed ?? (isThorough ? `${randomInt(1e9)}` : undefined);
 if (seed !== undefined && !/^\d{1,9}$/.test(seed)) refuse(`--seed ${seed} is not a number of up to nine digits`);
 const node =
   flags.node === undefined ? undefined : (programPath(flags.node) ?? refuse(`${flags.node} is not installed`));
-const isOnPlatforms = paths.some((path) => matchesGlob(path, ON_PLATFORMS));
+const isOnPlatforms = paths.some((path) => matchesGlob(path, ON_PLATFORMS) || matchesGlob(path, ON_KUBERNETES_NODES));
 const slowdown = isOnPlatforms ? PLATFORMS_SLOWDOWN : 1;
 const jobs = jobsOf(paths)
   .filter((job) => !flags.quick || isShared(job))

@@ -9,6 +9,8 @@ const WITH_REAL_PROCESSES = "tests/**/*.test.ts";
 export const LONG_TESTS = "**/*.long.test.ts";
 /** The tests that run the files of a release on their platforms. */
 export const ON_PLATFORMS = "tests/platforms/**/*.test.ts";
+/** The tests that run a release on Kubernetes nodes with a real kubelet. */
+export const ON_KUBERNETES_NODES = "tests/kubernetes-nodes/**/*.test.ts";
 
 /** The files in tests/ that `npm test` runs, by the feature that they stand for. */
 const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
@@ -63,9 +65,12 @@ export const CHIEF_FILES: readonly string[] = [
  * - "rest": what `npm run test:all` adds to both, which includes any file in tests/ that is not listed here.
  * - "site": the site's tests, which need its dependencies. .ci/run and `npm run test:all` run them too.
  * - "platforms": what `npm run test:platforms` runs.
+ * - "kubernetes": what `npm run test:kubernetes` runs.
  */
-export type Tier = "main" | "chief" | "rest" | "site" | "platforms";
-export const TIERS: readonly Tier[] = ["main", "chief", "rest", "site", "platforms"];
+export type Tier = "main" | "chief" | "rest" | "site" | "platforms" | "kubernetes";
+/** What `npm run test:all` runs. The other tiers build a release first. */
+export const CHECKOUT_TIERS: readonly Tier[] = ["main", "chief", "rest", "site"];
+export const TIERS: readonly Tier[] = [...CHECKOUT_TIERS, "platforms", "kubernetes"];
 
 /** Returns paths from the working directory, which is the repository's root. */
 export function testFiles(...tiers: readonly Tier[]): string[] {
@@ -76,6 +81,7 @@ export function testFiles(...tiers: readonly Tier[]): string[] {
 function tierOf(path: string): Tier {
   if (path.startsWith("site/")) return "site";
   if (matchesGlob(path, ON_PLATFORMS)) return "platforms";
+  if (matchesGlob(path, ON_KUBERNETES_NODES)) return "kubernetes";
   if (CHIEF_FILES.includes(path)) return "chief";
   if (!path.startsWith("tests/")) return matchesGlob(path, LONG_TESTS) ? "rest" : "main";
   return MAIN_FILES.includes(path) ? "main" : "rest";

@@ -1,5 +1,5 @@
 /**
- * `npm run programs [-- PURPOSE…]` installs the programs of table.ts on Debian, for "tests" (the default), "platforms" or "release".
+ * `npm run programs [-- PURPOSE…]` installs the programs of table.ts on Debian, for "tests" (the default), "platforms", "kubernetes" or "release".
  * It needs root for Debian's packages, and Go and micromamba for theirs. It installs all that it can, and exits with 1 if
  * anything is still missing.
  *
@@ -49,6 +49,9 @@ function install(source: Source): void {
     }
     case "unpacked":
       cached(source.links, (directory) => unpack(directory, source.package));
+      return;
+    case "overlay":
+      cached({}, (directory) => unpack(directory, ...source.packages));
       return;
     case "guest-kernel":
       if (process.arch !== "x64") return;

@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { CACHE } from "../../packaging/tools.ts";
 
-/** "tests" is `npm run test:all`, "platforms" is `npm run test:platforms`, and "release" is `npm run release`. */
-export type Purpose = "tests" | "platforms" | "release";
+/** "tests" is `npm run test:all`, "release" is `npm run release`, and each other is `npm run test:PURPOSE`. */
+export type Purpose = "tests" | "platforms" | "kubernetes" | "release";
 
 /** From the name under which a program is found on PATH to its name or path in the package. */
 export type Links = Readonly<Record<string, string>>;
@@ -13,6 +13,8 @@ export type Source =
   | { readonly kind: "debian"; readonly packages: readonly string[] }
   /** A Debian package that is only unpacked, because installing it would start a service. */
   | { readonly kind: "unpacked"; readonly package: string; readonly links: Links }
+  /** Debian's packages, unpacked into one directory, which a test lays over the host's programs. */
+  | { readonly kind: "overlay"; readonly packages: readonly string[] }
   /** Debian's current kernel and busybox, unpacked for virtual machines. */
   | { readonly kind: "guest-kernel" }
   /** A package of conda-forge, with a version constraint. */
@@ -58,17 +60,37 @@ export function goModuleDirectory(module: string): string {
   return join(cacheDirectory(`the source of ${module}@${KUBERNETES_MODULE_VERSION}`), "source");
 }
 
+/** The container runtime of a Kubernetes node, and what its images and its network are made of. */
+export const NODE_PACKAGES: readonly string[] = [
+  "containerd",
+  "runc",
+  "libseccomp2",
+  "containernetworking-plugins",
+  "busybox-static",
+  "catatonit",
+  "iptables",
+  "libxtables12",
+  "libnftnl11",
+  "libmnl0",
+];
+/** The nodes' images are named after this release, so the patch version is pinned too. */
+export const KUBERNETES_VERSION = "1.34.3";
+export const KUBERNETES_SERVER: string = `kubernetes-server=${KUBERNETES_VERSION}`;
+export const COREDNS = "coredns";
+
 const TESTS: readonly Purpose[] = ["tests"];
 const PLATFORMS: readonly Purpose[] = ["platforms"];
 const BOTH: readonly Purpose[] = ["tests", "platforms"];
-const ALL: readonly Purpose[] = ["tests", "platforms", "release"];
+const KUBERNETES: readonly Purpose[] = ["kubernetes"];
+const ALL_TESTS: readonly Purpose[] = ["tests", "platforms", "kubernetes"];
+const ALL: readonly Purpose[] = [...ALL_TESTS, "release"];
 const { arch } = process;
 
 export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [ALL, debian("git tar")],
-  [BOTH, debian("binutils curl openssl iproute2 procps python3")],
+  [ALL_TESTS, debian("binutils curl openssl iproute2 procps python3")],
   // The power cuts' file systems, and the virtual machines' disks.
-  [BOTH, debian("e2fsprogs mount util-linux")],
+  [ALL_TESTS, debian("e2fsprogs mount util-linux")],
   [TESTS, debian("age bind9-dnsutils haproxy logrotate nghttp2-client strace systemd")],
   [TESTS, debian("chromium chromium-headless-shell")],
   // Other people's clients of the JSON API.
@@ -82,7 +104,7 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [TESTS, go("etcdctl", "go.etcd.io/etcd/etcdctl/v3@v3.7.4")],
   [TESTS, go("etcdutl", "go.etcd.io/etcd/etcdutl/v3@v3.7.4")],
   // Migrations are tried from every supported version. 3.5.16 stores no promotion in its members table, and 3.5.36 does.
-  [BOTH, go("etcd-3.6.17", "go.etcd.io/etcd/server/v3@v3.6.17")],
+  [ALL_TESTS, go("etcd-3.6.17", "go.etcd.io/etcd/server/v3@v3.6.17")],
   [TESTS, go("etcd-3.5.36", "go.etcd.io/etcd/server/v3@v3.5.36")],
   [TESTS, go("etcd-3.5.16", "go.etcd.io/etcd/server/v3@v3.5.16")],
   // Debian 12 has etcd 3.4. The tests skip what needs that version if these are of another.
@@ -92,8 +114,8 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [TESTS, ownGo("porcupine", "porcupine/checker")],
 
   [ALL, conda("kubernetes-helm=4.2.0", "helm")],
-  [BOTH, conda("kubernetes-server=1.34", "kube-apiserver", "kube-controller-manager", "kubeadm")],
-  [BOTH, conda("kubernetes-client=1.34", "kubectl")],
+  [ALL_TESTS, conda(KUBERNETES_SERVER, "kube-apiserver", "kube-controller-manager", "kubeadm")],
+  [ALL_TESTS, conda("kubernetes-client=1.34", "kubectl")],
   // The types of Kubernetes' built-in kinds, and a fixture of each.
   [TESTS, goSource("k8s.io/api")],
   [TESTS, goSource("k8s.io/apimachinery")],
@@ -102,7 +124,7 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [TESTS, goSource("k8s.io/kube-aggregator")],
   // The S3 servers. Debian's rclone is too old to have one. MinIO has Object Lock and STS, and SeaweedFS queues conditional writes.
   [TESTS, conda("rclone>=1.65", "rclone")],
-  [BOTH, conda("minio-server", "minio")],
+  [ALL_TESTS, conda("minio-server", "minio")],
   [TESTS, conda("seaweedfs", "weed")],
 
   // The runtimes besides the repository's own Node.
@@ -131,4 +153,8 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [PLATFORMS, debian("netavark aardvark-dns")],
   // Kubernetes 1.37 lists by RangeStream. conda-forge does not have it, but its server of custom resources builds as a Go module.
   [PLATFORMS, go("apiextensions-apiserver", "k8s.io/apiextensions-apiserver@v0.38.0")],
+
+  // Only the nodes run these, so none is put on PATH.
+  [KUBERNETES, { kind: "overlay", packages: NODE_PACKAGES }],
+  [KUBERNETES, conda(COREDNS)],
 ];
