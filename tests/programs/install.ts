@@ -7,7 +7,7 @@
  * release look first (packaging/tools.ts). Nothing is downloaded twice.
  */
 import { execFileSync, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CACHE } from "../../packaging/tools.ts";
 import { goProgram } from "../harness/go-programs.ts";
@@ -88,6 +88,11 @@ function install(source: Source): void {
         run(directory, "mv", source.package, "source");
       });
       return;
+    case "kubernetes-e2e":
+      cached({ "e2e.test": "e2e.test", ginkgo: "ginkgo" }, (directory) =>
+        buildKubernetesE2e(directory, source.package),
+      );
+      return;
     case "own-go":
       goProgram(source.name, source.sources);
       return;
@@ -115,6 +120,22 @@ function inCache(title: string, links: Links, fill: (directory: string) => void)
     symlinkSync(join(directory, path), join(CACHE, "bin", name));
   }
   writeFileSync(marker, "");
+}
+
+/** Kubernetes' module takes its staging modules from directories that it lacks. Each is published, as v0.X.Y for v1.X.Y. */
+function buildKubernetesE2e(directory: string, module: string): void {
+  const go = (...args: readonly string[]): string => run(directory, "go", ...args);
+  go("mod", "init", "program");
+
+  const { GoMod, Version } = JSON.parse(go("list", "-m", "-json", module));
+  const stagingModules = readFileSync(GoMod, "utf8").match(/\S+(?= => \.\/staging\/)/g)!;
+  const replacements = stagingModules.map((name) => `-replace=${name}=${name}@${Version.replace("v1.", "v0.")}`);
+  go("mod", "edit", `-require=${module}`, ...replacements);
+
+  // The tests mostly wait, so inlining and debug information would only prolong the build.
+  const flags = ["-mod=mod", "-gcflags=all=-l -dwarf=false", "-ldflags=-s -w"];
+  go("test", "-c", "-vet=off", ...flags, "-o", "e2e.test", "k8s.io/kubernetes/test/e2e");
+  go("build", ...flags, "-o", "ginkgo", "github.com/onsi/ginkgo/v2/ginkgo");
 }
 
 function unpack(directory: string, ...packages: readonly string[]): void {

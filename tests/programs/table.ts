@@ -23,6 +23,8 @@ export type Source =
   | { readonly kind: "go"; readonly package: string; readonly name: string }
   /** The source of a Go module, with its version. */
   | { readonly kind: "go-source"; readonly package: string }
+  /** Kubernetes' end-to-end tests and their runner Ginkgo, built from its Go module at this version. */
+  | { readonly kind: "kubernetes-e2e"; readonly package: string }
   /** A Go module of this repository. */
   | { readonly kind: "own-go"; readonly name: string; readonly sources: string }
   /** An npm package, with its version. */
@@ -157,4 +159,6 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   // Only the nodes run these, so none is put on PATH.
   [KUBERNETES, { kind: "overlay", packages: NODE_PACKAGES }],
   [KUBERNETES, conda(COREDNS)],
+  // The conformance tests.
+  [KUBERNETES, { kind: "kubernetes-e2e", package: `k8s.io/kubernetes@v${KUBERNETES_VERSION}` }],
 ];
