@@ -6,7 +6,7 @@
  *   node tests/run.ts --chief      the chief longer tests, which CI runs
  *   node tests/run.ts --rest       the other longer tests
  *   node tests/run.ts --platforms  the tests of a release's files (platforms/), one file at a time
- *   node tests/run.ts --kubernetes the tests on real Kubernetes nodes (kubernetes-nodes/), one file at a time
+ *   node tests/run.ts --kubernetes the tests on real Kubernetes nodes (kubernetes-nodes/), two files at a time
  *   node tests/run.ts --site       the tests of the site, which need its dependencies; tiers can be combined
  *   node tests/run.ts PATH…        these files, or those in these directories, by their paths from the repository's root
  *
@@ -28,17 +28,20 @@ import { parseArgs } from "node:util";
 import { bareMachine, environmentOf, programPath } from "./runner/environment.ts";
 import { isShared, type Job, jobsOf, runJob } from "./runner/jobs.ts";
 import { Report } from "./runner/report.ts";
-import { runInParallel } from "./runner/scheduler.ts";
+import { runAtMost, runInParallel } from "./runner/scheduler.ts";
 import { CHECKOUT_TIERS, ON_KUBERNETES_NODES, ON_PLATFORMS, TIERS, testFiles } from "./selection.ts";
 
 /** Test files that are small but slow, and so must start first. */
 const LONG = [
   "tests/{differential,etcdctl-parity,examples,join,kill,stored-data,witness-seaweedfs}.test.ts",
   "tests/{faults,kubernetes,manual,operations,power-cuts,soak,upgrades}/*",
+  "tests/kubernetes-nodes/kubeadm-swap.test.ts",
   "{site/site.test.ts,**/*.long.test.ts}",
 ];
 /** How many times longer the time limits are for the platform tests, which build releases and start virtual machines or nodes. */
 const PLATFORMS_SLOWDOWN = 6;
+/** A Kubernetes cluster idles for minutes and then needs a core, so the machine's load does not tell whether another fits. */
+const CLUSTERS_AT_A_TIME = 2;
 const TEST_MINUTES_MAX = 5;
 /** Long enough for a file in which one test has used up its own limit. */
 const FILE_MINUTES_MAX = Number(process.env.QUORATE_TEST_FILE_MINUTES ?? 10);
@@ -63,8 +66,9 @@ const seed = flags.seed ?? (isThorough ? `${randomInt(1e9)}` : undefined);
 if (seed !== undefined && !/^\d{1,9}$/.test(seed)) refuse(`--seed ${seed} is not a number of up to nine digits`);
 const node =
   flags.node === undefined ? undefined : (programPath(flags.node) ?? refuse(`${flags.node} is not installed`));
-const isOnPlatforms = paths.some((path) => matchesGlob(path, ON_PLATFORMS) || matchesGlob(path, ON_KUBERNETES_NODES));
-const slowdown = isOnPlatforms ? PLATFORMS_SLOWDOWN : 1;
+const isOnPlatforms = paths.some((path) => matchesGlob(path, ON_PLATFORMS));
+const isOnNodes = paths.some((path) => matchesGlob(path, ON_KUBERNETES_NODES));
+const slowdown = isOnPlatforms || isOnNodes ? PLATFORMS_SLOWDOWN : 1;
 const jobs = jobsOf(paths)
   .filter((job) => !flags.quick || isShared(job))
   .sort((a, b) => lengthOf(b) - lengthOf(a))
@@ -84,7 +88,8 @@ const report = new Report({
     node !== undefined && `--node ${flags.node}`,
   ].filter((flag) => flag !== false),
 });
-if (isOnPlatforms) for (const job of jobs) await runAndReport(job);
+if (isOnPlatforms) await runAtMost(1, jobs, runAndReport);
+else if (isOnNodes) await runAtMost(CLUSTERS_AT_A_TIME, jobs, runAndReport);
 else await runInParallel(jobs, runAndReport);
 report.finish();
 if (report.hasFailed) process.exitCode = 1;

@@ -41,6 +41,20 @@ export async function runInParallel<Job>(jobs: readonly Job[], run: (job: Job) =
   await promise.finally(() => clearInterval(timer));
 }
 
+/** Like {@link runInParallel}, with `count` jobs at a time whatever the load. */
+export async function runAtMost<Job>(
+  count: number,
+  jobs: readonly Job[],
+  run: (job: Job) => Promise<void>,
+): Promise<void> {
+  const waiting = [...jobs];
+  const work = async (): Promise<void> => {
+    while (waiting.length > 0) await run(waiting.shift()!);
+  };
+
+  await Promise.all(Array.from({ length: count }, work));
+}
+
 function sampleOfMachine(): { readonly atMs: number; readonly idleMs: number } {
   return { atMs: performance.now(), idleMs: cpus().reduce((sum, { times }) => sum + times.idle, 0) };
 }
