@@ -1,4 +1,4 @@
-/** The plan of a restore recognizes the store of Kubernetes by its keys. tests/platforms/kubeadm.test.ts follows the advice. */
+/** The plan of a restore recognizes the store of Kubernetes by its keys. tests/kubernetes-nodes/kubeadm-new-cluster.test.ts follows the advice. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { freePorts, runQuorate, ServerProcess } from "../harness/processes.ts";

@@ -1,11 +1,10 @@
 /**
- * Runs a sequence of scenarios on the Helm chart in a test Kubernetes, using the commands of docs/guides/kubernetes.md.
- * A client writes through the Service throughout, and no acknowledged write is lost.
+ * Scales the Helm chart by Helm and by kubectl in turn, in a test Kubernetes. A client writes through the Service throughout,
+ * and no acknowledged write is lost. tests/kubernetes-nodes/chart.test.ts follows the whole guide under a real kubelet.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { connect } from "@quorate/client";
 import { until } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
 import { Writer } from "../operations/simulated-machines.ts";
@@ -191,15 +190,11 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     }),
   );
 
-  scenario("replaces a member whose volume is lost", 3, [2], () =>
-    replacing(["quorate-2"], () => type(shown(loss("quorate-2")))),
-  );
-  scenario("replaces the first pod's member too, without bootstrapping a second cluster", 3, [0], () =>
-    replacing(["quorate-0"], () => type(loss("quorate-0"))),
-  );
-
-  scenario("restarts one member after the other for new settings", 3, [], () =>
-    type(`helm upgrade quorate ${CHART} --reuse-values --set env.ETCD_AUTO_COMPACTION_RETENTION=1h`),
+  scenario(
+    "replaces the first pod's member after its volume is lost, without bootstrapping a second cluster",
+    3,
+    [0],
+    () => replacing(["quorate-0"], () => type(loss("quorate-0"))),
   );
 
   scenario("scales to zero replicas, and resumes with the same members", 3, [], async () => {
@@ -207,38 +202,6 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     await kubernetes.untilSettled("quorate");
     await scale(3);
   });
-
-  // A rescue may lose writes that only the other members had, so writes are paused meanwhile.
-  scenario("waits when most volumes are lost, and resumes after a rescue", 3, [0, 1, 2], () =>
-    writer.whilePaused(async () => {
-      const keys = "kubectl exec quorate-2 -- quorate ctl get --prefix --keys-only load/";
-      const before = await type(keys);
-      const lost = ["quorate-0", "quorate-1"];
-      // Take all pods down, so that no new pod contacts a member that has not yet noticed the loss.
-      await replacing(lost, async () => {
-        await scale(0);
-        await kubernetes.untilSettled("quorate");
-        await type(`kubectl delete pvc ${lost.map((name) => `data-${name}`).join(" ")}`);
-        await scale(3);
-      });
-      const logOf = (name: string): string => kubernetes.kubelet.pod(name).container.process.log;
-      await until("the new pods wait", () => lost.every((name) => logOf(name).includes("waits to become a member")));
-      await type(shown("kubectl exec quorate-2 -- quorate cluster rescue --dry-run"));
-      await type(shown("kubectl exec quorate-2 -- quorate cluster rescue --yes"));
-      assert.equal(await type(keys), before);
-    }),
-  );
-
-  it("runs a single member for clients without certificates, next to the other cluster", () =>
-    kubernetes.during(async () => {
-      await type(
-        `helm install plain ${CHART} ${IMAGE} ${shown("--set clients.tls=false")} --set replicas=1 ${QUICK} ${CACHED}`,
-      );
-      await kubernetes.untilSettled("plain-quorate");
-      const port = await kubernetes.kubelet.services.proxy("plain-quorate", "default", 2379);
-      await using store = connect(`http://127.0.0.1:${port}`, { discover: false, timeout: "1m" });
-      assert.equal(await store.count(""), 0);
-    }));
 
   it("does not delay the deletion of the StatefulSet in the foreground", () =>
     kubernetes.during(async () => {

@@ -15,7 +15,7 @@ import { IMAGE_FILE, type ImageSettings } from "../../packaging/image.ts";
 import { until, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import { artifact, VERSION, withoutRoot, withoutTools } from "./harness.ts";
 
-export { IMAGE_REPOSITORY, KUBEADM_TAG } from "../../packaging/image.ts";
+export { KUBEADM_TAG } from "../../packaging/image.ts";
 
 const DOCKER_CAPABILITIES =
   "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP SETGID SETPCAP SETUID SYS_CHROOT"
@@ -115,10 +115,6 @@ export class Container implements AsyncDisposable {
   /** Standard output and standard error so far. */
   get log(): string {
     return readFileSync(join(this.#bundle, "log"), "utf8");
-  }
-
-  get isRunning(): boolean {
-    return !this.#hasExited;
   }
 
   /** Rejects with the log if the container exits first, or after a minute. */

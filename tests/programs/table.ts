@@ -84,6 +84,7 @@ const TESTS: readonly Purpose[] = ["tests"];
 const PLATFORMS: readonly Purpose[] = ["platforms"];
 const BOTH: readonly Purpose[] = ["tests", "platforms"];
 const KUBERNETES: readonly Purpose[] = ["kubernetes"];
+const TESTS_AND_KUBERNETES: readonly Purpose[] = ["tests", "kubernetes"];
 const ALL_TESTS: readonly Purpose[] = ["tests", "platforms", "kubernetes"];
 const ALL: readonly Purpose[] = [...ALL_TESTS, "release"];
 const { arch } = process;
@@ -106,7 +107,7 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [TESTS, go("etcdctl", "go.etcd.io/etcd/etcdctl/v3@v3.7.4")],
   [TESTS, go("etcdutl", "go.etcd.io/etcd/etcdutl/v3@v3.7.4")],
   // Migrations are tried from every supported version. 3.5.16 stores no promotion in its members table, and 3.5.36 does.
-  [ALL_TESTS, go("etcd-3.6.17", "go.etcd.io/etcd/server/v3@v3.6.17")],
+  [TESTS_AND_KUBERNETES, go("etcd-3.6.17", "go.etcd.io/etcd/server/v3@v3.6.17")],
   [TESTS, go("etcd-3.5.36", "go.etcd.io/etcd/server/v3@v3.5.36")],
   [TESTS, go("etcd-3.5.16", "go.etcd.io/etcd/server/v3@v3.5.16")],
   // Debian 12 has etcd 3.4. The tests skip what needs that version if these are of another.
@@ -116,8 +117,8 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [TESTS, ownGo("porcupine", "porcupine/checker")],
 
   [ALL, conda("kubernetes-helm=4.2.0", "helm")],
-  [ALL_TESTS, conda(KUBERNETES_SERVER, "kube-apiserver", "kube-controller-manager", "kubeadm")],
-  [ALL_TESTS, conda("kubernetes-client=1.34", "kubectl")],
+  [TESTS_AND_KUBERNETES, conda(KUBERNETES_SERVER, "kube-apiserver", "kube-controller-manager")],
+  [TESTS_AND_KUBERNETES, conda("kubernetes-client=1.34", "kubectl")],
   // The types of Kubernetes' built-in kinds, and a fixture of each.
   [TESTS, goSource("k8s.io/api")],
   [TESTS, goSource("k8s.io/apimachinery")],
@@ -126,7 +127,7 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [TESTS, goSource("k8s.io/kube-aggregator")],
   // The S3 servers. Debian's rclone is too old to have one. MinIO has Object Lock and STS, and SeaweedFS queues conditional writes.
   [TESTS, conda("rclone>=1.65", "rclone")],
-  [ALL_TESTS, conda("minio-server", "minio")],
+  [TESTS_AND_KUBERNETES, conda("minio-server", "minio")],
   [TESTS, conda("seaweedfs", "weed")],
 
   // The runtimes besides the repository's own Node.
@@ -146,7 +147,7 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   // The witness on NFS.
   [PLATFORMS, debian("qemu-system-x86 nfs-kernel-server nfs-common rpcbind xz-utils")],
   [PLATFORMS, { kind: "guest-kernel" }],
-  // The image, and kubeadm.
+  // The image.
   [
     PLATFORMS,
     debian("runc umoci skopeo podman podman-compose buildah containernetworking-plugins iptables docker-registry"),
