@@ -124,6 +124,11 @@ scenario("an application on a kubeadm node", { skip: withoutNodes() }, (step) =>
     const refusal = await node.type(`${undelete} ${GUIDE.inline("--from history.db")} --yes`, 1);
     assert.match(refusal, /To bring back: 1 object.*history\.db ends at revision.*--allow-incomplete/s);
 
+    await node.type(`${undelete} --from history.db ${GUIDE.inline("--allow-incomplete")} --yes`, 1);
+    await untilServes("1");
+
+    await node.type("kubectl -n shop delete deployment web");
+    await node.typeUntil("! pgrep -f '^httpd '");
     await node.type(`${undelete} --yes`);
     await untilServes("1");
   });
