@@ -101,7 +101,7 @@ export const STORAGE: readonly KnownBug[] = [
         find: "if (!recordBuffer.firstUnflushed(this.#limit)) this.startMemoryPhase();",
         put: "this.startMemoryPhase();",
       },
-      { file: BACKEND, find: "this.#recordBuffer.flushedTo(position);", put: "this.stored = position;" },
+      { file: BACKEND, find: "this.#recordBuffer.flushedTo(position, liveBytes);", put: "this.stored = position;" },
       {
         file: BACKEND,
         find: "this.#isFlushing = true;",
