@@ -209,7 +209,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
     this.#runs.push({ start, end: this.#file.sizeBytes });
   }
 
-  /** Of equal rows, that of the earlier run comes first. */
+  /** If two rows are equal, the row of the earlier run comes first. */
   *#merged(runs: readonly Iterator<Row<Tag>>[]): Generator<Row<Tag>> {
     /** The next row of each run, sorted so that the smallest row is last. */
     const heads: Head<Tag>[] = [];
