@@ -28,10 +28,12 @@ test("code that a member caches under load is valid for the next start", () => {
   const heap = new V8Heap();
   heap.expectLoad();
   heap.collectYoung();
-  heap.allowGrowth(true);
-  const loadedTag = cachedDataVersionTag();
-  withStartupFlags(() => assert.equal(cachedDataVersionTag(), startupTag));
-  assert.equal(cachedDataVersionTag(), loadedTag);
+  for (const policy of ["small", "large"] as const) {
+    heap.setPolicy(policy);
+    const loadedTag = cachedDataVersionTag();
+    withStartupFlags(() => assert.equal(cachedDataVersionTag(), startupTag));
+    assert.equal(cachedDataVersionTag(), loadedTag);
+  }
 });
 
 test("only the checks of a quiet heap wait for another timer's wake-up, and none follows a cancellation", (t) => {

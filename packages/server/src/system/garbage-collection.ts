@@ -7,7 +7,7 @@ import { cachedDataVersionTag, getHeapStatistics, setFlagsFromString } from "nod
 import { measureMemory, runInNewContext } from "node:vm";
 import type { Timer, Timers } from "@quorate/platform";
 import { isAddressSpaceLow } from "./address-space.ts";
-import { GarbagePacer, type HeapSizes, type PacedHeap, QUIET_INTERVAL_MS } from "./garbage-pacer.ts";
+import { GarbagePacer, type HeapPolicy, type HeapSizes, type PacedHeap, QUIET_INTERVAL_MS } from "./garbage-pacer.ts";
 import type { Malloc } from "./libc.ts";
 import { withoutWarnings } from "./node-warnings.ts";
 
@@ -42,9 +42,14 @@ function setFixedGrowth(isSet: boolean): void {
   if (process.version.startsWith("v24.")) setFlagsFromString(`--heap-growing-percent=${isSet ? 200 : 0}`);
 }
 
+/** Makes the full collections of all threads' heaps earlier, and lets them return pages. Measured on Node 24 only. */
+function setSmallHeaps(isSet: boolean): void {
+  if (process.version.startsWith("v24.")) setFlagsFromString(`--${isSet ? "" : "no-"}optimize-for-size`);
+}
+
 /** Calls `run` under the V8 flags that the process started with, so that the next start accepts code that it caches. */
 export function withStartupFlags(run: () => void): void {
-  whileUnset(setBufferLimit, () => whileUnset(setFixedGrowth, run));
+  whileUnset(setBufferLimit, () => whileUnset(setFixedGrowth, () => whileUnset(setSmallHeaps, run)));
 }
 
 function whileUnset(setFlag: (isSet: boolean) => void, run: () => void): void {
@@ -95,9 +100,10 @@ export class V8Heap implements PacedHeap {
     this.#collector()();
   }
 
-  allowGrowth(isAllowed: boolean): void {
-    setFixedGrowth(isAllowed);
-    if (isAllowed) this.#malloc?.keepFreePages(true);
+  setPolicy(policy: HeapPolicy): void {
+    setSmallHeaps(policy === "small");
+    setFixedGrowth(policy === "large");
+    if (policy === "large") this.#malloc?.keepFreePages(true);
   }
 
   busyShare(): number {

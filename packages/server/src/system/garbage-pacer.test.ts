@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { GarbagePacer, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
+import { GarbagePacer, type HeapPolicy, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
 
 const MIB = 1024 * 1024;
 
@@ -13,7 +13,7 @@ class FakeHeap implements PacedHeap {
   youngCollections = 0;
   fullCollections = 0;
   trims = 0;
-  mayGrow = false;
+  policy: HeapPolicy = "default";
   peakGarbageBytes = 0;
 
   sizes(): HeapSizes {
@@ -38,8 +38,12 @@ class FakeHeap implements PacedHeap {
     this.oldGarbageBytes = 0;
   }
 
-  allowGrowth(isAllowed: boolean): void {
-    this.mayGrow = isAllowed;
+  setPolicy(policy: HeapPolicy): void {
+    this.policy = policy;
+  }
+
+  get mayGrow(): boolean {
+    return this.policy === "large";
   }
 
   trim(): void {
@@ -197,13 +201,52 @@ test("a nearly full heap gets no full collection for garbage that dies young", (
   assert.equal(heapWith({ busy: 0.9, liveBytes: 160 * MIB }).run(0, 256 * MIB).fullCollections, 0);
 });
 
-test("a light load keeps a few megabytes of garbage, with at most three full collections a minute", () => {
+test("a light load keeps a few megabytes of garbage, with at most six full collections a minute", () => {
   const heap = new FakeHeap();
   const pacer = new GarbagePacer(heap, 16_384 * MIB);
   for (let ms = 0; ms < 600_000; ms += pacer.check()) {
     heap.youngBytes += 80_000;
     heap.oldGarbageBytes += 40_000;
-    assert.ok(heap.youngBytes < 2 * MIB && heap.oldGarbageBytes < 5 * MIB);
+    assert.ok(heap.youngBytes < 2 * MIB && heap.oldGarbageBytes < 3 * MIB);
   }
-  assert.ok(heap.fullCollections <= 30);
+  assert.ok(heap.fullCollections <= 60);
+});
+
+/** Allocates at these rates, in bytes per millisecond, and returns the policy at the end. */
+function policyAfter(heap: FakeHeap, pacer: GarbagePacer, durationMs: number, young: number, old: number): HeapPolicy {
+  for (let ms = 0; ms < durationMs; ) {
+    const delayMs = pacer.check();
+    heap.youngBytes += young * delayMs;
+    heap.oldGarbageBytes += old * delayMs;
+    ms += delayMs;
+  }
+  return heap.policy;
+}
+
+test("the heap is kept small under a light load, but not in a member that has only been idle", () => {
+  const heap = new FakeHeap();
+  const pacer = new GarbagePacer(heap, 16_384 * MIB);
+  assert.equal(policyAfter(heap, pacer, 600_000, 100, 5), "default");
+  assert.equal(policyAfter(heap, pacer, 20_000, 2500, 150), "small");
+});
+
+test("a small heap gives way to a busy event loop at once, and to any steady load within about a second", () => {
+  for (const [busy, youngRate, durationMs] of [
+    [0.9, 500_000, 250],
+    [0.2, 20_000, 1300],
+  ] as const) {
+    const heap = heapWith({ busy });
+    const pacer = new GarbagePacer(heap, 16_384 * MIB);
+    assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "small");
+    assert.equal(policyAfter(heap, pacer, durationMs, youngRate, 150), "default");
+  }
+});
+
+test("a heap of many objects is not kept small, because its full collections take long", () => {
+  const heap = new FakeHeap();
+  const pacer = new GarbagePacer(heap, 16_384 * MIB);
+  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "small");
+
+  heap.objectBytes = 100 * MIB;
+  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "default");
 });

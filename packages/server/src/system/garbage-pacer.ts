@@ -15,7 +15,8 @@
  *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
  * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
  * - Even an idle member leaves old garbage, and its compilers leave free pages for hours. Both go once a minute.
- * - Under a light load, small collections in quiet moments keep the young generation small (bench/steady-memory.ts).
+ * - A light load leaves old garbage between quiet moments. V8 then keeps the heap small, and each megabyte of young
+ *   garbage is collected and trimmed (bench/steady-memory.ts).
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/control-plane.ts, bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
@@ -27,6 +28,14 @@ export interface HeapSizes {
   readonly bufferBytes: number;
 }
 
+/**
+ * How V8 sizes the heap:
+ * - "small": it compacts the heap and shrinks the young generation, at the price of more full collections;
+ * - "default": by its own heuristics;
+ * - "large": the heap may triple between two of its full collections.
+ */
+export type HeapPolicy = "small" | "default" | "large";
+
 export interface PacedHeap {
   sizes(): HeapSizes;
   /** Tunes V8 and the C library for speed rather than size. */
@@ -37,8 +46,8 @@ export interface PacedHeap {
   startFullCollection(done: () => void): void;
   /** Collects the whole heap in one pause. */
   collectAll(): void;
-  /** Lets the heap triple between two of V8's full collections, or leaves that limit to V8 again. */
-  allowGrowth(isAllowed: boolean): void;
+  /** A heap begins with the policy "default". */
+  setPolicy(policy: HeapPolicy): void;
   /** Starts returning the C library's free pages to the operating system. */
   trim(): void;
   /** Like `trim`, even in a small process, and has the C library return further pages at once until load begins. */
@@ -96,8 +105,9 @@ const BUSY_PERIOD_END_MS = 10_000;
 const QUIET_FULL_INTERVAL_MS = 60_000;
 /** Such a heap gets a young collection after this much allocation, and an early full one for this much old garbage. */
 const QUIET_YOUNG_BYTES = MIB;
-const QUIET_OLD_BYTES = 3 * MIB;
-const QUIET_EARLY_INTERVAL_MS = 20_000;
+const QUIET_OLD_BYTES = 1.5 * MIB;
+/** A load counts as light once it has left that much old garbage, and until it runs this long without a quiet moment. */
+const LIGHT_ACTIVE_MS_MAX = 1000;
 
 /** The heap is checked often while more than {@link QUIET_BYTES} are allocated between two checks. */
 const ACTIVE_INTERVAL_MS = 20;
@@ -119,7 +129,8 @@ export class GarbagePacer {
   #liveBytes = Number.POSITIVE_INFINITY;
   #isCollecting = false;
   #isBusy = false;
-  #isGrowthAllowed = false;
+  #isLoadLight = false;
+  #policy: HeapPolicy = "default";
   /** The number of young collections in a row before which the event loop had time to spare. */
   #spareCollections = 0;
   /** The number of young collections, and the time, since the heap was last quiet. */
@@ -163,28 +174,44 @@ export class GarbagePacer {
     const isActive = this.#quietChecks < QUIET_CHECKS;
     if (!isActive) this.#activeCollections = 0;
     this.#activeMs = isActive ? this.#activeMs + ACTIVE_INTERVAL_MS : 0;
-    const isSustained = this.#activeCollections >= SUSTAINED_COLLECTIONS || this.#activeMs >= SUSTAINED_MS;
-    const mayGrow = isSustained && totalBytes < this.#limitBytes * LIMIT_SHARE;
-    if (mayGrow !== this.#isGrowthAllowed) this.#heap.allowGrowth(mayGrow);
-    this.#isGrowthAllowed = mayGrow;
+
+    const hasFewObjects = objectBytes < PACED_BYTES_MIN;
+    const isUnderLoad = this.#sinceBusyMs !== null || this.#activeMs >= LIGHT_ACTIVE_MS_MAX;
+    if (isUnderLoad || !hasFewObjects) this.#isLoadLight = false;
+    this.#updatePolicy(totalBytes);
+
     const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
     this.#sinceFullMs += delayMs;
-    const isQuiet = !isActive && objectBytes < PACED_BYTES_MIN && !this.#isCollecting;
-    if (isQuiet) this.#collectQuiet(youngBytes);
+    const isQuiet = !isActive || this.#isLoadLight;
+    if (isQuiet && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes);
     this.#releaseAfterBusyPeriod(delayMs);
     return delayMs;
   }
 
+  #updatePolicy(totalBytes: number): void {
+    const isSustained = this.#activeCollections >= SUSTAINED_COLLECTIONS || this.#activeMs >= SUSTAINED_MS;
+    const hasRoomToGrow = totalBytes < this.#limitBytes * LIMIT_SHARE;
+
+    let policy: HeapPolicy = "default";
+    if (this.#isLoadLight) policy = "small";
+    else if (isSustained && hasRoomToGrow) policy = "large";
+
+    if (policy !== this.#policy) this.#heap.setPolicy(policy);
+    this.#policy = policy;
+  }
+
   #collectQuiet(youngBytes: number): void {
     const hasOldGarbage = this.#oldBufferBytes - this.#liveBufferBytes >= QUIET_OLD_BYTES;
-    const intervalMs = hasOldGarbage ? QUIET_EARLY_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
+    const intervalMs = hasOldGarbage ? FULL_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
     const isBetweenBursts = this.#sinceBusyMs !== null;
+    if (hasOldGarbage && !isBetweenBursts) this.#isLoadLight = true;
 
     if (this.#sinceFullMs >= intervalMs) {
       this.#startFullCollection(() => this.#heap.rest());
     } else if (youngBytes >= QUIET_YOUNG_BYTES && !isBetweenBursts) {
       this.#collectYoungEarly();
-      this.#heap.trim();
+      if (this.#isLoadLight) this.#heap.rest();
+      else this.#heap.trim();
     }
   }
 
