@@ -19,6 +19,7 @@ let platform: ManualPlatform;
 let storage: MemoryStorage;
 let backend: Backend;
 let writeBehind: WriteBehind;
+let firstLogIndex: number;
 
 beforeEach(() => start(FULL_QUEUE_LIMITS));
 
@@ -27,7 +28,11 @@ function start(limits: QueueLimits): void {
   storage = new MemoryStorage();
   backend = new Backend({ storage });
   const walWriter = { markerIndex: 0, writeMarker: () => {} };
-  const logStorage = { sizeBytes: 0, firstIndex: () => 1, compact: () => {} };
+  firstLogIndex = 1;
+  const compact = (index: number): void => {
+    firstLogIndex = index + 1;
+  };
+  const logStorage = { sizeBytes: 0, firstIndex: () => firstLogIndex, compact };
   const deps = {
     backend,
     keyIndex: { liveBytes: 0 },
@@ -109,6 +114,19 @@ test("a light write load commits the database once a second, compared with a hun
   }
   assert.equal(commits, 5);
   assert.ok(backend.flushedIndex >= 400);
+});
+
+test("under a light write load, the Raft log keeps the entries for slow followers, and at most a tenth more", () => {
+  for (let written = 100; written <= 20_000; written += 100) {
+    backend.applied(written, 1);
+    writeBehind.applied(RECORD.length);
+    while (storage.step() || platform.fireNext(platform.nowMs + 1000)) {
+      // Complete the flush.
+    }
+
+    const keptCount = written - firstLogIndex + 1;
+    assert.ok(keptCount >= Math.min(written, 5000) && keptCount <= 5500, `${keptCount} entries`);
+  }
 });
 
 test("the higher the write load, the larger a compaction's slices and the shorter its pauses", () => {

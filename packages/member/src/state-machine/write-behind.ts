@@ -118,7 +118,7 @@ const MARKER_BYTES = 8 * 1024 * 1024;
  */
 const TAIL_BYTES = 8 * 1024 * 1024;
 /** Trimming the in-memory Raft log moves the remaining entries, so at least this many are removed at a time. */
-const COMPACT_LOG_ENTRIES = 2500;
+const COMPACT_LOG_ENTRIES = 250;
 
 export class WriteBehind {
   readonly #deps: WriteBehindDeps;
