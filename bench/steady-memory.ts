@@ -3,7 +3,8 @@
  * a second and deletes the 50 oldest, so that 3 MB are live. The retention is five minutes, and each member is scraped
  * once a second. Quorate also has continuous backup, and the client uses the member that writes it: the busy member.
  *
- * A row is the highest RSS in the last of 3.5 retention periods. The clusters of all rounds run at once.
+ * A row is the highest value in the last of 3.5 retention periods. The clusters of all rounds run at once. RSS includes
+ * as many pages of the executable as the kernel happens to keep mapped, so its anonymous part has rows of its own.
  *
  * BENCH_RETENTION_SECONDS=40 is the short form, for experiments. Higher rates would not do, because a member collects
  * its garbage differently under them.
@@ -31,15 +32,22 @@ const FIRST_INCREMENT_LIMIT_MS = 300_000;
 const SHARE_DONE_MIN = 0.9;
 const MEGABYTE = 1e6;
 
+interface Memory {
+  readonly rssBytes: number;
+  readonly anonymousBytes: number;
+}
+
 interface Settled {
-  readonly busyBytes: number;
-  readonly otherBytes: number;
+  readonly busy: Memory;
+  readonly others: Memory;
 }
 
 const row = rowsOf(await overlapped(ROUNDS, ROUNDS, measure));
 const NAME = "three TLS members under a light load";
-await row(`${NAME}: RSS of the busy member`, 0.6, ({ busyBytes }) => busyBytes / MEGABYTE, " MB", { bound: 180 });
-await row(`${NAME}: RSS of the others`, 0.8, ({ otherBytes }) => otherBytes / MEGABYTE, " MB", { bound: 130 });
+await row(`${NAME}: RSS of the busy member`, 0.6, ({ busy }) => busy.rssBytes / MEGABYTE, " MB", { bound: 180 });
+await row(`${NAME}: RSS of the others`, 0.8, ({ others }) => others.rssBytes / MEGABYTE, " MB", { bound: 130 });
+await row(`${NAME}: anonymous RSS of the busy member`, 0.6, ({ busy }) => busy.anonymousBytes / MEGABYTE, " MB");
+await row(`${NAME}: anonymous RSS of the others`, 0.6, ({ others }) => others.anonymousBytes / MEGABYTE, " MB");
 
 async function measure(kind: ServerKind, whileIdle: WhileIdle): Promise<Settled> {
   const destination = newDirectory(kind);
@@ -78,13 +86,16 @@ async function underLoad({ kind, members }: MeasuredCluster, busy: MeasuredServe
   const endMs = performance.now() + loadMs;
   const writer = new OpenLoop([busy.port], WRITES_PER_SECOND, { isTls: true, next: queueWrites() });
 
-  const highestBytes = new Map(members.map((member) => [member, 0]));
+  const others = members.filter((member) => member !== busy);
+  const ofBusy: Memory[] = [];
+  const ofOthers: Memory[] = [];
   try {
     while (performance.now() < endMs) {
       await Promise.all([sleep(SCRAPE_EVERY_MS), ...members.map((member) => member.metrics())]);
       if (performance.now() < endMs - RETENTION_MS) continue;
 
-      for (const [member, bytes] of highestBytes) highestBytes.set(member, Math.max(bytes, member.memory().rssBytes));
+      ofBusy.push(busy.memory());
+      ofOthers.push(...others.map((member) => member.memory()));
     }
   } finally {
     writer.stop();
@@ -97,10 +108,13 @@ async function underLoad({ kind, members }: MeasuredCluster, busy: MeasuredServe
   const worker = workerOf(busy);
   if (worker !== null) console.log(`${kind}: the backup's process has ${anonymousMemoryOf(worker)} of anonymous RSS`);
 
-  const others = members.filter((member) => member !== busy);
+  return { busy: highestOf(ofBusy), others: highestOf(ofOthers) };
+}
+
+function highestOf(samples: readonly Memory[]): Memory {
   return {
-    busyBytes: highestBytes.get(busy)!,
-    otherBytes: Math.max(...others.map((member) => highestBytes.get(member)!)),
+    rssBytes: Math.max(...samples.map(({ rssBytes }) => rssBytes)),
+    anonymousBytes: Math.max(...samples.map(({ anonymousBytes }) => anonymousBytes)),
   };
 }
 
