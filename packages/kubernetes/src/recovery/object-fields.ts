@@ -38,7 +38,8 @@ export interface Spec {
   manualSelector?: boolean;
   template?: { metadata?: Metadata };
   parentRef?: { namespace?: string; name: string };
-  versions?: { name: string; subresources?: { status?: object } }[];
+  versions?: { name: string; served?: boolean; storage?: boolean; subresources?: { status?: object } }[];
+  conversion?: { strategy?: string };
 }
 
 export interface ApiObject {
@@ -73,10 +74,14 @@ export function objectOf(decoded: Decoded): ApiObject | undefined {
   return hasMetadata ? (object as unknown as ApiObject) : undefined;
 }
 
-/** Returns a copy without what the API server sets. `definition` is that of a custom resource. */
+/**
+ * Returns a copy without what the API server sets. `definition` is that of a custom resource, whose copy is in a served
+ * version if it can be.
+ */
 export function contentOf(stored: ApiObject, definition: ApiObject | undefined): ApiObject {
   const object = structuredClone(stored);
   remove(object.metadata, ...SET_BY_SERVER);
+  object.apiVersion = servedVersionOf(stored, definition) ?? stored.apiVersion;
 
   // Without the status subresource, the status of a custom resource is data like any other.
   const version = definition?.spec?.versions?.find(({ name }) => object.apiVersion.endsWith(`/${name}`));
@@ -84,6 +89,23 @@ export function contentOf(stored: ApiObject, definition: ApiObject | undefined):
   if (!isStatusData) remove(object, "status");
 
   return object;
+}
+
+/**
+ * Returns the API version in which a custom resource can be written as it is stored, or null if there is none. Without
+ * a webhook, the API server converts an object by changing only its `apiVersion`.
+ */
+export function servedVersionOf({ apiVersion }: ApiObject, definition: ApiObject | undefined): string | null {
+  const versions = definition?.spec?.versions;
+  if (versions === undefined) return apiVersion;
+
+  const [group, storedName] = apiVersion.split("/");
+  const served = versions.filter((version) => version.served !== false);
+  if (served.some(({ name }) => name === storedName)) return apiVersion;
+  if (definition?.spec?.conversion?.strategy === "Webhook") return null;
+
+  const substitute = served.find(({ storage }) => storage) ?? served[0];
+  return substitute === undefined ? null : `${group}/${substitute.name}`;
 }
 
 export function isBeingDeleted(object: ApiObject | undefined): boolean {

@@ -14,6 +14,7 @@ const UNDO = { manager: UNDO_MANAGER, operation: "Update", fieldsV1: { "f:spec":
 const KINDS = ["configmaps", "deployments", "persistentvolumeclaims", "serviceaccounts", "example.com/widgets"];
 
 interface Body {
+  readonly apiVersion?: string;
   readonly metadata?: ApiObject["metadata"];
   readonly preconditions?: object;
 }
@@ -23,6 +24,9 @@ class Script {
   /** Each write as its method and the URL's last segment. */
   readonly writes: string[] = [];
   readonly bodies: Body[] = [];
+  readonly urls: string[] = [];
+  /** Further discovery documents, by path. */
+  readonly documents = new Map<string, object>();
   readonly failures: string[] = [];
   readonly responses = new Map<string, ApiResponse[]>();
   /** What the store has now under any key. */
@@ -60,11 +64,12 @@ class Script {
         body: { resources: [...resources, { kind: DEFINITION.replace(/\/[^/]*$/, ""), name: "crds" }] },
       };
     }
-    if (body === undefined) return { code: 200, body: this.stored };
+    if (body === undefined) return { code: 200, body: this.documents.get(path) ?? this.stored };
 
     const request = `${method} ${path.replace(/\?.*/, "").split("/").at(-1)}`;
     this.writes.push(request);
     this.bodies.push(body);
+    this.urls.push(path);
 
     const metadata = { uid: "written", resourceVersion: "90", managedFields: [UNDO] };
     return this.responses.get(request)?.shift() ?? { code: 200, body: { ...body, metadata } };
@@ -169,6 +174,37 @@ describe("an update or deletion", () => {
     const script = new Script().refuse("PUT web", 409, "Conflict", 100);
     script.stored = storedWeb({});
     assert.equal((await script.run(reverted())).failures.length, 1);
+  });
+});
+
+describe("an object whose stored version is not served", () => {
+  const path = "resourceclaimtemplates/shop/gpu";
+  const kind = "ResourceClaimTemplate";
+
+  function serving(group: string): Script {
+    const script = new Script();
+    const versions = ["v2", "v3"].map((name) => ({ groupVersion: `${group}/${name}` }));
+    script.documents.set(`/apis/${group}`, { versions });
+    script.documents.set(`/apis/${group}/v3`, { resources: [{ kind, name: "templates" }] });
+    return script;
+  }
+
+  it("is written in a served one if it is built in, and may lose no field by that", async () => {
+    const store = new Store().put(path, { apiVersion: "resource.k8s.io/v1beta2", kind }).remove(path);
+    const { urls, bodies, failures } = await serving("resource.k8s.io").run(store.plan());
+
+    assert.deepEqual([failures, bodies[0]!.apiVersion], [[], "resource.k8s.io/v3"]);
+    assert.match(urls[0]!, /^\/apis\/resource.k8s.io\/v3\/namespaces\/shop\/templates\?.*fieldValidation=Strict/);
+  });
+
+  it("is deleted through a served one, but not written, if it is a custom resource", async () => {
+    const store = new Store().put("namespaces/shop").put(path, { apiVersion: "example.com/v1beta1", kind });
+    const deleting = await serving("example.com").run(store.revert(2));
+    assert.deepEqual(deleting.urls, ["/apis/example.com/v3/namespaces/shop/templates/gpu"]);
+
+    const creating = await serving("example.com").run(store.remove(path).plan());
+    assert.deepEqual(creating.writes, []);
+    assert.match(creating.failures[0]!, /does not serve the kind ResourceClaimTemplate in example.com\/v1beta1/);
   });
 });
 

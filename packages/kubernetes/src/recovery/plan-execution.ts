@@ -6,6 +6,7 @@
  * - After a failure the other steps go on, unless they depend on the failed one. Nothing is deleted after any failure.
  * - It may stop at any point. What is left then shows in the objects, from which the next plan is made.
  */
+import { typeOfKind } from "../decoding/schema.ts";
 import { fieldOf } from "../decoding/values.ts";
 import { inlineOf } from "../decoding/yaml.ts";
 import {
@@ -36,6 +37,15 @@ export interface Target {
   settled(step: Step, failure: string | null): void;
 }
 
+type ObjectType = Pick<ApiObject, "apiVersion" | "kind">;
+
+/** Where the API server serves a kind. */
+interface Resource {
+  readonly apiVersion: string;
+  /** Its name in URLs. */
+  readonly name: string;
+}
+
 /** How often a request is sent while controllers keep changing the object, or the API server asks to slow down. */
 const ATTEMPTS_MAX = 10;
 /** The number of pauses within which the API server must serve the kind of a new definition. */
@@ -43,6 +53,8 @@ const DISCOVERY_PAUSES_MAX = 120;
 
 const CHANGED = "it has changed since the plan";
 const AS_UNDO_MANAGER = `?fieldManager=${UNDO_MANAGER}`;
+/** By default, the API server drops the fields that the request's version lacks. */
+const REJECTING_UNKNOWN_FIELDS = "&fieldValidation=Strict";
 
 /** One step cannot be done. The message is a clause. */
 class StepFailure extends Error {
@@ -77,8 +89,8 @@ function isPrerequisite({ action, place }: Step): boolean {
 class Execution {
   readonly #target: Target;
   readonly #plannedPaths: ReadonlySet<string>;
-  /** The names of resources in URLs, by API version and kind. Null if the kind is not served. */
-  readonly #resources = new Map<string, string | null>();
+  /** By an object's API version and kind. Null if the kind is served in no version. */
+  readonly #resources = new Map<string, Resource | null>();
 
   constructor(steps: readonly Step[], target: Target) {
     this.#target = target;
@@ -99,8 +111,7 @@ class Execution {
   }
 
   async #create(step: CreateStep): Promise<void> {
-    const collection = await this.#collectionOf(step);
-    const response = await this.#send("POST", collection + AS_UNDO_MANAGER, step.object);
+    const response = await this.#write(step, step.object);
     if (response.code !== CONFLICT) return this.#restoreManagers(step, objectIn(response));
     if (fieldOf(response.body, "reason") !== "AlreadyExists") throw new StepFailure(messageOf(response));
 
@@ -112,11 +123,10 @@ class Execution {
   }
 
   async #update(step: UpdateStep): Promise<void> {
-    const url = await this.#urlOf(step);
     const response = await this.#sendIfUnchanged(step, ({ metadata: { uid, resourceVersion, managedFields } }) => {
       const expected = { uid, resourceVersion, managedFields: managersToWrite(step.managers, managedFields) };
       const metadata = { ...step.object.metadata, ...expected };
-      return this.#send("PUT", url + AS_UNDO_MANAGER, { ...step.object, metadata });
+      return this.#write(step, { ...step.object, metadata });
     });
 
     await this.#restoreManagers(step, objectIn(response));
@@ -179,43 +189,82 @@ class Execution {
     return stored && objectOf(stored.decoded);
   }
 
+  /** Creates or replaces an object. The API server converts it from a served version to the one that it stores. */
+  async #write(step: CreateStep | UpdateStep, object: ObjectType & { metadata: object }): Promise<ApiResponse> {
+    const { apiVersion } = await this.#resourceOf(step);
+    const isOtherVersion = apiVersion !== object.apiVersion;
+
+    // The plan has chosen the version of a custom resource, whose fields may have another meaning in each.
+    const isBuiltIn = typeOfKind(object.apiVersion, object.kind) !== null;
+    if (isOtherVersion && !isBuiltIn) throw notServed(object);
+
+    const query = isOtherVersion ? AS_UNDO_MANAGER + REJECTING_UNKNOWN_FIELDS : AS_UNDO_MANAGER;
+    const body = { ...object, apiVersion };
+    if (step.action === "create") return this.#send("POST", (await this.#collectionOf(step)) + query, body);
+    return this.#send("PUT", (await this.#urlOf(step)) + query, body);
+  }
+
   async #urlOf(step: Step): Promise<string> {
     return `${await this.#collectionOf(step)}/${encodeURIComponent(step.place.name)}`;
   }
 
   async #collectionOf(step: Step): Promise<string> {
-    const { apiVersion, kind } = "object" in step ? step.object : step.present;
-    const root = apiVersion.includes("/") ? "/apis" : "/api";
-    const group = [root, ...apiVersion.split("/").map(encodeURIComponent)].join("/");
-
-    const name = `${apiVersion} ${kind}`;
-    if (!this.#resources.has(name)) {
-      const isNewKind = this.#plannedPaths.has(definitionOf(step.place));
-      this.#resources.set(name, await this.#discover(group, kind, isNewKind ? DISCOVERY_PAUSES_MAX : 0));
-    }
-
-    const resource = this.#resources.get(name);
-    if (!resource) throw new StepFailure(`the API server does not serve the kind ${kind} in ${apiVersion}`);
-
+    const { apiVersion, name } = await this.#resourceOf(step);
     const { namespace } = step.place;
-    return namespace === ""
-      ? `${group}/${resource}`
-      : `${group}/namespaces/${encodeURIComponent(namespace)}/${resource}`;
+
+    const scope = namespace === "" ? "" : `/namespaces/${encodeURIComponent(namespace)}`;
+    return `${pathOfVersion(apiVersion)}${scope}/${name}`;
   }
 
-  async #discover(group: string, kind: string, pausesMax: number): Promise<string | null> {
-    for (let pauseCount = 0; ; pauseCount++) {
-      const response = await this.#send("GET", group);
-      if (!isSuccess(response) && response.code !== NOT_FOUND) throw new StepFailure(messageOf(response));
+  async #resourceOf(step: Step): Promise<Resource> {
+    const object = "object" in step ? step.object : step.present;
 
-      const resources = (fieldOf(response.body, "resources") ?? []) as { name: string; kind: string }[];
+    const type = `${object.apiVersion} ${object.kind}`;
+    if (!this.#resources.has(type)) {
+      const isNewKind = this.#plannedPaths.has(definitionOf(step.place));
+      const own = await this.#discover(object, isNewKind ? DISCOVERY_PAUSES_MAX : 0);
+      this.#resources.set(type, own ?? (await this.#discoverOtherVersion(object)));
+    }
+
+    const resource = this.#resources.get(type);
+    if (!resource) throw notServed(object);
+    return resource;
+  }
+
+  async #discover({ apiVersion, kind }: ObjectType, pausesMax: number): Promise<Resource | null> {
+    for (let pauseCount = 0; ; pauseCount++) {
+      const resources = await this.#discoveryList<{ name: string; kind: string }>(
+        pathOfVersion(apiVersion),
+        "resources",
+      );
       const resource = resources.find((each) => each.kind === kind && !each.name.includes("/"));
-      if (resource !== undefined) return resource.name;
+      if (resource !== undefined) return { apiVersion, name: resource.name };
       if (pauseCount === pausesMax) return null;
       if (this.#target.isStopped()) throw new StepFailure("the API server does not serve its kind yet");
 
       await this.#target.pause();
     }
+  }
+
+  /** Kubernetes stores a kind that has just become stable in its beta version, which it does not serve by default. */
+  async #discoverOtherVersion({ apiVersion, kind }: ObjectType): Promise<Resource | null> {
+    const [group] = apiVersion.split("/");
+    const path = `/apis/${encodeURIComponent(group!)}`;
+
+    // The API server lists its preferred version first.
+    for (const { groupVersion } of await this.#discoveryList<{ groupVersion: string }>(path, "versions")) {
+      const resource = await this.#discover({ apiVersion: groupVersion, kind }, 0);
+      if (resource !== null) return resource;
+    }
+    return null;
+  }
+
+  /** Resolves with a list in a discovery document. It is empty if there is no such document. */
+  async #discoveryList<Item>(path: string, field: string): Promise<Item[]> {
+    const response = await this.#send("GET", path);
+    if (!isSuccess(response) && response.code !== NOT_FOUND) throw new StepFailure(messageOf(response));
+
+    return (fieldOf(response.body, field) ?? []) as Item[];
   }
 
   async #send(method: Method, path: string, body?: object): Promise<ApiResponse> {
@@ -226,6 +275,15 @@ class Execution {
       await this.#target.pause();
     }
   }
+}
+
+function pathOfVersion(apiVersion: string): string {
+  const root = apiVersion.includes("/") ? "/apis" : "/api";
+  return [root, ...apiVersion.split("/").map(encodeURIComponent)].join("/");
+}
+
+function notServed({ apiVersion, kind }: ObjectType): StepFailure {
+  return new StepFailure(`the API server does not serve the kind ${kind} in ${apiVersion}`);
 }
 
 /** Throws StepFailure if the response is an error. */

@@ -3,7 +3,7 @@ import { withoutUnknownFields } from "../decoding/decode-object.ts";
 import { inlineOf } from "../decoding/yaml.ts";
 import type { Deletion } from "./deletion-history.ts";
 import type { ManagedFields } from "./managed-fields.ts";
-import type { ApiObject } from "./object-fields.ts";
+import { type ApiObject, servedVersionOf } from "./object-fields.ts";
 import type { Place } from "./storage-keys.ts";
 
 export interface CreateStep {
@@ -39,6 +39,9 @@ export interface FinishStep extends Pick<PresentStep, "place" | "present">, Pick
 }
 
 export type Step = CreateStep | UpdateStep | DeleteStep | FinishStep;
+
+export const NOT_SERVED =
+  "their definition does not serve the version in which they are stored, and they cannot be converted. Serve it again";
 
 export class Plan {
   /** In the order of execution. */
@@ -76,12 +79,15 @@ export class Plan {
     this.isComplete = false;
   }
 
-  /** Adds an update, unless that would drop fields which this release cannot write. */
+  /** Adds an update, unless its version is not served, or it would drop fields which this release cannot write. */
   update(step: Omit<UpdateStep, "action">): void {
     const hasUnknownFields = [step.object, step.present].some(
       (each) => inlineOf(withoutUnknownFields(each)) !== inlineOf(each),
     );
+    const isServed = servedVersionOf(step.object, step.definition) !== null;
+
     if (hasUnknownFields) this.miss(step.place, "they have fields that this release does not know");
+    else if (!isServed) this.miss(step.place, NOT_SERVED);
     else this.steps.push({ action: "update", ...step });
   }
 }

@@ -26,8 +26,9 @@ import {
   type OwnerReference,
   objectOf,
   remove,
+  servedVersionOf,
 } from "./object-fields.ts";
-import { Plan } from "./plan.ts";
+import { NOT_SERVED, Plan } from "./plan.ts";
 import { addressesOf, byRank, type Context, claimOf, MADE_AGAIN, ruleOf } from "./resource-rules.ts";
 import type { Selection } from "./selection.ts";
 import { containersOf, definitionOf, type Place, placeOf, SERVICES, VOLUMES } from "./storage-keys.ts";
@@ -161,6 +162,8 @@ class Planner {
       this.#plan.miss(place, "they are still being deleted");
     } else if (missing !== undefined) {
       this.#plan.miss(place, `${missing} must be back first`);
+    } else if (servedVersionOf(before, this.#definitionFor(place)) === null) {
+      this.#plan.miss(place, NOT_SERVED);
     } else {
       this.#create(candidate, context);
       return true;

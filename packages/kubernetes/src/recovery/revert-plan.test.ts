@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { UNDO_MANAGER } from "./managed-fields.ts";
+import { NOT_SERVED } from "./plan.ts";
 import { DEPLOYMENT_REVISION } from "./resource-rules.ts";
 import { newOwnersOfData } from "./revert-plan.ts";
 import { MAINTAINED } from "./revert-rules.ts";
@@ -173,6 +174,46 @@ describe("an object that has vanished", () => {
     const change = (store: Store) => store.remove(widget, DEFINITION);
     assert.match(reverted(prepare, change).why(widget), /must be back first/);
     assert.deepEqual(reverted(prepare, change, DEFINITION).actions, [`create ${DEFINITION}`]);
+  });
+});
+
+describe("a custom resource that was stored in an older version", () => {
+  const changed = "example.com/widgets/shop/changed";
+  const deleted = "example.com/widgets/shop/deleted";
+  const migrated = "example.com/widgets/shop/migrated";
+
+  function planWith(isServed: boolean, strategy: string): PlanView {
+    const versions = [
+      { name: "v1beta1", served: isServed },
+      { name: "v1beta2", served: true },
+      { name: "v1", served: true, storage: true },
+    ];
+    const old = { apiVersion: "example.com/v1beta1", spec: 1 };
+
+    return reverted(
+      (store) => store.put(changed, old).put(deleted, old).put(migrated, old),
+      (store) => {
+        store.put(DEFINITION, { spec: { versions, conversion: { strategy } } });
+        store.put(changed, { spec: 2 }).put(migrated, { spec: 1 }).remove(deleted);
+      },
+    );
+  }
+
+  it("is written in that version if it is served, and otherwise in the storage version", () => {
+    for (const isServed of [true, false]) {
+      const plan = planWith(isServed, "None");
+      assert.deepEqual(plan.actions, [`create ${deleted}`, `update ${changed}`]);
+
+      const expected = isServed ? "example.com/v1beta1" : "example.com/v1";
+      for (const path of plan.paths) assert.equal(plan.at(path).apiVersion, expected);
+    }
+  });
+
+  it("makes the plan incomplete if only a webhook could convert it to a served version", () => {
+    const plan = planWith(false, "Webhook");
+    assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
+    assert.deepEqual([plan.why(changed), plan.why(deleted)], [NOT_SERVED, NOT_SERVED]);
+    assert.equal(planWith(true, "Webhook").isComplete, true);
   });
 });
 

@@ -194,7 +194,9 @@ class RevertPlanner {
     const managers = then.metadata.managedFields ?? [];
     const object = contentOf(then, definition);
     keepPresentFields(place, object, now);
-    const differs = inlineOf(object) !== inlineOf(contentOf(now, definition));
+
+    // The API server chooses the version in which it stores an object, so no write brings that back.
+    const differs = inlineOf(object) !== inlineOf({ ...contentOf(now, definition), apiVersion: object.apiVersion });
 
     const isLeftToController = this.#isMaintained(place, now) || isMaintained(place, then);
     if (isBeingDeleted(now)) {
