@@ -31,7 +31,7 @@ import {
 import { NOT_SERVED, Plan } from "./plan.ts";
 import { addressesOf, byRank, type Context, claimOf, MADE_AGAIN, ruleOf } from "./resource-rules.ts";
 import type { Selection } from "./selection.ts";
-import { containersOf, definitionOf, type Place, placeOf, SERVICES, VOLUMES } from "./storage-keys.ts";
+import { containersOf, definitionOf, type Place, placeOf, SERVICES, statefulSetOf, VOLUMES } from "./storage-keys.ts";
 
 interface Candidate {
   readonly place: Place;
@@ -65,6 +65,8 @@ class Planner {
   #present = new Map<string, ApiObject>();
   /** The UIDs of those in `#present` that are not being deleted. */
   readonly #livingUids = new Set<string | undefined>();
+  /** The numbers of the Pods in `#present`, by the path of the StatefulSet that their names fit. */
+  readonly #podOrdinals = new Map<string, number[]>();
 
   constructor(selection: Selection, history: DeletionHistory) {
     this.#selection = selection;
@@ -126,7 +128,7 @@ class Planner {
     return isGone ? "their controller is deleted too, and is not among the selected objects" : MADE_AGAIN;
   }
 
-  /** Reads all Services, and the objects that have a name to which a candidate refers. */
+  /** Reads all Services, the objects that have a name to which a candidate refers, and the Pods that it may adopt. */
   #readPresent(): void {
     const names = new Set<string | undefined>();
     for (const { place, before } of this.#candidates.values()) {
@@ -136,11 +138,19 @@ class Planner {
       names.add(before.spec?.claimRef?.name);
       for (const owner of before.metadata.ownerReferences ?? []) names.add(owner.name);
     }
-    this.#present = this.#history.present(({ resource, name }) => resource === SERVICES || names.has(name));
+    this.#present = this.#history.present((place) => {
+      const set = statefulSetOf(place);
+      const mayBeAdopted = set !== undefined && this.#candidates.has(set.path);
+      return place.resource === SERVICES || names.has(place.name) || mayBeAdopted;
+    });
 
     for (const [path, object] of this.#present) {
       if (!isBeingDeleted(object)) this.#livingUids.add(object.metadata.uid);
-      if (placeOf(path).resource !== SERVICES) continue;
+
+      const place = placeOf(path);
+      const set = statefulSetOf(place);
+      if (set !== undefined) this.#podOrdinals.set(set.path, [...(this.#podOrdinals.get(set.path) ?? []), set.ordinal]);
+      if (place.resource !== SERVICES) continue;
 
       for (const address of addressesOf(object)) this.#reserved.add(address);
     }
@@ -151,6 +161,7 @@ class Planner {
     const { place, deletion, before } = candidate;
     const context = this.#contextOf(candidate);
     const reason = ruleOf(place).leaveOut?.(before, context);
+    const danger = ruleOf(place).refuse?.(before, context);
     const missing = containersOf(place).find((path) => context.isDeleted(path) && !this.#candidates.has(path));
 
     if (reason) {
@@ -164,6 +175,8 @@ class Planner {
       this.#plan.miss(place, `${missing} must be back first`);
     } else if (servedVersionOf(before, this.#definitionFor(place)) === null) {
       this.#plan.miss(place, NOT_SERVED);
+    } else if (danger) {
+      this.#plan.miss(place, danger);
     } else {
       this.#create(candidate, context);
       return true;
@@ -245,6 +258,7 @@ class Planner {
       returning: (path) => this.#candidates.get(path)?.before,
       isDeleted: (path) => (this.#history.keys.get(path)?.now ?? "present") !== "present",
       isRuledOut: (path) => this.#ruledOut.has(path),
+      podOrdinals: () => this.#podOrdinals.get(place.path) ?? [],
       reserve: (address) => {
         if (this.#reserved.has(address)) return false;
 

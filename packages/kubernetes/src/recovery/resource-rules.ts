@@ -31,6 +31,8 @@ export interface Context {
   isDeleted(path: string): boolean;
   /** True if the `leaveOut` of its rule has excluded the object at this path. */
   isRuledOut(path: string): boolean;
+  /** Returns the numbers of the Pods that exist now, and whose names fit this StatefulSet. */
+  podOrdinals(): readonly number[];
   /** Reserves a cluster IP or node port. Returns false if another Service has it. */
   reserve(address: string | number): boolean;
   /** Plans to replace the built-in object that exists at this path. `wanted` is in the stored form. */
@@ -49,6 +51,8 @@ interface Rule {
   isPlaceholder?(present: ApiObject): boolean;
   /** Returns why the object does not come back, as a clause about several such objects, or false. */
   leaveOut?(object: ApiObject, context: Context): string | false;
+  /** Like `leaveOut`, for an object whose creation would destroy data. The plan is then incomplete. */
+  refuse?(object: ApiObject, context: Context): string | false;
   /** Changes the object so that the API server and the controllers accept it. */
   prepare?(object: ApiObject, context: Context): void;
   /** Takes the place of `prepare` for an object that exists again, as after a run that was stopped. */
@@ -82,7 +86,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ["roles", {}],
   ["*", {}],
   ["deployments", { prepare: ({ metadata }) => remove(metadata.annotations, DEPLOYMENT_REVISION) }],
-  ["statefulsets", {}],
+  ["statefulsets", { refuse: adoptsSurplusPods }],
   ["daemonsets", {}],
   ["replicasets", {}],
   ["controllers", {}],
@@ -266,6 +270,27 @@ function prepareToken(secret: ApiObject, { note }: Context): void {
 function noteOtherData(secret: ApiObject, { before, note }: Context): void {
   const hasOtherData = inlineOf(secret.data) !== inlineOf(before.data);
   if (hasOtherData && !isToken(secret)) note("it exists again with other data, and keeps that");
+}
+
+export function deletesClaimsWhenScaled({ spec }: ApiObject): boolean {
+  return spec?.persistentVolumeClaimRetentionPolicy?.whenScaled === "Delete";
+}
+
+/** Returns the numbers of a StatefulSet's Pods. `end` is exclusive. */
+export function ordinalsOf({ spec }: ApiObject): { start: number; end: number } {
+  const start = spec?.ordinals?.start ?? 0;
+  return { start, end: start + (spec?.replicas ?? 1) };
+}
+
+/** `kubectl delete --cascade=orphan` leaves the Pods, and a new StatefulSet adopts them and then scales down. */
+function adoptsSurplusPods(set: ApiObject, { podOrdinals }: Context): string | false {
+  if (!deletesClaimsWhenScaled(set)) return false;
+
+  const { start, end } = ordinalsOf(set);
+  const hasSurplus = podOrdinals().some((ordinal) => ordinal < start || ordinal >= end);
+  return (
+    hasSurplus && "they would adopt Pods beyond their replicas, and delete the claims of those. Delete such Pods first"
+  );
 }
 
 /** A Job may complete while its namespace is being deleted. If it fails then, the deletion is the likely cause. */

@@ -168,6 +168,21 @@ describe("an object that has vanished", () => {
     for (const path of paths) assert.notEqual(plan.why(path), "");
   });
 
+  it("stays deleted if it is a StatefulSet that would adopt Pods and delete their claims", () => {
+    const planWith = (whenScaled: string, pod: string): PlanView =>
+      reverted(
+        (store) => store.put(DB, { spec: { replicas: 2, persistentVolumeClaimRetentionPolicy: { whenScaled } } }),
+        (store) => store.remove(DB).put(`pods/${pod}`),
+        DB,
+      );
+
+    const plan = planWith("Delete", "shop/db-2");
+    assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
+
+    const safe = ["shop/db-1", "shop/db-cache-2", "other/db-2"].map((pod) => planWith("Delete", pod));
+    for (const { actions } of [...safe, planWith("Retain", "shop/db-2")]) assert.deepEqual(actions, [`create ${DB}`]);
+  });
+
   it("waits for its definition, which brings no objects along", () => {
     const widget = "example.com/widgets/shop/a";
     const prepare = (store: Store) => store.put(DEFINITION).put(widget);

@@ -1,6 +1,14 @@
 /** What `revert` must not take back of the objects that exist, because Kubernetes has decided it, or data depends on it. */
 import { type ApiObject, controllerOf, remove } from "./object-fields.ts";
-import { DEPLOYMENT_REVISION, isRootCertificate, isToken, JOB_LABELS, ruleOf } from "./resource-rules.ts";
+import {
+  DEPLOYMENT_REVISION,
+  deletesClaimsWhenScaled,
+  isRootCertificate,
+  isToken,
+  JOB_LABELS,
+  ordinalsOf,
+  ruleOf,
+} from "./resource-rules.ts";
 import { CLAIMS, NAMESPACES, type Place, SERVICES, VOLUMES } from "./storage-keys.ts";
 
 export const MAINTAINED = "a controller maintains them";
@@ -44,19 +52,12 @@ export function keepPresentFields({ resource }: Place, wanted: ApiObject, presen
 
 /** True if the StatefulSet's controller would delete claims after the change. */
 export function deletesClaims({ resource }: Place, wanted: ApiObject, present: ApiObject): boolean {
-  const policy = wanted.spec?.persistentVolumeClaimRetentionPolicy?.whenScaled;
-  if (resource !== "statefulsets" || policy !== "Delete") return false;
+  if (resource !== "statefulsets" || !deletesClaimsWhenScaled(wanted)) return false;
 
   const kept = ordinalsOf(wanted);
   const running = ordinalsOf(present);
   const hasPods = running.end > running.start;
   return hasPods && (kept.start > running.start || kept.end < running.end);
-}
-
-/** Returns the numbers of a StatefulSet's Pods. `end` is exclusive. */
-function ordinalsOf({ spec }: ApiObject): { start: number; end: number } {
-  const start = spec?.ordinals?.start ?? 0;
-  return { start, end: start + (spec?.replicas ?? 1) };
 }
 
 /** The Deployment's controller numbers its rollouts, and a revert is one more. */

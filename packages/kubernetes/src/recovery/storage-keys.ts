@@ -50,6 +50,12 @@ export function serviceOf({ namespace, name }: Place): string {
   return `${SERVICES}/${namespace}/${name}`;
 }
 
+/** Returns the path of the StatefulSet that a Pod's name fits, and the Pod's number in that. */
+export function statefulSetOf({ resource, namespace, name }: Place): { path: string; ordinal: number } | undefined {
+  const match = resource === "pods" ? /^(.*)-(\d+)$/.exec(name) : null;
+  return match === null ? undefined : { path: `statefulsets/${namespace}/${match[1]}`, ordinal: Number(match[2]) };
+}
+
 /** Returns the path of a resource's CustomResourceDefinition. For a built-in resource, nothing is stored there. */
 export function definitionOf({ resource }: Place): string {
   return `${DEFINITIONS}/${resource.split("/").reverse().join(".")}`;
