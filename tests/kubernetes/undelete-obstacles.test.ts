@@ -103,4 +103,30 @@ describe("an undo that meets an obstacle", { skip: without("kube-apiserver", "ku
       [{ size: 1 }, { size: 1 }],
     );
   });
+
+  it("gives a renamed Service its node port back", async () => {
+    const create = (name: string): string =>
+      `kubectl create service nodeport ${name} --tcp=80 --node-port=30080 -n ports`;
+    await shell.type(`kubectl create namespace ports && ${create("web")}`);
+    const old = await get("/api/v1/namespaces/ports/services/web");
+    const revert = await revertToNow("ports");
+
+    await shell.type(`kubectl delete service web -n ports && ${create("web2")}`);
+    await revertInOneRun(revert);
+    assert.deepEqual((await get("/api/v1/namespaces/ports/services/web"))!.spec, old!.spec);
+  });
+
+  it("is not blocked by a newer quota", async () => {
+    const quota = "/api/v1/namespaces/quota/resourcequotas/zero";
+    await shell.type("kubectl create namespace quota && kubectl create configmap settings -n quota");
+    const revert = await revertToNow("quota");
+
+    await shell.type(
+      "kubectl delete configmap settings -n quota && kubectl create quota zero --hard=configmaps=0 -n quota",
+    );
+    await plane.call("PATCH", `${quota}/status`, { status: { hard: { configmaps: "0" }, used: { configmaps: "0" } } });
+    assert.match((await shell.type("kubectl create configmap other -n quota", 1)).stderr, /exceeded quota/);
+
+    assert.match(await revertInOneRun(revert), /Applied 2 of 2 changes/);
+  });
 });

@@ -11,7 +11,14 @@ const SETTINGS = "configmaps/shop/settings";
 const WEB = "deployments/shop/web";
 const HELM = { manager: "helm", operation: "Apply", fieldsV1: { "f:spec": {} } };
 const UNDO = { manager: UNDO_MANAGER, operation: "Update", fieldsV1: { "f:spec": {} } };
-const KINDS = ["configmaps", "deployments", "persistentvolumeclaims", "serviceaccounts", "example.com/widgets"];
+const KINDS = [
+  "configmaps",
+  "deployments",
+  "persistentvolumeclaims",
+  "resourcequotas",
+  "serviceaccounts",
+  "example.com/widgets",
+];
 
 interface Body {
   readonly apiVersion?: string;
@@ -221,6 +228,12 @@ describe("the execution", () => {
   it("finishes the step in flight when it is stopped", async () => {
     const script = await Object.assign(new Script(), { writesMax: 1 }).run(undeleted(SETTINGS, WEB));
     assert.deepEqual(script.writes, ["POST configmaps", "PATCH settings"]);
+  });
+
+  it("lets the API server notice a deleted quota before it writes", async () => {
+    const store = new Store().put("namespaces/shop").put(SETTINGS).remove(SETTINGS).put("resourcequotas/shop/a");
+    const script = await new Script().run(store.revert(3));
+    assert.deepEqual([script.writes, script.pauseCount], [["DELETE a", "POST configmaps", "PATCH settings"], 1]);
   });
 
   it("slows down when the API server asks for it", async () => {

@@ -3,7 +3,7 @@
  *
  * - A creation fails if the object exists. An update or deletion names the UID and resource version that it expects, and
  *   is repeated for a newer version only if that differs in nothing but its status.
- * - After a failure the other steps go on, unless they depend on the failed one. Nothing is deleted after any failure.
+ * - After a failure the other steps go on, unless they depend on the failed one. Nothing is deleted after a failed write.
  * - It may stop at any point. What is left then shows in the objects, from which the next plan is made.
  */
 import { typeOfKind } from "../decoding/schema.ts";
@@ -67,7 +67,11 @@ export async function executePlan(steps: readonly Step[], target: Target): Promi
   let hasFailed = false;
   let lastRank = Infinity;
 
-  for (const step of steps) {
+  for (const [i, step] of steps.entries()) {
+    // The API server admits a write by a cache of the quotas, which learns of a deletion a moment later.
+    const followsDeletion = step.action !== "delete" && steps[i - 1]?.action === "delete";
+    if (followsDeletion) await target.pause();
+
     const isHeldBack = step.action === "delete" ? hasFailed : rankOf(step.place) > lastRank;
     if (isHeldBack || target.isStopped()) return;
 

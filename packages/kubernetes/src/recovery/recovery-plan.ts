@@ -46,14 +46,19 @@ const EXIST_AGAIN = "they exist again";
 
 /**
  * `versions` are those that the selection's filter accepts, from before the period until now. They are sorted by key
- * and age, and are iterated four times.
+ * and age, and are iterated four times. The result is added to `plan`.
  */
-export function planRecovery(selection: Selection, versions: Iterable<Version>, decode: Decode): Plan {
-  return new Planner(selection, new DeletionHistory(selection.root, versions, decode)).run();
+export function planRecovery(
+  selection: Selection,
+  versions: Iterable<Version>,
+  decode: Decode,
+  plan: Plan = new Plan(),
+): Plan {
+  return new Planner(selection, new DeletionHistory(selection.root, versions, decode), plan).run();
 }
 
 class Planner {
-  readonly #plan = new Plan();
+  readonly #plan: Plan;
   readonly #selection: Selection;
   readonly #history: DeletionHistory;
   /** The deletions to undo, by path. */
@@ -68,7 +73,8 @@ class Planner {
   /** The numbers of the Pods in `#present`, by the path of the StatefulSet that their names fit. */
   readonly #podOrdinals = new Map<string, number[]>();
 
-  constructor(selection: Selection, history: DeletionHistory) {
+  constructor(selection: Selection, history: DeletionHistory, plan: Plan) {
+    this.#plan = plan;
     this.#selection = selection;
     this.#history = history;
 

@@ -217,6 +217,10 @@ export function addressesOf({ spec }: ApiObject): (string | number)[] {
   return [...addresses].flatMap((address) => address || []);
 }
 
+export function addressText(address: string | number): string {
+  return typeof address === "string" ? `cluster IP ${address}` : `node port ${address}`;
+}
+
 /** Clients and firewalls may know the old addresses, so those that are still free are kept. */
 function prepareService(service: ApiObject, { reserve, note }: Context): void {
   const { spec } = service;
@@ -230,8 +234,7 @@ function prepareService(service: ApiObject, { reserve, note }: Context): void {
       if (port.nodePort === address) remove(port, "nodePort");
     }
 
-    const what = typeof address === "string" ? "cluster IP" : "node port";
-    note(`another Service has its ${what} ${address}, so it gets a new one`);
+    note(`another Service has its ${addressText(address)}, so it gets a new one`);
   }
 }
 

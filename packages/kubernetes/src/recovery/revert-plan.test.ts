@@ -243,6 +243,45 @@ describe("a newer object", () => {
     assert.match(plan.said, /takes along replicasets\/shop\/web-1, pods\/shop\/a, /);
   });
 
+  describe("that is in the way", () => {
+    const web = "services/specs/shop/web";
+    const renamed = "services/specs/shop/web2";
+    const onPort = (nodePort: number): object => ({ spec: { ports: [{ nodePort }] } });
+    const prepare = (store: Store) => store.put(web, onPort(30080));
+
+    it("is deleted first if it has the node port of a Service that is created or changed", () => {
+      const created = reverted(prepare, (store) => {
+        store.remove(web).put(renamed, onPort(30080)).put("endpointslices/shop/web2-a", {}, ownedBy(renamed));
+        store.put("services/specs/shop/other", onPort(30081));
+      });
+      assert.deepEqual(created.actions, [`delete ${renamed}`, `create ${web}`, "delete services/specs/shop/other"]);
+      assert.deepEqual(created.at(web).spec, { ports: [{ nodePort: 30080 }] });
+      assert.match(created.said, /web2: it is deleted first, because .*web needs its node port 30080/);
+
+      const changed = reverted(prepare, (store) => store.put(web, onPort(30081)).put(renamed, onPort(30080)));
+      assert.deepEqual(changed.actions, [`delete ${renamed}`, `update ${web}`]);
+    });
+
+    it("is deleted last, and keeps its port, if it owns another object or has a finalizer", () => {
+      const replace = (store: Store, metadata = {}) => store.remove(web).put(renamed, onPort(30080), metadata);
+      const plans = [
+        reverted(prepare, (store) => replace(store).put("secrets/shop/a", {}, ownedBy(renamed))),
+        reverted(prepare, (store) => replace(store, { finalizers: ["a"] })),
+      ];
+      for (const { actions, said } of plans) {
+        assert.deepEqual(actions, [`create ${web}`, `delete ${renamed}`]);
+        assert.match(said, /another Service has its node port 30080/);
+      }
+    });
+
+    it("is deleted first if it is a quota or a limit range", () => {
+      for (const path of ["resourcequotas/shop/a", "limitranges/shop/a"]) {
+        const plan = reverted(prepare, (store) => store.remove(web).put(path).put(SETTINGS));
+        assert.deepEqual(plan.actions, [`delete ${path}`, `create ${web}`, `delete ${SETTINGS}`]);
+      }
+    });
+  });
+
   it("stays if it holds data, or owns data or an older object", () => {
     const widget = "example.com/widgets/shop/a";
     const plans = [

@@ -6,13 +6,14 @@
  *     exists   differs   updated, but for what revert-rules.ts keeps
  *     absent   exists    deleted, unless that would take data or older objects along
  *
+ * Deletions come last, except that of an object without data which would make a write fail.
  * What a controller maintains is left to it. Only differences are planned, so a stopped run can be planned again.
  */
 import { inlineOf } from "../decoding/yaml.ts";
 import type { Decode, Version } from "./deletion-history.ts";
 import { awaitsManagers } from "./managed-fields.ts";
 import { type ApiObject, contentOf, isBeingDeleted, isEphemeral, objectOf } from "./object-fields.ts";
-import type { Plan } from "./plan.ts";
+import { type DeleteStep, Plan, type Step } from "./plan.ts";
 import { planRecovery } from "./recovery-plan.ts";
 import { byRank } from "./resource-rules.ts";
 import {
@@ -23,6 +24,8 @@ import {
   isVolumeSnapshot,
   keepPresentFields,
   MAINTAINED,
+  mayObstruct,
+  obstructionOf,
   runsOnce,
 } from "./revert-rules.ts";
 import type { Selection } from "./selection.ts";
@@ -90,6 +93,8 @@ class RevertPlanner {
   #dependents: Map<string | undefined, Dependent[]> | undefined;
   /** The objects that were written since the moment, and whose owners cannot be read. Found with `#dependents`. */
   readonly #unreadable: Place[] = [];
+  /** The paths of the objects to delete that may go before the writes. Their addresses count as free. */
+  readonly #expendable = new Set<string>();
 
   constructor(selection: Selection, versions: Iterable<StateVersion>, decode: Decode) {
     this.#selection = selection;
@@ -101,19 +106,40 @@ class RevertPlanner {
     const refusal = this.#survey();
     if (refusal !== null) return refusal;
 
-    const plan = planRecovery(this.#selection, { [Symbol.iterator]: () => this.#asDeletions() }, this.#decode);
-    for (const { place } of plan.steps) {
-      if (place.resource === DEFINITIONS) plan.note(place, 'its objects come back only with "quorate undelete"');
-    }
-
+    const plan = new Plan();
     for (const pair of this.#pairs()) {
       if (this.#selection.has(pair.place)) this.#compare(pair, plan);
     }
 
-    const deletions = plan.steps.filter(({ action }) => action === "delete");
-    const writes = plan.steps.filter(({ action }) => action !== "delete");
-    plan.steps = [...writes.sort(byRank), ...deletions.sort(byRank).reverse()];
+    planRecovery(this.#selection, { [Symbol.iterator]: () => this.#asDeletions() }, this.#decode, plan);
+    for (const { place } of plan.steps) {
+      if (place.resource === DEFINITIONS) plan.note(place, 'its objects come back only with "quorate undelete"');
+    }
+
+    plan.steps = this.#orderedSteps(plan);
     return plan;
+  }
+
+  /** Notes in the plan which deletions come first, and why. */
+  #orderedSteps(plan: Plan): Step[] {
+    const creations = plan.steps.filter((step) => step.action === "create");
+    const changes = plan.steps.filter((step) => step.action === "update" || step.action === "finish");
+    const deletions = plan.steps.filter((step) => step.action === "delete");
+    const writes = plan.steps.filter((step) => "object" in step);
+
+    const first: DeleteStep[] = [];
+    const last: DeleteStep[] = [];
+    for (const step of deletions.sort(byRank).reverse()) {
+      const obstruction = this.#expendable.has(step.place.path) ? obstructionOf(step, writes) : undefined;
+      if (obstruction === undefined) {
+        last.push(step);
+      } else {
+        first.push(step);
+        plan.note(step.place, `it is deleted first, because ${obstruction}`);
+      }
+    }
+
+    return [...first, ...[...creations, ...changes].sort(byRank), ...last];
   }
 
   /** Collects what other objects refer to, and checks that there is something to go back to. */
@@ -147,6 +173,8 @@ class RevertPlanner {
   /** Yields a history in which all that has vanished since the moment was deleted at once, at an unknown time. */
   *#asDeletions(): Generator<Version> {
     for (const { place, past, present } of this.#pairs()) {
+      if (this.#expendable.has(place.path)) continue;
+
       if (present !== undefined) {
         yield { ...present, createRevision: 1, tag: "outside" };
         continue;
@@ -240,6 +268,11 @@ class RevertPlanner {
 
     if (dependents.length > 0) plan.note(place, `its deletion takes along ${examplesOf(dependents)}`);
     plan.steps.push({ action: "delete", place, present: now, definition: this.#referredObject(definitionOf(place)) });
+
+    // A finalizer, such as a load balancer's, keeps the object and its addresses for an unknown time.
+    const vanishesAtOnce = (now.metadata.finalizers ?? []).length === 0;
+    const ownsNoData = unknown.length === 0 && dependents.every(({ path }) => path.startsWith("endpointslices/"));
+    if (mayObstruct(place) && vanishesAtOnce && ownsNoData) this.#expendable.add(place.path);
   }
 
   /** The Endpoints of a Service with a selector have a controller, but no reference to it. */

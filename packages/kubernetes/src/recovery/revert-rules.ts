@@ -1,6 +1,9 @@
 /** What `revert` must not take back of the objects that exist, because Kubernetes has decided it, or data depends on it. */
 import { type ApiObject, controllerOf, remove } from "./object-fields.ts";
+import type { CreateStep, DeleteStep, UpdateStep } from "./plan.ts";
 import {
+  addressesOf,
+  addressText,
   DEPLOYMENT_REVISION,
   deletesClaimsWhenScaled,
   isRootCertificate,
@@ -36,6 +39,26 @@ export function isPlaceholder(place: Place, object: ApiObject): boolean {
 /** The past state does not tell whether such an object has finished before it was deleted. */
 export function runsOnce({ resource }: Place): boolean {
   return resource === "jobs" || resource === "pods";
+}
+
+/** True for the kinds that hold no data, and that can make the API server reject the write of another object. */
+export function mayObstruct({ resource }: Place): boolean {
+  return resource === SERVICES || resource === "resourcequotas" || resource === "limitranges";
+}
+
+/** Returns why an object that {@link mayObstruct} must be gone before `writes`, as a clause, or undefined. */
+export function obstructionOf(
+  { place, present }: DeleteStep,
+  writes: readonly (CreateStep | UpdateStep)[],
+): string | undefined {
+  if (place.resource !== SERVICES) return writes.length > 0 ? "it may reject the other changes" : undefined;
+
+  const held = addressesOf(present);
+  for (const write of writes.filter((each) => each.place.resource === SERVICES)) {
+    const needed = addressesOf(write.object).find((address) => held.includes(address));
+    if (needed !== undefined) return `${write.place.path} needs its ${addressText(needed)}`;
+  }
+  return undefined;
 }
 
 /** Changes `wanted`, the content of a past version, so that it has what must stay as it is in `present`. */
