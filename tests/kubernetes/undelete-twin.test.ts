@@ -271,4 +271,16 @@ describe("an undo, compared with an untouched twin", { skip }, () => {
     assert.doesNotMatch((await shell.type(`${command} --yes`)).stdout, /To take it back/);
     await assertDeploymentsGoOn("5");
   });
+
+  it("takes back an apply that has changed only who manages the fields", async () => {
+    const command = revert("revert /registry/ ", await revisionNow());
+    await shell.type("helm get manifest web -n shop | kubectl apply --server-side --force-conflicts -n shop -f -");
+
+    assert.match(
+      (await shell.type(`${command} --yes`)).stdout,
+      /configmaps\/shop\/web\n {4}only who manages its fields/,
+    );
+    assert.match((await shell.type(command)).stdout, /Nothing to change/);
+    await assertDeploymentsGoOn("6");
+  });
 });

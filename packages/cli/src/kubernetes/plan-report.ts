@@ -71,6 +71,8 @@ function changeLines({ object, present, definition }: UpdateStep, options: Repor
       ? changedFields(withHiddenData(before), withHiddenData(after, before))
       : changedFields(before, after);
 
+  if (changes.length === 0) return ["    only who manages its fields"];
+
   const texts = changes.map((change) => changeText(change, options));
   return examplesOf(texts, options).map((text) => `    ${text}`);
 }

@@ -28,8 +28,25 @@ export interface ManagedFields {
 /** Paths from the root of a tree, each as a JSON array. */
 type Fields = ReadonlySet<string>;
 
+/** Matches such a path. Controllers add these fields to the objects of others. */
+const KEPT_BY_REVERT = /^\["f:metadata","f:(finalizers|ownerReferences)"/;
+
 export function awaitsManagers(entries: readonly ManagedFields[] = []): boolean {
   return entries.some(isOfUndo);
+}
+
+/** True if the same managers own the same fields in both lists, apart from the status and what a revert keeps. */
+export function haveSameManagers(a: readonly ManagedFields[] = [], b: readonly ManagedFields[] = []): boolean {
+  return ownershipOf(a).join("\n") === ownershipOf(b).join("\n");
+}
+
+/** Returns each pair of a manager and a field, sorted. */
+function ownershipOf(entries: readonly ManagedFields[]): string[] {
+  const pairs = entries.filter(isRestorable).flatMap((entry) => {
+    const fields = [...fieldsOf([entry])].filter((field) => !KEPT_BY_REVERT.test(field));
+    return fields.map((field) => identityOf(entry) + field);
+  });
+  return pairs.sort();
 }
 
 /**

@@ -96,6 +96,21 @@ describe("an object that exists at both moments", () => {
     for (const plan of plans) assert.deepEqual([plan.actions, plan.isComplete], [[], true]);
   });
 
+  it("is written if only its managers differ, unless they do in time, status or finalizers", () => {
+    const helm = { manager: "helm", operation: "Apply", fieldsV1: { "f:data": { "f:a": {} } } };
+    const kubectl = { ...helm, manager: "kubectl" };
+    const actionsWith = (other: object, path = SETTINGS, metadata = {}): string[] => {
+      const managedFields = [{ ...helm, time: "later" }, other];
+      return revertedObject(path, [{}, { managedFields: [helm] }], [{}, { managedFields, ...metadata }]).actions;
+    };
+
+    assert.deepEqual(actionsWith(kubectl), [`update ${SETTINGS}`]);
+    assert.deepEqual(actionsWith({ ...kubectl, subresource: "status" }), []);
+    assert.deepEqual(actionsWith({ ...kubectl, fieldsV1: { "f:metadata": { "f:finalizers": { 'v:"a"': {} } } } }), []);
+    assert.deepEqual(actionsWith(kubectl, CLAIM), []);
+    assert.deepEqual(actionsWith(kubectl, SETTINGS, ownedBy(WEB)), []);
+  });
+
   it("gets its status back if that is data", () => {
     const widget = "example.com/widgets/shop/a";
     const plan = reverted(

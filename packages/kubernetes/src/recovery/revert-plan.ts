@@ -11,7 +11,7 @@
  */
 import { inlineOf } from "../decoding/yaml.ts";
 import type { Decode, Version } from "./deletion-history.ts";
-import { awaitsManagers } from "./managed-fields.ts";
+import { awaitsManagers, haveSameManagers } from "./managed-fields.ts";
 import { type ApiObject, contentOf, isBeingDeleted, isEphemeral, objectOf } from "./object-fields.ts";
 import { type DeleteStep, Plan, type Step } from "./plan.ts";
 import { planRecovery } from "./recovery-plan.ts";
@@ -244,8 +244,13 @@ class RevertPlanner {
       return plan.update({ place, present: now, definition, object, managers });
     }
 
-    if (awaitsManagers(now.metadata.managedFields))
+    // A manager that has applied the same values shares those fields, and the next deployment conflicts with it.
+    const hasOtherManagers = !haveSameManagers(managers, now.metadata.managedFields);
+    if (awaitsManagers(now.metadata.managedFields)) {
       plan.steps.push({ action: "finish", place, present: now, managers });
+    } else if (hasOtherManagers && !isLeftToController && !isStorage(place)) {
+      plan.update({ place, present: now, definition, object, managers });
+    }
   }
 
   #planDeletion(place: Place, now: ApiObject, plan: Plan): void {
