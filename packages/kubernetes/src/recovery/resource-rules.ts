@@ -61,7 +61,7 @@ interface Rule {
 
 export const MADE_AGAIN = "a controller makes them again if it needs them";
 export const DEPLOYMENT_REVISION = "deployment.kubernetes.io/revision";
-export const JOB_LABELS: readonly string[] = ["controller-uid", "batch.kubernetes.io/controller-uid"];
+const JOB_LABELS: readonly string[] = ["controller-uid", "batch.kubernetes.io/controller-uid"];
 const FINISHED = "they had finished, and would run again";
 
 /** In the order of creation. "*" stands for all other resources. */

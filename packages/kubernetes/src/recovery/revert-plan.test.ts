@@ -90,7 +90,7 @@ describe("an object that exists at both moments", () => {
       revertedObject(WEB, [{}], [{}, rollout("1")]),
       revertedObject(SETTINGS, [{}, ownedBy(WEB, false)], [{}, { finalizers: ["a"], uid: "new" }]),
       revertedObject("services/specs/shop/web", [service("a")], [service("b")]),
-      revertedObject("jobs/shop/a", [job("a")], [job("b")]),
+      revertedObject("jobs/shop/a", [job("a")], [job("b"), { uid: "b" }]),
       revertedObject("pods/shop/a", [{ spec: {} }], [{ spec: { nodeName: "a" } }]),
     ];
     for (const plan of plans) assert.deepEqual([plan.actions, plan.isComplete], [[], true]);
@@ -118,6 +118,17 @@ describe("an object that exists at both moments", () => {
       (store) => store.put(widget, { status: 2 }),
     );
     assert.equal(plan.at(widget).status, 1);
+  });
+
+  it("is left alone if it is a Job or Pod that was made again", () => {
+    for (const path of ["jobs/shop/migrate", "pods/shop/test"]) {
+      const plan = revertedObject(path, [{ spec: { image: 1 } }], [{ spec: { image: 2 } }, { uid: "new" }]);
+      assert.deepEqual([plan.actions, plan.isComplete], [[], true]);
+      assert.match(plan.why(path), /made again/);
+    }
+
+    const suspended = revertedObject("jobs/shop/a", [{ spec: {} }], [{ spec: { suspend: true } }]);
+    assert.deepEqual(suspended.actions, ["update jobs/shop/a"]);
   });
 
   it("is left to its controller", () => {

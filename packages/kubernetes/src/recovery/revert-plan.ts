@@ -233,8 +233,13 @@ class RevertPlanner {
       return;
     }
 
+    // Most of a Job's or Pod's spec is immutable, and a Helm hook makes its Job again for each release.
+    const isOtherRun = runsOnce(place) && now.metadata.uid !== then.metadata.uid;
+
     if (differs && isLeftToController) {
       plan.leaveOut(place, MAINTAINED);
+    } else if (differs && isOtherRun) {
+      return plan.leaveOut(place, "they were made again since, and a Job or Pod cannot be changed into an earlier one");
     } else if (differs && isStorage(place)) {
       plan.leaveOut(place, "the binding and size of a claim or volume cannot go back");
       noteOtherVolume(place, { then, now }, plan);

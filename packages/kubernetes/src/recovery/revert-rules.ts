@@ -8,7 +8,6 @@ import {
   deletesClaimsWhenScaled,
   isRootCertificate,
   isToken,
-  JOB_LABELS,
   ordinalsOf,
   ruleOf,
 } from "./resource-rules.ts";
@@ -70,7 +69,6 @@ export function keepPresentFields({ resource }: Place, wanted: ApiObject, presen
   if (resource === "pods") copy(present.spec, wanted.spec, "nodeName", "ephemeralContainers");
   if (resource === "deployments") keepRevision(wanted, present);
   if (resource === SERVICES) keepClusterIps(wanted, present);
-  if (resource === "jobs") keepSelector(wanted, present);
 }
 
 /** True if the StatefulSet's controller would delete claims after the change. */
@@ -96,15 +94,6 @@ function keepRevision(wanted: ApiObject, present: ApiObject): void {
 function keepClusterIps(wanted: ApiObject, present: ApiObject): void {
   const bothHaveIps = [wanted, present].every(({ spec }) => (spec?.clusterIPs?.[0] ?? "None") !== "None");
   if (bothHaveIps) copy(present.spec, wanted.spec, "clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy");
-}
-
-/** A Job that was made again has another UID, from which its selector is generated. */
-function keepSelector(wanted: ApiObject, present: ApiObject): void {
-  if (present.spec?.manualSelector === true) return;
-
-  copy(present.spec, wanted.spec, "selector");
-  copy(present.metadata.labels, wanted.metadata.labels, ...JOB_LABELS);
-  copy(present.spec?.template?.metadata?.labels, wanted.spec?.template?.metadata?.labels, ...JOB_LABELS);
 }
 
 /** Makes the named fields of `target` as they are in `source`, also by removing them. */
