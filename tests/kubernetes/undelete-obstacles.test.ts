@@ -129,4 +129,18 @@ describe("an undo that meets an obstacle", { skip: without("kube-apiserver", "ku
 
     assert.match(await revertInOneRun(revert), /Applied 2 of 2 changes/);
   });
+
+  it("says how to repair a value that has got a newline, after which its kind can be listed again", async () => {
+    const key = "/registry/configmaps/newline/settings";
+    await shell.type("kubectl create namespace newline && kubectl create configmap settings -n newline");
+    const revert = await revertToNow("newline");
+
+    await shell.type(`quorate get ${key} --print-value-only | quorate put ${key}`);
+    await shell.type("kubectl get configmaps -n newline", 1);
+    assert.match((await shell.type(revert, 1)).stdout, /"quorate del" them first/);
+
+    await shell.type(`quorate del ${key}`);
+    await revertInOneRun(revert);
+    assert.match((await shell.type("kubectl get configmaps -n newline")).stdout, /^settings /m);
+  });
 });

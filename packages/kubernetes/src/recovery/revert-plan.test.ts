@@ -162,11 +162,14 @@ describe("an object that exists at both moments", () => {
   });
 
   it("is missing from the plan if a client of the store has overwritten it", () => {
-    const plan = reverted(
-      (store) => store.put(SETTINGS),
-      (store) => store.write(SETTINGS, "colour: blue"),
-    );
-    assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
+    for (const value of ["colour: blue", "k8s\0\n"]) {
+      const plan = reverted(
+        (store) => store.put(SETTINGS),
+        (store) => store.write(SETTINGS, value),
+      );
+      assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
+      assert.match(plan.why(SETTINGS), /"quorate del" them first/);
+    }
   });
 
   it("is not replaced if it has fields that this release does not know", () => {

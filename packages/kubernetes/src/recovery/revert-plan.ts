@@ -194,7 +194,8 @@ class RevertPlanner {
     if (present === undefined) return this.#explainNotCreated(place, past!, plan);
     if (past !== undefined && isSameValue(past.value, present.value)) return;
 
-    const isNoObject = this.#decode(present.key, present.value, present.modRevision).kind === "other";
+    const decoded = this.#decode(present.key, present.value, present.modRevision);
+    const isNoObject = decoded.kind !== "encrypted" && objectOf(decoded) === undefined;
     const wasOverwritten = isNoObject && past !== undefined && this.#objectOf(past) !== undefined;
     if (wasOverwritten) return plan.miss(place, 'their values are no objects any more. "quorate del" them first');
 
