@@ -171,6 +171,15 @@ describe("an undo, compared with an untouched twin", { skip }, () => {
     assert.equal(await get(SHOP), null);
   });
 
+  it("changes nothing if the answer is no, and says so once", async () => {
+    using asking = await shell.untilAsked(shown("--namespace shop --since"));
+    asking.write("n\n");
+
+    assert.equal((await asking.end()).code, 1);
+    assert.equal(asking.output.match(/nothing was changed/g)?.length, 1, asking.output);
+    assert.equal(await get(SHOP), null);
+  });
+
   it("leaves no proxy behind when it is killed", async () => {
     using asking = await shell.untilAsked(`echo $$ > pid; exec ${shown("--namespace shop --since")}`);
     const proxies = (): string[] => readdirSync(shell.temporary).filter((name) => name.startsWith("quorate-kubectl-"));

@@ -19,6 +19,7 @@ export const CONFIRMATION_FLAGS: readonly Flag[] = [
   flag("yes", "bool", "do not ask", "false", "y"),
 ];
 
+const DECLINED = "nothing was changed";
 const NO_TERMINAL = "there is no terminal to ask at: --yes goes on without asking";
 
 /** The command failed, fully or in part. The message is printed, and the process exits with 1. */
@@ -83,25 +84,25 @@ export async function confirmPlan(values: OptionValues): Promise<boolean> {
   if (values["dry-run"] === true) return false;
   if (values.yes === true) return true;
   if (process.stdin.isTTY !== true) throw new UsageError(NO_TERMINAL);
-  await ask(process.stdin, process.stdout);
+  if (!(await ask(process.stdin, process.stdout))) throw new CommandFailure(DECLINED);
   return true;
 }
 
 /**
  * Like {@link confirmPlan}, for a command with {@link CONFIRMATION_FLAGS}. Prompts on standard error, because standard
- * output may be piped to a program. Rejects with CommandError if there is no terminal.
+ * output may be piped to a program. Rejects with CommandError if the user declines, or there is no terminal.
  */
 export async function confirmInSession({ values, io }: Pick<Session, "values" | "io">): Promise<boolean> {
   if (values.isTrue("dry-run")) return false;
   if (values.isTrue("yes")) return true;
   const { stdin } = io;
   if ((stdin as NodeJS.ReadStream).isTTY !== true) throw new CommandError(EXIT.error, NO_TERMINAL);
-  await ask(stdin, process.stderr);
+  if (!(await ask(stdin, process.stderr))) throw new CommandError(EXIT.error, DECLINED);
   return true;
 }
 
-/** Prompts the user, and rejects with {@link CommandFailure} unless the answer is yes. */
-async function ask(input: NodeJS.ReadableStream, output: NodeJS.WritableStream): Promise<void> {
+/** Prompts the user, and resolves with true if the answer is yes. */
+async function ask(input: NodeJS.ReadableStream, output: NodeJS.WritableStream): Promise<boolean> {
   // Imported lazily, because shell completion imports this file.
   const { createInterface } = await import("node:readline/promises");
   const terminal = createInterface({ input, output });
@@ -112,7 +113,7 @@ async function ask(input: NodeJS.ReadableStream, output: NodeJS.WritableStream):
       output.once("error", () => resolve(""));
     });
     const answer = await Promise.race([terminal.question("Go on? [y/N] ").catch(() => ""), closed]);
-    if (!/^y(es)?$/i.test(answer.trim())) throw new CommandFailure("nothing was changed");
+    return /^y(es)?$/i.test(answer.trim());
   } finally {
     terminal.close();
   }
