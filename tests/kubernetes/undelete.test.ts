@@ -232,7 +232,10 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
     const uncovered = await type(`${UNDELETE_SHOP} --from none`, 1);
     assert.match(uncovered.stdout, /To bring back: 0 objects.*up to revision \d+/s);
     const refused = await type(`${UNDELETE_SHOP} --yes`, 1);
-    assert.match(refused.stdout, /2 objects, because they cannot be read: .*\n {2}secrets\/shop\/password/);
+    assert.match(
+      refused.stdout,
+      /Objects left out \(2\), because they cannot be read: .*\n {2}secrets\/shop\/password/,
+    );
     assert.equal(await get(SHOP), null);
 
     const { stdout } = await type(`${shown("--encryption-provider-config")} --yes`);

@@ -41,7 +41,7 @@ export function planLines({ steps, leftOut, notes }: Plan, options: ReportOption
   for (const step of unfinished) lines.push(pathLine(step));
 
   for (const [reason, paths] of leftOut) {
-    lines.push(`Left out: ${counted(paths.length, "object")}, because ${reason}`);
+    lines.push(`Objects left out (${paths.length.toLocaleString("en-US")}), because ${reason}`);
     for (const line of examplesOf(paths, options)) lines.push(`  ${line}`);
   }
   lines.push("Left out: Events, Leases, Nodes and other records of the running cluster, unless the prefix names them");
