@@ -206,8 +206,15 @@ describe("an undo, compared with an untouched twin", { skip }, () => {
     const { stderr } = await shell.type(`${undelete} --kube-context creator`, 1);
     assert.match(stderr, /namespaces\/shop: it is written, but its managedFields are not restored: .*forbidden/);
 
-    const [, period] = /The same command with (.*) resumes/.exec(stderr)!;
-    const { stdout } = await shell.type(undelete.replace("--since 2h", period!));
+    const [, resume] = /This command finishes it.*\n(.* --since .* --until .*)/.exec(stderr)!;
+    await shell.type("kubectl create clusterrolebinding promoted --clusterrole=cluster-admin --user=creator");
+    await until("the user may patch", async () => {
+      const { stdout } = await shell.type("kubectl auth can-i patch namespaces --context creator || true");
+      return stdout === "yes\n";
+    });
+
+    const { stdout } = await shell.type(`${resume} --yes`);
+    assert.match(stdout, /of kubectl's context "creator"/);
     assert.match(stdout, /To finish: 1 object/);
     assert.match((await shell.type(undelete)).stdout, /Nothing to change/);
 
@@ -266,7 +273,7 @@ describe("an undo, compared with an untouched twin", { skip }, () => {
     assert.equal((await get(SETTINGS))!.data!.version, "hotfix");
     assert.notEqual(await get("/apis/apps/v1/namespaces/shop/deployments/extra"), null);
 
-    await shell.type(`${command} --yes`);
+    await shell.type(`${/This command finishes it.*\s+(.*)/.exec(asking.output)![1]} --yes`);
     assert.match((await shell.type(command)).stdout, /Nothing to change/);
   });
 

@@ -1,4 +1,4 @@
-/** Builds the `quorate revert` command that takes an applied plan back. */
+/** Builds the commands that take an applied plan back, or finish it. */
 import { shellWordOf } from "@quorate/key-files/shell-word";
 import { ownCommand, shellQuote, typedConnectionFlags } from "../cluster/suggested-commands.ts";
 import type { FlagValues } from "../command-line/flags.ts";
@@ -13,6 +13,13 @@ const CLUSTER_VARIABLES = [
   "ETCDCTL_KEY",
 ];
 
+export interface PrefixCommand {
+  readonly name: "revert" | "undelete";
+  readonly prefix: Uint8Array;
+  /** They are quoted for the shell. */
+  readonly flags: readonly string[];
+}
+
 /** `typed` are the flags without the environment's. The result has no secret. */
 export function undoCommand(
   prefix: Uint8Array,
@@ -20,12 +27,18 @@ export function undoCommand(
   typed: FlagValues,
   environment: NodeJS.ProcessEnv,
 ): string {
-  const flags = [`--to ${revision}`, ...typedConnectionFlags(typed)];
+  return commandLineOf({ name: "revert", prefix, flags: [`--to ${revision}`] }, typed, environment);
+}
+
+/** Like {@link undoCommand}, for any command on a prefix of the same cluster. */
+export function commandLineOf(command: PrefixCommand, typed: FlagValues, environment: NodeJS.ProcessEnv): string {
+  const { name, prefix } = command;
+  const flags = [...command.flags, ...typedConnectionFlags(typed)];
   const operand = prefix.length === 0 ? "--all-keys" : shellWordOf(prefix, shellQuote);
 
   const looksLikeFlag = prefix[0] === "-".charCodeAt(0);
   const words = looksLikeFlag ? [...flags, "--", operand] : [operand, ...flags];
-  return [...assignmentsOf(environment), ownCommand(), "revert", ...words].join(" ");
+  return [...assignmentsOf(environment), ownCommand(), name, ...words].join(" ");
 }
 
 /** Returns the longest prefix of all these keys that ends in a slash. It is empty if they share none. */

@@ -237,9 +237,14 @@ export function undeleteCommandLine(typed: FlagValues, words: readonly string[])
 export function resumeHint(values: FlagValues, period: Period): string {
   if (values.isSet("revision")) return "The same command resumes from there.";
 
+  return `The same command with ${periodFlags(period)} resumes from there.`;
+}
+
+/** Returns --since and --until with absolute values, quoted for the shell. */
+export function periodFlags(period: Period): string {
   const wordOf = ({ timeMs, revision = period.lastRevision }: Period["since" | "until"]): string =>
     shellQuote(timeMs === undefined ? `${revision}` : unambiguousTimeText(timeMs));
-  return `The same command with --since ${wordOf(period.since)} --until ${wordOf(period.until)} resumes from there.`;
+  return `--since ${wordOf(period.since)} --until ${wordOf(period.until)}`;
 }
 
 function givenFlags(values: FlagValues, ...names: readonly string[]): string[] {

@@ -9,7 +9,7 @@ test("a run that loses the API server says how to resume it, and how to take it 
   const present = { apiVersion: "v1", kind: "ConfigMap", metadata: {} };
   plan.steps.push({ action: "delete", place: placeOf("configmaps/shop/a"), present, definition: undefined });
   const undoLines = (revision: number): string[] => [`revert --to ${revision}`];
-  const proposal = { plan, lines: [], isComplete: true, resumeHint: "Run it again.", undoLines };
+  const proposal = { plan, lines: [], isComplete: true, resumeCommand: "revert --to 5", undoLines };
 
   const printed: unknown[] = [];
   const print = (text: unknown): number => printed.push(text);
@@ -17,5 +17,5 @@ test("a run that loses the API server says how to resume it, and how to take it 
   const api = { request: () => Promise.reject(new Error("no response")) };
 
   await assert.rejects(execute(run as unknown as KubectlRun, api, proposal), /no response/);
-  assert.match(printed.join("\n"), /Run it again.\nrevert --to 7/);
+  assert.match(printed.join("\n"), /finishes it.*\n {2}revert --to 5\nrevert --to 7/);
 });

@@ -11,15 +11,19 @@ import { Selection } from "@quorate/kubernetes/recovery/selection";
 import { rootOf } from "@quorate/kubernetes/recovery/storage-keys";
 import { checkStore, type Store } from "@quorate/kubernetes/recovery/store-check";
 import { confirmInSession } from "../cluster/confirmation-prompt.ts";
+import { shellQuote } from "../cluster/suggested-commands.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { FlagValues } from "../command-line/flags.ts";
 import { badArguments } from "../ctl/command.ts";
+import { bytesOf } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
+import { commandLineOf, type PrefixCommand } from "../desired-state/undo-command.ts";
 import { type HistoryReader, retryIfCompacted } from "../history/history-reader.ts";
 import { counted, type Output } from "../history/output-format.ts";
 import { type KubeContext, KubectlProxy, kubeContextOf } from "./kubectl-proxy.ts";
 import type { Decoder } from "./object-decoder.ts";
+import { ENCRYPTION_FLAG } from "./object-flags.ts";
 
 export interface KubectlRun {
   readonly session: Session;
@@ -36,8 +40,8 @@ export interface Proposal {
   readonly lines: readonly string[];
   /** False if something that was asked for is missing, which `lines` explain. */
   readonly isComplete: boolean;
-  /** A sentence that says how to go on after a failure. */
-  readonly resumeHint: string;
+  /** The command line that goes on after a failure. */
+  readonly resumeCommand: string;
   /** Called after the question. Rejects with CommandError if the plan has become unsafe. */
   checkAgain?(): Promise<void>;
   /** Returns the lines that say how to take the changes after this revision back. */
@@ -64,6 +68,39 @@ export function selectionOf(prefix: string, values: FlagValues): Selection {
   if (hasOtherFormat) throw badArguments("--kubectl prints only text, and takes no --write-out");
 
   return new Selection(root, prefix, namespace);
+}
+
+/** What the user has typed. */
+export interface Invocation {
+  readonly session: Session;
+  /** The flags without the environment's. */
+  readonly typed: FlagValues;
+  readonly prefix: string;
+}
+
+/** Returns a command for the same objects, store and API server. `flags` are quoted for the shell. */
+export function kubectlCommandLine(
+  { session, typed, prefix }: Invocation,
+  name: PrefixCommand["name"],
+  flags: readonly string[],
+): string {
+  const { environment } = session.io;
+  const allFlags = [...flags, "--kubectl", ...typedFlags(typed, "namespace", "kube-context", ENCRYPTION_FLAG.name)];
+  const command = commandLineOf({ name, prefix: bytesOf(prefix), flags: allFlags }, typed, environment);
+
+  // It may have been set for one command only.
+  const { KUBECONFIG } = environment;
+  return KUBECONFIG ? `KUBECONFIG=${shellQuote(KUBECONFIG)} ${command}` : command;
+}
+
+/** Returns the command that plans the rest. `time` has flags with absolute values, because a relative time moves on. */
+export function resumeCommandLine(invocation: Invocation, name: PrefixCommand["name"], time: string): string {
+  const kept = typedFlags(invocation.typed, "from", "identity", "allow-incomplete", "keys-only");
+  return kubectlCommandLine(invocation, name, [time, ...kept]);
+}
+
+function typedFlags(typed: FlagValues, ...names: readonly string[]): string[] {
+  return names.filter((name) => typed.isSet(name)).map((name) => `--${name}=${shellQuote(typed.text(name))}`);
 }
 
 /** Rejects with CommandError or StoreError unless the plan is complete, and is applied or this is a dry run. */
@@ -143,6 +180,7 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
   const { steps } = proposal.plan;
   const { revision } = await reader.header();
   const undoLines = (proposal.undoLines?.(revision) ?? []).map(printable);
+  const resumeHint = `This command finishes it, by a new plan that may overwrite what was written since:\n  ${printable(proposal.resumeCommand)}`;
 
   let doneCount = 0;
   let failedCount = 0;
@@ -173,7 +211,7 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
       settled,
     });
   } catch (error) {
-    output.notice(`Stopped after ${state()}, perhaps one more. ${proposal.resumeHint}`);
+    output.notice(`Stopped after ${state()}, perhaps one more. ${resumeHint}`);
     output.lines(undoLines);
     throw error;
   } finally {
@@ -186,12 +224,12 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
   if (doneCount === steps.length) return;
 
   if (isStopped) {
-    output.notice(`Stopped. ${proposal.resumeHint}`);
+    output.notice(`Stopped. ${resumeHint}`);
     throw new CommandError(EXIT.interrupted, "");
   }
 
   const heldCount = steps.length - doneCount - failedCount;
   if (heldCount > 0) output.notice(`Held back until the failed ones are done: ${counted(heldCount, "change")}.`);
-  output.notice(`Remove the cause. ${proposal.resumeHint} Its new plan may overwrite what was written since.`);
+  output.notice(`Remove the cause. ${resumeHint}`);
   throw new CommandError(EXIT.error, `failed, as explained above: ${counted(failedCount, "change")}`);
 }

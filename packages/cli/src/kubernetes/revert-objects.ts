@@ -3,29 +3,30 @@ import type { Moment } from "@quorate/backups/catalog/archive";
 import type { Plan } from "@quorate/kubernetes/recovery/plan";
 import { newOwnersOfData, planRevert, type StateVersion } from "@quorate/kubernetes/recovery/revert-plan";
 import { NAMESPACES } from "@quorate/kubernetes/recovery/storage-keys";
-import { shellQuote } from "../cluster/suggested-commands.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import type { FlagValues } from "../command-line/flags.ts";
 import { badArguments } from "../ctl/command.ts";
 import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
 import { stateAt } from "../desired-state/past-state.ts";
 import type { PastState } from "../desired-state/state-request.ts";
-import { undoCommand, undoLines } from "../desired-state/undo-command.ts";
+import { undoLines } from "../desired-state/undo-command.ts";
 import { byKeyAndRevision, ExternalSorter } from "../history/external-sort.ts";
 import { retryIfCompacted, withHistoryReader } from "../history/history-reader.ts";
 import { counted } from "../history/output-format.ts";
-import { applyThroughKubectl, type KubectlRun, type Proposal, selectionOf } from "./kubectl-run.ts";
+import {
+  applyThroughKubectl,
+  type Invocation,
+  type KubectlRun,
+  kubectlCommandLine,
+  type Proposal,
+  resumeCommandLine,
+  selectionOf,
+} from "./kubectl-run.ts";
 import { decoderOf } from "./object-decoder.ts";
-import { ENCRYPTION_FLAG } from "./object-flags.ts";
 import { creationLines, planLines } from "./plan-report.ts";
 
-interface Task extends KubectlRun {
-  /** The flags without the environment's. */
-  readonly typed: FlagValues;
-  readonly prefix: string;
-}
+type Task = KubectlRun & Invocation;
 
 /**
  * A `moment` of null means the last revision of the file that --from names. Rejects with CommandError or StoreError
@@ -75,10 +76,10 @@ async function propose(task: Task, past: PastState): Promise<Proposal> {
     plan,
     lines,
     isComplete: plan.isComplete,
-    // A relative time would mean another moment later.
-    resumeHint: `The same command with --to ${past.revision} finishes it.`,
+    resumeCommand: resumeCommandLine(task, "revert", `--to ${past.revision}`),
     checkAgain: () => checkDeletions(task, past, plan),
-    undoLines: (revision) => (createsNamespace ? [] : undoLines(revertCommandLine(task, revision))),
+    undoLines: (revision) =>
+      createsNamespace ? [] : undoLines(kubectlCommandLine(task, "revert", [`--to ${revision}`])),
   };
 }
 
@@ -123,12 +124,4 @@ async function planOf({ reader, selection, decode }: Task, past: PastState): Pro
   } finally {
     versions.close();
   }
-}
-
-function revertCommandLine({ session, typed, prefix }: Task, revision: number): string {
-  const names = ["namespace", "kube-context", ENCRYPTION_FLAG.name].filter((name) => typed.isSet(name));
-  const flags = names.map((name) => `--${name}=${shellQuote(typed.text(name))}`);
-
-  const command = undoCommand(bytesOf(prefix), revision, typed, session.io.environment);
-  return [command, "--kubectl", ...flags].join(" ");
 }

@@ -10,7 +10,6 @@ import { planRecovery } from "@quorate/kubernetes/recovery/recovery-plan";
 import type { Selection } from "@quorate/kubernetes/recovery/selection";
 import { definitionOf } from "@quorate/kubernetes/recovery/storage-keys";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import type { FlagValues } from "../command-line/flags.ts";
 import { badArguments } from "../ctl/command.ts";
 import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
@@ -21,8 +20,8 @@ import { type HistoryReader, withHistoryReader } from "../history/history-reader
 import { counted, type Output } from "../history/output-format.ts";
 import { type Past, type VisitPast, visitPast } from "../history/past-revisions.ts";
 import { type Boundaries, boundariesOf, type Period, periodText, positionInPeriod } from "../history/time-range.ts";
-import { resumeHint, undeleteCommandLine } from "../history/undelete-report.ts";
-import { applyThroughKubectl, type Proposal, selectionOf } from "./kubectl-run.ts";
+import { periodFlags, undeleteCommandLine } from "../history/undelete-report.ts";
+import { applyThroughKubectl, type Invocation, type Proposal, resumeCommandLine, selectionOf } from "./kubectl-run.ts";
 import { type Decoder, decoderOf } from "./object-decoder.ts";
 import { creationLines, planLines } from "./plan-report.ts";
 
@@ -31,14 +30,10 @@ const SORTED_LAST = 1;
 /** `kubectl apply` copies an object into an annotation, as JSON, and the annotations may have 256 KiB. */
 const LARGE_CHARACTERS = 200_000;
 
-interface Task {
-  readonly session: Session;
-  /** The flags without the environment's. */
-  readonly typed: FlagValues;
+interface Task extends Invocation {
   /** Null if no member answers. */
   readonly reader: HistoryReader | null;
   readonly output: Output;
-  readonly prefix: string;
   readonly selection: Selection;
   readonly boundaries: Boundaries;
   readonly decode: Decoder;
@@ -88,7 +83,7 @@ async function propose(task: Task): Promise<Proposal> {
     ...uncovered,
   ];
   const isComplete = plan.isComplete && uncovered.length === 0;
-  return { plan, lines, isComplete, resumeHint: resumeHint(typed, past.period) };
+  return { plan, lines, isComplete, resumeCommand: resumeCommandLine(task, "undelete", periodFlags(past.period)) };
 }
 
 async function planOf(task: Task): Promise<{ plan: Plan; past: Past }> {
