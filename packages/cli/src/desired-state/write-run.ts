@@ -4,6 +4,7 @@ import { NoSpaceError } from "@quorate/client";
 import { type Cluster, methods, pause } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { Output } from "../history/output-format.ts";
+import { StopRequest } from "./stop-request.ts";
 import type { Target } from "./transaction.ts";
 
 export interface WriteRun extends Pick<Target, "settled"> {
@@ -19,7 +20,6 @@ const LARGE_OPERATIONS = 32;
 const PAUSE_MS = 500;
 /** A transaction's timeout grows by the time that a link of 256 kbit/s needs for it and those before it. */
 const SLOW_LINK_BYTES_PER_MS = 32;
-const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
 /**
  * Runs `write`. The first signal lets the transactions in flight finish, so that the count is accurate. A second signal
@@ -28,13 +28,7 @@ const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 export async function runWrites<Result>(run: WriteRun, write: (target: Target) => Promise<Result>): Promise<Result> {
   const { cluster, output, state, resumeHint } = run;
   const send = senderTo(cluster);
-  let isStopped = false;
-  const stop = (): void => {
-    isStopped = true;
-  };
-
-  for (const signal of SIGNALS) process.once(signal, stop);
-  output.memory?.beginWrites(stop);
+  const stop = new StopRequest(output);
 
   try {
     const result = await write({
@@ -45,9 +39,9 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
       },
       pause: () => pause(cluster.platform.timers, PAUSE_MS),
       settled: run.settled,
-      isStopped: () => isStopped,
+      isStopped: () => stop.isMade,
     });
-    if (!isStopped) return result;
+    if (!stop.isMade) return result;
   } catch (error) {
     output.notice(`Stopped: ${state()}, and perhaps more whose responses were lost. ${resumeHint}`);
     if (!(error instanceof NoSpaceError)) throw error;
@@ -58,7 +52,7 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
     );
     throw new CommandError(EXIT.error, error.message, { cause });
   } finally {
-    for (const signal of SIGNALS) process.off(signal, stop);
+    stop.close();
   }
 
   output.notice(`Stopped: ${state()}. ${resumeHint}`);

@@ -18,6 +18,7 @@ import { badArguments } from "../ctl/command.ts";
 import { bytesOf } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
+import { StopRequest } from "../desired-state/stop-request.ts";
 import { commandLineOf, type PrefixCommand } from "../desired-state/undo-command.ts";
 import { type HistoryReader, retryIfCompacted } from "../history/history-reader.ts";
 import { counted, type Output } from "../history/output-format.ts";
@@ -49,7 +50,6 @@ export interface Proposal {
 }
 
 const PAUSE_MS = 500;
-const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
 /** Parses a command's prefix and --namespace. Throws CommandError. */
 export function selectionOf(prefix: string, values: FlagValues): Selection {
@@ -195,19 +195,13 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
     output.progress(() => `applying: ${state()}`);
   };
 
-  let isStopped = false;
-  const stop = (): void => {
-    isStopped = true;
-  };
-  for (const signal of SIGNALS) process.once(signal, stop);
-  output.memory?.beginWrites(stop);
-
+  const stop = new StopRequest(output);
   try {
     await executePlan(steps, {
       api,
       store: storeOf(run),
       pause: () => pause(reader.cluster.platform.timers, PAUSE_MS),
-      isStopped: () => isStopped,
+      isStopped: () => stop.isMade,
       settled,
     });
   } catch (error) {
@@ -215,7 +209,7 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
     output.lines(undoLines);
     throw error;
   } finally {
-    for (const signal of SIGNALS) process.off(signal, stop);
+    stop.close();
   }
 
   // A step may fail after its first write.
@@ -223,7 +217,7 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
   output.lines([`Applied ${state()}.`, ...(mayHaveWritten ? undoLines : [])]);
   if (doneCount === steps.length) return;
 
-  if (isStopped) {
+  if (stop.isMade) {
     output.notice(`Stopped. ${resumeHint}`);
     throw new CommandError(EXIT.interrupted, "");
   }
