@@ -48,8 +48,8 @@ export function hasLocalKeys(provider: string): boolean {
 }
 
 /**
- * Returns the keys of all resources in an EncryptionConfiguration. It accepts every file that the API server does, and
- * checks only what decryption needs. Rejects with CommandError, which quotes no secret.
+ * Returns the keys of all resources in an EncryptionConfiguration. It checks only what decryption needs. Rejects with
+ * CommandError, which quotes no secret.
  */
 export async function readEncryptionKeys(path: string): Promise<EncryptionKey[]> {
   const config = await readConfiguration(path);
