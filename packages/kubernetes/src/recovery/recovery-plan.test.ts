@@ -146,6 +146,20 @@ describe("a deleted namespace", () => {
     assert.match(plan.said, /password: it was made and deleted again later/);
   });
 
+  it("needs a narrower period if one of its objects was deleted again in its successor", () => {
+    const planWith = (tag: Store["tag"]) => {
+      const store = new Store().put(namespace).put(secret);
+      const { revision } = deleteNamespace(store, secret);
+      store.tag = tag;
+      return { revision, ...store.put(namespace).put(secret).remove(secret).plan("", "shop") };
+    };
+
+    const { revision, isComplete, said } = planWith("inside");
+    assert.equal(isComplete, false);
+    assert.match(said, new RegExp(`--since ${revision + 1} for the later deletion, or --until ${revision} for`));
+    assert.equal(planWith("outside").isComplete, true);
+  });
+
   it("has a claim that was still in use, but nothing else whose deletion had begun", () => {
     const store = new Store().put(namespace).put(CLAIM).put(binding).put(CLAIM, {}, MARK).put(binding, {}, MARK);
     assert.deepEqual(deleteNamespace(store, CLAIM, binding).plan("", "shop").paths, [namespace, CLAIM]);

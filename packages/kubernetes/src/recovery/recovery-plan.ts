@@ -232,15 +232,21 @@ class Planner {
 
   #noteOtherDeletions(deletion: Deletion): void {
     const { place, deletions } = deletion.key;
-    // A resumed run has the period of the first, and somebody may have deleted on purpose what that has brought back.
+    const containers = containersOf(place).flatMap((path) => this.#chosen.get(path) ?? []);
+    const container = containers.find((each) => isDuring(deletion, each));
     const next = deletions.find((each) => each.firstRevision > deletion.firstRevision);
-    if (next !== undefined) {
+
+    if (next?.isInPeriod && container !== undefined) {
+      // Either deletion may be the mistake, so the user has to choose.
+      const choice = `--since ${container.lastRevision + 1} for the later deletion, or --until ${container.lastRevision} for that of ${container.key.place.path}`;
+      this.#plan.lack(place, `it was made and deleted again later. Give ${choice}`);
+    } else if (next !== undefined) {
+      // A resumed run has the period of the first, and somebody may have deleted on purpose what that has brought back.
       this.#plan.note(place, `it was made and deleted again later. --since ${next.firstRevision} selects that version`);
     }
 
     // One note about a namespace or definition stands for all its objects.
-    const containers = containersOf(place).flatMap((path) => this.#chosen.get(path) ?? []);
-    if (containers.some((container) => isDuring(deletion, container))) return;
+    if (container !== undefined) return;
 
     const previous = previousInPeriod(deletion);
     if (previous !== undefined) {
