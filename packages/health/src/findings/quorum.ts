@@ -154,7 +154,7 @@ export function quorumFindings(report: ClusterReport, quorum: Quorum): Finding[]
 
 function neededText({ needed, witness }: Quorum): string {
   const beside = witness === undefined ? "" : ` ${witness === "unavailable" ? "without" : "with"} the witness's vote`;
-  return `${needed} ${needed === 1 && witness !== undefined ? "is" : "are"} needed${beside}`;
+  return `${needed} ${needed === 1 ? "is" : "are"} needed${beside}`;
 }
 
 const RESCUE =

@@ -65,7 +65,7 @@ export async function recreateCluster(
       ? ["keep each member's old files in aside/ of its data directory"]
       : []),
     ...(left.length > 0
-      ? [`turn ${names(left)} away, which exit as soon as they reach a member of the new cluster`]
+      ? [`turn ${names(left)} away: an old member exits as soon as it reaches a member of the new cluster`]
       : []),
   ];
   if (by === "restore")
