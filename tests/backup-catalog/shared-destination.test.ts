@@ -69,6 +69,27 @@ testInDirectoryAndBucket(
   },
 );
 
+testInDirectoryAndBucket("after two wipes, status gives a dry run that lists both histories", async (t, storage) => {
+  const machine = await Machine.backingUp(t, storage);
+  await machine.store("a", "precious");
+  await wipe(machine);
+  await machine.untilStatus(BEGAN_EMPTY);
+  await machine.put("b", "1");
+  await machine.store("b", "2");
+  await wipe(machine);
+  const environment = { ETCD_DATA_DIR: machine.dataDirectory };
+
+  const status = await machine.untilStatus(/Other clusters have backups there too/);
+  const plan = await machine.type(printed(status, /^\s*(?:\$ )?(.* cluster restore .*)/m), { environment });
+  assert.deepEqual(await machine.data(), {});
+
+  const refusal = await machine.type("quorate cluster restore --to latest --yes", { environment, code: 1 });
+  assert.match(refusal, /run this command again with its name after "restore"/);
+
+  await machine.restore(`${printed(plan, /used only if you name one:\n +(\S+)/)} --to latest`);
+  assert.deepEqual(await machine.data(), { a: "precious" });
+});
+
 testInDirectoryAndBucket("a wipe is no longer reported once the old backups are gone", async (t, storage) => {
   const machine = await Machine.backingUp(t, storage);
   await machine.store("a", "unwanted");

@@ -35,7 +35,12 @@ export type PointInTime =
       /** Sentences that say which revision it is, and what it lacks. */
       readonly lines: readonly string[];
     }
-  | { readonly kind: "failed"; readonly lines: readonly string[] };
+  | {
+      readonly kind: "failed";
+      readonly lines: readonly string[];
+      /** True if the lines list histories, of which the user may name one. */
+      readonly offersChoice?: boolean;
+    };
 
 /** A number is taken for a mistyped Unix time if that is at most this far from now. */
 const PLAUSIBLE_AGE_MS = 5 * 365 * 86_400_000;
@@ -112,5 +117,7 @@ function refused(refusal: Refusal, { revision }: Moment): PointInTime {
   if (timeMs !== undefined) {
     lines.push(`A number is a revision. For the Unix time of ${zonedTimeText(timeMs)}, write:  --to @${revision}`);
   }
-  return { kind: "failed", lines };
+
+  const offersChoice = refusal.cause.kind === "ambiguous" || refusal.caveats.some(({ kind }) => kind === "others");
+  return { kind: "failed", lines, offersChoice };
 }

@@ -110,10 +110,12 @@ function emptyStartFindings(backupMembers: readonly BackupMember[]): Finding[] {
   const whose = hasSameId ? "with its ID" : "of an earlier cluster";
   const title = `This cluster began empty beside backups ${whose}: ${member.name} sees them up to revision ${revision} in ${member.place}.`;
   const identity = name.endsWith(".age") ? " --identity=FILE" : "";
-  // Without a name, the command restores nothing, and lists the histories to choose from.
-  const source = isOnly ? shellQuote(`${member.place}/${name}`) : "--dry-run";
-  const clusterCommand = `restore ${source} --to latest${identity}`;
-  return [finding("began-empty", title, { clusterCommand })];
+  const clusterCommand = `restore ${shellQuote(`${member.place}/${name}`)} --to latest${identity}`;
+  if (isOnly) return [finding("began-empty", title, { clusterCommand })];
+
+  // The fullest history is only a guess, and the plan of its restore lists the others.
+  const effect = "Other clusters have backups there too. The dry run lists them: choose one, and leave out --dry-run.";
+  return [finding("began-empty", title, { effect, clusterCommand: `${clusterCommand} --dry-run` })];
 }
 
 /** Reports a copy, as from the rehearsal of a restore, that was started with the destination of its original. */

@@ -14,6 +14,8 @@ import { parsedOperand } from "./backup-lookup.ts";
 import { catalogForMoment, provenanceWarnings } from "./recovery-catalog.ts";
 import { backupSearch, type RecoveryContext } from "./recovery-context.ts";
 
+const HOW_TO_NAME = 'To restore from one of them, run this command again with its name after "restore".';
+
 /**
  * `to` is the value of --to. `given` is a backup of the wanted history or a destination, if the operator has named one.
  * Prints which revision the result is. Rejects with UsageError or a user-facing Error.
@@ -41,7 +43,10 @@ export async function readMoment(context: RecoveryContext, to: string, given: st
     directory,
     output,
   });
-  if (result.kind === "failed") throw new CommandFailure(result.lines);
+  if (result.kind === "failed") {
+    const needsName = result.offersChoice === true && given === undefined;
+    throw new CommandFailure(needsName ? [...result.lines, HOW_TO_NAME] : result.lines);
+  }
 
   const { path, backup, lines, timeMs } = result;
   printLine([...lines, ...provenanceWarnings(catalog, backup.name)]);
