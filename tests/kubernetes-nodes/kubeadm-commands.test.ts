@@ -12,6 +12,7 @@ import { scenario } from "./fixture/scenario.ts";
 
 const MANIFEST = "/etc/kubernetes/manifests/etcd.yaml";
 const PROBES = "curl --fail --fail-early http://127.0.0.1:2381/{livez,readyz}";
+const EXPORTED_VALUE = "rm -f moment.db; quorate backup export moment.db --to latest && quorate get k --from moment.db";
 
 scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (step) => {
   let node: KubernetesNode;
@@ -49,8 +50,7 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
   });
 
   step("commands read the bucket with the manifest's credentials", async () => {
-    const exporting = "rm -f moment.db; quorate backup export moment.db --to latest && quorate get k --from moment.db";
-    const output = await node.typeUntil(exporting, /kept/);
+    const output = await node.typeUntil(EXPORTED_VALUE, /kept/);
 
     assert.match(output, /Using the endpoint, certificates and backup settings/);
     assert.match(await node.type("quorate backup list s3://backups/quorate"), /\.db/);
@@ -105,6 +105,18 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
     await node.type(`kubectl create job trial --image ${BUSYBOX_IMAGE} -- true`);
     await node.type("kubectl wait job/trial --for condition=Complete --timeout 4m");
     await node.type(GUIDE.block("pgrep"));
+  });
+
+  step("a member that has restarted on a lost disk is restored by the command that status prints", async () => {
+    await node.type("quorate put k newer");
+    await node.typeUntil(EXPORTED_VALUE, /newer/);
+    await stopMember();
+    await node.type("rm -r /var/lib/etcd; mv /etc/kubernetes/etcd.yaml /etc/kubernetes/manifests");
+
+    const status = await node.typeUntil(`${GUIDE.line("quorate cluster status")} || true`, /began empty/);
+    await node.type(`${printedIn(status, "quorate cluster restore")} --yes`);
+    await node.typeUntil(PROBES);
+    assert.equal(await valueAt(node, "k"), "newer");
   });
 
   for (const imageTag of ["1.3.0", "latest"]) {

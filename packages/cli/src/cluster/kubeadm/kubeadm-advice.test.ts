@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Finding } from "@quorate/health";
-import { withKubeadmAdvice } from "./kubeadm-advice.ts";
+import { adviceAfterRefusal, withKubeadmAdvice } from "./kubeadm-advice.ts";
+import type { KubeadmMember } from "./kubeadm-member.ts";
 
 function underKubeadm(more: Partial<Finding>): Finding {
   const findings: Finding[] = [{ kind: "unreachable", severity: "degraded", title: "cp2 does not answer.", ...more }];
@@ -29,6 +30,22 @@ test("a join takes the place of a resize", () => {
 test("a member's own advice to replace it is followed by kubeadm's way", () => {
   const { advice } = underKubeadm({ kind: "waiting", title: "Run: quorate cluster replace 1f." });
   assert.match(advice!, /kubeadm join/);
+});
+
+test("lost data leads to the guide, unless the other members have it", () => {
+  const emptied = underKubeadm({ kind: "began-empty", clusterCommand: "restore a.db --to latest" });
+  assert.equal(emptied.clusterCommand, "restore a.db --to latest");
+  assert.match(emptied.advice!, /kubeadm\.md has the steps for a lost disk/);
+
+  assert.match(underKubeadm({ kind: "files-gone" }).advice!, /lost disk/);
+  assert.match(underKubeadm({ kind: "files-gone", clusterCommand: "replace cp2" }).advice!, /kubeadm join/);
+});
+
+test("a node whose member is down or has no data points to the other nodes", () => {
+  assert.match(underKubeadm({ kind: "no-answer", severity: "down" }).advice!, /on the other control plane nodes/);
+
+  const [advice] = adviceAfterRefusal("there is no data to recover from", {} as KubeadmMember);
+  assert.match(advice!, /on the other control plane nodes/);
 });
 
 test("the advice for a split brain and for a rescue stays", () => {

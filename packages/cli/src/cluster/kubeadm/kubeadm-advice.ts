@@ -12,6 +12,9 @@ const JOIN = '"kubeadm join --control-plane"';
 export const KUBEADM_ADDITION: string = `Under kubeadm, ${JOIN} adds a member, after "kubeadm reset" on a node that had one (${GUIDE}).`;
 const REPLACEMENT = `Under kubeadm, remove it, and then run ${JOIN} on its node after "kubeadm reset", or on a new one (${GUIDE}):`;
 
+const LOST_DISK = `Under kubeadm, the manifest names the data directory, and ${GUIDE} has the steps for a lost disk.`;
+const ASK_OTHERS = `Under kubeadm, also run "quorate cluster status" on the other control plane nodes (${GUIDE}).`;
+
 /** Matches advice that names a command which prints flags for `quorate serve`. */
 const ADDS_MEMBER = /cluster (replace|resize)/;
 
@@ -20,7 +23,10 @@ const CONTROL_PLANE = "kube-apiserver.yaml kube-controller-manager.yaml kube-sch
 const STALE_CACHES =
   "Warning: this is the store of Kubernetes. A controller that keeps running acts on its cache, and may start work that the restore has undone.";
 
-/** Replaces the advice of `cluster replace` and `cluster resize`, which print flags for `quorate serve`. */
+/**
+ * Replaces the advice of `cluster replace` and `cluster resize`, which print flags for `quorate serve`, and points from
+ * lost data to kubeadm's guide.
+ */
 export function withKubeadmAdvice(diagnosis: Diagnosis): Diagnosis {
   return { ...diagnosis, findings: diagnosis.findings.map(forKubeadm) };
 }
@@ -34,6 +40,12 @@ function forKubeadm(found: Finding): Finding {
     return { ...withSentence(found, REPLACEMENT), clusterCommand: clusterCommand.replace("replace", "remove") };
   }
   if (clusterCommand.startsWith("resize ")) return withSentence(withoutCommand, KUBEADM_ADDITION);
+
+  const mayNeedRestore = found.kind === "began-empty" || (found.kind === "files-gone" && clusterCommand === "");
+  if (mayNeedRestore) return withSentence(found, LOST_DISK);
+
+  // The manifest names only this node's member, so the others may well be running.
+  if (found.kind === "no-answer" && found.severity === "down") return withSentence(found, ASK_OTHERS);
 
   const needsAddition = clusterCommand === "" && ADDS_MEMBER.test(sentencesOf(found));
   return needsAddition ? withSentence(found, KUBEADM_ADDITION) : found;
@@ -49,6 +61,7 @@ function withSentence(found: Finding, sentence: string): Finding {
 /** Returns the lines that say how to follow the advice in a recovery's refusal. */
 export function adviceAfterRefusal(refusal: string, member: KubeadmMember): string[] {
   if (refusal.startsWith("start the member here")) return [startMemberLine(member)];
+  if (refusal.startsWith("there is no data")) return [ASK_OTHERS];
 
   return ADDS_MEMBER.test(refusal) ? [KUBEADM_ADDITION] : [];
 }
