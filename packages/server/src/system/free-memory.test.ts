@@ -3,11 +3,11 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { type FreeMemory, freeMemory } from "./free-memory.ts";
+import { type FreeMemory, freeMemory, freeMemorySync } from "./free-memory.ts";
 
 const MACHINE = { "proc/meminfo": "MemTotal:    100 kB\nMemFree:  1 kB\nMemAvailable:   40 kB\nSwapFree:   10 kB\n" };
 
-function freeWith(
+async function freeWith(
   t: TestContext,
   files: Readonly<Record<string, string>>,
   withCgroupSwap = false,
@@ -18,7 +18,10 @@ function freeWith(
     mkdirSync(dirname(join(root, name)), { recursive: true });
     writeFileSync(join(root, name), text);
   }
-  return freeMemory(root, { withCgroupSwap });
+
+  const free = await freeMemory(root, { withCgroupSwap });
+  assert.deepEqual(freeMemorySync(root, { withCgroupSwap }), free);
+  return free;
 }
 
 function v2(path: string, max: string, current: number, high = "max"): Record<string, string> {

@@ -5,14 +5,26 @@
  *
  * The files are those of the kernel's admin-guide/cgroup-v2.rst and admin-guide/cgroup-v1/memory.rst.
  */
+import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
+import { nullOnError } from "@quorate/platform";
 
 export interface FreeMemory {
   readonly freeBytes: number;
   readonly limitBytes: number;
   readonly limitedBy: "machine" | "cgroup";
 }
+
+interface FreeMemoryOptions {
+  readonly withCgroupSwap?: boolean;
+}
+
+/**
+ * Yields the path of each file that it needs, and is resumed with the text. That is "" for a file that cannot be read:
+ * which ones can depends on the kernel and the container.
+ */
+type Reading<Result> = Generator<string, Result, string>;
 
 /**
  * A memory limit of this size or more means that there is no limit. For a cgroup without a limit, cgroup v1 reports a
@@ -24,14 +36,33 @@ const NO_LIMIT_BYTES = 2 ** 60;
  * Returns the free memory under the tightest limit, or null without /proc. `root` is the directory that contains proc/
  * and sys/. With `withCgroupSwap`, a cgroup's free memory includes the swap that it may use. Never rejects.
  */
-export async function freeMemory(
-  root = "/",
-  { withCgroupSwap = false }: { readonly withCgroupSwap?: boolean } = {},
-): Promise<FreeMemory | null> {
-  const machine = await textOf(join(root, "proc/meminfo"));
+export async function freeMemory(root = "/", options: FreeMemoryOptions = {}): Promise<FreeMemory | null> {
+  const reading = ofTightestLimit(root, options);
+  let step = reading.next();
+  while (!step.done) {
+    const text = await readFile(step.value, "utf8").catch(() => "");
+    step = reading.next(text);
+  }
+  return step.value;
+}
+
+/** Like {@link freeMemory}, for a caller that allocates too fast to wait. It blocks for up to a few milliseconds. */
+export function freeMemorySync(root = "/", options: FreeMemoryOptions = {}): FreeMemory | null {
+  const reading = ofTightestLimit(root, options);
+  let step = reading.next();
+  while (!step.done) {
+    const path = step.value;
+    const text = nullOnError(() => readFileSync(path, "utf8")) ?? "";
+    step = reading.next(text);
+  }
+  return step.value;
+}
+
+function* ofTightestLimit(root: string, { withCgroupSwap = false }: FreeMemoryOptions): Reading<FreeMemory | null> {
+  const machine = yield join(root, "proc/meminfo");
   const swapBytes = withCgroupSwap ? 1024 * (fieldOf(machine, "SwapFree:") ?? 0) : 0;
 
-  const groups = await textOf(join(root, "proc/self/cgroup"));
+  const groups = yield join(root, "proc/self/cgroup");
   const v1 = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(groups)?.[1];
   const v2 = /^0::(.*)$/m.exec(groups)?.[1];
   const found = [ofMachine(machine)];
@@ -40,7 +71,7 @@ export async function freeMemory(
   // Check the process's cgroup and each ancestor up to the root. In a container, the reported cgroup path may be the
   // host's and not exist, because the container's own cgroup is mounted as the root.
   for (let depth = names.length; depth >= 0; depth--) {
-    found.push(await (v1 === undefined ? ofV2 : ofV1)(join(mount, ...names.slice(0, depth)), swapBytes));
+    found.push(yield* (v1 === undefined ? ofV2 : ofV1)(join(mount, ...names.slice(0, depth)), swapBytes));
   }
   return found.filter((each) => each !== null).sort((a, b) => a.freeBytes - b.freeBytes)[0] ?? null;
 }
@@ -55,25 +86,26 @@ function ofMachine(text: string): FreeMemory | null {
  * Returns the free memory of a cgroup v2. memory.high counts as a limit too. Exceeding it kills no process, but the
  * kernel then throttles the whole cgroup, including the member.
  */
-async function ofV2(directory: string, swapBytes: number): Promise<FreeMemory | null> {
-  const limits = [await numberIn(directory, "memory.max"), await numberIn(directory, "memory.high")];
+function* ofV2(directory: string, swapBytes: number): Reading<FreeMemory | null> {
+  const limits = [yield* numberIn(directory, "memory.max"), yield* numberIn(directory, "memory.high")];
   const limitBytes = Math.min(...limits.map((limit) => limit ?? NO_LIMIT_BYTES));
   if (limitBytes >= NO_LIMIT_BYTES) return null;
-  const stat = await textOf(join(directory, "memory.stat"));
-  const left = leftOf(limitBytes, await numberIn(directory, "memory.current"), stat, "");
+  const stat = yield join(directory, "memory.stat");
+  const left = leftOf(limitBytes, yield* numberIn(directory, "memory.current"), stat, "");
   if (left === null || swapBytes === 0) return left;
 
-  const swapLimitBytes = (await numberIn(directory, "memory.swap.max")) ?? NO_LIMIT_BYTES;
-  const swappedBytes = (await numberIn(directory, "memory.swap.current")) ?? 0;
+  const swapLimitBytes = (yield* numberIn(directory, "memory.swap.max")) ?? NO_LIMIT_BYTES;
+  const swappedBytes = (yield* numberIn(directory, "memory.swap.current")) ?? 0;
   return { ...left, freeBytes: left.freeBytes + Math.min(swapBytes, Math.max(0, swapLimitBytes - swappedBytes)) };
 }
 
-async function ofV1(directory: string, swapBytes: number): Promise<FreeMemory | null> {
-  const stat = await textOf(join(directory, "memory.stat"));
+function* ofV1(directory: string, swapBytes: number): Reading<FreeMemory | null> {
+  const stat = yield join(directory, "memory.stat");
   // hierarchical_memory_limit includes the limits of ancestor cgroups that a container cannot see.
-  const limitBytes = fieldOf(stat, "hierarchical_memory_limit") ?? (await numberIn(directory, "memory.limit_in_bytes"));
+  const limitBytes =
+    fieldOf(stat, "hierarchical_memory_limit") ?? (yield* numberIn(directory, "memory.limit_in_bytes"));
   if (limitBytes === undefined || limitBytes >= NO_LIMIT_BYTES) return null;
-  const left = leftOf(limitBytes, await numberIn(directory, "memory.usage_in_bytes"), stat, "total_");
+  const left = leftOf(limitBytes, yield* numberIn(directory, "memory.usage_in_bytes"), stat, "total_");
   if (left === null || swapBytes === 0) return left;
 
   // This limit is for memory and swap together.
@@ -98,12 +130,7 @@ function fieldOf(text: string, name: string): number | undefined {
 }
 
 /** Reads a number from a cgroup file. Returns undefined for "max" or a missing file. */
-async function numberIn(directory: string, name: string): Promise<number | undefined> {
-  const text = (await textOf(join(directory, name))).trim();
+function* numberIn(directory: string, name: string): Reading<number | undefined> {
+  const text = (yield join(directory, name)).trim();
   return /^\d+$/.test(text) ? Number(text) : undefined;
-}
-
-function textOf(path: string): Promise<string> {
-  // Which of these files exist, and may be read, depends on the kernel and the container.
-  return readFile(path, "utf8").catch(() => "");
 }
