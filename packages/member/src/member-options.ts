@@ -103,6 +103,8 @@ export interface WatchLimits {
   readonly backlogBytes?: number;
   /** Larger responses are split into fragments for watchers that request fragmentation. */
   readonly fragmentBytes?: number;
+  /** Measures the free memory of the container or machine, for very large events. Default: unlimited. */
+  readonly freeBytes?: () => number;
   /**
    * The number of events delivered to watchers per event-loop turn. See the options of WatchHub for details on
    * `turnWork` and `replayRevisionCount`.

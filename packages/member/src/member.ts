@@ -564,7 +564,6 @@ export class Member implements MemberView {
 
   #stateMachineCallbacks(): StateMachineCallbacks {
     return {
-      spareBytes: () => this.spaceQuota.memory.spareBytes,
       isOwn: (idHigh) => idHigh === this.ids.high,
       entryApplied: (idHigh, idLow, outcome) => this.proposals.entryApplied(idHigh, idLow, outcome),
       applyConfChange: (change) => this.consensus.applyConfChange(change),

@@ -57,11 +57,6 @@ export class StateMemory {
     return this.#shareOf(neededBytes, isNearMeasuredLimit ? this.#budget.bytes : this.#limits.totalBytes);
   }
 
-  /** The memory of the container or machine that may be used for a moment. Infinity if it has not been measured. */
-  get spareBytes(): number {
-    return NEAR_BYTES + Math.max(NEAR_BYTES, this.#budget.measuredBytes - this.#usedBytes());
-  }
-
   /** True if some delete might not fit. */
   get limitsDeletes(): boolean {
     return this.#state.store.index.liveKeyCount * DELETED_KEY_BYTES > this.#roomBytes();

@@ -65,8 +65,6 @@ export interface StateMachineCallbacks extends ApplierCallbacks, StorageCallback
   corruptionFound(error: StorageCorruptError): void;
   /** Called when a snapshot has replaced a corrupt database, or a compaction has dropped all corrupt records. */
   corruptionCleared(): void;
-  /** Returns the memory that the watch events of one revision may take, in bytes. */
-  spareBytes(): number;
 }
 
 /**
@@ -132,11 +130,7 @@ export class StateMachine {
       if (this.corruption.text === null) options.timers.after(0, () => this.#writeBehind.saveIndex());
       this.corruption.found(error);
     });
-    this.hub = new WatchHub({
-      ...options.watchLimits,
-      source: this.corruption.guard(state.store),
-      spareBytes: () => callbacks.spareBytes(),
-    });
+    this.hub = new WatchHub({ ...options.watchLimits, source: this.corruption.guard(state.store) });
     this.#state = state;
     this.#writeBehind = this.#writeBehindOf(state);
     this.#compaction = this.#compactionOf(state);

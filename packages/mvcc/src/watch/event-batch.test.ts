@@ -1,13 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EventBatch } from "./event-batch.ts";
+import { EventMemory } from "./event-memory.ts";
 import { BLOCK_BYTES, PACK_EVENT_COUNT, WatchBudget } from "./limits.ts";
 import { ChangeEvent, isWanted, TOO_MANY_EVENTS, VARIANT_COUNT, variantOf, wantsPrevious } from "./shared-events.ts";
 import { NaiveStore, type Write } from "./testing/naive-store.ts";
 import { decodeEvent, type SeenEvent } from "./testing/recording-sink.ts";
 
 /** Returns a store with puts, overwrites and deletes over four revisions, and all its events. */
-function history(keyCount: number): { store: NaiveStore; events: ChangeEvent[] } {
+function history(keyCount: number, firstValue = "first"): { store: NaiveStore; events: ChangeEvent[] } {
   const store = new NaiveStore();
   const commit = (write: (key: string, i: number) => Write): void => {
     store.commit(
@@ -15,7 +16,7 @@ function history(keyCount: number): { store: NaiveStore; events: ChangeEvent[] }
       null,
     );
   };
-  commit((key) => ({ key, value: "first" }));
+  commit((key) => ({ key, value: firstValue }));
   commit((key, i) => (i % 3 === 0 ? { key } : { key, value: "x".repeat(i % 300) }));
   commit((key, i) => (i % 2 === 0 ? { key } : { key, value: "third" }));
   store.put("key1", "last", null);
@@ -31,7 +32,7 @@ for (const [what, keyCount, turnWork] of [
 ] as const) {
   test(`${what} are encoded in order, for the requested variant and start revision`, () => {
     const { store, events } = history(keyCount);
-    const batch = new EventBatch(events[0]!, () => Infinity);
+    const batch = new EventBatch(events[0]!, new EventMemory(() => Infinity));
     for (const event of events.slice(1)) batch.add(event);
     const work = new WatchBudget();
     for (let variant = 0; variant < VARIANT_COUNT; variant++) {
@@ -67,7 +68,7 @@ test("a few events with very large previous values are encoded incrementally, an
   );
   const deletions = store.changes.slice(keys.length);
   const events = deletions.map(({ revision, record }) => new ChangeEvent(revision, true, record, 0, record.length));
-  const batch = new EventBatch(events[0]!, () => Infinity);
+  const batch = new EventBatch(events[0]!, new EventMemory(() => Infinity));
   for (const event of events.slice(1)) batch.add(event);
   const work = new WatchBudget();
   let composed = null;
@@ -86,14 +87,33 @@ test("a few events with very large previous values are encoded incrementally, an
   }
 });
 
+/** Is exhausted by exactly what has been allocated. */
+class FixedMemory extends EventMemory {
+  leftBytes: number;
+
+  constructor(sizeBytes: number) {
+    super(() => Infinity);
+    this.leftBytes = sizeBytes;
+  }
+
+  override get isExhausted(): boolean {
+    return this.leftBytes < 0;
+  }
+
+  override allocated(sizeBytes: number): void {
+    this.leftBytes -= sizeBytes;
+  }
+}
+
 test("events are composed whole or not at all, whatever memory is spare, and previous values need more", () => {
-  const { store, events } = history(PACK_EVENT_COUNT);
+  // The events fill one block, and two with their previous values.
+  const { store, events } = history(PACK_EVENT_COUNT, "x".repeat(600));
   const work = new WatchBudget();
   work.renew(Infinity);
 
   const leastBytesFor = (variant: number): number => {
-    for (let spareBytes = 0; ; spareBytes += 20_000) {
-      const batch = new EventBatch(events[0]!, () => spareBytes);
+    for (let spareBytes = 0; ; spareBytes += 100_000) {
+      const batch = new EventBatch(events[0]!, new FixedMemory(spareBytes));
       for (const event of events.slice(1)) batch.add(event);
       const composed = batch.compose(1, variant, store, work)!;
       if (composed === TOO_MANY_EVENTS) continue;

@@ -5,6 +5,7 @@
  */
 
 import { copyBytes, NO_BYTES } from "@quorate/platform";
+import type { EventMemory } from "./event-memory.ts";
 import {
   BLOCK_BYTES,
   FRESH_BYTES_PER_WORK,
@@ -33,9 +34,9 @@ import type { WatchSource } from "./store-interface.ts";
  */
 export type FoundEvents = ChangeEvent | EventBatch;
 
-export function withEvent(found: FoundEvents | null, event: ChangeEvent, work: WatchBudget): FoundEvents {
+export function withEvent(found: FoundEvents | null, event: ChangeEvent, memory: EventMemory): FoundEvents {
   if (found === null) return event;
-  const batch = found instanceof EventBatch ? found : new EventBatch(found, work.spareBytes);
+  const batch = found instanceof EventBatch ? found : new EventBatch(found, memory);
   batch.add(event);
   return batch;
 }
@@ -59,13 +60,12 @@ export class EventBatch {
   #composedFrom: number[] | null = null;
   /** An encoding of events that was paused to yield to the event loop. The next `compose` call resumes it. */
   #unfinished: Composition | null = null;
-  readonly #spareBytes: () => number;
-  /** The memory that the packs have left, counted from the first pack on, and the memory that they have taken. */
-  #leftBytes = 0;
-  #packedBytes = 0;
+  readonly #memory: EventMemory;
+  /** True if the packs were dropped for lack of memory. */
+  #hasOverflowed = false;
 
-  constructor(first: ChangeEvent, spareBytes: () => number) {
-    this.#spareBytes = spareBytes;
+  constructor(first: ChangeEvent, memory: EventMemory) {
+    this.#memory = memory;
     this.#firstRevision = first.revision;
     this.#events = [first];
   }
@@ -77,7 +77,7 @@ export class EventBatch {
 
   /**
    * Encodes the events from `revision` on, for watchers with the filters and prev_kv option given by `variant`. The
-   * result is empty if the filters exclude all events, and TOO_MANY_EVENTS if they exceed the spare memory.
+   * result is empty if the filters exclude all events, and TOO_MANY_EVENTS if they exceed the free memory.
    * Returns null if `work` (the limit on work per event-loop turn)
    * runs out; the next call with the same arguments resumes the encoding. Hot path: repeated calls return the cached
    * result.
@@ -106,33 +106,27 @@ export class EventBatch {
 
   #composePacked(from: number, variant: number, source: WatchSource, work: WatchBudget): SharedEvents | null {
     if (this.#events.length > 0) this.#events = this.#pack(this.#events);
-    if (this.#hasOverflowed()) return TOO_MANY_EVENTS;
+    if (this.#hasOverflowed) return TOO_MANY_EVENTS;
 
     if (!this.#unfinished?.isOf(from, variant))
-      this.#unfinished = new Composition(this.#packs!, from, variant, this.#leftBytes);
+      this.#unfinished = new Composition(this.#packs!, from, variant, this.#memory);
     const fresh = this.#unfinished!.step(source, work);
     if (fresh !== null) this.#unfinished = null;
     return fresh;
   }
 
-  /** True if the packs were dropped, because their encoding would take about as much memory again. */
-  #hasOverflowed(): boolean {
-    return this.#packedBytes > this.#leftBytes;
-  }
-
   /** Moves the events into a new EventPack, which stores them compactly in typed arrays. Returns an empty list. */
   #pack(events: readonly ChangeEvent[]): ChangeEvent[] {
-    if (this.#packs === null) {
+    if (this.#memory.isExhausted) {
+      this.#hasOverflowed = true;
       this.#packs = [];
-      this.#leftBytes = this.#spareBytes();
+      return [];
     }
-    if (this.#hasOverflowed()) return [];
 
     const pack = new EventPack(events);
+    this.#packs ??= [];
     this.#packs.push(pack);
-    this.#leftBytes -= pack.memoryBytes;
-    this.#packedBytes += pack.memoryBytes;
-    if (this.#hasOverflowed()) this.#packs = [];
+    this.#memory.allocated(pack.memoryBytes);
     return [];
   }
 }
@@ -249,7 +243,7 @@ class Composition {
   readonly #packs: readonly EventPack[];
   readonly #from: number;
   readonly #variant: number;
-  readonly #sizeBytesMax: number;
+  readonly #memory: EventMemory;
   /**
    * The next event to encode: the index of the EventPack that holds the event, and the event's index within that pack.
    */
@@ -266,15 +260,15 @@ class Composition {
   #block: Uint8Array = NO_BYTES;
   #used = 0;
 
-  /** Prepares to encode the events in `packs` from revision `from` on, in at most `memoryBytes`. */
-  constructor(packs: readonly EventPack[], from: number, variant: number, memoryBytes: number) {
+  /** Prepares to encode the events in `packs` from revision `from` on. */
+  constructor(packs: readonly EventPack[], from: number, variant: number, memory: EventMemory) {
     let length = 0;
     for (const pack of packs) length += pack.length;
     this.#packs = packs;
     this.#from = from;
     this.#variant = variant;
     this.#ends = new Float64Array(length);
-    this.#sizeBytesMax = memoryBytes - this.#ends.byteLength;
+    this.#memory = memory;
   }
 
   isOf(from: number, variant: number): boolean {
@@ -288,7 +282,7 @@ class Composition {
   step(source: WatchSource, work: WatchBudget): SharedEvents | null {
     if (!this.#encode(source, work)) return null;
     if (this.#count === 0) return NO_EVENTS;
-    if (this.#sizeBytes > this.#sizeBytesMax) return TOO_MANY_EVENTS;
+    if (this.#memory.isExhausted) return TOO_MANY_EVENTS;
 
     this.#blocks.push(this.#block.subarray(0, this.#used));
     const ends = this.#ends.subarray(0, this.#count);
@@ -311,7 +305,7 @@ class Composition {
         this.#ends[this.#count++] = this.#sizeBytes;
         if (this.#firstRevision === 0) this.#firstRevision = revision;
         this.#lastRevision = revision;
-        if (this.#sizeBytes > this.#sizeBytesMax) return true;
+        if (this.#memory.isExhausted) return true;
       }
       this.#at = 0;
     }
@@ -343,5 +337,6 @@ class Composition {
     if (this.#used > 0) this.#blocks.push(this.#block.subarray(0, this.#used));
     this.#block = Buffer.allocUnsafeSlow(Math.max(BLOCK_BYTES, sizeBytes));
     this.#used = 0;
+    this.#memory.allocated(this.#block.length);
   }
 }

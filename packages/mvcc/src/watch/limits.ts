@@ -107,13 +107,7 @@ export const WATCHER_COUNT: number = 1_000_000;
  * unit is about a microsecond: delivering one event to a watcher, or examining one record.
  */
 export class WatchBudget {
-  /** Returns how much memory the events of one key or range may take, in bytes. */
-  readonly spareBytes: () => number;
   #left = 0;
-
-  constructor(spareBytes: () => number = () => Number.POSITIVE_INFINITY) {
-    this.spareBytes = spareBytes;
-  }
 
   get isSpent(): boolean {
     return this.#left <= 0;

@@ -18,6 +18,7 @@
 import { assert } from "@quorate/platform";
 import { RecordSpan, type RecordVisitor } from "../backend/storage.ts";
 import { withEvent } from "./event-batch.ts";
+import type { EventMemory } from "./event-memory.ts";
 import { BYTES_PER_WORK, GROUP_WORK, type WatchBudget } from "./limits.ts";
 import { type ChangeEvent, NO_EVENTS, type SharedEvents, TOO_MANY_EVENTS } from "./shared-events.ts";
 import type { CommittedChanges, WatchSource } from "./store-interface.ts";
@@ -34,6 +35,7 @@ export class SyncedDelivery implements MatchListener {
   newest: number;
   readonly #registry: WatcherRegistry;
   readonly #work: WatchBudget;
+  readonly #memory: EventMemory;
   readonly #revisionCount: number;
   readonly #matcher: ChangeMatcher;
   readonly #scan: HistoryScan;
@@ -49,10 +51,11 @@ export class SyncedDelivery implements MatchListener {
   // A reusable holder for the location of a record's bytes. It holds no state between calls.
   readonly #span = new RecordSpan();
 
-  constructor(registry: WatcherRegistry, limits: ScanLimits, work: WatchBudget, revision: number) {
+  constructor(registry: WatcherRegistry, limits: ScanLimits, work: WatchBudget, memory: EventMemory, revision: number) {
     this.#registry = registry;
     this.#revisionCount = limits.revisionCount;
     this.#work = work;
+    this.#memory = memory;
     this.#matcher = new ChangeMatcher(registry.index, work, this);
     this.#scan = new HistoryScan(registry.index, limits, work, this);
     this.settled = revision;
@@ -149,7 +152,7 @@ export class SyncedDelivery implements MatchListener {
 
   found(group: WatchGroup, event: ChangeEvent): void {
     if (group.live === null) this.#touched.push(group);
-    group.live = withEvent(group.live, event, this.#work);
+    group.live = withEvent(group.live, event, this.#memory);
   }
 
   /**
@@ -223,6 +226,7 @@ export class SyncedDelivery implements MatchListener {
     touched.length = 0;
     this.#at = 0;
     this.#registry.cursor = null;
+    this.#memory.passEnded();
   }
 }
 

@@ -4,6 +4,7 @@
  * watcher keeps its position, and the events are read again once the stream has drained.
  */
 import { withEvent } from "./event-batch.ts";
+import type { EventMemory } from "./event-memory.ts";
 import type { WatchBudget } from "./limits.ts";
 import { BYTES_PER_WORK } from "./limits.ts";
 import { type ChangeEvent, NO_EVENTS, type SharedEvents, TOO_MANY_EVENTS, wantsPrevious } from "./shared-events.ts";
@@ -25,6 +26,7 @@ export class UnsyncedReplay implements MatchListener {
   readonly #live: SyncedDelivery;
   readonly #limits: ReplayLimits;
   readonly #work: WatchBudget;
+  readonly #memory: EventMemory;
   /** The keys and ranges of the watchers that the current history replay serves. */
   readonly #index = new WatcherIndex(null);
   readonly #scan: HistoryScan;
@@ -38,11 +40,18 @@ export class UnsyncedReplay implements MatchListener {
   /** The store's revision at the last step, or 0 if that step left no watcher to serve. */
   #newestBefore = 0;
 
-  constructor(registry: WatcherRegistry, live: SyncedDelivery, limits: ReplayLimits, work: WatchBudget) {
+  constructor(
+    registry: WatcherRegistry,
+    live: SyncedDelivery,
+    limits: ReplayLimits,
+    work: WatchBudget,
+    memory: EventMemory,
+  ) {
     this.#registry = registry;
     this.#live = live;
     this.#limits = limits;
     this.#work = work;
+    this.#memory = memory;
     this.#scan = new HistoryScan(this.#index, limits, work, this);
   }
 
@@ -90,6 +99,7 @@ export class UnsyncedReplay implements MatchListener {
     this.#chosen.length = 0;
     this.#at = 0;
     this.#isReading = false;
+    this.#memory.passEnded();
   }
 
   wants(group: WatchGroup, revision: number): boolean {
@@ -97,7 +107,7 @@ export class UnsyncedReplay implements MatchListener {
   }
 
   found(group: WatchGroup, event: ChangeEvent): void {
-    group.replay = withEvent(group.replay, event, this.#work);
+    group.replay = withEvent(group.replay, event, this.#memory);
   }
 
   /**

@@ -20,6 +20,7 @@
  * `restored` is called when installing a snapshot has replaced the store.
  */
 import { assert, Rejection } from "@quorate/platform";
+import { EventMemory } from "./event-memory.ts";
 import { compareKey } from "./key-bytes.ts";
 import {
   REMOVE_RANGE_WORK,
@@ -59,8 +60,8 @@ export interface WatchHubOptions {
   readonly turnWork?: number;
   /** The maximum number of watchers. Default and upper bound: 1,000,000. */
   readonly maxWatchers?: number;
-  /** Returns the memory for one large revision's events. Beyond it, their watchers are cancelled. Default: unlimited. */
-  readonly spareBytes?: () => number;
+  /** Measures the free memory. Watchers whose events would use it up are cancelled. Default: unlimited. */
+  readonly freeBytes?: () => number;
 }
 
 export class WatchHub {
@@ -78,7 +79,7 @@ export class WatchHub {
 
   constructor(options: WatchHubOptions) {
     this.#source = options.source;
-    this.#work = new WatchBudget(options.spareBytes);
+    this.#work = new WatchBudget();
     this.#registry = new WatcherRegistry(this.#work);
     this.#turnWork = options.turnWork ?? TURN_WORK;
     this.#maxWatchers = Math.min(options.maxWatchers ?? WATCHER_COUNT, WATCHER_COUNT);
@@ -89,8 +90,10 @@ export class WatchHub {
       eventsSizeBytes: options.replayEventsSizeBytes ?? REPLAY_EVENTS_SIZE_BYTES,
     };
     assert(limits.revisionCount >= 1 && limits.watcherCount >= 1 && this.#turnWork >= 1, "a step does something");
-    this.#live = new SyncedDelivery(this.#registry, limits, this.#work, options.source.revision);
-    this.#replay = new UnsyncedReplay(this.#registry, this.#live, limits, this.#work);
+
+    const { source, freeBytes = () => Number.POSITIVE_INFINITY } = options;
+    this.#live = new SyncedDelivery(this.#registry, limits, this.#work, new EventMemory(freeBytes), source.revision);
+    this.#replay = new UnsyncedReplay(this.#registry, this.#live, limits, this.#work, new EventMemory(freeBytes));
     this.#work.renew(this.#turnWork);
   }
 

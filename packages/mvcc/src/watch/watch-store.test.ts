@@ -7,9 +7,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { deleteRange, op, put, TestStore, txn } from "../store/testing/harness.ts";
 import { LISTED_CHANGES_MAX } from "../store/write-txn.ts";
+import { RESERVE_BYTES } from "./event-memory.ts";
 import { RecordingSink, type SeenEvent } from "./testing/recording-sink.ts";
 import { WatchHub } from "./watch-hub.ts";
-import type { Watcher } from "./watcher.ts";
+import { type Watcher, WatchFilter } from "./watcher.ts";
 
 function watchAll(hub: WatchHub, sink: RecordingSink, startRevision: number): Watcher {
   return hub.create(hub.openStream(sink), {
@@ -151,10 +152,16 @@ test("a compaction is accepted immediately, but runs only after the affected eve
   assert.equal(it.store.pendingCompactions, 0);
 });
 
-test("a revision that does not fit into the memory ends its watchers, live or replayed, and a watch after it works", () => {
+/** Deleting its keys makes 6 MB of events, or 12 MB with prev_kv. */
+function storeOfLongKeys(): TestStore {
   const it = new TestStore();
-  for (let i = 0; i < 3000; i++) it.put(`k${i}`, "v");
-  const hub = new WatchHub({ source: it.store, spareBytes: () => 50_000 });
+  for (let i = 0; i < 3000; i++) it.put(`k${i}`.padEnd(2000, "."), "v");
+  return it;
+}
+
+test("a revision that does not fit into the memory ends its watchers, live or replayed, and a watch after it works", () => {
+  const it = storeOfLongKeys();
+  const hub = new WatchHub({ source: it.store, freeBytes: () => 50_000 });
   it.store.listen(hub);
   const sink = new RecordingSink();
 
@@ -176,3 +183,37 @@ test("a revision that does not fit into the memory ends its watchers, live or re
   }
   assert.deepEqual(sink.summary(later), [`${revision + 1} a=1`]);
 });
+
+for (const [what, others] of [
+  ["options", [{ prevKv: false }, { filters: WatchFilter.NoPut }]],
+  ["ranges", [{ key: Buffer.from("j") }, { key: Buffer.from("k") }]],
+] as const) {
+  test(`the events for watchers with different ${what} are added up, and count only until they are sent`, () => {
+    const it = storeOfLongKeys();
+    const sink = new RecordingSink();
+    const unsentBytes = (): number => sink.deliveries.reduce((sum, { shared }) => sum + (shared?.sizeBytes ?? 0), 0);
+    const hub = new WatchHub({ source: it.store, freeBytes: () => RESERVE_BYTES + 14_000_000 - unsentBytes() });
+    it.store.listen(hub);
+
+    const all = {
+      id: 0n,
+      key: Buffer.from("a"),
+      rangeEnd: "open",
+      startRevision: 0,
+      filters: 0,
+      prevKv: true,
+    } as const;
+    for (const other of [{}, ...others]) hub.create(hub.openStream(sink), { ...all, ...other });
+    it.store.txn(txn([op(deleteRange("k", "l"))]));
+    while (hub.step());
+    assert.deepEqual(
+      sink.deliveries.map(({ events }) => events.length),
+      [3000, 3000, 0],
+    );
+
+    sink.deliveries.length = 0;
+    const resumed = watchAll(hub, sink, it.store.revision);
+    while (hub.step());
+    assert.equal(eventsOf(sink, resumed).length, 3000);
+  });
+}

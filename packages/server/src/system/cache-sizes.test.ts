@@ -22,3 +22,9 @@ test("a container's memory limit lowers no fixed limit, because only a measureme
   t.mock.method(process, "constrainedMemory", () => 256 * MIB);
   assert.equal(fixedLimits(), unconstrained);
 });
+
+test("watch events are checked against a measurement of the moment, from the very start", () => {
+  const freeBytes = memoryLimitsFor(Number.POSITIVE_INFINITY).watchLimits!.freeBytes!();
+  assert.ok(freeBytes > 0);
+  assert.equal(Number.isFinite(freeBytes), process.platform === "linux");
+});

@@ -1,7 +1,7 @@
 /** Sizes the member's caches, and limits what clients can make it keep, by its memory limit. */
 import { getHeapStatistics } from "node:v8";
 import type { MemberOptions, MemoryMeasurement, Platform } from "@quorate/member";
-import { freeMemory } from "./free-memory.ts";
+import { freeMemory, freeMemorySync } from "./free-memory.ts";
 import { memoryLimit } from "./process-stats.ts";
 
 const MIB = 1024 * 1024;
@@ -30,8 +30,12 @@ export function memoryLimitsFor(addressBytes: number): Pick<MemberOptions, "stat
 
   return {
     stateLimits: { totalBytes, leaseBytes, measure: (done) => void measureMemory().then(done) },
-    watchLimits: { maxWatchers: Math.floor(totalBytes / WATCHER_BYTES) },
+    watchLimits: { maxWatchers: Math.floor(totalBytes / WATCHER_BYTES), freeBytes: measureFreeBytes },
   };
+}
+
+function measureFreeBytes(): number {
+  return freeMemorySync("/", { withCgroupSwap: true })?.freeBytes ?? Number.POSITIVE_INFINITY;
 }
 
 async function measureMemory(): Promise<MemoryMeasurement | null> {
