@@ -1,45 +1,24 @@
 /** Members apply a large delete or revocation within the memory limit of a small container. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import {
-  LeaseGrantRequest,
-  LeaseGrantResponse,
-  LeaseRevokeRequest,
-  LeaseRevokeResponse,
-  WatchRequest,
-  WatchResponse,
-} from "@quorate/api/messages";
+import { LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse } from "@quorate/api/messages";
 import { withoutMemoryCgroups } from "../harness/memory-cgroup.ts";
-import type { Calls } from "../harness/rpc.ts";
-import { ALL_KEYS, smallCluster } from "./small-cluster.ts";
+import { smallCluster, watchOutcome } from "./small-cluster.ts";
 
 const OPTIONS = { skip: withoutMemoryCgroups(), timeout: 540_000 };
 const isSlow = (process.env.QUORATE_SLOW_TESTS ?? "") !== "";
-
-/** Resolves with the reason for which the watch ends. */
-function watchFailure(calls: Calls, startRevision: number): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const received = ({ events, canceled, cancelReason }: WatchResponse) => {
-      if (events.length > 0) reject(new Error(`got ${events.length} events`));
-      if (canceled) resolve(cancelReason);
-    };
-    const call = calls.stream("etcdserverpb.Watch/Watch", WatchResponse, received, (error) => resolve(String(error)));
-    const request = WatchRequest.encode({ createRequest: { ...ALL_KEYS, startRevision } });
-    call.send(request, 0, request.length);
-  });
-}
 
 async function deleteAtOnce(t: TestContext, limitMiB: number, keyCount: number): Promise<void> {
   const cluster = await smallCluster(t, limitMiB);
   await cluster.fill(keyCount);
 
-  const deleteRevision = (await cluster.calls.put("other")) + 1;
-  const liveWatch = watchFailure(cluster.calls, deleteRevision);
+  const startRevision = (await cluster.calls.put("other")) + 1;
+  const liveWatch = watchOutcome(cluster.calls, { startRevision });
   assert.equal(await cluster.deleteAll(), keyCount);
 
   // The events do not fit, neither at once nor when the client comes back for them.
   assert.match(await liveWatch, /too little memory for the watch events/);
-  assert.match(await watchFailure(cluster.calls, deleteRevision), /too little memory for the watch events/);
+  assert.match(await watchOutcome(cluster.calls, { startRevision }), /too little memory for the watch events/);
 
   await assert.rejects(
     cluster.run("undelete", "big/", "--since=1h", "--yes"),

@@ -1,28 +1,39 @@
-/** Three members, each in a memory cgroup of its own, and the many small keys that fill them. */
+/** Members, each in a memory cgroup of its own, and the many small keys that fill them. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import type { TestContext } from "node:test";
 import { promisify } from "node:util";
-import { DeleteRangeRequest, DeleteRangeResponse, TxnRequest, TxnResponse } from "@quorate/api/messages";
+import {
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  type Init,
+  TxnRequest,
+  TxnResponse,
+  type WatchCreateRequest,
+  WatchRequest,
+  WatchResponse,
+} from "@quorate/api/messages";
 import { MemoryCgroup } from "../harness/memory-cgroup.ts";
 import { freePorts, MAIN, NODE, ServerProcess } from "../harness/processes.ts";
 import { Calls } from "../harness/rpc.ts";
 
 const TXN_KEYS = 125;
-const VALUE = Buffer.alloc(32, "v");
-export const ALL_KEYS: { key: Buffer; rangeEnd: Buffer } = { key: Buffer.from("big/"), rangeEnd: Buffer.from("big0") };
+const ALL_KEYS: { key: Buffer; rangeEnd: Buffer } = { key: Buffer.from("big/"), rangeEnd: Buffer.from("big0") };
 
 export interface SmallCluster {
   /** A connection to the first member. */
   readonly calls: Calls;
   /** The number of keys that `fill` has written. */
   keyCount(): number;
-  /** Puts keys under big/, with names of 67 bytes and values of 32. */
+  /** Puts keys under big/, with names of 67 bytes. */
   fill(keyCount: number, lease?: bigint): Promise<void>;
   /** Resolves with the number of deleted keys. */
   deleteAll(): Promise<number>;
-  /** Kills the last member and starts it again, so that it applies once more what it had not flushed. */
-  restartOne(): Promise<void>;
+  /**
+   * Kills the last member and starts it again, so that it applies once more what it had not flushed. Resolves with a
+   * connection to it.
+   */
+  restartOne(): Promise<Calls>;
   /** Runs a command at the last member, from outside the cgroups. Rejects if it fails. */
   run(...words: string[]): Promise<{ stdout: string; stderr: string }>;
   /** Runs `quorate space free`, and asserts that writes work afterwards. */
@@ -31,9 +42,14 @@ export interface SmallCluster {
   assertEmptyAndAlive(): Promise<void>;
 }
 
-export async function smallCluster(t: TestContext, limitMiB: number): Promise<SmallCluster> {
+export async function smallCluster(
+  t: TestContext,
+  limitMiB: number,
+  { names = ["a", "b", "c"], valueBytes = 32 }: { names?: readonly string[]; valueBytes?: number } = {},
+): Promise<SmallCluster> {
+  const value = Buffer.alloc(valueBytes, "v");
   const seats = [];
-  for (const name of ["a", "b", "c"]) seats.push({ name, ports: await freePorts() });
+  for (const name of names) seats.push({ name, ports: await freePorts() });
   const cgroups = seats.map(() => new MemoryCgroup(limitMiB));
   const starts = seats.map((seat, i, cluster) => ({ ...seat, cluster, cgroup: cgroups[i]!.directory }));
 
@@ -64,7 +80,7 @@ export async function smallCluster(t: TestContext, limitMiB: number): Promise<Sm
     async fill(keyCount, lease = 0n) {
       for (; writtenCount < keyCount; writtenCount += TXN_KEYS) {
         const keys = Array.from({ length: TXN_KEYS }, (_, i) => Buffer.from(keyOf(writtenCount + i)));
-        const success = keys.map((key) => ({ requestPut: { key, value: VALUE, lease } }));
+        const success = keys.map((key) => ({ requestPut: { key, value, lease } }));
         await calls.unary("etcdserverpb.KV/Txn", TxnRequest, TxnResponse, { success });
       }
     },
@@ -83,6 +99,7 @@ export async function smallCluster(t: TestContext, limitMiB: number): Promise<Sm
       const last = processes.at(-1)!;
       await last.kill("SIGKILL");
       processes.push(await ServerProcess.quorate({ ...starts.at(-1)!, directory: last.directory }));
+      return connect(starts.at(-1)!.ports.client);
     },
 
     async freeSpace(what) {
@@ -94,9 +111,25 @@ export async function smallCluster(t: TestContext, limitMiB: number): Promise<Sm
       for (const { ports } of starts) assert.equal(await connect(ports.client).get(keyOf(writtenCount - 1)), undefined);
 
       const killCounts = cgroups.map(({ killCount }) => killCount);
-      assert.deepEqual(killCounts, [0, 0, 0]);
+      assert.deepEqual(
+        killCounts,
+        names.map(() => 0),
+      );
     },
   };
+}
+
+/** Watches big/, and resolves with the number of its first events, or with the reason for which the watch ends. */
+export function watchOutcome(calls: Calls, options: Init<WatchCreateRequest>): Promise<string> {
+  return new Promise((resolve) => {
+    const received = ({ events, canceled, cancelReason }: WatchResponse) => {
+      if (events.length > 0) resolve(`${events.length} events`);
+      if (canceled) resolve(cancelReason);
+    };
+    const call = calls.stream("etcdserverpb.Watch/Watch", WatchResponse, received, (error) => resolve(String(error)));
+    const request = WatchRequest.encode({ createRequest: { ...ALL_KEYS, ...options } });
+    call.send(request, 0, request.length);
+  });
 }
 
 function keyOf(number: number): string {
