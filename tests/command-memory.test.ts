@@ -88,3 +88,15 @@ test("a command that cannot fit refuses, and the member goes on", OPTIONS, async
 
   await exec("put after refusal");
 });
+
+test("a delete with --prev-kv prints the keys, or refuses before it deletes any", OPTIONS, async (t) => {
+  const { exec } = await filledContainer(t);
+
+  const refused = await exec("del big/ --prefix --prev-kv", 1);
+  assert.match(refused.stderr, /not enough memory.*nothing was changed/);
+  assert.match((await exec("get big/ --prefix --count-only -w fields")).stdout, /"Count" : 200000/);
+
+  const deleted = await exec(`del big/ big/${NAMES[12_000]} --range --prev-kv`);
+  const lines = NAMES.slice(0, 12_000).map((name) => `big/${name}\n${VALUE}\n`);
+  assert.ok(deleted.stdout === `12000\n${lines.join("")}`, "del prints all keys");
+});

@@ -104,3 +104,17 @@ test("what a command allocates during a measurement is counted once", async () =
   await command.watch.measure();
   assert.equal(command.printed, "");
 });
+
+test("memory that is required in advance must fit beside the reserve, unless it is little or there is no member", async () => {
+  for (const [memberMiB, requiredMiB, hasExited] of [
+    [150, 70, false],
+    [150, 71, true],
+    [230, 7, false],
+    [0, 1000, false],
+  ] as const) {
+    const command = Object.assign(new Command(), { memberMiB });
+    await command.watch.require(requiredMiB * MIB);
+    assert.equal(command.hasExited, hasExited, `${requiredMiB} MiB`);
+    assert.equal(command.printed.includes("nothing was changed"), hasExited);
+  }
+});

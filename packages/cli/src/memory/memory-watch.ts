@@ -5,7 +5,8 @@
  *     free memory is tight     garbage is collected early
  *     it is nearly used up     the command exits, or stops as after Ctrl-C if it has begun to write
  *
- * Nothing is estimated, so only a command that does not fit is stopped. Without such a member the watch does nothing.
+ * Only `require` takes an estimate. Otherwise a command is stopped only if it does not fit. Without such a member the
+ * watch does nothing.
  */
 import type { FreeMemory } from "@quorate/server/free-memory";
 
@@ -60,10 +61,11 @@ export class MemoryWatch {
 
   /** True if `run` was called, and a member runs under the same memory limit. The command should then save memory. */
   get isActive(): boolean {
-    return this.#isStarted && this.#sharesLimit();
+    return this.#isStarted && this.sharesLimit();
   }
 
-  #sharesLimit(): boolean {
+  /** True if a member runs under the same memory limit. */
+  sharesLimit(): boolean {
     this.#isShared ??= this.#process.sharesLimitWithMember();
     return this.#isShared;
   }
@@ -73,7 +75,7 @@ export class MemoryWatch {
     this.#isStarted = true;
     await this.#process.sleep(START_MS);
 
-    while (this.#sharesLimit() && !this.#hasStoppedCommand) {
+    while (this.sharesLimit() && !this.#hasStoppedCommand) {
       await this.measure();
       await this.#process.sleep(MEASURE_MS);
     }
@@ -81,7 +83,7 @@ export class MemoryWatch {
 
   /** `run` calls this. A command that blocks the event loop from its start must await it first. Never rejects. */
   async measure(): Promise<void> {
-    if (!this.#sharesLimit()) return;
+    if (!this.sharesLimit()) return;
 
     const residentBytes = this.#process.residentBytes();
     this.#initialBytes ||= residentBytes;
@@ -109,6 +111,20 @@ export class MemoryWatch {
 
     if (freeBytes < reserveBytes && !isHarmless) this.#stopCommand(freeBytes, this.#measured.limitBytes);
     else if (freeBytes < TIGHT_BYTES) this.#limitGarbage();
+  }
+
+  /**
+   * Exits the process unless it can still allocate `sizeBytes`. A command that cannot stop halfway calls this before it
+   * writes, instead of `run`. Never rejects.
+   */
+  async require(sizeBytes: number): Promise<void> {
+    if (sizeBytes < HARMLESS_BYTES) return;
+
+    await this.measure();
+    if (this.#measured === null || this.#hasStoppedCommand) return;
+
+    const { freeBytes, limitBytes } = this.#measured;
+    if (freeBytes - sizeBytes < RESERVE_BYTES) this.#stopCommand(freeBytes, limitBytes);
   }
 
   /** From now on, a shortage calls `stop` instead of exiting, so that the command can say how far it has got. */

@@ -31,6 +31,7 @@ import { bytesOf, type KeyRange, rangeOfPrefix, type Word } from "../input-parsi
 import type { Session } from "../session.ts";
 import { leaseIdOf } from "./lease.ts";
 import { batchesIn, encodePage, isWholeRange, type PagedRange, piecesOf, readInPages } from "./paged-range.ts";
+import { deletePiecesOf, requireMemoryForKeys } from "./previous-values.ts";
 import { BOUND_FLAGS, boundOf, isLinearizable, revisionWithin } from "./staleness-flags.ts";
 
 const FILE_FLAGS: readonly Flag[] = [
@@ -372,7 +373,18 @@ export const del: CtlCommand = {
   ],
   async run(session, operands) {
     const request = await deleteRequest(session.values, operands, session.io.err);
-    session.print(deleteResult(await session.call(methods.deleteRange, request)));
+    const cluster = await session.connect();
+    const { io, printer } = session;
+
+    const returnsRange = request.prevKv === true && request.rangeEnd!.length > 0;
+    if (returnsRange && io.memory?.sharesLimit()) await requireMemoryForKeys(cluster, request, io.memory);
+
+    const response = await session.call(methods.deleteRange, request);
+    // The printer rejects this format, and names the others.
+    if (printer.format === "table") return printer.print(deleteResult(response));
+
+    for (const piece of deletePiecesOf(response, printer))
+      io.out(typeof piece === "string" ? Buffer.from(piece) : piece);
   },
 };
 

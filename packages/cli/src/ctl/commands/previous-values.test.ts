@@ -1,0 +1,33 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type DeleteRangeResponse, KeyValue, ResponseHeader } from "@quorate/api/messages";
+import { Printer } from "../../command-line/result-printer.ts";
+import { deleteResult } from "./key-value.ts";
+import { deletePiecesOf } from "./previous-values.ts";
+
+function responseOf(deleted: number, value: Buffer): DeleteRangeResponse {
+  const prevKvs = Array.from({ length: deleted }, (_, i) => ({ ...KeyValue.zero(), key: Buffer.from(`k${i}`), value }));
+  return { header: { ...ResponseHeader.zero(), revision: 7 }, deleted, prevKvs };
+}
+
+for (const format of ["simple", "fields", "json", "protobuf"]) {
+  test(`the pieces of a delete print the same bytes as one response: ${format}`, () => {
+    const value = Buffer.from("[{}]\xff", "latin1");
+    const withoutKeys = { ...responseOf(3, value), prevKvs: [] };
+
+    for (const response of [withoutKeys, ...[0, 1, 700].map((count) => responseOf(count, value))]) {
+      const whole: Uint8Array[] = [];
+      const printer = new Printer(format, false, (bytes) => whole.push(bytes));
+      printer.print(deleteResult(response));
+
+      const pieces = Array.from(deletePiecesOf(response, printer), (piece) => Buffer.from(piece));
+      assert.deepEqual(Buffer.concat(pieces), Buffer.concat(whole));
+    }
+  });
+}
+
+test("large values are printed a few at a time", () => {
+  const printer = new Printer("simple", false, () => {});
+  const pieces = Array.from(deletePiecesOf(responseOf(50, Buffer.alloc(100_000)), printer));
+  assert.ok(pieces.every(({ length }) => length < 400_000));
+});
