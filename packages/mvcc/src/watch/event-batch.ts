@@ -63,6 +63,9 @@ export class EventBatch {
   readonly #memory: EventMemory;
   /** True if the packs were dropped for lack of memory. */
   #hasOverflowed = false;
+  /** The kinds of events that were packed or dropped. */
+  #hasPuts = false;
+  #hasDeletes = false;
 
   constructor(first: ChangeEvent, memory: EventMemory) {
     this.#memory = memory;
@@ -106,6 +109,10 @@ export class EventBatch {
 
   #composePacked(from: number, variant: number, source: WatchSource, work: WatchBudget): SharedEvents | null {
     if (this.#events.length > 0) this.#events = this.#pack(this.#events);
+
+    const wantsPuts = this.#hasPuts && isWanted(false, variant);
+    const wantsDeletes = this.#hasDeletes && isWanted(true, variant);
+    if (!wantsPuts && !wantsDeletes) return NO_EVENTS;
     if (this.#hasOverflowed) return TOO_MANY_EVENTS;
 
     if (!this.#unfinished?.isOf(from, variant))
@@ -117,6 +124,9 @@ export class EventBatch {
 
   /** Moves the events into a new EventPack, which stores them compactly in typed arrays. Returns an empty list. */
   #pack(events: readonly ChangeEvent[]): ChangeEvent[] {
+    this.#hasPuts ||= events.some(({ isDelete }) => !isDelete);
+    this.#hasDeletes ||= events.some(({ isDelete }) => isDelete);
+
     if (this.#memory.isExhausted) {
       this.#hasOverflowed = true;
       this.#packs = [];

@@ -217,3 +217,22 @@ for (const [what, others] of [
     assert.equal(eventsOf(sink, resumed).length, 3000);
   });
 }
+
+test("a watcher that filters out deletes outlives a delete that does not fit, but not one with a put", () => {
+  for (const hasPut of [false, true]) {
+    const it = storeOfLongKeys();
+    const hub = new WatchHub({ source: it.store, freeBytes: () => 0 });
+    it.store.listen(hub);
+    const sink = new RecordingSink();
+    const range = { id: 0n, key: Buffer.from("a"), rangeEnd: "open", startRevision: 0, prevKv: false } as const;
+    const watcher = hub.create(hub.openStream(sink), { ...range, filters: WatchFilter.NoDelete });
+
+    const puts = hasPut ? [op(put("b", "1"))] : [];
+    it.store.txn(txn([op(deleteRange("k", "l")), ...puts]));
+    it.put("a", "1");
+    while (hub.step());
+
+    const { revision } = it.store;
+    assert.deepEqual(sink.summary(watcher), [hasPut ? `compacted ${revision}` : `${revision} a=1`]);
+  }
+});
