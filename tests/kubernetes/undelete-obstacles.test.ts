@@ -10,7 +10,7 @@ import { ControlPlane, LEAN_API_SERVER } from "./control-plane.ts";
 import { Shell, shown } from "./undelete-shell.ts";
 
 interface ApiObject {
-  readonly metadata: { resourceVersion: string; labels?: object };
+  readonly metadata: { uid: string; resourceVersion: string; labels?: object };
   readonly spec: object;
 }
 
@@ -134,13 +134,17 @@ describe("an undo that meets an obstacle", { skip: without("kube-apiserver", "ku
     const key = "/registry/configmaps/newline/settings";
     await shell.type("kubectl create namespace newline && kubectl create configmap settings -n newline");
     const revert = await revertToNow("newline");
+    const original = (await get("/api/v1/namespaces/newline/configmaps/settings"))!;
 
     await shell.type(`quorate get ${key} --print-value-only | quorate put ${key}`);
     await shell.type("kubectl get configmaps -n newline", 1);
-    assert.match((await shell.type(revert, 1)).stdout, /"quorate del" them first/);
+    assert.match((await shell.type(revert, 1)).stdout, /repair them \(docs\/guides\/undelete-kubernetes.md\)/);
 
-    await shell.type(`quorate del ${key}`);
-    await revertInOneRun(revert);
+    const repair = shown("--raw").replaceAll("shop", "newline").replace("1234", original.metadata.resourceVersion);
+    await shell.type(repair);
     assert.match((await shell.type("kubectl get configmaps -n newline")).stdout, /^settings /m);
+
+    // With another UID, Kubernetes would delete what the object owns.
+    assert.equal((await get("/api/v1/namespaces/newline/configmaps/settings"))!.metadata.uid, original.metadata.uid);
   });
 });

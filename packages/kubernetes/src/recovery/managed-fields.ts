@@ -28,7 +28,7 @@ export interface ManagedFields {
 /** Paths from the root of a tree, each as a JSON array. */
 type Fields = ReadonlySet<string>;
 
-/** Matches such a path. Controllers add these fields to the objects of others. */
+/** Matches the paths of the fields that controllers add to the objects of others. */
 const KEPT_BY_REVERT = /^\["f:metadata","f:(finalizers|ownerReferences)"/;
 
 export function awaitsManagers(entries: readonly ManagedFields[] = []): boolean {

@@ -204,6 +204,18 @@ describe("an object whose stored version is not served", () => {
     assert.match(urls[0]!, /^\/apis\/resource.k8s.io\/v3\/namespaces\/shop\/templates\?.*fieldValidation=Strict/);
   });
 
+  it("may lose no field either if it is a custom resource whose version the plan has changed", async () => {
+    const widget = "example.com/widgets/shop/a";
+    const old = { apiVersion: "example.com/v1beta1", kind };
+    const store = new Store().put("namespaces/shop").put(widget, old).put(`${widget}2`, old);
+    store.put(DEFINITION, { spec: { versions: [{ name: "v3", served: true }] } });
+    store.put(widget, { apiVersion: "example.com/v3", kind, spec: 1 }).remove(`${widget}2`);
+
+    const { writes, urls } = await serving("example.com").run(store.revert(4));
+    const strictCount = urls.filter((url) => url.includes("fieldValidation=Strict")).length;
+    assert.equal(strictCount, 2, writes.join());
+  });
+
   it("is deleted through a served one, but not written, if it is a custom resource", async () => {
     const store = new Store().put("namespaces/shop").put(path, { apiVersion: "example.com/v1beta1", kind });
     const deleting = await serving("example.com").run(store.revert(2));

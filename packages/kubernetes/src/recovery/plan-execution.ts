@@ -202,7 +202,8 @@ class Execution {
     const isBuiltIn = typeOfKind(object.apiVersion, object.kind) !== null;
     if (isOtherVersion && !isBuiltIn) throw notServed(object);
 
-    const query = isOtherVersion ? AS_UNDO_MANAGER + REJECTING_UNKNOWN_FIELDS : AS_UNDO_MANAGER;
+    const mayLoseFields = isOtherVersion || step.isInOtherVersion === true;
+    const query = mayLoseFields ? AS_UNDO_MANAGER + REJECTING_UNKNOWN_FIELDS : AS_UNDO_MANAGER;
     const body = { ...object, apiVersion };
     if (step.action === "create") return this.#send("POST", (await this.#collectionOf(step)) + query, body);
     return this.#send("PUT", (await this.#urlOf(step)) + query, body);

@@ -13,6 +13,8 @@ export interface CreateStep {
   readonly object: ApiObject;
   /** The `managedFields` to restore after the object is created. */
   readonly managers: readonly ManagedFields[];
+  /** True if `object` has another API version than it was stored in. Default: false. */
+  readonly isInOtherVersion?: boolean;
   readonly deletion: Deletion;
 }
 
@@ -25,7 +27,7 @@ interface PresentStep {
   readonly definition: ApiObject | undefined;
 }
 
-export interface UpdateStep extends PresentStep, Pick<CreateStep, "object" | "managers"> {
+export interface UpdateStep extends PresentStep, Pick<CreateStep, "object" | "managers" | "isInOtherVersion"> {
   readonly action: "update";
 }
 
@@ -79,15 +81,18 @@ export class Plan {
     this.isComplete = false;
   }
 
-  /** Adds an update, unless its version is not served, or it would drop fields which this release cannot write. */
+  /** Adds an update, or records why it is impossible. */
   update(step: Omit<UpdateStep, "action">): void {
-    const hasUnknownFields = [step.object, step.present].some(
-      (each) => inlineOf(withoutUnknownFields(each)) !== inlineOf(each),
-    );
-    const isServed = servedVersionOf(step.object, step.definition) !== null;
-
-    if (hasUnknownFields) this.miss(step.place, "they have fields that this release does not know");
-    else if (!isServed) this.miss(step.place, NOT_SERVED);
-    else this.steps.push({ action: "update", ...step });
+    const obstacle = obstacleTo(step);
+    if (obstacle === null) this.steps.push({ action: "update", ...step });
+    else this.miss(step.place, obstacle);
   }
+}
+
+/** Returns why an update cannot be written, as a clause about several objects, or null. */
+export function obstacleTo({ object, present, definition }: Omit<UpdateStep, "action">): string | null {
+  const hasUnknownFields = [object, present].some((each) => inlineOf(withoutUnknownFields(each)) !== inlineOf(each));
+  if (hasUnknownFields) return "they have fields that this release does not know";
+
+  return servedVersionOf(object, definition) === null ? NOT_SERVED : null;
 }

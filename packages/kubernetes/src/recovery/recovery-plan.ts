@@ -214,7 +214,10 @@ class Planner {
     if (unknownFields.length > 0) context.lack(`it loses fields that this release does not know: ${unknownFields}`);
 
     ruleOf(place).prepare?.(object, context);
-    this.#plan.steps.push({ action: "create", place, object, managers: before.metadata.managedFields ?? [], deletion });
+
+    const managers = before.metadata.managedFields ?? [];
+    const isInOtherVersion = object.apiVersion !== before.apiVersion;
+    this.#plan.steps.push({ action: "create", place, object, managers, isInOtherVersion, deletion });
   }
 
   /** The garbage collector would delete an object whose owners' UIDs are all gone. */

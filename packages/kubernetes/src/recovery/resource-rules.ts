@@ -86,7 +86,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ["roles", {}],
   ["*", {}],
   ["deployments", { prepare: ({ metadata }) => remove(metadata.annotations, DEPLOYMENT_REVISION) }],
-  ["statefulsets", { refuse: adoptsSurplusPods }],
+  ["statefulsets", { refuse: refuseToAdoptSurplusPods }],
   ["daemonsets", {}],
   ["replicasets", {}],
   ["controllers", {}],
@@ -286,7 +286,7 @@ export function ordinalsOf({ spec }: ApiObject): { start: number; end: number } 
 }
 
 /** `kubectl delete --cascade=orphan` leaves the Pods, and a new StatefulSet adopts them and then scales down. */
-function adoptsSurplusPods(set: ApiObject, { podOrdinals }: Context): string | false {
+function refuseToAdoptSurplusPods(set: ApiObject, { podOrdinals }: Context): string | false {
   if (!deletesClaimsWhenScaled(set)) return false;
 
   const { start, end } = ordinalsOf(set);

@@ -108,7 +108,17 @@ describe("an object that exists at both moments", () => {
     assert.deepEqual(actionsWith({ ...kubectl, subresource: "status" }), []);
     assert.deepEqual(actionsWith({ ...kubectl, fieldsV1: { "f:metadata": { "f:finalizers": { 'v:"a"': {} } } } }), []);
     assert.deepEqual(actionsWith(kubectl, CLAIM), []);
+    assert.deepEqual(actionsWith(kubectl, "pods/shop/a", { uid: "new" }), []);
     assert.deepEqual(actionsWith(kubectl, SETTINGS, ownedBy(WEB)), []);
+  });
+
+  it("holds up no plan if only its managers differ, and it cannot be written", () => {
+    const fields = { spec: 1, "unknown field 17": 1 };
+    const managedFields = [{ manager: "kubectl", operation: "Apply", fieldsV1: { "f:spec": { "f:a": {} } } }];
+    const plan = revertedObject(WEB, [fields], [fields, { managedFields }]);
+
+    assert.deepEqual([plan.actions, plan.isComplete], [[], true]);
+    assert.match(plan.why(WEB), /only their field managers differ/);
   });
 
   it("gets its status back if that is data", () => {
@@ -168,7 +178,8 @@ describe("an object that exists at both moments", () => {
         (store) => store.write(SETTINGS, value),
       );
       assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
-      assert.match(plan.why(SETTINGS), /"quorate del" them first/);
+      assert.match(plan.why(SETTINGS), /cannot be read: .*repair them/);
+      assert.doesNotMatch(plan.why(SETTINGS), /quorate del/);
     }
   });
 
@@ -289,6 +300,14 @@ describe("a newer object", () => {
 
       const changed = reverted(prepare, (store) => store.put(web, onPort(30081)).put(renamed, onPort(30080)));
       assert.deepEqual(changed.actions, [`delete ${renamed}`, `update ${web}`]);
+    });
+
+    it("keeps serving until the writes before the Services are done", () => {
+      const plan = reverted(
+        (store) => prepare(store).put(CLAIM),
+        (store) => store.remove(web).remove(CLAIM).put(renamed, onPort(30080)),
+      );
+      assert.deepEqual(plan.actions, [`create ${CLAIM}`, `delete ${renamed}`, `create ${web}`]);
     });
 
     it("is deleted last, and keeps its port, if it owns another object or has a finalizer", () => {

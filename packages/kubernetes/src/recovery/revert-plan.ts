@@ -6,14 +6,14 @@
  *     exists   differs   updated, but for what revert-rules.ts keeps
  *     absent   exists    deleted, unless that would take data or older objects along
  *
- * Deletions come last, except that of an object without data which would make a write fail.
+ * Deletions come last. Only a quota, or a Service whose address is needed, is deleted before the writes that it may block.
  * What a controller maintains is left to it. Only differences are planned, so a stopped run can be planned again.
  */
 import { inlineOf } from "../decoding/yaml.ts";
 import type { Decode, Version } from "./deletion-history.ts";
 import { awaitsManagers, haveSameManagers } from "./managed-fields.ts";
 import { type ApiObject, contentOf, isBeingDeleted, isEphemeral, objectOf } from "./object-fields.ts";
-import { type DeleteStep, Plan, type Step } from "./plan.ts";
+import { type DeleteStep, obstacleTo, Plan, type Step } from "./plan.ts";
 import { planRecovery } from "./recovery-plan.ts";
 import { byRank } from "./resource-rules.ts";
 import {
@@ -67,6 +67,9 @@ interface Dependent {
 }
 
 const OWN_DATA = "they are newer, but own data or older objects. Delete them yourself";
+/** Deleting the key instead would bypass the finalizers, and Kubernetes would then delete the object's volume or Pods. */
+const CORRUPT_VALUE_ADVICE =
+  "If the API server cannot read them either, repair them (docs/guides/undelete-kubernetes.md)";
 
 /** `versions` are those that the selection's filter accepts. They are sorted by key, and are iterated several times. */
 export function planRevert(selection: Selection, versions: Iterable<StateVersion>, decode: Decode): Plan | Refusal {
@@ -94,7 +97,7 @@ class RevertPlanner {
   /** The objects that were written since the moment, and whose owners cannot be read. Found with `#dependents`. */
   readonly #unreadable: Place[] = [];
   /** The paths of the objects to delete that may go before the writes. Their addresses count as free. */
-  readonly #expendable = new Set<string>();
+  readonly #deletableEarly = new Set<string>();
 
   constructor(selection: Selection, versions: Iterable<StateVersion>, decode: Decode) {
     this.#selection = selection;
@@ -127,19 +130,23 @@ class RevertPlanner {
     const deletions = plan.steps.filter((step) => step.action === "delete");
     const writes = plan.steps.filter((step) => "object" in step);
 
-    const first: DeleteStep[] = [];
+    const early: DeleteStep[] = [];
     const last: DeleteStep[] = [];
     for (const step of deletions.sort(byRank).reverse()) {
-      const obstruction = this.#expendable.has(step.place.path) ? obstructionOf(step, writes) : undefined;
+      const obstruction = this.#deletableEarly.has(step.place.path) ? obstructionOf(step, writes) : undefined;
       if (obstruction === undefined) {
         last.push(step);
       } else {
-        first.push(step);
+        early.push(step);
         plan.note(step.place, `it is deleted first, because ${obstruction}`);
       }
     }
 
-    return [...first, ...[...creations, ...changes].sort(byRank), ...last];
+    // A Service goes only just before its successor comes, so that it keeps serving if an earlier write fails.
+    const services = early.filter(({ place }) => place.resource === SERVICES);
+    const quotas = early.filter(({ place }) => place.resource !== SERVICES);
+    const ranked = [...services, ...creations, ...changes].sort(byRank);
+    return [...quotas, ...ranked, ...last];
   }
 
   /** Collects what other objects refer to, and checks that there is something to go back to. */
@@ -173,7 +180,7 @@ class RevertPlanner {
   /** Yields a history in which all that has vanished since the moment was deleted at once, at an unknown time. */
   *#asDeletions(): Generator<Version> {
     for (const { place, past, present } of this.#pairs()) {
-      if (this.#expendable.has(place.path)) continue;
+      if (this.#deletableEarly.has(place.path)) continue;
 
       if (present !== undefined) {
         yield { ...present, createRevision: 1, tag: "outside" };
@@ -197,7 +204,10 @@ class RevertPlanner {
     const decoded = this.#decode(present.key, present.value, present.modRevision);
     const isNoObject = decoded.kind !== "encrypted" && objectOf(decoded) === undefined;
     const wasOverwritten = isNoObject && past !== undefined && this.#objectOf(past) !== undefined;
-    if (wasOverwritten) return plan.miss(place, 'their values are no objects any more. "quorate del" them first');
+    if (wasOverwritten) {
+      const why = decoded.kind === "unknown" ? decoded.why : "they are not objects";
+      return plan.miss(place, `they cannot be read: ${why}. ${CORRUPT_VALUE_ADVICE}`);
+    }
 
     const now = this.#readWhole(place, present, plan);
     if (now === undefined) return;
@@ -227,6 +237,9 @@ class RevertPlanner {
     // The API server chooses the version in which it stores an object, so no write brings that back.
     const differs = inlineOf(object) !== inlineOf({ ...contentOf(now, definition), apiVersion: object.apiVersion });
 
+    const isInOtherVersion = object.apiVersion !== then.apiVersion;
+    const update = { place, present: now, definition, object, managers, isInOtherVersion };
+
     const isLeftToController = this.#isMaintained(place, now) || isMaintained(place, then);
     if (isBeingDeleted(now)) {
       if (isLeftToController || isBeingDeleted(then)) plan.leaveOut(place, "they are being deleted");
@@ -247,16 +260,23 @@ class RevertPlanner {
     } else if (differs && deletesClaims(place, object, now)) {
       return plan.miss(place, "with fewer or other replicas they would delete claims. Scale them down yourself");
     } else if (differs) {
-      return plan.update({ place, present: now, definition, object, managers });
+      return plan.update(update);
     }
 
     // A manager that has applied the same values shares those fields, and the next deployment conflicts with it.
     const hasOtherManagers = !haveSameManagers(managers, now.metadata.managedFields);
     if (awaitsManagers(now.metadata.managedFields)) {
       plan.steps.push({ action: "finish", place, present: now, managers });
-    } else if (hasOtherManagers && !isLeftToController && !isStorage(place)) {
-      plan.update({ place, present: now, definition, object, managers });
+      return;
     }
+
+    const staysAsItIs = isLeftToController || isStorage(place) || isOtherRun;
+    if (!hasOtherManagers || staysAsItIs) return;
+
+    // The managers alone are not worth holding up the rest of the plan.
+    const obstacle = obstacleTo(update);
+    if (obstacle === null) plan.update(update);
+    else plan.leaveOut(place, `only their field managers differ, and ${obstacle}`);
   }
 
   #planDeletion(place: Place, now: ApiObject, plan: Plan): void {
@@ -283,7 +303,7 @@ class RevertPlanner {
     // A finalizer, such as a load balancer's, keeps the object and its addresses for an unknown time.
     const vanishesAtOnce = (now.metadata.finalizers ?? []).length === 0;
     const ownsNoData = unknown.length === 0 && dependents.every(({ path }) => path.startsWith("endpointslices/"));
-    if (mayObstruct(place) && vanishesAtOnce && ownsNoData) this.#expendable.add(place.path);
+    if (mayObstruct(place) && vanishesAtOnce && ownsNoData) this.#deletableEarly.add(place.path);
   }
 
   /** The Endpoints of a Service with a selector have a controller, but no reference to it. */
