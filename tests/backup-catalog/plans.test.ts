@@ -37,6 +37,9 @@ testInDirectoryAndBucket(
     const error = await machine.type(`quorate get 'my key' --rev ${revision} ${machine.connection}`, { code: 1 });
     assert.match(await machine.type(printed(error, /^ {2}(.* && .*)/m)), /\nmy key\nfirst\n$/);
 
+    const raw = await machine.type(`quorate get 'my key' --raw --rev ${revision} ${machine.connection}`, { code: 1 });
+    assert.match(await machine.type(printed(raw, /^ {2}(.* && .*)/m)), /(?<!my key)\nfirst$/);
+
     // The snapshot is gone again, or the second export would refuse to overwrite it.
     const sorted = `quorate get my --prefix --order DESCEND -w json --rev ${revision} ${machine.connection}`;
     const advice = await machine.type(sorted, { code: 1 });

@@ -8,7 +8,7 @@ import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
 
 /** The flags of `get` that select keys, or what is printed of them. */
-const SELECTING_SWITCHES = ["prefix", "from-key", "keys-only", "print-value-only", "count-only", "hex"];
+const SELECTING_SWITCHES = ["prefix", "from-key", "keys-only", "print-value-only", "count-only", "hex", "raw"];
 
 /** The flags of `get` that do not work with --from. */
 const QUERY_FLAGS = ["order", "sort-by", "min-create-rev", "max-create-rev", "min-mod-rev", "max-mod-rev"];
