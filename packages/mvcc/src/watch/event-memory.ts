@@ -10,7 +10,7 @@ const MIB = 1024 * 1024;
 /** A pass may take this much before the first measurement, and between any two. An ordinary pass needs none. */
 export const UNMEASURED_BYTES: number = 4 * MIB;
 /** Stays free for what is taken between two measurements, and for the member's other work. */
-export const RESERVE_BYTES: number = 16 * MIB;
+export const RESERVE_BYTES: number = 24 * MIB;
 /** The next measurement is due after this share of the spare memory, so that ample memory is measured once. */
 const MEASURED_SHARE = 1 / 4;
 
