@@ -114,7 +114,13 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
     await node.type("rm -r /var/lib/etcd; mv /etc/kubernetes/etcd.yaml /etc/kubernetes/manifests");
 
     const status = await node.typeUntil(`${GUIDE.line("quorate cluster status")} || true`, /began empty/);
-    await node.type(`${printedIn(status, "quorate cluster restore")} --yes`);
+
+    // The bucket also has the history from before the first lost disk.
+    const dryRun = printedIn(status, "quorate cluster restore");
+    assert.match(dryRun, / --dry-run$/);
+    await node.type(dryRun);
+
+    await node.type(dryRun.replace(GUIDE.inline("--dry-run"), "--yes"));
     await node.typeUntil(PROBES);
     assert.equal(await valueAt(node, "k"), "newer");
   });
