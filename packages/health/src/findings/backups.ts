@@ -115,7 +115,8 @@ function emptyStartFindings(backupMembers: readonly BackupMember[]): Finding[] {
 
   // The fullest history is only a guess, and the plan of its restore lists the others.
   const effect = "Other clusters have backups there too. The dry run lists them: choose one, and leave out --dry-run.";
-  return [finding("began-empty", title, { effect, clusterCommand: `${clusterCommand} --dry-run` })];
+  const brief = { advice: effect };
+  return [finding("began-empty", title, { effect, brief, clusterCommand: `${clusterCommand} --dry-run` })];
 }
 
 /** Reports a copy, as from the rehearsal of a restore, that was started with the destination of its original. */
