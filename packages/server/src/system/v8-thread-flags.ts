@@ -15,19 +15,26 @@ const { setFlagsFromString } = process.getBuiltinModule("node:v8");
 export function disableV8HelperThreads(): void {
   setFlagsFromString("--no-parallel-scavenge");
   setFlagsFromString("--no-concurrent-sparkplug");
+
   const major = Number.parseInt(process.versions.node, 10);
-  if (major >= 24) stopBackgroundCodeBuilds();
-  // Before Node 24, turn off V8's Maglev compiler instead. (Node 20 has none, and Node 22 turns it off by default from
-  // 22.9 on.) On these versions, the flags of `stopBackgroundCodeBuilds` would make Node recompile its own modules,
-  // which takes as long as starting Node.
+  if (major >= 24 && !mayHaveOtherThreads()) stopBackgroundCodeBuilds();
+  // Beside other threads, and before Node 24, turn off V8's Maglev compiler instead. (Node 20 has none, and Node 22 turns
+  // it off by default from 22.9 on.) On these versions, the flags of `stopBackgroundCodeBuilds` would make Node
+  // recompile its own modules, which takes as long as starting Node.
   else if (major > 20) setFlagsFromString("--no-maglev");
+}
+
+/** A module that Node loads before the program may have started a thread, as the loader of Yarn's Plug'n'Play does. */
+function mayHaveOtherThreads(): boolean {
+  const options = [...process.execArgv, process.env.NODE_OPTIONS ?? ""].join(" ");
+  return /(^|[\s"])(-r|--require|--import|--loader|--experimental[-_]loader)\b/.test(options);
 }
 
 /**
  * Stops V8's Maglev compiler from building code on background threads. V8 reads --maglev-build-code-on-background twice
  * per function: on the background thread, and when the main thread takes the result. If the flag has changed in
  * between, V8 aborts ("Check failed: !deopt_data.is_null()"). Pending compilations are therefore finished first, with a
- * V8 intrinsic.
+ * V8 intrinsic. That reaches only those of the calling thread.
  */
 function stopBackgroundCodeBuilds(): void {
   const { Script } = process.getBuiltinModule("node:vm");
