@@ -163,7 +163,7 @@ function prune(modules: string): void {
 
 /**
  * Archives the directory with GNU tar, so that owners, dates and file order do not depend on the machine.
- * @param level the compression level, 0 to 9
+ * @param level the compression level, 0 to 9. With 0, the bytes depend on how the pipe from tar splits its output.
  */
 export async function pack(directory: string, file: string, level = 6): Promise<void> {
   // The date that npm gives to the files of packages.

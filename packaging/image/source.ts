@@ -19,8 +19,8 @@ export async function writeImageSource(out: string): Promise<void> {
   try {
     mkdirSync(join(scratch, ARCHIVE));
     for (const [name, file] of debianSources()) copyFileSync(file, join(scratch, ARCHIVE, name));
-    // The files are compressed already.
-    await pack(join(scratch, ARCHIVE), join(out, `${ARCHIVE}.tar.gz`), 0);
+    // The files are compressed already, but level 0 would not give the same bytes twice.
+    await pack(join(scratch, ARCHIVE), join(out, `${ARCHIVE}.tar.gz`), 1);
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
