@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { MAIN, NODE, ServerProcess, until } from "./harness/processes.ts";
 
-/** Loaded before the command. It prints whether V8 rejected the cached code, and exits. */
+/** Runs the command, prints whether V8 rejected the cached code, and exits. A preloaded module would change V8's flags. */
 const REPORTER = `
   const vm = process.getBuiltinModule("node:vm");
   vm.Script = class extends vm.Script {
@@ -17,7 +17,8 @@ const REPORTER = `
       process.getBuiltinModule("node:fs").writeSync(1, "rejected: " + this.cachedDataRejected);
       process.exit();
     }
-  };`;
+  };
+  await import(process.argv[1]);`;
 
 /** The name of a cache file. An unfinished file has another dot, before the process ID. */
 const SAVED_CACHE = /^server-\w+\.cjs-v[\d.]+-[^.]+$/;
@@ -33,7 +34,7 @@ test("V8 accepts the code that a member has cached for the next start", { skip }
     rmSync(directory, { recursive: true, force: true });
   });
   await until("the cache is saved", () => readdirSync(directory).some((name) => SAVED_CACHE.test(name)));
-  const args = ["--import", `data:text/javascript,${encodeURIComponent(REPORTER)}`, MAIN, "serve", "--version"];
+  const args = ["--input-type=module", "--eval", REPORTER, MAIN, "serve", "--version"];
   const output = execFileSync(NODE, args, { env: { ...process.env, ...environment }, encoding: "utf8" });
   assert.equal(output, "rejected: false");
 });
