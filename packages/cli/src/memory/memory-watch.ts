@@ -89,7 +89,7 @@ export class MemoryWatch {
     this.#initialBytes ||= residentBytes;
     const free = await this.#process.freeMemory();
 
-    // A measurement takes several turns, and may or may not include what the process has allocated in those.
+    // A measurement may take several turns, and may or may not include what the process has allocated in those.
     const isExact = this.#process.residentBytes() - residentBytes <= TOLERANCE_BYTES;
     if (isExact || this.#measured === null) this.#measured = free && { ...free, residentBytes };
 

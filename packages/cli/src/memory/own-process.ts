@@ -8,7 +8,11 @@ export function ownProcess(printError: (text: string) => void): WatchedProcess {
 
   return {
     sharesLimitWithMember,
-    freeMemory: async () => (await import("@quorate/server/free-memory")).freeMemory("/", { withCgroupSwap: true }),
+    async freeMemory() {
+      // Reading the files over several turns would give a figure that is stale while a large response arrives.
+      const { freeMemorySync } = await import("@quorate/server/free-memory");
+      return freeMemorySync("/", { withCgroupSwap: true });
+    },
     residentBytes,
     heapBytes() {
       const { used_heap_size, external_memory } = process.getBuiltinModule("node:v8").getHeapStatistics();

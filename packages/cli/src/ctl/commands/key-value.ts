@@ -148,7 +148,7 @@ async function rangeOfCluster(session: Session, request: ReturnType<typeof getRe
   if (!values.isTrue("stream")) {
     // Elsewhere, `get` sends the one request that etcdctl sends.
     const mustSaveMemory = bound === undefined && isWholeRange(request) && session.io.memory?.isActive === true;
-    if (mustSaveMemory) return readInPages(await session.connect(), request);
+    if (mustSaveMemory) return readInPages(await session.connect(), request, () => session.io.memory?.check());
 
     return session.call(methods.range, request, { isSerializable: request.serializable, bound });
   }

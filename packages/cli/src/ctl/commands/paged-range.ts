@@ -34,11 +34,18 @@ export function isWholeRange(request: Init<RangeRequest>): boolean {
 }
 
 /** Reads a request for which {@link isWholeRange} holds, at one revision. Rejects with StoreError. */
-export async function readInPages(cluster: Cluster, request: Init<RangeRequest>): Promise<PagedRange> {
+export async function readInPages(
+  cluster: Cluster,
+  request: Init<RangeRequest>,
+  onPage: () => void,
+): Promise<PagedRange> {
   const first = await firstPageOf(cluster, request);
 
   const laterPages: Uint8Array[] = [];
-  for await (const kvs of pagesAfter(cluster, request, first)) laterPages.push(encodePage(kvs));
+  for await (const kvs of pagesAfter(cluster, request, first)) {
+    onPage();
+    laterPages.push(encodePage(kvs));
+  }
   return { ...first, more: false, laterPages };
 }
 
