@@ -233,6 +233,20 @@ test("a write that was lost with the leader fails once the next leader has commi
   assert.ok(outcome.error instanceof UnknownOutcomeError, String(outcome.error));
 });
 
+test("a slow write is not taken for lost while its large response arrives after that of a later request", async () => {
+  const setup = setUp({ urls: [A] });
+  const member = await serving(setup);
+  member.answers.set("Put", { prevKv: { value: new Uint8Array(20_000_000) } });
+  member.serviceMs = 900;
+  member.tripMs = 400;
+  const outcome = call(setup, put, { timeoutMs: 60_000 });
+  await setup.platform.passes(1000);
+
+  member.serviceMs = 0;
+  await setup.platform.passes(30_000);
+  assert.ok(outcome.value !== undefined, String(outcome.error));
+});
+
 test("the client waits for a slow response if the member is alive", async () => {
   const setup = setUp({ urls: [A] });
   const member = await serving(setup);

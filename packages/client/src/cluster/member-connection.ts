@@ -377,7 +377,10 @@ class LivenessMonitor {
     if (this.#timer === null) return;
     this.#lateTimer = this.#platform.timers.after(LATE_MS, () => {
       this.#isAskingLog = false;
-      if (this.promptCount > 0 && this.#promptEndedCount === endedCount) this.#end("the member has lost the request");
+
+      // A large response, such as that of a delete with its previous values, takes longer to arrive than the probe's.
+      const isAnswered = this.#promptEndedCount !== endedCount || this.#rpc.isReceivingUnaryResponse;
+      if (this.promptCount > 0 && !isAnswered) this.#end("the member has lost the request");
     });
   }
 

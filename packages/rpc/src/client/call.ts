@@ -82,6 +82,11 @@ export class ClientCall implements Timed {
     this.#handler = handler;
   }
 
+  /** True if this is a unary call, and its response has begun to arrive. */
+  get hasUnaryResponseBegun(): boolean {
+    return this.#done !== null && this.headers !== null;
+  }
+
   get queuedBytes(): number {
     let bytes = this.#stream?.sending?.bytes ?? 0;
     for (const message of this.#early ?? []) bytes += message.length;
@@ -223,6 +228,10 @@ export class ClientStream extends GrpcStream {
   constructor(connection: CallConnection, id: number, sendWindow: number, nowMs: number, call: ClientCall) {
     super(connection, id, sendWindow, nowMs);
     this.#call = call;
+  }
+
+  get hasUnaryResponseBegun(): boolean {
+    return this.#call.hasUnaryResponseBegun;
   }
 
   send(buffer: Uint8Array, start: number, end: number): boolean {

@@ -99,6 +99,11 @@ export class RpcClient {
     return count;
   }
 
+  /** True if the response to a unary call has begun to arrive, and is not complete. Visits every running call. */
+  get isReceivingUnaryResponse(): boolean {
+    return [...this.#connections.members].some((each) => (each as ClientConnection).isReceivingUnaryResponse);
+  }
+
   /**
    * Starts a unary call. `message` must not be mutated before `done` is called. Throws InvalidMetadata; all other
    * errors, including a closed client and too many pending calls, are passed to `done`.
@@ -263,6 +268,10 @@ export class ClientConnection extends Connection {
     // SETTINGS without a stream limit mean that streams are unlimited.
     const limit = this.#maxStreams ?? (this.isEstablished ? Number.POSITIVE_INFINITY : INITIAL_MAX_STREAMS);
     return !this.isDraining && this.streams.size < limit;
+  }
+
+  get isReceivingUnaryResponse(): boolean {
+    return this.streams.all().some((stream) => (stream as ClientStream).hasUnaryResponseBegun);
   }
 
   /** Opens a stream for `call`, whose deadline must not have passed at `nowMs`. */
