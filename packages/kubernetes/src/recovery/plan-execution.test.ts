@@ -237,6 +237,14 @@ describe("the execution", () => {
     assert.equal(held.writes.at(-1), "PATCH data2");
   });
 
+  it("goes on with the writes that follow a deletion which a failure holds back", async () => {
+    const [update, deletion] = reverted().steps;
+    const [creation] = undeleted(SETTINGS).steps;
+
+    const script = await new Script().refuse("POST configmaps", 422).run({ steps: [creation!, deletion!, update!] });
+    assert.deepEqual(script.writes, ["POST configmaps", "PUT web", "PATCH web"]);
+  });
+
   it("finishes the step in flight when it is stopped", async () => {
     const script = await Object.assign(new Script(), { writesMax: 1 }).run(undeleted(SETTINGS, WEB));
     assert.deepEqual(script.writes, ["POST configmaps", "PATCH settings"]);

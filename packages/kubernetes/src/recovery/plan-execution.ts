@@ -68,12 +68,14 @@ export async function executePlan(steps: readonly Step[], target: Target): Promi
   let lastRank = Infinity;
 
   for (const [i, step] of steps.entries()) {
+    const isHeldBack = step.action === "delete" ? hasFailed : rankOf(step.place) > lastRank;
+    if (isHeldBack) continue;
+
     // The API server admits a write by a cache of the quotas, which learns of a deletion a moment later.
     const followsDeletion = step.action !== "delete" && steps[i - 1]?.action === "delete";
     if (followsDeletion) await target.pause();
 
-    const isHeldBack = step.action === "delete" ? hasFailed : rankOf(step.place) > lastRank;
-    if (isHeldBack || target.isStopped()) return;
+    if (target.isStopped()) return;
 
     const failure = await execution.failureOf(step);
     target.settled(step, failure);

@@ -121,6 +121,19 @@ describe("an object that exists at both moments", () => {
     assert.match(plan.why(WEB), /only their field managers differ/);
   });
 
+  it("is not converted to a served version only for its managers", () => {
+    const widget = "example.com/widgets/shop/a";
+    const fields = { apiVersion: "example.com/v1beta1", spec: 1 };
+    const managedFields = [{ manager: "kubectl", operation: "Apply", fieldsV1: { "f:spec": {} } }];
+    const plan = reverted(
+      (store) => store.put(widget, fields).put(DEFINITION, { spec: { versions: [{ name: "v1", served: true }] } }),
+      (store) => store.put(widget, fields, { managedFields }),
+    );
+
+    assert.deepEqual([plan.actions, plan.isComplete], [[], true]);
+    assert.match(plan.why(widget), /only their field managers differ, and their stored version is no longer served/);
+  });
+
   it("gets its status back if that is data", () => {
     const widget = "example.com/widgets/shop/a";
     const plan = reverted(
@@ -289,14 +302,17 @@ describe("a newer object", () => {
     const onPort = (nodePort: number): object => ({ spec: { ports: [{ nodePort }] } });
     const prepare = (store: Store) => store.put(web, onPort(30080));
 
-    it("is deleted first if it has the node port of a Service that is created or changed", () => {
+    it("is deleted early if it has the node port of a Service that is created or changed", () => {
       const created = reverted(prepare, (store) => {
         store.remove(web).put(renamed, onPort(30080)).put("endpointslices/shop/web2-a", {}, ownedBy(renamed));
         store.put("services/specs/shop/other", onPort(30081));
       });
       assert.deepEqual(created.actions, [`delete ${renamed}`, `create ${web}`, "delete services/specs/shop/other"]);
       assert.deepEqual(created.at(web).spec, { ports: [{ nodePort: 30080 }] });
-      assert.match(created.said, /web2: it is deleted first, because .*web needs its node port 30080/);
+      assert.match(
+        created.said,
+        /web2: it is deleted before the Services are written, because .*web needs its node port 30080/,
+      );
 
       const changed = reverted(prepare, (store) => store.put(web, onPort(30081)).put(renamed, onPort(30080)));
       assert.deepEqual(changed.actions, [`delete ${renamed}`, `update ${web}`]);

@@ -123,7 +123,7 @@ class RevertPlanner {
     return plan;
   }
 
-  /** Notes in the plan which deletions come first, and why. */
+  /** Notes in the plan which deletions come early, and why. */
   #orderedSteps(plan: Plan): Step[] {
     const creations = plan.steps.filter((step) => step.action === "create");
     const changes = plan.steps.filter((step) => step.action === "update" || step.action === "finish");
@@ -137,12 +137,14 @@ class RevertPlanner {
       if (obstruction === undefined) {
         last.push(step);
       } else {
+        const when = step.place.resource === SERVICES ? "before the Services are written" : "first";
         early.push(step);
-        plan.note(step.place, `it is deleted first, because ${obstruction}`);
+        plan.note(step.place, `it is deleted ${when}, because ${obstruction}`);
       }
     }
 
     // A Service goes only just before its successor comes, so that it keeps serving if an earlier write fails.
+    // The sort is stable, so it keeps those deletions before the writes of the same rank.
     const services = early.filter(({ place }) => place.resource === SERVICES);
     const quotas = early.filter(({ place }) => place.resource !== SERVICES);
     const ranked = [...services, ...creations, ...changes].sort(byRank);
@@ -273,9 +275,9 @@ class RevertPlanner {
     const staysAsItIs = isLeftToController || isStorage(place) || isOtherRun;
     if (!hasOtherManagers || staysAsItIs) return;
 
-    // The managers alone are not worth holding up the rest of the plan.
-    const obstacle = obstacleTo(update);
-    if (obstacle === null) plan.update(update);
+    // The managers alone are not worth a write that may fail, which would hold up the rest of the plan.
+    const obstacle = isInOtherVersion ? "their stored version is no longer served" : obstacleTo(update);
+    if (obstacle === null) plan.steps.push({ action: "update", ...update });
     else plan.leaveOut(place, `only their field managers differ, and ${obstacle}`);
   }
 
