@@ -38,7 +38,8 @@ testInDirectoryAndBucket(
     assert.match(await machine.type(printed(error, /^ {2}(.* && .*)/m)), /\nmy key\nfirst\n$/);
 
     const raw = await machine.type(`quorate get 'my key' --raw --rev ${revision} ${machine.connection}`, { code: 1 });
-    assert.match(await machine.type(printed(raw, /^ {2}(.* && .*)/m)), /(?<!my key)\nfirst$/);
+    await machine.type(printed(raw, /^ {2}(.* && .*)/m));
+    assert.equal(await machine.type(`cat ${printed(raw, /save it as (\S+)/)}`), "first");
 
     // The snapshot is gone again, or the second export would refuse to overwrite it.
     const sorted = `quorate get my --prefix --order DESCEND -w json --rev ${revision} ${machine.connection}`;

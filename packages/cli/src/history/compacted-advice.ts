@@ -49,7 +49,13 @@ export async function compactedAdvice(
     ...typedConnectionFlags(typed),
   ];
   const getting = [ownCommand(), `get --from ${file}`, ...selection, "--", ...keys.map(shellQuote)];
+
+  // A redirection of the whole line would put the export's messages before the exact bytes.
+  const valueFile = typed.isTrue("raw") ? `revision-${revision}.value` : null;
+  if (valueFile !== null) getting.push(`> ${valueFile}`);
+
   const command = printable(`${exporting.join(" ")} && ${getting.join(" ")} && rm ${file}`);
+  const action = valueFile === null ? "read it" : `save it as ${valueFile}`;
   const how = losesQuery ? ", unsorted and unfiltered," : "";
-  return `To read it${how} from the continuous backup, through a temporary unencrypted snapshot in this directory:\n  ${command}`;
+  return `To ${action}${how} from the continuous backup, through a temporary unencrypted snapshot in this directory:\n  ${command}`;
 }
