@@ -9,7 +9,10 @@
 const MIB = 1024 * 1024;
 /** A pass may take this much before the first measurement, and between any two. An ordinary pass needs none. */
 export const UNMEASURED_BYTES: number = 4 * MIB;
-/** Stays free for what is taken between two measurements, and for the member's other work. */
+/**
+ * Stays free for what is taken between two measurements, and for the member's other work. It equals `MARGIN_BYTES` of
+ * the member's memory-budget.ts, so a member with a memory alarm allows only passes that need no measurement.
+ */
 export const RESERVE_BYTES: number = 24 * MIB;
 /** The next measurement is due after this share of the spare memory, so that ample memory is measured once. */
 const MEASURED_SHARE = 1 / 4;

@@ -17,11 +17,14 @@ export function disableV8HelperThreads(): void {
   setFlagsFromString("--no-concurrent-sparkplug");
 
   const major = Number.parseInt(process.versions.node, 10);
-  if (major >= 24 && !mayHaveOtherThreads()) stopBackgroundCodeBuilds();
-  // Beside other threads, and before Node 24, turn off V8's Maglev compiler instead. (Node 20 has none, and Node 22 turns
-  // it off by default from 22.9 on.) On these versions, the flags of `stopBackgroundCodeBuilds` would make Node
-  // recompile its own modules, which takes as long as starting Node.
-  else if (major > 20) setFlagsFromString("--no-maglev");
+  const hasMaglev = major > 20;
+  if (!hasMaglev) return;
+
+  // Before Node 24, the flags of `stopBackgroundCodeBuilds` would make Node recompile its own modules, which takes as
+  // long as starting Node. Beside other threads, they could abort V8. Maglev is then turned off, as Node 22.9 does itself.
+  const canKeepMaglev = major >= 24 && !mayHaveOtherThreads();
+  if (canKeepMaglev) stopBackgroundCodeBuilds();
+  else setFlagsFromString("--no-maglev");
 }
 
 /** A module that Node loads before the program may have started a thread, as the loader of Yarn's Plug'n'Play does. */
