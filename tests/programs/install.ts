@@ -69,12 +69,7 @@ function install(source: Source): void {
       });
       return;
     case "go":
-      // A module of our own is needed: etcd's go.mod replaces modules, which `go install` of a version refuses.
-      cached({ [source.name]: source.name }, (directory) => {
-        run(directory, "go", "mod", "init", "program");
-        run(directory, "go", "get", source.package);
-        run(directory, "go", "build", "-o", source.name, withoutVersion(source.package));
-      });
+      cached({ [source.name]: source.name }, (directory) => buildGoProgram(directory, source));
       return;
     case "go-source":
       cached({}, (directory) => {
@@ -120,6 +115,16 @@ function inCache(title: string, links: Links, fill: (directory: string) => void)
     symlinkSync(join(directory, path), join(CACHE, "bin", name));
   }
   writeFileSync(marker, "");
+}
+
+/** A module of our own is needed: etcd's go.mod replaces modules, which `go install` of a version refuses. */
+function buildGoProgram(directory: string, source: Extract<Source, { kind: "go" }>): void {
+  const variables = source.toolchain === undefined ? [] : [`GOTOOLCHAIN=${source.toolchain}`];
+  const go = (...args: readonly string[]): string => run(directory, "env", ...variables, "go", ...args);
+
+  go("mod", "init", "program");
+  go("get", source.package);
+  go("build", "-o", source.name, withoutVersion(source.package));
 }
 
 /** Kubernetes' module takes its staging modules from directories that it lacks. Each is published, as v0.X.Y for v1.X.Y. */

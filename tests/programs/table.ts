@@ -19,8 +19,8 @@ export type Source =
   | { readonly kind: "guest-kernel" }
   /** A package of conda-forge, with a version constraint. */
   | { readonly kind: "conda"; readonly package: string; readonly links: Links }
-  /** A Go package, with its version. */
-  | { readonly kind: "go"; readonly package: string; readonly name: string }
+  /** A Go package, with its version. One that needs a newer Go than the tests do names a toolchain, which Go downloads. */
+  | { readonly kind: "go"; readonly package: string; readonly name: string; readonly toolchain?: string }
   /** The source of a Go module, with its version. */
   | { readonly kind: "go-source"; readonly package: string }
   /** Kubernetes' end-to-end tests and their runner Ginkgo, built from its Go module at this version. */
@@ -155,7 +155,15 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   // Podman resolves the names of Compose services only with these.
   [PLATFORMS, debian("netavark aardvark-dns")],
   // Kubernetes 1.37 lists by RangeStream. conda-forge does not have it, but its server of custom resources builds as a Go module.
-  [PLATFORMS, go("apiextensions-apiserver", "k8s.io/apiextensions-apiserver@v0.38.0")],
+  [
+    PLATFORMS,
+    {
+      kind: "go",
+      name: "apiextensions-apiserver",
+      package: "k8s.io/apiextensions-apiserver@v0.38.0",
+      toolchain: "go1.27.3",
+    },
+  ],
 
   // Only the nodes run these, so none is put on PATH.
   [KUBERNETES, { kind: "overlay", packages: NODE_PACKAGES }],
