@@ -13,6 +13,8 @@ export const KUBEADM_ADDITION: string = `Under kubeadm, ${JOIN} adds a member, a
 const REPLACEMENT = `Under kubeadm, remove it, and then run ${JOIN} on its node after "kubeadm reset", or on a new one (${GUIDE}):`;
 
 const LOST_DISK = `Under kubeadm, the manifest names the data directory, and ${GUIDE} has the steps for a lost disk.`;
+/** kubeadm's liveness probe fails eight times, ten seconds apart, before the kubelet acts. */
+const SAVE_NOW = "Save the snapshot now: the kubelet restarts the member about a minute after the loss.";
 const ASK_OTHERS = `Under kubeadm, also run "quorate cluster status" on the other control plane nodes (${GUIDE}).`;
 
 /** Matches advice that names a command which prints flags for `quorate serve`. */
@@ -41,8 +43,9 @@ function forKubeadm(found: Finding): Finding {
   }
   if (clusterCommand.startsWith("resize ")) return withSentence(withoutCommand, KUBEADM_ADDITION);
 
-  const mayNeedRestore = found.kind === "began-empty" || (found.kind === "files-gone" && clusterCommand === "");
-  if (mayNeedRestore) return withSentence(found, LOST_DISK);
+  const hasOnlyCopyInProcess = found.kind === "files-gone" && clusterCommand === "";
+  if (hasOnlyCopyInProcess) return withSentence(found, `${SAVE_NOW} ${LOST_DISK}`);
+  if (found.kind === "began-empty") return withSentence(found, LOST_DISK);
 
   // The manifest names only this node's member, so the others may well be running.
   if (found.kind === "no-answer" && found.severity === "down") return withSentence(found, ASK_OTHERS);
