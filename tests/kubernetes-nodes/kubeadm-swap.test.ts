@@ -6,7 +6,7 @@ import { KUBEADM_GUIDE as GUIDE } from "./fixture/guide.ts";
 import { EARLIER_KUBERNETES_VERSION, ETCD_IMAGE } from "./fixture/images.ts";
 import { editStoredImage, initCluster, joinCluster, prepareNode } from "./fixture/kubeadm.ts";
 import { IGNORED_CHECK, QUORATE, QUORATE_IMAGE } from "./fixture/kubeadm-configuration.ts";
-import { assertRenews, untilHealthy, untilPodRuns } from "./fixture/member.ts";
+import { assertRenews, untilHealthy, untilNodeIsReady, untilPodRuns } from "./fixture/member.ts";
 import type { KubernetesNode } from "./fixture/node.ts";
 import { withoutNodes } from "./fixture/programs.ts";
 import { scenario } from "./fixture/scenario.ts";
@@ -67,6 +67,9 @@ scenario("a kubeadm cluster of etcd", { skip: withoutNodes() }, (step) => {
   });
 
   step("an upgrade of Kubernetes keeps Quorate, which serves the renewed certificates", async () => {
+    // kubeadm refuses an upgrade while a control plane node is not ready.
+    await Promise.all(nodes.map(untilNodeIsReady));
+
     for (const node of nodes) {
       const upgrade = node === first ? `kubeadm upgrade apply v${KUBERNETES_VERSION} --yes` : "kubeadm upgrade node";
       await assertRenews(node, `${upgrade} --ignore-preflight-errors ${IGNORED_CHECK}`);
