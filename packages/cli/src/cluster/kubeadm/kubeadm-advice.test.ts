@@ -37,7 +37,7 @@ test("lost data leads to the guide, unless the other members have it", () => {
   assert.equal(emptied.clusterCommand, "restore a.db --to latest");
   assert.match(emptied.advice!, /kubeadm\.md has the steps for a lost disk/);
 
-  assert.match(underKubeadm({ kind: "files-gone" }).advice!, /Save the snapshot now.*lost disk/);
+  assert.match(underKubeadm({ kind: "files-gone" }).advice!, /snapshot save FILE" on its node now\. .*lost disk/);
   assert.match(underKubeadm({ kind: "files-gone", clusterCommand: "replace cp2" }).advice!, /kubeadm join/);
 });
 

@@ -14,7 +14,8 @@ const REPLACEMENT = `Under kubeadm, remove it, and then run ${JOIN} on its node 
 
 const LOST_DISK = `Under kubeadm, the manifest names the data directory, and ${GUIDE} has the steps for a lost disk.`;
 /** kubeadm's liveness probe fails eight times, ten seconds apart, before the kubelet acts. */
-const SAVE_NOW = "Save the snapshot now: the kubelet restarts the member about a minute after the loss.";
+const SAVE_NOW =
+  'Only its process may still have its data, and the kubelet restarts that about a minute after the loss: run "quorate ctl snapshot save FILE" on its node now.';
 const ASK_OTHERS = `Under kubeadm, also run "quorate cluster status" on the other control plane nodes (${GUIDE}).`;
 
 /** Matches advice that names a command which prints flags for `quorate serve`. */
@@ -44,7 +45,7 @@ function forKubeadm(found: Finding): Finding {
   if (clusterCommand.startsWith("resize ")) return withSentence(withoutCommand, KUBEADM_ADDITION);
 
   const hasOnlyCopyInProcess = found.kind === "files-gone" && clusterCommand === "";
-  if (hasOnlyCopyInProcess) return withSentence(found, `${SAVE_NOW} ${LOST_DISK}`);
+  if (hasOnlyCopyInProcess) return { ...found, advice: `${SAVE_NOW} ${LOST_DISK}`, brief: undefined };
   if (found.kind === "began-empty") return withSentence(found, LOST_DISK);
 
   // The manifest names only this node's member, so the others may well be running.
