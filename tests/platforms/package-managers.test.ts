@@ -133,6 +133,11 @@ class Project {
       HOME: home,
       PATH: [join(global, "bin"), join(home, "bin"), join(process.execPath, ".."), process.env.PATH].join(delimiter),
       ...{ npm_config_prefix: global, PREFIX: global, PNPM_HOME: global, BUN_INSTALL: global },
+      // For root, Yarn 1 ignores HOME. It would fail on the tarball of an earlier run, which its global packages name.
+      ...(manager.name === "Yarn 1" && {
+        YARN_GLOBAL_FOLDER: join(global, "yarn"),
+        YARN_CACHE_FOLDER: join(home, "cache"),
+      }),
       YARN_APPROVED_GIT_REPOSITORIES: manager.name === "Yarn 4" ? `${web.url}/*` : undefined,
     };
     writeFileSync(join(this.directory, "package.json"), "{}");
