@@ -164,3 +164,19 @@ test("the cache grows to twice the live records, between a sixteenth of its size
   };
   assert.deepEqual([0, 128, 4096].map(cachedKib), [64, 256, 1024]);
 });
+
+test("a store that grows quickly between two flushes keeps its first records in the cache", () => {
+  const log = new RecordBuffer(16 * 1024, 1024 * 1024);
+  let main = 0;
+  const growTo = (kib: number): void => {
+    while (log.endPosition < kib * 1024) add(log, ++main, 0, "x".repeat(300));
+  };
+
+  growTo(32);
+  const flushed = log.endPosition;
+  growTo(256);
+  log.flushedTo(flushed, flushed);
+  growTo(512);
+
+  assert.equal(log.firstPosition, 0);
+});

@@ -320,7 +320,8 @@ export class RecordBuffer {
 
   /**
    * Marks all records before `position` as readable from storage, then evicts the chunks that exceed the cache size.
-   * `liveBytes` is the size of all live records, in memory or not. Default: unknown, which allows the whole cache.
+   * `liveBytes` is the size of all records that were live at `position`, in memory or not. Default: unknown, which
+   * allows the whole cache.
    */
   flushedTo(position: number, liveBytes: number = Number.POSITIVE_INFINITY): void {
     assert(position <= this.#end, "the flushed position is at most the end");
@@ -400,8 +401,11 @@ export class RecordBuffer {
 
   /** Evicts flushed chunks until the cache has space for `addedBytes`. */
   #evictFor(addedBytes: number): void {
+    // The live records were counted at the flushed position, and all later ones may be live too.
+    const liveBytesMax = this.#liveBytes + (this.#end - this.#flushed);
+
     const byRecordSize = Math.max(this.#cacheBytes * LARGE_RECORDS_SHARE, this.#recordCount * SMALL_RECORD_BYTES);
-    const byLiveData = Math.max(this.#cacheBytes * SMALL_STORE_SHARE, this.#liveBytes * LIVE_BYTES_FACTOR);
+    const byLiveData = Math.max(this.#cacheBytes * SMALL_STORE_SHARE, liveBytesMax * LIVE_BYTES_FACTOR);
     const limitBytes = Math.min(this.#cacheBytes, byRecordSize, byLiveData);
     while (this.#memoryBytes + addedBytes > limitBytes && this.#evictFirst());
   }
