@@ -33,9 +33,8 @@ async function filledContainer(t: TestContext): Promise<Container> {
 
   const { directory, endpoint } = member;
   const exec: Container["exec"] = async (words, code = 0) => {
-    const entering = ["-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', cgroup.directory];
     const command = [NODE, MAIN, ...words.split(" "), `--endpoints=${endpoint}`, ...CTL_TIMEOUTS];
-    const result = await new RunningCommand("sh", [...entering, ...command], { cwd: directory }).end();
+    const result = await new RunningCommand("sh", [...cgroup.shellArguments, ...command], { cwd: directory }).end();
 
     assert.equal(cgroup.killCount, 0, words);
     assert.equal(result.code, code, `${words}\n${result.stderr}`);

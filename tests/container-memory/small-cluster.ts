@@ -36,8 +36,11 @@ export interface SmallCluster {
   restartOne(): Promise<Calls>;
   /** Runs a command at the last member, from outside the cgroups. Rejects if it fails. */
   run(...words: string[]): Promise<{ stdout: string; stderr: string }>;
+  /** Runs a command in the last member's cgroup, as `kubectl exec` does. Rejects if it fails. */
+  runInContainer(...words: string[]): Promise<{ stdout: string; stderr: string }>;
   /** Runs `quorate space free`, and asserts that writes work afterwards. */
   freeSpace(what: string): Promise<void>;
+  assertNoneKilled(): void;
   /** Asserts that each member has deleted the keys, and that the kernel has killed none. */
   assertEmptyAndAlive(): Promise<void>;
 }
@@ -69,12 +72,23 @@ export async function smallCluster(
   let writtenCount = 0;
 
   // `runQuorate` would replace the long timeout that `space free` has for a large compaction.
-  const run: SmallCluster["run"] = (...words) =>
-    promisify(execFile)(NODE, [MAIN, ...words, `--endpoints=${processes.at(-1)!.endpoint}`], { signal: t.signal });
+  const execute = (program: string, args: readonly string[]) =>
+    promisify(execFile)(program, [...args, `--endpoints=${processes.at(-1)!.endpoint}`], { signal: t.signal });
+  const run: SmallCluster["run"] = (...words) => execute(NODE, [MAIN, ...words]);
+
+  const assertNoneKilled = (): void => {
+    const killCounts = cgroups.map(({ killCount }) => killCount);
+    assert.deepEqual(
+      killCounts,
+      names.map(() => 0),
+    );
+  };
 
   return {
     calls,
+    assertNoneKilled,
     run,
+    runInContainer: (...words) => execute("sh", [...cgroups.at(-1)!.shellArguments, NODE, MAIN, ...words]),
     keyCount: () => writtenCount,
 
     async fill(keyCount, lease = 0n) {
@@ -110,11 +124,7 @@ export async function smallCluster(
     async assertEmptyAndAlive() {
       for (const { ports } of starts) assert.equal(await connect(ports.client).get(keyOf(writtenCount - 1)), undefined);
 
-      const killCounts = cgroups.map(({ killCount }) => killCount);
-      assert.deepEqual(
-        killCounts,
-        names.map(() => 0),
-      );
+      assertNoneKilled();
     },
   };
 }

@@ -33,6 +33,11 @@ export class MemoryCgroup {
     return Number(/^oom_kill (\d+)$/m.exec(control)![1]);
   }
 
+  /** The arguments with which `sh` runs the command that follows them in this group. */
+  get shellArguments(): string[] {
+    return ["-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', this.directory];
+  }
+
   /** All its processes must have exited. */
   remove(): void {
     rmdirSync(this.directory);
