@@ -125,6 +125,19 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
     assert.equal(await valueAt(node, "k"), "newer");
   });
 
+  step("a member that loses its disk while it runs is restored from the snapshot that status advises", async () => {
+    await node.type("quorate put k newest");
+    await node.type("rm -r /var/lib/etcd/*");
+
+    const status = await node.typeUntil(`${GUIDE.line("quorate cluster status")} || true`, /files were deleted/);
+    const [save] = /quorate ctl snapshot save FILE/.exec(status) ?? assert.fail(status);
+    await node.type(save.replace("FILE", "/root/snapshot.db"));
+
+    await node.type(`${GUIDE.line("quorate cluster restore /root/snapshot.db")} --yes`);
+    await node.typeUntil(PROBES);
+    assert.equal(await valueAt(node, "k"), "newest");
+  });
+
   for (const imageTag of ["1.3.0", "latest"]) {
     step(`a member starts with the flags that kubeadm passes for the tag ${imageTag}`, async () => {
       await stopMember();
