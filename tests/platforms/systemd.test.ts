@@ -104,9 +104,12 @@ function installPackage(machine: Machine, release: "this" | "1.1.0"): void {
 }
 
 /** Starts a cluster of one, whose key `kept` {@link assertKept} reads. */
-function startAlone(machine: Machine): void {
+async function startAlone(machine: Machine): Promise<void> {
   addSettings(machine, `ETCD_ADDRESS=${machine.address}`, "ETCD_AUDIT_LOG=/var/log/quorate/audit.log");
   machine.run("sudo systemctl enable quorate; sudo systemctl restart quorate; quorate put kept yes");
+
+  // The audit log is written every 50 ms, so a crash at once would lose the line.
+  await eventually(machine, "sudo grep kept /var/log/quorate/audit.log");
 }
 
 /** Checks that the service runs this version with its data, its CA and its audit log. */
@@ -116,10 +119,8 @@ async function assertKept(machine: Machine, version: string): Promise<void> {
   assert.equal(machine.run(`${program.replace("lib/node", "bin/quorate")} version`).split(/\s/)[1], version);
   const key = `key-${performance.now()}`;
   machine.run(`sudo quorate cluster invite; quorate put ${key} x`);
-  await eventually(
-    machine,
-    `sudo grep -q kept /var/log/quorate/audit.log; sudo grep ${key} /var/log/quorate/audit.log`,
-  );
+  await eventually(machine, `sudo grep ${key} /var/log/quorate/audit.log`);
+  machine.run("sudo grep kept /var/log/quorate/audit.log");
 }
 
 /** Runs a command as an interactive shell does: on a terminal, as a job of its own in the foreground. */
@@ -352,7 +353,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
         const volume = addVolume(machine, path);
         addVolume(machine, "/var/log/quorate");
         machine.run(INSTALL);
-        startAlone(machine);
+        await startAlone(machine);
         machine.run(`sudo find ${volume} -name member | grep .`);
         await machine.reboot();
         await assertKept(machine, VERSION);
@@ -375,7 +376,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
         addSettings(machine, `ETCD_ADDRESS=${machine.address}`);
         t.diagnostic(`1.1.0 starts with code ${machine.attempt("sudo systemctl enable --now quorate").code}`);
         installPackage(machine, "this");
-        startAlone(machine);
+        await startAlone(machine);
         machine.run(`sudo find ${volume} -name member | grep .`);
         await machine.reboot();
         await assertKept(machine, VERSION);
@@ -391,7 +392,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
         const machine = await newMachine();
         if (volume !== null) addVolume(machine, volume);
         installPackage(machine, "1.1.0");
-        startAlone(machine);
+        await startAlone(machine);
         installPackage(machine, "this");
         machine.run("quorate put upgraded yes; sudo systemctl restart quorate");
         await assertKept(machine, VERSION);
@@ -415,7 +416,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       const withoutUser = WITHOUT_PACKAGE.replace(/.*sysusers.*/, "");
       install("$RELEASE/1.1.0");
       machine.run(withoutUser);
-      startAlone(machine);
+      await startAlone(machine);
       install("$RELEASE");
       await restartAs(VERSION);
       await restartAs(VERSION, withoutUser);
@@ -430,7 +431,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       const machine = await newMachine();
       const install = `curl -fsSL $RELEASE/install.sh | sudo sh -s -- --from $RELEASE\n${WITHOUT_PACKAGE}`;
       machine.run(install);
-      startAlone(machine);
+      await startAlone(machine);
       machine.run(UNINSTALL);
       assert.equal(
         machine.run("ls /opt /usr/local/bin /etc/systemd/system | grep quorate || pgrep -x quorate || true"),
@@ -443,7 +444,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
     it("takes over a later release's data, finds it without the link, and starts empty once it is deleted", async () => {
       const machine = await newMachine();
       machine.run(INSTALL);
-      startAlone(machine);
+      await startAlone(machine);
       installPackage(machine, "1.1.0");
       machine.run("sudo systemctl restart quorate");
       await assertKept(machine, "1.1.0");
@@ -469,7 +470,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
     const allIsWell = (): Promise<string> => eventually(b, "sudo quorate cluster status | grep 'survives 1 failure'");
 
     it("leads to the service for an invited member, with or without sudo", async () => {
-      startAlone(a);
+      await startAlone(a);
       followAdvice(b, a.run("sudo quorate cluster invite"));
       // Debian's sudo, which the restore below uses, opens a terminal of its own.
       c.run("echo 'Defaults !use_pty' | sudo tee /etc/sudoers.d/no-pty");
