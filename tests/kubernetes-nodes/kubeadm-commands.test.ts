@@ -138,6 +138,16 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
     assert.equal(await valueAt(node, "k"), "newest");
   });
 
+  step("files that were moved from under a member are put back after it has restarted empty", async () => {
+    await node.type("quorate put k moved");
+    await node.type("mkdir /root/moved && mv /var/lib/etcd/* /root/moved");
+    await node.typeUntil("ls /var/lib/etcd/member");
+
+    await node.type(GUIDE.block("/root/moved"));
+    await node.typeUntil(PROBES);
+    assert.equal(await valueAt(node, "k"), "moved");
+  });
+
   for (const imageTag of ["1.3.0", "latest"]) {
     step(`a member starts with the flags that kubeadm passes for the tag ${imageTag}`, async () => {
       await stopMember();
