@@ -129,8 +129,9 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
     await node.type("quorate put k newest");
     await node.type("rm -r /var/lib/etcd/*");
 
-    const status = await node.typeUntil(`${GUIDE.line("quorate cluster status")} || true`, /files were deleted/);
-    const [save] = /quorate ctl snapshot save FILE/.exec(status) ?? assert.fail(status);
+    // The member checks its files twice a second.
+    const save = "quorate ctl snapshot save FILE";
+    await node.typeUntil(`${GUIDE.line("quorate cluster status")} || true`, new RegExp(save));
     await node.type(save.replace("FILE", "/root/snapshot.db"));
 
     await node.type(`${GUIDE.line("quorate cluster restore /root/snapshot.db")} --yes`);
