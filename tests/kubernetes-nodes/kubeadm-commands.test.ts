@@ -28,6 +28,11 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
     await node.typeUntil("! pgrep -x etcd");
   }
 
+  /** The kubelet then restarts it. It would wait four minutes to end a member that has not yet passed its startup probe. */
+  async function endMemberAsProbesDo(): Promise<void> {
+    await node.type("pkill -x etcd");
+  }
+
   step("the member starts with the guide's settings", async (testbed) => {
     node = await prepareNode(testbed);
     const store = await prepareContinuousBackup(node);
@@ -135,6 +140,7 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
     await node.type(save.replace("FILE", "/root/snapshot.db"));
 
     await node.type(`${GUIDE.line("quorate cluster restore /root/snapshot.db")} --yes`);
+    await endMemberAsProbesDo();
     await node.typeUntil(PROBES);
     assert.equal(await valueAt(node, "k"), "newest");
   });
@@ -142,6 +148,7 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
   step("files that were moved from under a member are put back after it has restarted empty", async () => {
     await node.type("quorate put k moved");
     await node.type("mkdir /root/moved && mv /var/lib/etcd/* /root/moved");
+    await endMemberAsProbesDo();
     await node.typeUntil("ls /var/lib/etcd/member");
 
     await node.type(GUIDE.block("/root/moved"));
