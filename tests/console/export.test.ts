@@ -32,11 +32,15 @@ describe("the console's export", { skip: without("chromium", "bash") }, () => {
     return stdout;
   }
 
-  function withKeysPage(use: (page: Page) => Promise<void>, route: string = "keys"): Promise<void> {
+  async function openKeys(page: Page, route: string = "keys"): Promise<void> {
+    directory = mkdtempSync(join(member.directory, "downloads-"));
+    await page.saveDownloadsIn(directory);
+    await page.open(`http://${member.endpoint}/ui/#/${route}`);
+  }
+
+  function withKeysPage(use: (page: Page) => Promise<void>, route?: string): Promise<void> {
     return withPage(async (page) => {
-      directory = mkdtempSync(join(member.directory, "downloads-"));
-      await page.saveDownloadsIn(directory);
-      await page.open(`http://${member.endpoint}/ui/#/${route}`);
+      await openKeys(page, route);
       await use(page);
     });
   }
@@ -163,8 +167,10 @@ describe("the console's export", { skip: without("chromium", "bash") }, () => {
   it("downloads nothing if the user may read only a part, or loses the permission halfway", async () => {
     await api.putMany("mine/", 100);
     const token = await api.enableAuthentication("mine/");
-    await withKeysPage(async (page) => {
+    await withPage(async (page) => {
+      // The page's first request is already refused.
       page.expectError(/status of 40[013]/);
+      await openKeys(page);
       await page.type("User", "ann");
       await page.type("Password", "secret");
       await page.press("Enter");
