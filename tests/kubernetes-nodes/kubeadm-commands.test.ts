@@ -28,7 +28,7 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
     await node.typeUntil("! pgrep -x etcd");
   }
 
-  /** The kubelet then restarts it. It would wait four minutes to end a member that has not yet passed its startup probe. */
+  /** The kubelet restarts the member. Its own probes take up to four minutes to end one that has just started. */
   async function endMemberAsProbesDo(): Promise<void> {
     await node.type("pkill -x etcd");
   }
