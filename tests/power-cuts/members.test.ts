@@ -70,8 +70,10 @@ describe("a power cut", { skip: withoutVolumes() }, () => {
       const ledger = new Ledger();
       await site.start();
       await site.cut([lagging]);
-      // A restarted member's Raft log lacks most of these entries.
       await ledger.write(await site.cluster.leader(), 300);
+      // A restarted member's Raft log lacks most of the entries that it had applied. A follower applies them after the
+      // acknowledgement, and at the latest for this read.
+      await ledger.verify(a, b);
       await Promise.all([a.end("SIGTERM"), b.end("SIGTERM")]);
       await site.save();
       const moments = site.moments(
