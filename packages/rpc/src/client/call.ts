@@ -159,12 +159,17 @@ export class ClientCall implements Timed {
     this.#handler?.headers?.(this, metadata);
   }
 
-  /** Delivers a response message. Returns false for a second message on a unary call, which is an error. */
-  messageReceived(buffer: Buffer, start: number, end: number): boolean {
+  /**
+   * Delivers a response message. A unary call keeps the buffer if it `isOwned`, and otherwise a copy. Returns false for
+   * a second message on a unary call, which is an error.
+   */
+  messageReceived(buffer: Buffer, start: number, end: number, isOwned: boolean): boolean {
     if (this.#handler !== null) this.#handler.message(this, buffer, start, end);
     else {
       if (this.#response !== null) return false;
-      this.#response = Buffer.from(buffer.subarray(start, end));
+
+      const message = buffer.subarray(start, end);
+      this.#response = isOwned ? message : Buffer.from(message);
     }
     return true;
   }
@@ -304,9 +309,9 @@ export class ClientStream extends GrpcStream {
     }
   }
 
-  protected override message(buffer: Buffer, start: number, end: number): void {
+  protected override message(buffer: Buffer, start: number, end: number, _isLast: boolean, isOwned: boolean): void {
     if (!this.#hasHead) this.#fail(StatusCode.Internal, "a message before the headers", ErrorCode.ProtocolError);
-    else if (!this.#call.messageReceived(buffer, start, end)) {
+    else if (!this.#call.messageReceived(buffer, start, end, isOwned)) {
       const text = "cardinality violation: expected <EOF> for non server-streaming RPCs, but received another message";
       this.#fail(StatusCode.Internal, text, ErrorCode.Cancel);
     }

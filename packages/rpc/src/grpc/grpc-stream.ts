@@ -44,10 +44,10 @@ export abstract class GrpcStream extends Stream {
   }
 
   /**
-   * Handles a received message. The buffer is valid only until this method returns. `isLast` is true if the peer
-   * half-closed the stream together with this message.
+   * Handles a received message. The buffer is valid only until this method returns, unless `isOwned` says that it was
+   * allocated for this message alone. `isLast` is true if the peer half-closed the stream together with this message.
    */
-  protected abstract message(buffer: Buffer, start: number, end: number, isLast: boolean): void;
+  protected abstract message(buffer: Buffer, start: number, end: number, isLast: boolean, isOwned: boolean): void;
   /** Handles an unacceptable message from the peer. Must fail the call. */
   protected abstract messageRejected(code: StatusCode, text: string): void;
 
@@ -88,7 +88,7 @@ export abstract class GrpcStream extends Stream {
         this.#keep(buffer, at, end, MESSAGE_PREFIX_BYTES + length);
         return;
       }
-      this.#deliver(buffer, at, next, next === end);
+      this.#deliver(buffer, at, next, next === end, false);
       at = next;
     }
   }
@@ -114,10 +114,10 @@ export abstract class GrpcStream extends Stream {
     this.messageRejected(code, text);
   }
 
-  #deliver(buffer: Buffer, start: number, end: number, endsFrame: boolean): void {
+  #deliver(buffer: Buffer, start: number, end: number, endsFrame: boolean, isOwned: boolean): void {
     const isLast = endsFrame && this.isRemoteClosed;
     if (buffer[start] === 0) {
-      this.message(buffer, start + MESSAGE_PREFIX_BYTES, end, isLast);
+      this.message(buffer, start + MESSAGE_PREFIX_BYTES, end, isLast, isOwned);
       return;
     }
     if (this.peerEncoding === "" || this.peerEncoding === "identity") {
@@ -142,14 +142,14 @@ export abstract class GrpcStream extends Stream {
       } else this.#reject(StatusCode.Internal, "grpc: failed to decompress the received message");
       return;
     }
-    this.message(inflated, 0, inflated.length, isLast);
+    this.message(inflated, 0, inflated.length, isLast, false);
   }
 
   /** Starts buffering a partial message with `buffer[start, end)`. */
   #keep(buffer: Buffer, start: number, end: number, whole: number): void {
     const filled = end - start;
-    const size = Math.min(Math.max(whole, MESSAGE_PREFIX_BYTES), Math.max(filled * 2, FIRST_PARTIAL_BYTES));
-    const bytes = this.#allocate(Math.max(size, filled), 0, whole);
+    const size = partialBufferBytes(filled, Math.max(whole, MESSAGE_PREFIX_BYTES));
+    const bytes = this.#allocate(size, 0, whole);
     if (bytes === null) return;
     buffer.copy(bytes, 0, start, end);
     this.#partial = { bytes, filled, whole };
@@ -195,7 +195,7 @@ export abstract class GrpcStream extends Stream {
     const take = Math.min(partial.whole - partial.filled, end - at);
     const filled = partial.filled + take;
     if (filled > partial.bytes.length) {
-      const size = Math.min(partial.whole, Math.max(filled, partial.bytes.length * 2));
+      const size = partialBufferBytes(filled, partial.whole);
       const grown = this.#allocate(size, partial.bytes.length, partial.whole);
       if (grown === null) return end;
       partial.bytes.copy(grown, 0, 0, partial.filled);
@@ -207,7 +207,7 @@ export abstract class GrpcStream extends Stream {
     this.missingBytes = partial.whole - filled;
     if (this.missingBytes > 0) return at;
     this.dropPartial();
-    this.#deliver(partial.bytes, 0, partial.whole, at === end);
+    this.#deliver(partial.bytes, 0, partial.whole, at === end, true);
     return at;
   }
 
@@ -369,6 +369,19 @@ function writePrefix(length: number): Buffer {
 
 const prefix: Buffer = Buffer.alloc(MESSAGE_PREFIX_BYTES);
 const FIRST_PARTIAL_BYTES = 1024;
+
+/**
+ * Returns the size of the buffer for a message of which `filledBytes` have arrived: at most twice that, or
+ * {@link FIRST_PARTIAL_BYTES}. The sizes are the message's half, its quarter and so on, so all its buffers together
+ * take about twice its size. Doubling from a fixed size would take up to three times.
+ */
+export function partialBufferBytes(filledBytes: number, wholeBytes: number): number {
+  const sizeBytesMax = Math.max(2 * filledBytes, FIRST_PARTIAL_BYTES);
+
+  let sizeBytes = wholeBytes;
+  while (sizeBytes > sizeBytesMax) sizeBytes = Math.ceil(sizeBytes / 2);
+  return sizeBytes;
+}
 
 const LOADED: { gunzip: typeof gunzipSync | null } = { gunzip: null };
 

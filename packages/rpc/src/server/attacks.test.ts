@@ -952,15 +952,16 @@ test("a burst of large messages displaces no other, but those of slow senders ar
     peer.send(peer.headers(1, requestFields("/t.Test/Echo")), begun);
     return peer;
   };
-  const peers = Array.from({ length: 33 }, begin);
+  // Each gets a buffer for a quarter of its message, and 40 of those fit.
+  const peers = Array.from({ length: 42 }, begin);
   const verdicts = peers.map((peer) => peer.verdict());
-  assert.deepEqual(verdicts.slice(0, 31), new Array(31).fill(""));
-  for (const verdict of verdicts.slice(31)) assert.match(verdict, /status 1 14/);
+  assert.deepEqual(verdicts.slice(0, 40), new Array(40).fill(""));
+  for (const verdict of verdicts.slice(40)) assert.match(verdict, /status 1 14/);
   fixture.platform.pass(3000);
   const late = begin();
   assert.equal(late.verdict(), "");
   assert.match(peers[0]!.verdict(), /status 1 14/);
-  assert.equal(fixture.server.connectionCount, 35, "no connection was closed");
+  assert.equal(fixture.server.connectionCount, 44, "no connection was closed");
   for (const peer of [...peers, late]) peer.socket.destroy();
   fixture.end();
 });
