@@ -22,8 +22,8 @@ interface Container {
   exec(words: string, code?: number): Promise<CommandResult>;
 }
 
-/** Starts a member in 256 MiB, and imports the keys under big/ from within its container. */
-async function filledContainer(t: TestContext): Promise<Container> {
+/** Starts a member in 256 MiB. */
+async function emptyContainer(t: TestContext): Promise<Container> {
   const cgroup = new MemoryCgroup(256);
   const member = await ServerProcess.quorate({ cgroup: cgroup.directory });
   t.after(async () => {
@@ -40,6 +40,13 @@ async function filledContainer(t: TestContext): Promise<Container> {
     assert.equal(result.code, code, `${words}\n${result.stderr}`);
     return result;
   };
+
+  return { directory, exec };
+}
+
+/** Imports the keys under big/ from within the member's container. */
+async function filledContainer(t: TestContext): Promise<Container> {
+  const { directory, exec } = await emptyContainer(t);
 
   writeFileSync(join(directory, "keys.yaml"), NAMES.map((name) => `${name}: ${VALUE}\n`).join(""));
   await exec("import big/ keys.yaml --yes");
@@ -98,4 +105,16 @@ test("a delete with --prev-kv prints the keys, or refuses before it deletes any"
   const deleted = await exec(`del big/ big/${NAMES[12_000]} --range --prev-kv`);
   const lines = NAMES.slice(0, 12_000).map((name) => `big/${name}\n${VALUE}\n`);
   assert.ok(deleted.stdout === `12000\n${lines.join("")}`, "del prints all keys");
+});
+
+test("a delete with --prev-kv prints 45 MB of large values beside a member in 256 MiB", OPTIONS, async (t) => {
+  const { directory, exec } = await emptyContainer(t);
+  const largeValue = "v".repeat(100_000);
+  const names = NAMES.slice(0, 450);
+  writeFileSync(join(directory, "large.yaml"), names.map((name) => `${name}: ${largeValue}\n`).join(""));
+  await exec("import large/ large.yaml --yes");
+
+  const deleted = await exec("del large/ --prefix --prev-kv");
+  const lines = names.map((name) => `large/${name}\n${largeValue}\n`);
+  assert.ok(deleted.stdout === `450\n${lines.join("")}`, "del prints all keys");
 });

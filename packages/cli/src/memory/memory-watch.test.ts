@@ -118,3 +118,22 @@ test("memory that is required in advance must fit beside the reserve, unless it 
     assert.equal(command.printed.includes("nothing was changed"), hasExited);
   }
 });
+
+test("garbage is collected while a response arrives, and even a full container does not stop the command", async () => {
+  const command = new Command();
+  const { promise, resolve } = Promise.withResolvers<string>();
+  let garbageMiBMax = 0;
+  command.sleep = async () => {
+    command.liveMiB++;
+    command.garbageMiB += 3;
+    garbageMiBMax = Math.max(garbageMiBMax, command.garbageMiB);
+    if (command.liveMiB === 100) resolve("response");
+  };
+
+  await command.watch.measure();
+  assert.equal(await command.watch.limitGarbageDuring(promise), "response");
+  assert.ok(garbageMiBMax <= 25, `${garbageMiBMax} MiB`);
+  assert.equal(command.printed, "");
+
+  await assert.rejects(command.watch.limitGarbageDuring(Promise.reject(new Error("no leader"))), /no leader/);
+});

@@ -110,7 +110,7 @@ export class MemoryWatch {
     const isHarmless = residentBytes - this.#initialBytes < HARMLESS_BYTES;
 
     if (freeBytes < reserveBytes && !isHarmless) this.#stopCommand(freeBytes, this.#measured.limitBytes);
-    else if (freeBytes < TIGHT_BYTES) this.#limitGarbage();
+    else if (freeBytes < TIGHT_BYTES) this.limitGarbage();
   }
 
   /**
@@ -132,7 +132,23 @@ export class MemoryWatch {
     this.#stopWriting = stop;
   }
 
-  #limitGarbage(): void {
+  /** Calls `limitGarbage` until `work` has settled, and settles as that does. */
+  async limitGarbageDuring<Result>(work: Promise<Result>): Promise<Result> {
+    let isPending = true;
+    const settle = (): void => {
+      isPending = false;
+    };
+    const settled = work.then(settle, settle);
+
+    while (isPending) {
+      this.limitGarbage();
+      await Promise.race([settled, this.#process.sleep(CHECK_MS)]);
+    }
+    return work;
+  }
+
+  /** Collects garbage if much has piled up. A command that must not be stopped any more calls this instead of `check`. */
+  limitGarbage(): void {
     const heapBytes = this.#process.heapBytes();
     this.#liveBytes = Math.min(this.#liveBytes || heapBytes, heapBytes);
 

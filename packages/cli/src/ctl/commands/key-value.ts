@@ -377,14 +377,18 @@ export const del: CtlCommand = {
     const { io, printer } = session;
 
     const returnsRange = request.prevKv === true && request.rangeEnd!.length > 0;
-    if (returnsRange && io.memory?.sharesLimit()) await requireMemoryForKeys(cluster, request, io.memory);
+    const memory = returnsRange && io.memory?.sharesLimit() ? io.memory : null;
+    if (memory !== null) await requireMemoryForKeys(cluster, request, memory);
 
-    const response = await session.call(methods.deleteRange, request);
+    const deletion = session.call(methods.deleteRange, request);
+    const response = await (memory?.limitGarbageDuring(deletion) ?? deletion);
     // The printer rejects this format, and names the others.
     if (printer.format === "table") return printer.print(deleteResult(response));
 
-    for (const piece of deletePiecesOf(response, printer))
+    for (const piece of deletePiecesOf(response, printer)) {
+      memory?.limitGarbage();
       io.out(typeof piece === "string" ? Buffer.from(piece) : piece);
+    }
   },
 };
 

@@ -8,8 +8,8 @@ import type { Printer } from "../../command-line/result-printer.ts";
 import type { MemoryWatch } from "../../memory/memory-watch.ts";
 import { batchesOf, firstPageOf, jsonPieces, pagesAfter, simpleLines } from "./paged-range.ts";
 
-/** The buffer for a response doubles as it fills, and the smaller ones are not freed at once. */
-const RESPONSE_COPIES = 3;
+/** The response, and the garbage between two early collections: the chunks read, and the buffers that it has outgrown. */
+const RESPONSE_COPIES = 2;
 /** The size of a decoded KeyValue, without the bytes of its key and value. */
 const DECODED_KEY_BYTES = 500;
 
