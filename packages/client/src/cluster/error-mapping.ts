@@ -11,7 +11,6 @@ import {
   UNFIT_EXPLANATION,
   UNFIT_REFUSAL,
 } from "@quorate/api";
-import type { MessageType } from "@quorate/api/messages";
 import { InexactInteger, MalformedMessage } from "@quorate/protobuf";
 import { RpcError, StatusCode } from "@quorate/rpc";
 import {
@@ -26,17 +25,18 @@ import {
   UnknownOutcomeError,
 } from "../errors.ts";
 import type { Endpoint } from "./endpoints.ts";
+import type { Method } from "./rpc-methods.ts";
 
 /**
  * Decodes the response of a unary call. Returns an error if it is malformed, as when a proxy or another program is at
  * the address.
  */
 export function decodeResponse<Response extends object>(
-  { path, response }: { readonly path: string; readonly response: MessageType<Response> },
+  { path, response, decode }: Pick<Method<object, Response>, "path" | "response" | "decode">,
   bytes: Uint8Array,
 ): Response | RpcError {
   try {
-    return response.decode(bytes);
+    return decode?.(bytes) ?? response.decode(bytes);
   } catch (cause) {
     return unreadable(path, cause);
   }

@@ -12,6 +12,8 @@ export interface Method<Request extends object, Response extends object> extends
   readonly isPrompt: boolean;
   /** True if a member serves the call locally, so that it needs no leader and may be a learner. */
   readonly isLocal?: boolean;
+  /** Decodes a unary response instead of `response.decode`, and throws as that does. It may keep the bytes. */
+  decode?(bytes: Uint8Array): Response;
 }
 
 /**

@@ -30,8 +30,9 @@ import {
 import { bytesOf, type KeyRange, rangeOfPrefix, type Word } from "../input-parsing.ts";
 import type { Session } from "../session.ts";
 import { leaseIdOf } from "./lease.ts";
+import { deletePiecesOf, PAGED_DELETE_RANGE } from "./paged-deletion.ts";
 import { batchesIn, encodePage, isWholeRange, type PagedRange, piecesOf, readInPages } from "./paged-range.ts";
-import { deletePiecesOf, requireMemoryForKeys } from "./previous-values.ts";
+import { requireMemoryForKeys } from "./previous-values.ts";
 import { BOUND_FLAGS, boundOf, isLinearizable, revisionWithin } from "./staleness-flags.ts";
 
 const FILE_FLAGS: readonly Flag[] = [
@@ -380,7 +381,7 @@ export const del: CtlCommand = {
     const memory = returnsRange && io.memory?.sharesLimit() ? io.memory : null;
     if (memory !== null) await requireMemoryForKeys(cluster, request, memory);
 
-    const deletion = session.call(methods.deleteRange, request);
+    const deletion = session.call(PAGED_DELETE_RANGE, request);
     const response = await (memory?.limitGarbageDuring(deletion) ?? deletion);
     // The printer rejects this format, and names the others.
     if (printer.format === "table") return printer.print(deleteResult(response));
