@@ -38,7 +38,7 @@ export interface CallLimits extends WaitLimits {
 /** The parts of a Method that are still needed after the request is encoded. */
 type UnaryMethod<Response extends object> = Pick<
   Method<never, Response>,
-  "path" | "response" | "isWrite" | "isPrompt" | "isLocal"
+  "path" | "response" | "decode" | "isWrite" | "isPrompt" | "isLocal"
 >;
 
 export class UnaryCall<Response extends object> implements Waiter, Abortable {
