@@ -189,7 +189,7 @@ export class ControlPlane {
 
   /**
    * Resolves with the objects at `path` by their UIDs. A watch keeps the map current, at far less cost than polling.
-   * `onEnd` is called if the API server ends that watch.
+   * `onEnd` is called if the API server ends that watch. Rejects with the server's message if it refuses the watch.
    */
   async mirror<Item extends { readonly metadata: Metadata }>(
     path: string,
@@ -197,6 +197,8 @@ export class ControlPlane {
   ): Promise<ReadonlyMap<string, Item>> {
     const items = new Map<string, Item>();
     const response = await this.open("GET", `${path}?watch`);
+    if (response.statusCode !== 200) throw new Error(`watch ${path}: ${((await json(response)) as Error).message}`);
+
     createInterface({ input: response.once("end", onEnd) })
       // The watch breaks when the API server is killed.
       .on("error", () => {})

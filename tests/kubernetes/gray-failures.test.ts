@@ -25,6 +25,7 @@ const LEASE = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-c
 const CREATE_INTERVAL_MS = 66;
 const OBJECT_BYTES = 4000;
 const SLOW_MS = 1000;
+const WATCH_BACKOFF_MS = 100;
 /** The API server uses its endpoints in turn, so a sick member that it still used would break a streak of this length. */
 const STREAK = 30;
 /** Leaves time for a streak before or after a pause of the machine. */
@@ -65,7 +66,16 @@ test("the API server keeps serving, and the controller manager keeps its lease",
     // A member that has no leader ends its watches, and the API server then ends those of its clients.
     const watchAgain = async (): Promise<void> => {
       t.diagnostic(`the API server ended the watch at ${new Date().toISOString()}`);
-      watched = await plane.mirror(MAPS, watchAgain).catch(() => watched);
+
+      // The API server may refuse new watches for a moment. Kubernetes' clients ask again too.
+      while (!t.signal.aborted) {
+        try {
+          watched = await plane.mirror(MAPS, watchAgain);
+          return;
+        } catch {
+          await sleep(WATCH_BACKOFF_MS);
+        }
+      }
     };
     let watched: ReadonlyMap<string, unknown> = await plane.mirror(MAPS, watchAgain);
 
