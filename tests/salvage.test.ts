@@ -18,6 +18,8 @@ import { test } from "node:test";
 import {
   CompactionRequest,
   CompactionResponse,
+  HashRequest,
+  HashResponse,
   RangeRequest,
   RangeResponse,
   TxnRequest,
@@ -59,6 +61,12 @@ async function fill(member: ClusterMember): Promise<void> {
 
 function compact({ calls }: ClusterMember, revision: number): Promise<unknown> {
   return calls.unary("etcdserverpb.KV/Compact", CompactionRequest, CompactionResponse, { revision, physical: true });
+}
+
+/** Resolves when the member's database has every acknowledged change. Hash flushes what the read has waited for. */
+async function flush({ calls }: ClusterMember): Promise<void> {
+  await calls.get("any");
+  await calls.unary("etcdserverpb.Maintenance/Hash", HashRequest, HashResponse, {});
 }
 
 async function keyCountOf({ calls }: ClusterMember): Promise<number> {
@@ -308,6 +316,10 @@ test("corrupt directories that have lost different blocks complete each other", 
     await fill(first);
     await restoreFromBackup(first);
     await until("the second has all keys", async () => (await keyCountOf(second).catch(() => 0)) === KEY_COUNT);
+    // The second's snapshot may hold the restore's compaction unfinished. Only a finished one shows that no deletion
+    // is hidden, and only if the first's database has reached its revision.
+    await compact(second, await second.calls.put("last"));
+    await flush(first);
     await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
     corrupt(first, zeroBytes);
     corrupt(second, (bytes) => bytes.fill(0, bytes.length - 20_000, bytes.length - 19_980));
