@@ -1,6 +1,6 @@
 /**
- * Decodes and prints the response to `del` page by page. With --prev-kv it holds all deleted keys, and decoding those at
- * once would take their memory a second time, and several times for short keys.
+ * Decodes and prints the response to `del` page by page. With --prev-kv the response holds all deleted keys. Decoding
+ * those at once would take their memory a second time, and several times for short keys.
  */
 import { type DeleteRangeRequest, DeleteRangeResponse, type KeyValue } from "@quorate/api/messages";
 import { type Method, methods } from "@quorate/client/cluster";
