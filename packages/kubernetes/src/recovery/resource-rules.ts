@@ -285,14 +285,18 @@ export function ordinalsOf({ spec }: ApiObject): { start: number; end: number } 
   return { start, end: start + (spec?.replicas ?? 1) };
 }
 
+/** True if one of these Pod numbers is outside a StatefulSet's replicas. */
+export function hasSurplusPods(set: ApiObject, podOrdinals: readonly number[]): boolean {
+  const { start, end } = ordinalsOf(set);
+  return podOrdinals.some((ordinal) => ordinal < start || ordinal >= end);
+}
+
 /** `kubectl delete --cascade=orphan` leaves the Pods, and a new StatefulSet adopts them and then scales down. */
 function refuseToAdoptSurplusPods(set: ApiObject, { podOrdinals }: Context): string | false {
-  if (!deletesClaimsWhenScaled(set)) return false;
-
-  const { start, end } = ordinalsOf(set);
-  const hasSurplus = podOrdinals().some((ordinal) => ordinal < start || ordinal >= end);
+  const deletesClaims = deletesClaimsWhenScaled(set) && hasSurplusPods(set, podOrdinals());
   return (
-    hasSurplus && "they would adopt Pods beyond their replicas, and delete the claims of those. Delete such Pods first"
+    deletesClaims &&
+    "they would adopt Pods beyond their replicas, and delete the claims of those. Delete such Pods first"
   );
 }
 

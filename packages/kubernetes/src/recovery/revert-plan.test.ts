@@ -171,6 +171,22 @@ describe("an object that exists at both moments", () => {
     assert.deepEqual(revertedObject(DB, set(1, "Retain"), set(3, "Delete")).actions, [`update ${DB}`]);
   });
 
+  it("is left alone if it would delete the claims of Pods that are still terminating", () => {
+    const set = (whenScaled: string) => ({
+      spec: { replicas: 1, persistentVolumeClaimRetentionPolicy: { whenScaled } },
+    });
+    const planWith = (change: (store: Store) => unknown): PlanView =>
+      reverted(
+        (store) => store.put(DB, set("Delete")).put("pods/shop/db-0"),
+        (store) => change(store.put(DB, set("Retain")).put("pods/shop/db-1", {}, MARK)),
+        DB,
+      );
+
+    const plan = planWith(nothing);
+    assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
+    assert.deepEqual(planWith((store) => store.remove("pods/shop/db-1")).actions, [`update ${DB}`]);
+  });
+
   it("is left alone if other ordinals would delete claims", () => {
     const policy = { persistentVolumeClaimRetentionPolicy: { whenScaled: "Delete" } };
     const set = (start: number, replicas: number): [object] => [{ spec: { ordinals: { start }, replicas, ...policy } }];

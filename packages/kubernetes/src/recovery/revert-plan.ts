@@ -39,6 +39,7 @@ import {
   placedVersions,
   SERVICES,
   serviceOf,
+  statefulSetOf,
   VOLUMES,
 } from "./storage-keys.ts";
 
@@ -67,6 +68,8 @@ interface Dependent {
 }
 
 const OWN_DATA = "they are newer, but own data or older objects. Delete them yourself";
+const DELETE_CLAIMS =
+  "with fewer or other replicas they would delete claims. Scale them down yourself, and wait until the surplus Pods are gone";
 /** Deleting the key instead would bypass the finalizers, and Kubernetes would then delete the object's volume or Pods. */
 const CORRUPT_VALUE_ADVICE =
   "If the API server cannot read them either, repair them (docs/guides/undelete-kubernetes.md)";
@@ -92,6 +95,8 @@ class RevertPlanner {
   readonly #decode: Decode;
   /** The present versions of all definitions and Services, by path. */
   readonly #referred = new Map<string, StateVersion>();
+  /** The numbers of the present Pods, by the path of the StatefulSet that their names fit. */
+  readonly #podOrdinals = new Map<string, number[]>();
   /** By the UID of their owner. Read when it is first needed. */
   #dependents: Map<string | undefined, Dependent[]> | undefined;
   /** The objects that were written since the moment, and whose owners cannot be read. Found with `#dependents`. */
@@ -161,6 +166,7 @@ class RevertPlanner {
     for (const { place, past, present } of this.#pairs()) {
       const isReferred = place.resource === DEFINITIONS || place.resource === SERVICES;
       if (isReferred && present !== undefined) this.#referred.set(place.path, present);
+      if (present !== undefined) this.#notePod(place);
       if (past !== undefined) hasPast = true;
 
       const isNamespace = place.resource === NAMESPACES;
@@ -177,6 +183,15 @@ class RevertPlanner {
     if (!isAnySelected) return { why: "no such object exists, now or at that moment. The prefix matches whole names" };
     if (!hasPast) return { why: `at that moment no API server had stored anything under ${this.#selection.root}` };
     return null;
+  }
+
+  #notePod(place: Place): void {
+    const set = statefulSetOf(place);
+    if (set === undefined) return;
+
+    const ordinals = this.#podOrdinals.get(set.path) ?? [];
+    ordinals.push(set.ordinal);
+    this.#podOrdinals.set(set.path, ordinals);
   }
 
   /** Yields a history in which all that has vanished since the moment was deleted at once, at an unknown time. */
@@ -251,6 +266,7 @@ class RevertPlanner {
 
     // Most of a Job's or Pod's spec is immutable, and a Helm hook makes its Job again for each release.
     const isOtherRun = runsOnce(place) && now.metadata.uid !== then.metadata.uid;
+    const podOrdinals = this.#podOrdinals.get(place.path) ?? [];
 
     if (differs && isLeftToController) {
       plan.leaveOut(place, MAINTAINED);
@@ -259,8 +275,8 @@ class RevertPlanner {
     } else if (differs && isStorage(place)) {
       plan.leaveOut(place, "the binding and size of a claim or volume cannot go back");
       noteOtherVolume(place, { then, now }, plan);
-    } else if (differs && deletesClaims(place, object, now)) {
-      return plan.miss(place, "with fewer or other replicas they would delete claims. Scale them down yourself");
+    } else if (differs && deletesClaims(place, { wanted: object, present: now }, podOrdinals)) {
+      return plan.miss(place, DELETE_CLAIMS);
     } else if (differs) {
       return plan.update(update);
     }

@@ -6,6 +6,7 @@ import {
   addressText,
   DEPLOYMENT_REVISION,
   deletesClaimsWhenScaled,
+  hasSurplusPods,
   isRootCertificate,
   isToken,
   ordinalsOf,
@@ -71,9 +72,17 @@ export function keepPresentFields({ resource }: Place, wanted: ApiObject, presen
   if (resource === SERVICES) keepClusterIps(wanted, present);
 }
 
-/** True if the StatefulSet's controller would delete claims after the change. */
-export function deletesClaims({ resource }: Place, wanted: ApiObject, present: ApiObject): boolean {
+/**
+ * True if the StatefulSet's controller would delete claims after the change. `podOrdinals` are the numbers of the Pods
+ * that exist, which include those of a scale-down that has not finished.
+ */
+export function deletesClaims(
+  { resource }: Place,
+  { wanted, present }: Record<"wanted" | "present", ApiObject>,
+  podOrdinals: readonly number[],
+): boolean {
   if (resource !== "statefulsets" || !deletesClaimsWhenScaled(wanted)) return false;
+  if (hasSurplusPods(wanted, podOrdinals)) return true;
 
   const kept = ordinalsOf(wanted);
   const running = ordinalsOf(present);
