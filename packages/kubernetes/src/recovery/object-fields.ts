@@ -31,6 +31,7 @@ export interface Spec {
   replicas?: number;
   ordinals?: { start?: number };
   persistentVolumeClaimRetentionPolicy?: { whenScaled?: string };
+  volumeClaimTemplates?: { metadata?: Metadata }[];
   renewTime?: string;
   clusterIPs?: string[];
   ports?: { nodePort?: number }[];

@@ -489,3 +489,32 @@ describe("what happens after a deletion has begun", () => {
     assert.match(store.plan().said, /deleted again later/);
   });
 });
+
+describe("a StatefulSet and its claims", () => {
+  const set = "statefulsets/shop/db";
+  const claim = "persistentvolumeclaims/shop/data-db-2";
+  const spec = { ordinals: { start: 1 }, replicas: 2, volumeClaimTemplates: [{ metadata: { name: "data" } }] };
+
+  it("make a complete plan only if each deleted claim comes back too", () => {
+    const store = new Store().put(set, { spec }).put(claim).remove(set);
+    assert.equal(store.plan(set).isComplete, true);
+
+    store.remove(claim);
+    assert.equal(store.plan("", "shop").isComplete, true);
+    assert.equal(store.plan(set).isComplete, false);
+    assert.match(store.plan(set).said, /would replace persistentvolumeclaims\/shop\/data-db-2/);
+  });
+
+  it("are planned although the number of replicas is absurd", () => {
+    const store = new Store().put(set, { spec: { ...spec, replicas: 2 ** 31 - 1 } }).remove(set);
+    assert.deepEqual(store.plan().paths, [set]);
+  });
+
+  it("are named if a claim exists again with another volume", () => {
+    const saidWith = (volumeName: string): string =>
+      withDeletedClaim().put(CLAIM, { spec: { volumeName } }, { uid: "new" }).plan().said;
+
+    assert.match(saidWith("empty"), /exists again without its volume disk/);
+    assert.equal(saidWith("disk"), "");
+  });
+});

@@ -63,6 +63,8 @@ export const MADE_AGAIN = "a controller makes them again if it needs them";
 export const DEPLOYMENT_REVISION = "deployment.kubernetes.io/revision";
 const JOB_LABELS: readonly string[] = ["controller-uid", "batch.kubernetes.io/controller-uid"];
 const FINISHED = "they had finished, and would run again";
+/** Claims are looked for up to this many replicas, so that a mistyped number does not hold up the plan. */
+const CHECKED_REPLICAS_MAX = 10_000;
 
 /** In the order of creation. "*" stands for all other resources. */
 const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
@@ -71,7 +73,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ["storageclasses", {}],
   [VOLUMES, { isPrerequisite: true, leaveOut: isReclaimed, prepare: prepareVolume }],
   // A claim precedes its StatefulSet, which would otherwise make an empty one of the same name.
-  [CLAIMS, { holdsData: true, isPrerequisite: true, prepare: prepareClaim, resume: rebind }],
+  [CLAIMS, { holdsData: true, isPrerequisite: true, prepare: prepareClaim, resume: resumeClaim }],
   ["configmaps", { leaveOut: (_, { place }) => isRootCertificate(place) && MADE_AGAIN }],
   [SERVICES, { prepare: prepareService }],
   [ENDPOINTS, { leaveOut: followsSelector }],
@@ -86,7 +88,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ["roles", {}],
   ["*", {}],
   ["deployments", { prepare: ({ metadata }) => remove(metadata.annotations, DEPLOYMENT_REVISION) }],
-  ["statefulsets", { refuse: refuseToAdoptSurplusPods }],
+  ["statefulsets", { refuse: refuseToAdoptSurplusPods, prepare: requireClaims }],
   ["daemonsets", {}],
   ["replicasets", {}],
   ["controllers", {}],
@@ -180,6 +182,14 @@ function askForNewVolume({ spec }: ApiObject, fateOfOld: string, { note }: Conte
   note(`its volume ${spec?.volumeName} ${fateOfOld}, so it asks for a new, empty one${loss}`);
 
   remove(spec, "volumeName", "dataSource", "dataSourceRef");
+}
+
+function resumeClaim(claim: ApiObject, context: Context): void {
+  const oldName = context.before.spec?.volumeName;
+  const hasLostVolume = Boolean(oldName) && oldName !== claim.spec?.volumeName;
+  if (hasLostVolume) context.note(`it exists again without its volume ${oldName}, so it does not have its old data`);
+
+  rebind(claim, context);
 }
 
 /** Plans to free the claim's volume from the UID of the deleted claim. */
@@ -298,6 +308,26 @@ function refuseToAdoptSurplusPods(set: ApiObject, { podOrdinals }: Context): str
     deletesClaims &&
     "they would adopt Pods beyond their replicas, and delete the claims of those. Delete such Pods first"
   );
+}
+
+/** A StatefulSet makes each claim that is missing, with an empty volume, and the old claim then cannot come back. */
+function requireClaims(set: ApiObject, { place, isDeleted, returning, lack }: Context): void {
+  const missing = claimsOf(set, place).find((path) => isDeleted(path) && returning(path) === undefined);
+  if (missing === undefined) return;
+
+  lack(
+    `it would replace ${missing}, which is deleted and not in the plan, with an empty claim. Bring its claims back first`,
+  );
+}
+
+/** Returns the paths of the claims of a StatefulSet's Pods. */
+function claimsOf(set: ApiObject, { namespace, name }: Place): string[] {
+  const { start, end } = ordinalsOf(set);
+  const length = Math.min(end - start, CHECKED_REPLICAS_MAX);
+  const podNames = Array.from({ length }, (_, i) => `${name}-${start + i}`);
+
+  const templates = set.spec?.volumeClaimTemplates ?? [];
+  return templates.flatMap(({ metadata }) => podNames.map((pod) => `${CLAIMS}/${namespace}/${metadata?.name}-${pod}`));
 }
 
 /** A Job may complete while its namespace is being deleted. If it fails then, the deletion is the likely cause. */

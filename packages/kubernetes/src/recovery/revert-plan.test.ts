@@ -252,6 +252,17 @@ describe("an object that has vanished", () => {
     for (const { actions } of [...safe, planWith("Retain", "shop/db-2")]) assert.deepEqual(actions, [`create ${DB}`]);
   });
 
+  it("makes the plan incomplete if it is a StatefulSet whose deleted claim is not selected", () => {
+    const claim = "persistentvolumeclaims/shop/data-db-0";
+    const prepare = (store: Store) =>
+      store.put(DB, { spec: { volumeClaimTemplates: [{ metadata: { name: "data" } }] } }).put(claim);
+    const change = (store: Store) => store.remove(DB, claim);
+
+    const alone = reverted(prepare, change, DB);
+    assert.deepEqual([alone.actions, alone.isComplete], [[`create ${DB}`], false]);
+    assert.equal(reverted(prepare, change).isComplete, true);
+  });
+
   it("waits for its definition, which brings no objects along", () => {
     const widget = "example.com/widgets/shop/a";
     const prepare = (store: Store) => store.put(DEFINITION).put(widget);

@@ -30,6 +30,7 @@ import {
 } from "./revert-rules.ts";
 import type { Selection } from "./selection.ts";
 import {
+  CLAIMS,
   DEFINITIONS,
   definitionOf,
   ENDPOINTS,
@@ -205,7 +206,7 @@ class RevertPlanner {
       }
 
       const isWanted = this.#selection.has(place) || place.resource === VOLUMES;
-      const isNeeded = isWanted || isContainer(place) || place.resource === SERVICES;
+      const isNeeded = isWanted || isContainer(place) || place.resource === SERVICES || place.resource === CLAIMS;
       if (!isNeeded || runsOnce(place) || isBeingDeleted(this.#objectOf(past!))) continue;
 
       const { key, value } = past!;
