@@ -71,6 +71,24 @@ describe("the plan of a revert", () => {
     for (const plan of plans) assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
   });
 
+  it("of one object is incomplete if it leaves that object out", () => {
+    const secret = "secrets/shop/password";
+    const prepare = (store: Store) =>
+      store.put(VOLUME, volume("Retain", "Bound")).put(secret, { data: { a: "1" } }, ownedBy(WEB));
+    const change = (store: Store) =>
+      store
+        .put(VOLUME, volume("Delete", "Bound"))
+        .put(secret, { data: { a: "2" } }, ownedBy(WEB))
+        .put(CLAIM);
+
+    for (const path of [VOLUME, secret, CLAIM]) {
+      const plan = reverted(prepare, change, path);
+      assert.deepEqual([plan.actions, plan.isComplete], [[], false]);
+    }
+    assert.equal(reverted(prepare, nothing, secret).isComplete, true);
+    assert.equal(reverted(prepare, change).isComplete, true);
+  });
+
   it("finishes what a stopped run has written", () => {
     const plan = revertedObject(WEB, [{}], [{}, { managedFields: [{ manager: UNDO_MANAGER }] }]);
     assert.deepEqual(plan.actions, [`finish ${WEB}`]);
@@ -193,6 +211,27 @@ describe("an object that exists at both moments", () => {
     assert.deepEqual(revertedObject(DB, set(0, 3), set(1, 3)).actions, []);
     assert.deepEqual(revertedObject(DB, set(1, 3), set(0, 3)).actions, []);
     assert.deepEqual(revertedObject(DB, set(0, 4), set(1, 3)).actions, [`update ${DB}`]);
+  });
+
+  it("is named if it keeps an owner that it did not have", () => {
+    const madeAgain = { ownerReferences: [{ kind: "Owner", name: "web", uid: "new" }] };
+    assert.match(revertedObject(SETTINGS, [{}], [{}, madeAgain]).said, /keeps its new owner, the Owner web/);
+    assert.equal(revertedObject(SETTINGS, [{}, ownedBy(WEB, false)], [{}, madeAgain]).said, "");
+  });
+
+  it("is named if it is a definition whose schema goes back", () => {
+    const saidAfter = (spec: object): string =>
+      reverted(
+        (store) => store.put(DEFINITION, { spec: { versions: [{ name: "v1" }] } }),
+        (store) => store.put(DEFINITION, { spec }),
+        DEFINITION,
+      ).said;
+
+    assert.match(
+      saidAfter({ versions: [{ name: "v1", schema: {} }] }),
+      /lose any field that the earlier schema lacks$/,
+    );
+    assert.equal(saidAfter({ versions: [{ name: "v1" }], names: {} }), "");
   });
 
   it("is named if it is a claim with another volume", () => {

@@ -38,6 +38,7 @@ import {
   NAMESPACES,
   type Place,
   placedVersions,
+  placeOf,
   SERVICES,
   serviceOf,
   statefulSetOf,
@@ -121,12 +122,18 @@ class RevertPlanner {
     }
 
     planRecovery(this.#selection, { [Symbol.iterator]: () => this.#asDeletions() }, this.#decode, plan);
-    for (const { place } of plan.steps) {
-      if (place.resource === DEFINITIONS) plan.note(place, 'its objects come back only with "quorate undelete"');
-    }
+    for (const step of plan.steps) noteDefinition(step, plan);
+    if (this.#isNamedObjectLeftOut(plan)) plan.isComplete = false;
 
     plan.steps = this.#orderedSteps(plan);
     return plan;
+  }
+
+  /** A namespace's revert does its job without some objects. That of one object does not. */
+  #isNamedObjectLeftOut({ leftOut }: Plan): boolean {
+    const { target } = this.#selection;
+    const isNamespace = placeOf(target).resource === NAMESPACES;
+    return !isNamespace && [...leftOut.values()].some((paths) => paths.includes(target));
   }
 
   /** Notes in the plan which deletions come early, and why. */
@@ -265,6 +272,8 @@ class RevertPlanner {
       return;
     }
 
+    noteNewOwners(place, { then, now }, plan);
+
     // Most of a Job's or Pod's spec is immutable, and a Helm hook makes its Job again for each release.
     const isOtherRun = runsOnce(place) && now.metadata.uid !== then.metadata.uid;
     const podOrdinals = this.#podOrdinals.get(place.path) ?? [];
@@ -274,7 +283,7 @@ class RevertPlanner {
     } else if (differs && isOtherRun) {
       return plan.leaveOut(place, "they were made again since, and a Job or Pod cannot be changed into an earlier one");
     } else if (differs && isStorage(place)) {
-      plan.leaveOut(place, "the binding and size of a claim or volume cannot go back");
+      plan.leaveOut(place, "data depends on a claim or volume. Change them yourself");
       noteOtherVolume(place, { then, now }, plan);
     } else if (differs && deletesClaims(place, { wanted: object, present: now }, podOrdinals)) {
       return plan.miss(place, DELETE_CLAIMS);
@@ -410,6 +419,27 @@ function noteOtherVolume(place: Place, { then, now }: Record<"then" | "now", Api
   if (!oldName || oldName === now.spec?.volumeName) return;
 
   plan.note(place, `it does not get its volume ${oldName} back, so its data may not match the reverted Secrets`);
+}
+
+/** An owner that was made again has another UID, but is not new. */
+function noteNewOwners(place: Place, { then, now }: Record<"then" | "now", ApiObject>, plan: Plan): void {
+  const ownersOf = ({ metadata }: ApiObject): string[] =>
+    (metadata.ownerReferences ?? []).map(({ kind, name }) => `${kind} ${name}`);
+
+  const oldOwners = ownersOf(then);
+  for (const owner of ownersOf(now)) {
+    if (!oldOwners.includes(owner))
+      plan.note(place, `it keeps its new owner, the ${owner}, and may be deleted with that`);
+  }
+}
+
+function noteDefinition(step: Step, plan: Plan): void {
+  if (step.place.resource !== DEFINITIONS) return;
+  if (step.action === "create") return plan.note(step.place, 'its objects come back only with "quorate undelete"');
+
+  const changesSchema =
+    step.action === "update" && inlineOf(step.object.spec?.versions) !== inlineOf(step.present.spec?.versions);
+  if (changesSchema) plan.note(step.place, "its objects lose any field that the earlier schema lacks");
 }
 
 function isSameValue(a: Uint8Array, b: Uint8Array): boolean {
