@@ -104,6 +104,42 @@ describe("an undo that meets an obstacle", { skip: without("kube-apiserver", "ku
     );
   });
 
+  it("names a field that the API server drops, because the definition's schema has lost it", async () => {
+    const definition = "cups.example.org";
+    const cups = "/apis/example.org/v1/namespaces/schema/cups";
+    const versionsWith = (properties: object): object[] => {
+      const openAPIV3Schema = { type: "object", properties: { spec: { type: "object", properties } } };
+      return [{ name: "v1", served: true, storage: true, schema: { openAPIV3Schema } }];
+    };
+    const text = { type: "string" };
+
+    const names = { kind: "Cup", plural: "cups" };
+    const spec = {
+      group: "example.org",
+      scope: "Namespaced",
+      names,
+      versions: versionsWith({ color: text, size: text }),
+    };
+    await plane.call("POST", "/api/v1/namespaces", { metadata: { name: "schema" } });
+    await plane.call("POST", DEFINITIONS, { metadata: { name: definition }, spec });
+    await shell.type(`kubectl wait --for=condition=Established crd/${definition}`);
+    const cup = {
+      apiVersion: "example.org/v1",
+      kind: "Cup",
+      metadata: { name: "a" },
+      spec: { color: "red", size: "S" },
+    };
+    await plane.call("POST", cups, cup);
+    const revert = await revertToNow("schema");
+
+    await plane.call("PATCH", `${DEFINITIONS}/${definition}`, { spec: { versions: versionsWith({ size: text }) } });
+    await until("the color is pruned", async () => !("color" in (await get(`${cups}/a`))!.spec));
+    await plane.call("DELETE", `${cups}/a`);
+
+    assert.match((await shell.type(revert, 1)).stderr, /cups\/schema\/a: it is written without spec\.color,/);
+    assert.deepEqual((await get(`${cups}/a`))!.spec, { size: "S" });
+  });
+
   it("gives a renamed Service its node port back", async () => {
     const create = (name: string): string =>
       `kubectl create service nodeport ${name} --tcp=80 --node-port=30080 -n ports`;

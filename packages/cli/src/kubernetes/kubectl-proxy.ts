@@ -102,10 +102,12 @@ export class KubectlProxy implements ApiServer {
   /** Rejects with CommandError if the API server does not respond. The request may then have been executed. */
   async request(method: Method, path: string, body?: object): Promise<ApiResponse> {
     let code: number;
+    let warnings: string[];
     let answer: string;
     try {
       const response = await this.#send(method, path, body === undefined ? "" : inlineOf(body));
       code = response.statusCode!;
+      warnings = response.headersDistinct.warning ?? [];
       answer = await text(response);
     } catch (error) {
       throw unreachable((error as Error).message);
@@ -115,7 +117,7 @@ export class KubectlProxy implements ApiServer {
     const parsed = nullOnError(() => parseJson(answer));
     if (code >= 500 && !isMap(parsed)) throw unreachable(answer.trim().slice(0, 200) || `status ${code}`);
     if (code < 300 && !isMap(parsed)) throw unreachable("the response is not a JSON object");
-    return { code, body: parsed };
+    return { code, body: parsed, warnings };
   }
 
   close(): void {

@@ -195,6 +195,12 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
     output.progress(() => `applying: ${state()}`);
   };
 
+  let partialCount = 0;
+  const dropped = ({ place }: Step, fields: readonly string[]): void => {
+    partialCount++;
+    output.notice(printable(`${place.path}: it is written without ${fields.join(", ")}, which its schema now lacks`));
+  };
+
   const stop = new StopRequest(output);
   try {
     await executePlan(steps, {
@@ -203,6 +209,7 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
       pause: () => pause(reader.cluster.platform.timers, PAUSE_MS),
       isStopped: () => stop.isMade,
       settled,
+      dropped,
     });
   } catch (error) {
     output.notice(`Stopped after ${state()}, perhaps one more. ${resumeHint}`);
@@ -215,7 +222,10 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
   // A step may fail after its first write.
   const mayHaveWritten = doneCount + failedCount > 0;
   output.lines([`Applied ${state()}.`, ...(mayHaveWritten ? undoLines : [])]);
-  if (doneCount === steps.length) return;
+  if (doneCount === steps.length) {
+    if (partialCount === 0) return;
+    throw new CommandError(EXIT.error, `the API server has dropped fields of ${counted(partialCount, "object")}`);
+  }
 
   if (stop.isMade) {
     output.notice(`Stopped. ${resumeHint}`);

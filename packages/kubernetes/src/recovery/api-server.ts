@@ -8,6 +8,8 @@ export interface ApiResponse {
   readonly code: number;
   /** The object, or for an error a Status. */
   readonly body: unknown;
+  /** The values of the Warning headers. Default: none. */
+  readonly warnings?: readonly string[];
 }
 
 export interface ApiServer {
@@ -27,4 +29,9 @@ export function isSuccess({ code }: ApiResponse): boolean {
 export function messageOf({ code, body }: ApiResponse): string {
   const message = fieldOf(body, "message");
   return typeof message === "string" ? message : `the API server responded with status ${code}`;
+}
+
+/** Returns the paths of the fields that the API server has dropped from a write, because its schema lacks them. */
+export function droppedFieldsOf({ warnings = [] }: ApiResponse): string[] {
+  return warnings.flatMap((warning) => /^299 \S+ "unknown field \\"(.*)\\""$/.exec(warning)?.[1] ?? []);
 }

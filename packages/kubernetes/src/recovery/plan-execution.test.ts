@@ -35,6 +35,7 @@ class Script {
   /** Further discovery documents, by path. */
   readonly documents = new Map<string, object>();
   readonly failures: string[] = [];
+  readonly droppedFields: string[] = [];
   readonly responses = new Map<string, ApiResponse[]>();
   /** What the store has now under any key. */
   stored: object | undefined;
@@ -58,6 +59,7 @@ class Script {
       settled: ({ place }, failure) => {
         if (failure !== null) this.failures.push(`${place.path}: ${failure}`);
       },
+      dropped: (_, fields) => void this.droppedFields.push(...fields),
     });
     return this;
   }
@@ -259,5 +261,16 @@ describe("the execution", () => {
   it("slows down when the API server asks for it", async () => {
     const script = await new Script().refuse("POST deployments", 429, "TooManyRequests", 2).run(undeleted(WEB));
     assert.deepEqual([script.pauseCount, script.failures], [2, []]);
+  });
+});
+
+describe("a write that the API server accepts with warnings", () => {
+  it("is done, and reports the fields that were dropped", async () => {
+    const script = new Script();
+    const warnings = ['299 - "this version is deprecated"', '299 - "unknown field \\"spec.color\\""'];
+    script.responses.set("POST configmaps", [{ code: 201, body: { metadata: {} }, warnings }]);
+
+    await script.run(undeleted(SETTINGS, WEB));
+    assert.deepEqual([script.droppedFields, script.failures], [["spec.color"], []]);
   });
 });

@@ -13,6 +13,7 @@ import {
   type ApiResponse,
   type ApiServer,
   CONFLICT,
+  droppedFieldsOf,
   isSuccess,
   type Method,
   messageOf,
@@ -35,6 +36,8 @@ export interface Target {
   isStopped(): boolean;
   /** Called for each step that was tried. `failure` is a clause, or null if the step is done. */
   settled(step: Step, failure: string | null): void;
+  /** Called for an object that is written without these fields, because the API server does not know them. */
+  dropped(step: Step, fields: readonly string[]): void;
 }
 
 type ObjectType = Pick<ApiObject, "apiVersion" | "kind">;
@@ -207,8 +210,15 @@ class Execution {
     const mayLoseFields = isOtherVersion || step.isInOtherVersion === true;
     const query = mayLoseFields ? AS_UNDO_MANAGER + REJECTING_UNKNOWN_FIELDS : AS_UNDO_MANAGER;
     const body = { ...object, apiVersion };
-    if (step.action === "create") return this.#send("POST", (await this.#collectionOf(step)) + query, body);
-    return this.#send("PUT", (await this.#urlOf(step)) + query, body);
+    const response =
+      step.action === "create"
+        ? await this.#send("POST", (await this.#collectionOf(step)) + query, body)
+        : await this.#send("PUT", (await this.#urlOf(step)) + query, body);
+
+    // A refusal would keep an object out for a field that its definition has given up on purpose.
+    const droppedFields = isSuccess(response) ? droppedFieldsOf(response) : [];
+    if (droppedFields.length > 0) this.#target.dropped(step, droppedFields);
+    return response;
   }
 
   async #urlOf(step: Step): Promise<string> {
