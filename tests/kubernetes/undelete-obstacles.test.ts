@@ -152,6 +152,20 @@ describe("an undo that meets an obstacle", { skip: without("kube-apiserver", "ku
     assert.deepEqual((await get("/api/v1/namespaces/ports/services/web"))!.spec, old!.spec);
   });
 
+  it("fails for a key that no object has had, and says how to find the right one", async () => {
+    await shell.type("kubectl create namespace keys && kubectl create service clusterip web --tcp=80 -n keys");
+    await shell.type("kubectl delete service web -n keys");
+    const undelete = (words: string): string => `quorate undelete ${words} --since 2h --kubectl`;
+
+    for (const words of ["/registry/services/keys/web", "/registry/ --namespace kyes"]) {
+      assert.match((await shell.type(undelete(words), 1)).stderr, /no such object.*prefix \/registry\/ and --dry-run/s);
+    }
+
+    const { stdout } = await shell.type(undelete("/registry/ --dry-run"));
+    const [path] = /\S+\/keys\/web\b/.exec(stdout)!;
+    assert.match((await shell.type(undelete(`/registry/${path} --yes`))).stdout, /Applied 1 of 1 change/);
+  });
+
   it("is not blocked by a newer quota", async () => {
     const quota = "/api/v1/namespaces/quota/resourcequotas/zero";
     await shell.type("kubectl create namespace quota && kubectl create configmap settings -n quota");

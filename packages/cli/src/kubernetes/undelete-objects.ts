@@ -94,9 +94,11 @@ async function planOf(task: Task): Promise<{ plan: Plan; past: Past }> {
 
   try {
     let isEmpty = true;
+    let isAnySelected = false;
     const isNeeded = selection.newVersionFilter();
     const visit: VisitPast = (record, stamp, isInPeriod) => {
       isEmpty = false;
+      isAnySelected ||= selection.hasKey(record.key);
       if (isNeeded(record)) versions.add(record, isInPeriod ? "inside" : "outside", 0, stamp);
     };
 
@@ -105,6 +107,10 @@ async function planOf(task: Task): Promise<{ plan: Plan; past: Past }> {
     if (isEmpty && past.uncovered.length === 0) {
       throw new CommandError(EXIT.error, `no API server has stored anything under ${selection.root}`);
     }
+
+    // With -w yaml, an empty output is the answer.
+    const isProbablyMistyped = !isAnySelected && past.uncovered.length === 0;
+    if (isProbablyMistyped && task.typed.isTrue("kubectl")) throw noSuchObject(selection);
 
     // A backup from before a restore or rebuild may have deleted a key at a higher revision than it has now.
     if (reader !== null && past.source !== null) {
@@ -119,6 +125,12 @@ async function planOf(task: Task): Promise<{ plan: Plan; past: Past }> {
   } finally {
     versions.close();
   }
+}
+
+function noSuchObject({ root }: Selection): CommandError {
+  const message = "nothing was changed, because no such object exists or was deleted in that period";
+  const hint = `a key has whole names, and may differ from kubectl's, as in ${root}services/specs/NAMESPACE/NAME. With the prefix ${root} and --dry-run, the plan lists what was deleted`;
+  return new CommandError(EXIT.error, message, { cause: new Error(printable(hint)) });
 }
 
 /** True if the deletion counts as in the period only because it has no time, as when etcd has made it. */

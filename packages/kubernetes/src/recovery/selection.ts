@@ -67,6 +67,10 @@ export class Selection {
     return isInNamespace && isUnderPrefix;
   }
 
+  hasKey(key: Uint8Array): boolean {
+    return this.has(this.#placeOf(key));
+  }
+
   /**
    * Returns a function that tells whether a plan needs a version of a key: for the object itself, or as an owner, a
    * volume or a Service. It must get the versions of each key in order.
@@ -75,7 +79,7 @@ export class Selection {
     const nodes = new Map<string, number>();
 
     return ({ key, createRevision }) => {
-      const place = placeOf(textOf(key).slice(this.root.length));
+      const place = this.#placeOf(key);
       if (this.has(place)) return true;
 
       // A Node changes all the time, and as an owner only its UID matters.
@@ -89,5 +93,9 @@ export class Selection {
       const isInScope = this.#scope === "" || place.namespace === "" || place.namespace === this.#scope;
       return isInScope || place.resource === SERVICES;
     };
+  }
+
+  #placeOf(key: Uint8Array): Place {
+    return placeOf(textOf(key).slice(this.root.length));
   }
 }
