@@ -280,8 +280,12 @@ describe("an undo, compared with an untouched twin", { skip }, () => {
   it("lets deployments go on after revert", () => assertDeploymentsGoOn("4"));
 
   it("reverts a namespace that was emptied before it was deleted", async () => {
-    const command = revert("revert /registry/ ", await revisionNow());
+    const revision = await revisionNow();
+    const command = revert("revert /registry/ ", revision);
     await shell.type("helm uninstall web -n shop");
+
+    const undelete = shown("--namespace shop --since").replace("2h", `${Number(revision) + 1}`);
+    assert.match((await shell.type(`${undelete} --yes`, 1)).stdout, /"quorate revert" undoes an uninstall/);
     await deleteShop();
 
     assert.doesNotMatch((await shell.type(`${command} --yes`)).stdout, /To take it back/);

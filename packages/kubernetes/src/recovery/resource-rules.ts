@@ -82,7 +82,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
     { isPlaceholder: isPlainDefaultAccount, leaveOut: (account) => isPlainDefaultAccount(account) && MADE_AGAIN },
   ],
   // The token controller deletes a token whose account is missing.
-  ["secrets", { holdsData: true, isPrerequisite: true, prepare: prepareToken, resume: noteOtherData }],
+  ["secrets", { holdsData: true, isPrerequisite: true, prepare: prepareSecret, resume: noteOtherData }],
   // The API server lets only some users bind a role that does not exist.
   ["clusterroles", {}],
   ["roles", {}],
@@ -268,11 +268,21 @@ export function isToken({ type }: ApiObject): boolean {
   return type === "kubernetes.io/service-account-token";
 }
 
-/** A token names the UIDs of its account and its Secret. The token controller fills an empty Secret with a new one. */
-function prepareToken(secret: ApiObject, { note }: Context): void {
-  if (!isToken(secret)) return;
+function prepareSecret(secret: ApiObject, context: Context): void {
+  if (isToken(secret)) prepareToken(secret, context);
 
-  const { metadata, data } = secret;
+  // `helm uninstall` marks its record before it deletes anything.
+  const isUninstalledRelease =
+    secret.type === "helm.sh/release.v1" && secret.metadata.labels?.status === "uninstalling";
+  if (isUninstalledRelease) {
+    context.lack(
+      'Helm had begun to uninstall this release, and will not upgrade it. "quorate revert" undoes an uninstall',
+    );
+  }
+}
+
+/** A token names the UIDs of its account and its Secret. The token controller fills an empty Secret with a new one. */
+function prepareToken({ metadata, data }: ApiObject, { note }: Context): void {
   remove(data, "token", "ca.crt", "namespace");
   remove(metadata.annotations, "kubernetes.io/service-account.uid");
   remove(metadata.labels, "kubernetes.io/legacy-token-last-used", "kubernetes.io/legacy-token-invalid-since");
