@@ -17,6 +17,8 @@ interface ApiObject {
   readonly metadata: {
     name: string;
     uid: string;
+    deletionTimestamp?: string;
+    ownerReferences?: { uid: string }[];
     labels?: Record<string, string>;
     annotations?: Record<string, string>;
     managedFields?: { manager: string; operation: string; subresource?: string; fieldsV1: object }[];
@@ -302,5 +304,45 @@ describe("an undo, compared with an untouched twin", { skip }, () => {
     );
     assert.match((await shell.type(command)).stdout, /Nothing to change/);
     await assertDeploymentsGoOn("6");
+  });
+
+  it("reverts an immutable field as the guide says, and keeps the claim that its StatefulSet owns", async () => {
+    const claim = `${SHOP}/persistentvolumeclaims/data-db-0`;
+    const setPath = "/apis/apps/v1/namespaces/shop/statefulsets";
+    const createSet = (storage: string): Promise<unknown> => {
+      const labels = { app: "db" };
+      const claimSpec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage } } };
+      const spec = {
+        selector: { matchLabels: labels },
+        template: { metadata: { labels }, spec: { containers: [{ name: "db", image: "db" }] } },
+        volumeClaimTemplates: [{ metadata: { name: "data" }, spec: claimSpec }],
+        persistentVolumeClaimRetentionPolicy: { whenDeleted: "Delete" },
+      };
+      return plane.call("POST", setPath, { metadata: { name: "db" }, spec });
+    };
+    const untilClaimIsOwned = (): Promise<unknown> =>
+      until("the StatefulSet owns its claim", async () => {
+        const owner = (await get(claim))?.metadata.ownerReferences?.[0];
+        return owner?.uid === (await get(`${setPath}/db`))!.metadata.uid;
+      });
+
+    await createSet("1Gi");
+    await untilClaimIsOwned();
+    const { uid } = (await get(claim))!.metadata;
+    const { spec } = (await get(`${setPath}/db`))!;
+    const command = `${revert("revert /registry/ ", await revisionNow())} --yes`;
+
+    await shell.type(shown("--cascade=orphan"));
+    await createSet("2Gi");
+    await untilClaimIsOwned();
+    assert.match((await shell.type(command, 1)).stderr, /statefulsets\/shop\/db: .*Forbidden/);
+
+    await shell.type(shown("--cascade=orphan"));
+    await shell.type(command);
+    await untilClaimIsOwned();
+    assert.deepEqual((await get(`${setPath}/db`))!.spec, spec);
+
+    const { metadata } = (await get(claim))!;
+    assert.deepEqual([metadata.uid, metadata.deletionTimestamp], [uid, undefined]);
   });
 });
