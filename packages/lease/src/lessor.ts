@@ -141,7 +141,7 @@ export class Lessor {
   #isPrimary = false;
   #ownCheckpointCount = 0;
   #keyBytes = 0;
-  #largestKeyCount = 0;
+  #attachedKeyCount = 0;
   /** Non-null while a new leader is still starting the timers of a very large number of leases. */
   #promotion: Promotion | null = null;
 
@@ -164,7 +164,7 @@ export class Lessor {
     this.demote();
     this.#leases.clear();
     this.#keyBytes = 0;
-    this.#largestKeyCount = 0;
+    this.#attachedKeyCount = 0;
     scan((key, value) => {
       const record = decodeLeaseRecord(key, value);
       const ttlSeconds = this.effectiveTtlSeconds(record.ttlSeconds);
@@ -211,6 +211,7 @@ export class Lessor {
     if (lease.checkpoint !== null) this.#checkpoints.remove(lease.checkpoint);
     const keys = lease.keys.sorted();
     for (const key of keys) this.#keyBytes -= KEY_BYTES + key.length;
+    this.#attachedKeyCount -= keys.length;
     const waiters = lease.waiters;
     lease.waiters = null;
     if (waiters !== null) for (const waiter of waiters) waiter.revoked();
@@ -242,7 +243,7 @@ export class Lessor {
     const keys = this.#leases.get(id)?.keys;
     if (keys === undefined || !keys.add(key)) return;
     this.#keyBytes += KEY_BYTES + key.length;
-    this.#largestKeyCount = Math.max(this.#largestKeyCount, keys.size);
+    this.#attachedKeyCount++;
   }
 
   /**
@@ -250,7 +251,9 @@ export class Lessor {
    * just-revoked lease are deleted.
    */
   detach(id: bigint, key: Uint8Array): void {
-    if (this.#leases.get(id)?.keys.remove(key)) this.#keyBytes -= KEY_BYTES + key.length;
+    if (!this.#leases.get(id)?.keys.remove(key)) return;
+    this.#keyBytes -= KEY_BYTES + key.length;
+    this.#attachedKeyCount--;
   }
 
   /** Returns the lease that the key is attached to; 0n if none. Scans all leases. */
@@ -273,9 +276,9 @@ export class Lessor {
     return this.#leases.size * LEASE_BYTES + this.#keyBytes;
   }
 
-  /** The most keys that one lease has had since {@link load}. */
-  get largestKeyCount(): number {
-    return this.#largestKeyCount;
+  /** The number of keys of all leases. */
+  get attachedKeyCount(): number {
+    return this.#attachedKeyCount;
   }
 
   /** The number of scheduled expiries, checkpoints and holds; 0 on a follower. */

@@ -4,6 +4,7 @@ import {
   CompactionRequest,
   DeleteRangeRequest,
   LeaseGrantRequest,
+  LeaseRevokeRequest,
   PutRequest,
   TxnRequest,
 } from "@quorate/api/messages";
@@ -91,15 +92,20 @@ test("the keys of a large delete count until a later compaction, and then nothin
   assert.equal(count, 20);
 });
 
-test("the memory for revoking the largest lease is set aside, less a small delete", async () => {
+test("the memory for the expiry of all leases is set aside, less a small delete", async () => {
   const { send, putShortKeys, store, lessor } = await memberWith(0);
-  assert.equal(send("Lease/LeaseGrant", LeaseGrantRequest, { ID: 1n, TTL: 1000 }), "");
+  const memory = new StateMemory({ store, lessor }, LIMITS);
+  const reservedBytes = (): number =>
+    Math.round(memory.share * LIMITS.totalBytes) - store.index.usedBytes - lessor.usedBytes;
+
+  for (const ID of [1n, 2n]) assert.equal(send("Lease/LeaseGrant", LeaseGrantRequest, { ID, TTL: 1000 }), "");
   const keyCount = SMALL_DELETE_KEYS + 5000;
   putShortKeys(keyCount, 1n);
+  putShortKeys(2000, 2n);
+  assert.equal(reservedBytes(), keyCount * DELETED_KEY_BYTES - SMALL_DELETE_BYTES);
 
-  const { share } = new StateMemory({ store, lessor }, LIMITS);
-  const reservedBytes = share * LIMITS.totalBytes - store.index.usedBytes - lessor.usedBytes;
-  assert.equal(Math.round(reservedBytes), keyCount * DELETED_KEY_BYTES - SMALL_DELETE_BYTES);
+  assert.equal(send("Lease/LeaseRevoke", LeaseRevokeRequest, { ID: 2n }), "");
+  assert.equal(reservedBytes(), (keyCount - 2000) * DELETED_KEY_BYTES - SMALL_DELETE_BYTES);
 });
 
 test("a full container raises NOSPACE, and a larger one clears it without a restart", async () => {
@@ -115,7 +121,7 @@ test("a full container raises NOSPACE, and a larger one clears it without a rest
 /** The keys of one small delete take 1,800 MiB, which is more than was expected to fit. */
 function inContainerWith(freeMiB: number): StateMemory {
   const store = { index: { usedBytes: 1800 * MIB, liveKeyCount: SMALL_DELETE_KEYS } };
-  const lessor = { usedBytes: 0, largestKeyCount: 0 };
+  const lessor = { usedBytes: 0, attachedKeyCount: 0 };
   const measure: StateLimits["measure"] = (done) => done({ expectedBytes: 1700 * MIB, freeBytes: freeMiB * MIB });
   const memory = new StateMemory({ store, lessor } as never, { ...LIMITS, totalBytes: Infinity, measure });
   memory.check();

@@ -82,9 +82,9 @@ export class StateMemory {
     return Math.max(neededBytes / totalBytes, this.#state.lessor.usedBytes / this.#limits.leaseBytes);
   }
 
-  /** The expiry of a lease cannot be refused, so its memory is set aside. */
+  /** An expiry cannot be refused, and all leases may expire together, so the memory for that is set aside. */
   #neededBytes(): number {
-    const revocationBytes = this.#state.lessor.largestKeyCount * DELETED_KEY_BYTES;
+    const revocationBytes = this.#state.lessor.attachedKeyCount * DELETED_KEY_BYTES;
     return this.#usedBytes() + Math.max(0, revocationBytes - SMALL_DELETE_BYTES);
   }
 
