@@ -64,6 +64,7 @@ export { newMemberFlags, unknownSettingsWarnings } from "./shared-settings.ts";
 export { type SharedSettings, shellQuote } from "./shell-quoting.ts";
 export {
   ALWAYS_DELETABLE_KEYS,
+  DELETE_TOO_LARGE,
   DISARM_SHARE,
   type Fullness,
   fullnessOf,

@@ -2,7 +2,7 @@
 
 import { keyAfter } from "@quorate/api";
 import { methods } from "@quorate/client/cluster";
-import { ALWAYS_DELETABLE_KEYS, SMALL_DELETE_BYTES } from "@quorate/health";
+import { ALWAYS_DELETABLE_KEYS, DELETE_TOO_LARGE, SMALL_DELETE_BYTES } from "@quorate/health";
 import type { Session } from "../ctl/session.ts";
 import { longCallLimits } from "./member-usage.ts";
 
@@ -34,7 +34,8 @@ export async function deleteInParts(
   let compactAtKeys = FIRST_COMPACTION_KEYS;
   let limit = 1;
   for (;;) {
-    const { kvs, more } = await session.call(methods.range, { ...range, limit, keysOnly: true }, limits);
+    const listed = await session.call(methods.range, { ...range, limit, keysOnly: true }, limits);
+    const { kvs, more } = listed;
     let nameBytes = 0;
     const part = kvs.filter((each, at) => {
       nameBytes += each.key.length;
@@ -44,7 +45,16 @@ export async function deleteInParts(
     const rangeEnd = isLast ? range.rangeEnd : keyAfter(part.at(-1)!.key);
     // A request may be too small for two long keys, or for one and the prefix.
     const request = part.length === 1 && !isLast ? { key: part[0]!.key } : { ...range, rangeEnd };
-    const { deleted, header } = await session.call(methods.deleteRange, request, limits);
+
+    const deletePart = () => session.call(methods.deleteRange, request, limits);
+    const { deleted, header } = await deletePart().catch(async (error: Error) => {
+      if (!error.message.includes(DELETE_TOO_LARGE)) throw error;
+
+      // Other deletes have used up what a full container admits between two compactions.
+      await compact({ keyCount, revision: listed.header!.revision });
+      return deletePart();
+    });
+
     keyCount += deleted;
     if (isLast) return { keyCount, revision: header!.revision };
     if (keyCount >= compactAtKeys) {

@@ -8,11 +8,11 @@ import {
   PutRequest,
   TxnRequest,
 } from "@quorate/api/messages";
-import { SMALL_DELETE_BYTES } from "@quorate/health";
+import { ALWAYS_DELETABLE_KEYS, DELETE_TOO_LARGE, SMALL_DELETE_BYTES } from "@quorate/health";
 import { DELETED_KEY_BYTES } from "@quorate/mvcc";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import type { StateLimits } from "./memory-budget.ts";
-import { DELETE_TOO_LARGE, StateMemory } from "./state-memory.ts";
+import { StateMemory } from "./state-memory.ts";
 
 const MIB = 1024 * 1024;
 const NO_SPACE = "etcdserver: mvcc: database space exceeded";
@@ -138,4 +138,23 @@ test("a nearly full container is reported, but keeps its history and clears its 
 test("small deletes are limited too once they have used a third of a container's margin", () => {
   assert.equal(inContainerWith(16).limitsDeletes, false);
   assert.equal(inContainerWith(15).limitsDeletes, true);
+});
+
+test("small deletes that would use up a container's margin are refused until a compaction", async () => {
+  const container = { expectedBytes: MIB, freeBytes: 0 };
+  const limits: StateLimits = { ...LIMITS, totalBytes: Infinity, measure: (done) => done(container) };
+  const { send, putShortKeys, store, compact } = await memberWith(0, limits);
+  putShortKeys(200_000);
+
+  const deletePage = (): string => {
+    const request = firstShortKeys(200_000 - store.keyCount + ALWAYS_DELETABLE_KEYS);
+    return send("KV/DeleteRange", DeleteRangeRequest, request);
+  };
+  for (let i = 0; i < 10; i++) send("KV/DeleteRange", DeleteRangeRequest, { key: Buffer.from("absent") });
+
+  const results = Array.from({ length: 13 }, deletePage);
+  assert.deepEqual(results, [...Array(12).fill(""), DELETE_TOO_LARGE]);
+
+  assert.equal(compact(), "");
+  assert.equal(deletePage(), "");
 });

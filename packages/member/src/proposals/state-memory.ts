@@ -5,26 +5,29 @@
  */
 
 import { StatusCode } from "@quorate/api";
-import { ALWAYS_DELETABLE_KEYS, SMALL_DELETE_BYTES } from "@quorate/health";
+import { ALWAYS_DELETABLE_KEYS, DELETE_TOO_LARGE, SMALL_DELETE_BYTES } from "@quorate/health";
 import { DELETED_KEY_BYTES, type DeleteRangeInput, deleteFits, type TxnInput, walkOps } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { MemoryBudget, type StateLimits } from "./memory-budget.ts";
 
-/** The error for a delete that does not fit. */
-export const DELETE_TOO_LARGE =
-  'too little memory to delete so many keys at once: delete smaller ranges and compact, or run "quorate space free PREFIX"';
-
 type State = Pick<StateMachine, "lessor" | "store">;
 
 /** A state within this distance of a measured limit is near it. */
 const NEAR_BYTES = 8 * 1024 * 1024;
+/** What small deletes may add up to between two compactions, once the margin of a measured limit is running out. */
+const LAST_DELETES_BYTES = 3 * 1024 * 1024;
 const UNLIMITED: StateLimits = { totalBytes: Number.POSITIVE_INFINITY, leaseBytes: Number.POSITIVE_INFINITY };
 
 export class StateMemory {
   readonly #state: State;
   readonly #budget: MemoryBudget;
   readonly #limits: StateLimits;
+  /**
+   * The size up to which deletes may grow the state while the margin is running out, and the revision whose compaction
+   * renews that allowance. Otherwise null.
+   */
+  #allowance: { readonly untilBytes: number; readonly revision: number } | null = null;
 
   constructor(state: State, limits: StateLimits = UNLIMITED) {
     this.#state = state;
@@ -73,6 +76,7 @@ export class StateMemory {
 
   /** True if the memory suffices to delete these ranges at once. Otherwise fails the call. */
   admitsDelete(call: ServerCall, ranges: readonly DeleteRangeInput[]): boolean {
+    this.#renewAllowance();
     if (deleteFits(this.#state.store.index, ranges, this.#roomBytes())) return true;
     call.fail(StatusCode.FailedPrecondition, DELETE_TOO_LARGE);
     return false;
@@ -90,11 +94,30 @@ export class StateMemory {
 
   #roomBytes(): number {
     const usedBytes = this.#usedBytes();
-    // Small deletes without a compaction between them add up.
-    const isMarginRunningOut = usedBytes > this.#budget.measuredBytes + NEAR_BYTES;
-    if (isMarginRunningOut) return ALWAYS_DELETABLE_KEYS * DELETED_KEY_BYTES;
+    if (!this.#isMarginRunningOut()) return SMALL_DELETE_BYTES + Math.max(0, this.#budget.bytes - usedBytes);
 
-    return SMALL_DELETE_BYTES + Math.max(0, this.#budget.bytes - usedBytes);
+    const allowedBytes = (this.#allowance?.untilBytes ?? Number.POSITIVE_INFINITY) - usedBytes;
+    return Math.max(DELETED_KEY_BYTES, Math.min(allowedBytes, ALWAYS_DELETABLE_KEYS * DELETED_KEY_BYTES));
+  }
+
+  #isMarginRunningOut(): boolean {
+    return this.#usedBytes() > this.#budget.measuredBytes + NEAR_BYTES;
+  }
+
+  /** Small deletes add up until they are compacted. A compaction always lets more of them in, so the store can be freed. */
+  #renewAllowance(): void {
+    if (!this.#isMarginRunningOut()) {
+      this.#allowance = null;
+      return;
+    }
+
+    const { revision, compactRevision } = this.#state.store;
+    const isDue = this.#allowance === null || compactRevision >= this.#allowance.revision;
+    if (!isDue) return;
+
+    // The index keeps the memory that a compaction frees, so the state can reach an earlier size again.
+    const untilBytes = Math.max(this.#allowance?.untilBytes ?? 0, this.#usedBytes() + LAST_DELETES_BYTES);
+    this.#allowance = { untilBytes, revision };
   }
 
   #usedBytes(): number {
