@@ -323,15 +323,15 @@ function refuseToAdoptSurplusPods(set: ApiObject, { podOrdinals }: Context): str
 /** A StatefulSet makes each claim that is missing, with an empty volume, and the old claim then cannot come back. */
 function requireClaims(set: ApiObject, { place, isDeleted, returning, lack }: Context): void {
   const missing = claimsOf(set, place).find((path) => isDeleted(path) && returning(path) === undefined);
-  if (missing === undefined) return;
+  if (missing !== undefined) lack(missingClaimText(missing));
+}
 
-  lack(
-    `it would replace ${missing}, which is deleted and not in the plan, with an empty claim. Bring its claims back first`,
-  );
+export function missingClaimText(path: string): string {
+  return `it would replace ${path}, which is deleted and not in the plan, with an empty claim. Bring its claims back first`;
 }
 
 /** Returns the paths of the claims of a StatefulSet's Pods. */
-function claimsOf(set: ApiObject, { namespace, name }: Place): string[] {
+export function claimsOf(set: ApiObject, { namespace, name }: Place): string[] {
   const { start, end } = ordinalsOf(set);
   const length = Math.min(end - start, CHECKED_REPLICAS_MAX);
   const podNames = Array.from({ length }, (_, i) => `${name}-${start + i}`);

@@ -205,6 +205,19 @@ describe("an object that exists at both moments", () => {
     assert.deepEqual(planWith((store) => store.remove("pods/shop/db-1")).actions, [`update ${DB}`]);
   });
 
+  it("makes the plan incomplete if it gets a replica back whose deleted claim is not selected", () => {
+    const claim = "persistentvolumeclaims/shop/data-db-1";
+    const set = (replicas: number) => ({ spec: { replicas, volumeClaimTemplates: [{ metadata: { name: "data" } }] } });
+    const prepare = (store: Store) => store.put(DB, set(2)).put(claim);
+    const change = (store: Store) => store.put(DB, set(1)).remove(claim);
+
+    const alone = reverted(prepare, change, DB);
+    assert.deepEqual([alone.actions, alone.isComplete], [[`update ${DB}`], false]);
+
+    const whole = reverted(prepare, change);
+    assert.deepEqual([whole.actions, whole.isComplete], [[`create ${claim}`, `update ${DB}`], true]);
+  });
+
   it("is left alone if other ordinals would delete claims", () => {
     const policy = { persistentVolumeClaimRetentionPolicy: { whenScaled: "Delete" } };
     const set = (start: number, replicas: number): [object] => [{ spec: { ordinals: { start }, replicas, ...policy } }];

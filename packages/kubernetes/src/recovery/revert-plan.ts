@@ -15,7 +15,7 @@ import { awaitsManagers, haveSameManagers } from "./managed-fields.ts";
 import { type ApiObject, contentOf, isBeingDeleted, isEphemeral, objectOf } from "./object-fields.ts";
 import { type DeleteStep, obstacleTo, Plan, type Step } from "./plan.ts";
 import { planRecovery } from "./recovery-plan.ts";
-import { byRank } from "./resource-rules.ts";
+import { byRank, claimsOf, missingClaimText } from "./resource-rules.ts";
 import {
   deletesClaims,
   isMaintained,
@@ -99,6 +99,8 @@ class RevertPlanner {
   readonly #referred = new Map<string, StateVersion>();
   /** The numbers of the present Pods, by the path of the StatefulSet that their names fit. */
   readonly #podOrdinals = new Map<string, number[]>();
+  /** The paths of the claims that have vanished since the moment, and are not selected. */
+  readonly #unselectedLostClaims = new Set<string>();
   /** By the UID of their owner. Read when it is first needed. */
   #dependents: Map<string | undefined, Dependent[]> | undefined;
   /** The objects that were written since the moment, and whose owners cannot be read. Found with `#dependents`. */
@@ -176,6 +178,9 @@ class RevertPlanner {
       if (isReferred && present !== undefined) this.#referred.set(place.path, present);
       if (present !== undefined) this.#notePod(place);
       if (past !== undefined) hasPast = true;
+
+      const isLostClaim = place.resource === CLAIMS && present === undefined;
+      if (isLostClaim && !this.#selection.has(place)) this.#unselectedLostClaims.add(place.path);
 
       const isNamespace = place.resource === NAMESPACES;
       if (isNamespace && (past === undefined || isBeingDeleted(this.#objectOf(past)))) youngNamespaces.add(place.name);
@@ -288,6 +293,7 @@ class RevertPlanner {
     } else if (differs && deletesClaims(place, { wanted: object, present: now }, podOrdinals)) {
       return plan.miss(place, DELETE_CLAIMS);
     } else if (differs) {
+      this.#requireClaims(place, object, plan);
       return plan.update(update);
     }
 
@@ -305,6 +311,14 @@ class RevertPlanner {
     const obstacle = isInOtherVersion ? "their stored version is no longer served" : obstacleTo(update);
     if (obstacle === null) plan.steps.push({ action: "update", ...update });
     else plan.leaveOut(place, `only their field managers differ, and ${obstacle}`);
+  }
+
+  /** A StatefulSet that gets its replicas back makes each claim that is missing, with an empty volume. */
+  #requireClaims(place: Place, wanted: ApiObject, plan: Plan): void {
+    if (place.resource !== "statefulsets") return;
+
+    const missing = claimsOf(wanted, place).find((path) => this.#unselectedLostClaims.has(path));
+    if (missing !== undefined) plan.lack(place, missingClaimText(missing));
   }
 
   #planDeletion(place: Place, now: ApiObject, plan: Plan): void {
