@@ -61,6 +61,14 @@ interface Rule {
 
 export const MADE_AGAIN = "a controller makes them again if it needs them";
 export const DEPLOYMENT_REVISION = "deployment.kubernetes.io/revision";
+export const BINDING_ANNOTATIONS: readonly string[] = [
+  "pv.kubernetes.io/bind-completed",
+  "pv.kubernetes.io/bound-by-controller",
+  "volume.kubernetes.io/selected-node",
+];
+/** What the token controller writes into a token's Secret. */
+export const TOKEN_DATA: readonly string[] = ["token", "ca.crt", "namespace"];
+export const TOKEN_ACCOUNT_UID = "kubernetes.io/service-account.uid";
 const JOB_LABELS: readonly string[] = ["controller-uid", "batch.kubernetes.io/controller-uid"];
 const FINISHED = "they had finished, and would run again";
 /** Claims are looked for up to this many replicas, so that a mistyped number does not hold up the plan. */
@@ -156,8 +164,7 @@ function reserveForClaim(volume: ApiObject, { present }: Context): void {
 
 function prepareClaim(claim: ApiObject, context: Context): void {
   // With these, the controller takes the claim for a bound one whose volume has another claim, and marks it as Lost.
-  remove(claim.metadata.annotations, "pv.kubernetes.io/bind-completed", "pv.kubernetes.io/bound-by-controller");
-  remove(claim.metadata.annotations, "volume.kubernetes.io/selected-node");
+  remove(claim.metadata.annotations, ...BINDING_ANNOTATIONS);
 
   const name = claim.spec?.volumeName;
   if (!name) return;
@@ -283,8 +290,8 @@ function prepareSecret(secret: ApiObject, context: Context): void {
 
 /** A token names the UIDs of its account and its Secret. The token controller fills an empty Secret with a new one. */
 function prepareToken({ metadata, data }: ApiObject, { note }: Context): void {
-  remove(data, "token", "ca.crt", "namespace");
-  remove(metadata.annotations, "kubernetes.io/service-account.uid");
+  remove(data, ...TOKEN_DATA);
+  remove(metadata.annotations, TOKEN_ACCOUNT_UID);
   remove(metadata.labels, "kubernetes.io/legacy-token-last-used", "kubernetes.io/legacy-token-invalid-since");
   note("it gets a new token, which the users of the old one need");
 }

@@ -89,6 +89,25 @@ describe("the plan of a revert", () => {
     assert.equal(reverted(prepare, change).isComplete, true);
   });
 
+  it("of one object is complete if an earlier run has created it", () => {
+    const token = (text: string) => ({ type: "kubernetes.io/service-account-token", data: { token: text } });
+    const boundTo = (uid: string) => ({ spec: { claimRef: { namespace: "shop", name: "data", uid } } });
+    const versions: [string, [object, object?], object][] = [
+      [CLAIM, [{}, { annotations: { "pv.kubernetes.io/bound-by-controller": "yes" } }], {}],
+      [VOLUME, [boundTo("old")], boundTo("new")],
+      ["secrets/shop/token", [token("old")], token("new")],
+    ];
+
+    for (const [path, then, now] of versions) {
+      const plan = reverted(
+        (store) => store.put(path, ...then),
+        (store) => store.remove(path).put(path, now, { uid: "new" }),
+        path,
+      );
+      assert.deepEqual([plan.actions, plan.isComplete], [[], true]);
+    }
+  });
+
   it("finishes what a stopped run has written", () => {
     const plan = revertedObject(WEB, [{}], [{}, { managedFields: [{ manager: UNDO_MANAGER }] }]);
     assert.deepEqual(plan.actions, [`finish ${WEB}`]);

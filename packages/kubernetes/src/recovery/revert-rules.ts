@@ -4,6 +4,7 @@ import type { CreateStep, DeleteStep, UpdateStep } from "./plan.ts";
 import {
   addressesOf,
   addressText,
+  BINDING_ANNOTATIONS,
   DEPLOYMENT_REVISION,
   deletesClaimsWhenScaled,
   hasSurplusPods,
@@ -11,6 +12,8 @@ import {
   isToken,
   ordinalsOf,
   ruleOf,
+  TOKEN_ACCOUNT_UID,
+  TOKEN_DATA,
 } from "./resource-rules.ts";
 import { CLAIMS, NAMESPACES, type Place, SERVICES, VOLUMES } from "./storage-keys.ts";
 
@@ -68,8 +71,18 @@ export function keepPresentFields({ resource }: Place, wanted: ApiObject, presen
 
   if (resource === NAMESPACES) copy(present, wanted, "spec");
   if (resource === "pods") copy(present.spec, wanted.spec, "nodeName", "ephemeralContainers");
-  if (resource === "deployments") keepRevision(wanted, present);
   if (resource === SERVICES) keepClusterIps(wanted, present);
+
+  // The Deployment's controller numbers its rollouts, and a revert is one more.
+  if (resource === "deployments") keepAnnotations(wanted, present, DEPLOYMENT_REVISION);
+
+  // These differ after an undo has created the object, or its claim.
+  if (resource === CLAIMS) keepAnnotations(wanted, present, ...BINDING_ANNOTATIONS);
+  if (resource === VOLUMES) copy(present.spec?.claimRef, wanted.spec?.claimRef, "uid", "resourceVersion");
+  if (resource === "secrets" && isToken(wanted)) {
+    keepAnnotations(wanted, present, TOKEN_ACCOUNT_UID);
+    copy(present.data, wanted.data, ...TOKEN_DATA);
+  }
 }
 
 /**
@@ -90,10 +103,9 @@ export function deletesClaims(
   return hasPods && (kept.start > running.start || kept.end < running.end);
 }
 
-/** The Deployment's controller numbers its rollouts, and a revert is one more. */
-function keepRevision(wanted: ApiObject, present: ApiObject): void {
+function keepAnnotations(wanted: ApiObject, present: ApiObject, ...names: readonly string[]): void {
   const annotations = wanted.metadata.annotations ?? {};
-  copy(present.metadata.annotations, annotations, DEPLOYMENT_REVISION);
+  copy(present.metadata.annotations, annotations, ...names);
 
   if (Object.keys(annotations).length > 0) wanted.metadata.annotations = annotations;
   else remove(wanted.metadata, "annotations");
