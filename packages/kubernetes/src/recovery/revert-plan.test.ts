@@ -106,6 +106,14 @@ describe("the plan of a revert", () => {
       );
       assert.deepEqual([plan.actions, plan.isComplete], [[], true]);
     }
+
+    const path = "secrets/shop/token";
+    const overwritten = reverted(
+      (store) => store.put(path, token("old")),
+      (store) => store.put(path, token("bad")),
+      path,
+    );
+    assert.equal(overwritten.isComplete, false);
   });
 
   it("finishes what a stopped run has written", () => {

@@ -262,7 +262,8 @@ class RevertPlanner {
     const definition = this.#referredObject(definitionOf(place));
     const managers = then.metadata.managedFields ?? [];
     const object = contentOf(then, definition);
-    keepPresentFields(place, object, now);
+    const isMadeAgain = now.metadata.uid !== then.metadata.uid;
+    keepPresentFields(place, object, now, isMadeAgain);
 
     // The API server chooses the version in which it stores an object, so no write brings that back.
     const differs = inlineOf(object) !== inlineOf({ ...contentOf(now, definition), apiVersion: object.apiVersion });
@@ -280,7 +281,7 @@ class RevertPlanner {
     noteNewOwners(place, { then, now }, plan);
 
     // Most of a Job's or Pod's spec is immutable, and a Helm hook makes its Job again for each release.
-    const isOtherRun = runsOnce(place) && now.metadata.uid !== then.metadata.uid;
+    const isOtherRun = runsOnce(place) && isMadeAgain;
     const podOrdinals = this.#podOrdinals.get(place.path) ?? [];
 
     if (differs && isLeftToController) {

@@ -65,7 +65,12 @@ export function obstructionOf(
 }
 
 /** Changes `wanted`, the content of a past version, so that it has what must stay as it is in `present`. */
-export function keepPresentFields({ resource }: Place, wanted: ApiObject, present: ApiObject): void {
+export function keepPresentFields(
+  { resource }: Place,
+  wanted: ApiObject,
+  present: ApiObject,
+  isMadeAgain: boolean,
+): void {
   // The garbage collector deletes an object whose owner is gone, and a finalizer stands for a cleanup that is still due.
   copy(present.metadata, wanted.metadata, "ownerReferences", "finalizers");
 
@@ -77,9 +82,10 @@ export function keepPresentFields({ resource }: Place, wanted: ApiObject, presen
   if (resource === "deployments") keepAnnotations(wanted, present, DEPLOYMENT_REVISION);
 
   // These differ after an undo has created the object, or its claim.
+  const isTokenMadeAgain = isMadeAgain && resource === "secrets" && isToken(wanted);
   if (resource === CLAIMS) keepAnnotations(wanted, present, ...BINDING_ANNOTATIONS);
   if (resource === VOLUMES) copy(present.spec?.claimRef, wanted.spec?.claimRef, "uid", "resourceVersion");
-  if (resource === "secrets" && isToken(wanted)) {
+  if (isTokenMadeAgain) {
     keepAnnotations(wanted, present, TOKEN_ACCOUNT_UID);
     copy(present.data, wanted.data, ...TOKEN_DATA);
   }
