@@ -140,7 +140,7 @@ test("small deletes are limited too once they have used a third of a container's
   assert.equal(inContainerWith(15).limitsDeletes, true);
 });
 
-test("small deletes that would use up a container's margin are refused until a compaction", async () => {
+test("small deletes that would use up a container's margin are refused until a compaction has finished", async () => {
   const container = { expectedBytes: MIB, freeBytes: 0 };
   const limits: StateLimits = { ...LIMITS, totalBytes: Infinity, measure: (done) => done(container) };
   const { send, putShortKeys, store, compact } = await memberWith(0, limits);
@@ -152,9 +152,17 @@ test("small deletes that would use up a container's margin are refused until a c
   };
   for (let i = 0; i < 10; i++) send("KV/DeleteRange", DeleteRangeRequest, { key: Buffer.from("absent") });
 
-  const results = Array.from({ length: 13 }, deletePage);
-  assert.deepEqual(results, [...Array(12).fill(""), DELETE_TOO_LARGE]);
+  const results = Array.from({ length: 18 }, deletePage);
+  assert.deepEqual(results, [...Array(17).fill(""), DELETE_TOO_LARGE]);
 
+  // A reader holds the compaction up.
+  const readRevision = store.revision - 1;
+  store.pin(readRevision);
   assert.equal(compact(), "");
+  assert.equal(deletePage(), DELETE_TOO_LARGE);
+
+  store.unpin(readRevision);
+  assert.equal(send("KV/DeleteRange", DeleteRangeRequest, { key: shortKeyOf(200_000 - store.keyCount) }), "");
+  assert.equal(send("KV/Compact", CompactionRequest, { revision: store.revision, physical: true }), "");
   assert.equal(deletePage(), "");
 });

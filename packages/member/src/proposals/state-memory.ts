@@ -15,8 +15,6 @@ type State = Pick<StateMachine, "lessor" | "store">;
 
 /** A state within this distance of a measured limit is near it. */
 const NEAR_BYTES = 8 * 1024 * 1024;
-/** What small deletes may add up to between two compactions, once the margin of a measured limit is running out. */
-const LAST_DELETES_BYTES = 3 * 1024 * 1024;
 const UNLIMITED: StateLimits = { totalBytes: Number.POSITIVE_INFINITY, leaseBytes: Number.POSITIVE_INFINITY };
 
 export class StateMemory {
@@ -24,7 +22,7 @@ export class StateMemory {
   readonly #budget: MemoryBudget;
   readonly #limits: StateLimits;
   /**
-   * The size up to which deletes may grow the state while the margin is running out, and the revision whose compaction
+   * The size up to which deletes may grow the state while it exceeds a measured limit, and the revision whose compaction
    * renews that allowance. Otherwise null.
    */
   #allowance: { readonly untilBytes: number; readonly revision: number } | null = null;
@@ -43,6 +41,7 @@ export class StateMemory {
   /** Keeps the budget current. Call about twice a second. */
   check(): void {
     this.#budget.check(this.#usedBytes());
+    this.#renewAllowance();
   }
 
   /** The fraction of the limits that is in use. */
@@ -94,29 +93,33 @@ export class StateMemory {
 
   #roomBytes(): number {
     const usedBytes = this.#usedBytes();
-    if (!this.#isMarginRunningOut()) return SMALL_DELETE_BYTES + Math.max(0, this.#budget.bytes - usedBytes);
+    const isMarginRunningOut = usedBytes > this.#budget.measuredBytes + NEAR_BYTES;
+    const atOnceBytes = isMarginRunningOut
+      ? ALWAYS_DELETABLE_KEYS * DELETED_KEY_BYTES
+      : SMALL_DELETE_BYTES + Math.max(0, this.#budget.bytes - usedBytes);
+    if (this.#allowance === null) return atOnceBytes;
 
-    const allowedBytes = (this.#allowance?.untilBytes ?? Number.POSITIVE_INFINITY) - usedBytes;
-    return Math.max(DELETED_KEY_BYTES, Math.min(allowedBytes, ALWAYS_DELETABLE_KEYS * DELETED_KEY_BYTES));
+    const allowedBytes = Math.max(DELETED_KEY_BYTES, this.#allowance.untilBytes - usedBytes);
+    return Math.min(atOnceBytes, allowedBytes);
   }
 
-  #isMarginRunningOut(): boolean {
-    return this.#usedBytes() > this.#budget.measuredBytes + NEAR_BYTES;
-  }
-
-  /** Small deletes add up until they are compacted. A compaction always lets more of them in, so the store can be freed. */
+  /**
+   * Small deletes add up until they are compacted, and that compaction needs most of the margin itself. Once it has
+   * finished, more deletes get in, so the store can always be freed.
+   */
   #renewAllowance(): void {
-    if (!this.#isMarginRunningOut()) {
+    const usedBytes = this.#usedBytes();
+    if (usedBytes <= this.#budget.measuredBytes) {
       this.#allowance = null;
       return;
     }
 
-    const { revision, compactRevision } = this.#state.store;
-    const isDue = this.#allowance === null || compactRevision >= this.#allowance.revision;
+    const { revision, finishedCompactRevision } = this.#state.store;
+    const isDue = this.#allowance === null || finishedCompactRevision >= this.#allowance.revision;
     if (!isDue) return;
 
     // The index keeps the memory that a compaction frees, so the state can reach an earlier size again.
-    const untilBytes = Math.max(this.#allowance?.untilBytes ?? 0, this.#usedBytes() + LAST_DELETES_BYTES);
+    const untilBytes = Math.max(this.#allowance?.untilBytes ?? 0, usedBytes + SMALL_DELETE_BYTES);
     this.#allowance = { untilBytes, revision };
   }
 

@@ -412,6 +412,11 @@ export class Store {
     return this.#compactor.isStuck;
   }
 
+  /** The revision of the last compaction that has finished, and so has freed its memory; -1 if there was none. */
+  get finishedCompactRevision(): number {
+    return this.#compactor.finishedRevision;
+  }
+
   /** Number of compactions that were accepted and are not finished. */
   get pendingCompactions(): number {
     return this.#compactor.jobCount;
