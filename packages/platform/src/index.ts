@@ -39,6 +39,7 @@ export { HIDDEN, settled, silentLog, sleep, UNLIMITED_VOLUME, withoutUrlPassword
 export { afterRunning, ioTimeout } from "./io-timeout.ts";
 export { plainAddress } from "./ip-address.ts";
 export { longTimer, TIMEOUT_MS_MAX } from "./long-timer.ts";
+export { MEMORY_MARGIN_BYTES, MemoryMeter } from "./memory-meter.ts";
 export { ShardedMap } from "./sharded-map.ts";
 export { readSmallFile, withFile, writeFileDurably } from "./small-files.ts";
 export { type Ascending, SortedStringSet } from "./sorted-string-set.ts";

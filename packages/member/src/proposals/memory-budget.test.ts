@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { MARGIN_BYTES, MemoryBudget, type MemoryMeasurement } from "./memory-budget.ts";
+import { MEMORY_MARGIN_BYTES } from "@quorate/platform";
+import { MemoryBudget, type MemoryMeasurement } from "./memory-budget.ts";
 
 const MIB = 1024 * 1024;
 
@@ -11,7 +12,7 @@ function budgetWith(totalBytes = Number.POSITIVE_INFINITY) {
   /** Checks once, answers a measurement with `spare` beyond the margin, and returns the budget. All are in MiB. */
   const check = ({ used, expected, spare }: { used: number; expected: number; spare: number }): number => {
     budget.check(used * MIB);
-    pending.shift()?.({ expectedBytes: expected * MIB, freeBytes: spare * MIB + MARGIN_BYTES });
+    pending.shift()?.({ expectedBytes: expected * MIB, freeBytes: spare * MIB + MEMORY_MARGIN_BYTES });
     return budget.bytes / MIB;
   };
   return { budget, pending, check };

@@ -9,6 +9,8 @@
  *   compaction, whose memory the key index keeps for new keys.
  */
 
+import { MEMORY_MARGIN_BYTES } from "@quorate/platform";
+
 /** A measurement of the memory of the container or machine, in bytes. */
 export interface MemoryMeasurement {
   /** The size of a state that is expected to fit, whatever is free at the moment. */
@@ -27,8 +29,6 @@ export interface StateLimits {
 }
 
 const MIB = 1024 * 1024;
-/** Stays free for the writes between two measurements, and for the small deletes that free a full member. */
-export const MARGIN_BYTES: number = 24 * MIB;
 /** A smaller state, and its deletion, are within any budget. Its first measurement waits until the start is over. */
 const SMALL_STATE_BYTES = 16 * MIB;
 const CHECKS_BEFORE_FIRST_MEASUREMENT = 10;
@@ -72,7 +72,8 @@ export class MemoryBudget {
       this.#isMeasuring = false;
       if (measurement === null) return;
 
-      const fittingBytes = usedBytes + measurement.freeBytes - MARGIN_BYTES;
+      // The margin is for the writes between two measurements, and for the small deletes that free a full member.
+      const fittingBytes = usedBytes + measurement.freeBytes - MEMORY_MARGIN_BYTES;
       this.#measuredBytes = Math.max(measurement.expectedBytes, fittingBytes);
     });
   }

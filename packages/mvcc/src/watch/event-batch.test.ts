@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { MemoryMeter } from "@quorate/platform";
 import { EventBatch } from "./event-batch.ts";
-import { EventMemory } from "./event-memory.ts";
 import { BLOCK_BYTES, PACK_EVENT_COUNT, WatchBudget } from "./limits.ts";
 import { ChangeEvent, isWanted, TOO_MANY_EVENTS, VARIANT_COUNT, variantOf, wantsPrevious } from "./shared-events.ts";
 import { NaiveStore, type Write } from "./testing/naive-store.ts";
@@ -32,7 +32,7 @@ for (const [what, keyCount, turnWork] of [
 ] as const) {
   test(`${what} are encoded in order, for the requested variant and start revision`, () => {
     const { store, events } = history(keyCount);
-    const batch = new EventBatch(events[0]!, new EventMemory(() => Infinity));
+    const batch = new EventBatch(events[0]!, new MemoryMeter(() => Infinity));
     for (const event of events.slice(1)) batch.add(event);
     const work = new WatchBudget();
     for (let variant = 0; variant < VARIANT_COUNT; variant++) {
@@ -68,7 +68,7 @@ test("a few events with very large previous values are encoded incrementally, an
   );
   const deletions = store.changes.slice(keys.length);
   const events = deletions.map(({ revision, record }) => new ChangeEvent(revision, true, record, 0, record.length));
-  const batch = new EventBatch(events[0]!, new EventMemory(() => Infinity));
+  const batch = new EventBatch(events[0]!, new MemoryMeter(() => Infinity));
   for (const event of events.slice(1)) batch.add(event);
   const work = new WatchBudget();
   let composed = null;
@@ -88,7 +88,7 @@ test("a few events with very large previous values are encoded incrementally, an
 });
 
 /** Is exhausted by exactly what has been allocated. */
-class FixedMemory extends EventMemory {
+class FixedMemory extends MemoryMeter {
   leftBytes: number;
 
   constructor(sizeBytes: number) {

@@ -4,8 +4,8 @@
  * encoding and ten thousand calls.
  */
 
+import type { MemoryMeter } from "@quorate/platform";
 import { copyBytes, NO_BYTES } from "@quorate/platform";
-import type { EventMemory } from "./event-memory.ts";
 import {
   BLOCK_BYTES,
   FRESH_BYTES_PER_WORK,
@@ -34,7 +34,7 @@ import type { WatchSource } from "./store-interface.ts";
  */
 export type FoundEvents = ChangeEvent | EventBatch;
 
-export function withEvent(found: FoundEvents | null, event: ChangeEvent, memory: EventMemory): FoundEvents {
+export function withEvent(found: FoundEvents | null, event: ChangeEvent, memory: MemoryMeter): FoundEvents {
   if (found === null) return event;
   const batch = found instanceof EventBatch ? found : new EventBatch(found, memory);
   batch.add(event);
@@ -60,14 +60,14 @@ export class EventBatch {
   #composedFrom: number[] | null = null;
   /** An encoding of events that was paused to yield to the event loop. The next `compose` call resumes it. */
   #unfinished: Composition | null = null;
-  readonly #memory: EventMemory;
+  readonly #memory: MemoryMeter;
   /** True if the packs were dropped for lack of memory. */
   #hasOverflowed = false;
   /** The kinds of events that were packed or dropped. */
   #hasPuts = false;
   #hasDeletes = false;
 
-  constructor(first: ChangeEvent, memory: EventMemory) {
+  constructor(first: ChangeEvent, memory: MemoryMeter) {
     this.#memory = memory;
     this.#firstRevision = first.revision;
     this.#events = [first];
@@ -253,7 +253,7 @@ class Composition {
   readonly #packs: readonly EventPack[];
   readonly #from: number;
   readonly #variant: number;
-  readonly #memory: EventMemory;
+  readonly #memory: MemoryMeter;
   /**
    * The next event to encode: the index of the EventPack that holds the event, and the event's index within that pack.
    */
@@ -271,7 +271,7 @@ class Composition {
   #used = 0;
 
   /** Prepares to encode the events in `packs` from revision `from` on. */
-  constructor(packs: readonly EventPack[], from: number, variant: number, memory: EventMemory) {
+  constructor(packs: readonly EventPack[], from: number, variant: number, memory: MemoryMeter) {
     let length = 0;
     for (const pack of packs) length += pack.length;
     this.#packs = packs;

@@ -15,10 +15,11 @@
  * A compaction is accepted without waiting for the pass, but does not remove its data. The history after `settled` is
  * protected from compaction (pinned) until it has been delivered.
  */
+
+import type { MemoryMeter } from "@quorate/platform";
 import { assert } from "@quorate/platform";
 import { RecordSpan, type RecordVisitor } from "../backend/storage.ts";
 import { withEvent } from "./event-batch.ts";
-import type { EventMemory } from "./event-memory.ts";
 import { BYTES_PER_WORK, GROUP_WORK, type WatchBudget } from "./limits.ts";
 import { type ChangeEvent, NO_EVENTS, type SharedEvents, TOO_MANY_EVENTS } from "./shared-events.ts";
 import type { CommittedChanges, WatchSource } from "./store-interface.ts";
@@ -35,7 +36,7 @@ export class SyncedDelivery implements MatchListener {
   newest: number;
   readonly #registry: WatcherRegistry;
   readonly #work: WatchBudget;
-  readonly #memory: EventMemory;
+  readonly #memory: MemoryMeter;
   readonly #revisionCount: number;
   readonly #matcher: ChangeMatcher;
   readonly #scan: HistoryScan;
@@ -51,7 +52,7 @@ export class SyncedDelivery implements MatchListener {
   // A reusable holder for the location of a record's bytes. It holds no state between calls.
   readonly #span = new RecordSpan();
 
-  constructor(registry: WatcherRegistry, limits: ScanLimits, work: WatchBudget, memory: EventMemory, revision: number) {
+  constructor(registry: WatcherRegistry, limits: ScanLimits, work: WatchBudget, memory: MemoryMeter, revision: number) {
     this.#registry = registry;
     this.#revisionCount = limits.revisionCount;
     this.#work = work;

@@ -3,8 +3,9 @@
  * revisions once for all of them, and advances the watchers. Events that a full stream rejects are not buffered: the
  * watcher keeps its position, and the events are read again once the stream has drained.
  */
+
+import type { MemoryMeter } from "@quorate/platform";
 import { withEvent } from "./event-batch.ts";
-import type { EventMemory } from "./event-memory.ts";
 import type { WatchBudget } from "./limits.ts";
 import { BYTES_PER_WORK } from "./limits.ts";
 import { type ChangeEvent, NO_EVENTS, type SharedEvents, TOO_MANY_EVENTS, wantsPrevious } from "./shared-events.ts";
@@ -26,7 +27,7 @@ export class UnsyncedReplay implements MatchListener {
   readonly #live: SyncedDelivery;
   readonly #limits: ReplayLimits;
   readonly #work: WatchBudget;
-  readonly #memory: EventMemory;
+  readonly #memory: MemoryMeter;
   /** The keys and ranges of the watchers that the current history replay serves. */
   readonly #index = new WatcherIndex(null);
   readonly #scan: HistoryScan;
@@ -45,7 +46,7 @@ export class UnsyncedReplay implements MatchListener {
     live: SyncedDelivery,
     limits: ReplayLimits,
     work: WatchBudget,
-    memory: EventMemory,
+    memory: MemoryMeter,
   ) {
     this.#registry = registry;
     this.#live = live;

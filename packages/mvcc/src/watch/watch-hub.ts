@@ -19,8 +19,7 @@
  * The callers are the store (`committed`, `compacting`), the watch service, and the member's loop, all on one thread.
  * `restored` is called when installing a snapshot has replaced the store.
  */
-import { assert, Rejection } from "@quorate/platform";
-import { EventMemory } from "./event-memory.ts";
+import { assert, MemoryMeter, Rejection } from "@quorate/platform";
 import { compareKey } from "./key-bytes.ts";
 import {
   REMOVE_RANGE_WORK,
@@ -92,8 +91,8 @@ export class WatchHub {
     assert(limits.revisionCount >= 1 && limits.watcherCount >= 1 && this.#turnWork >= 1, "a step does something");
 
     const { source, freeBytes = () => Number.POSITIVE_INFINITY } = options;
-    this.#live = new SyncedDelivery(this.#registry, limits, this.#work, new EventMemory(freeBytes), source.revision);
-    this.#replay = new UnsyncedReplay(this.#registry, this.#live, limits, this.#work, new EventMemory(freeBytes));
+    this.#live = new SyncedDelivery(this.#registry, limits, this.#work, new MemoryMeter(freeBytes), source.revision);
+    this.#replay = new UnsyncedReplay(this.#registry, this.#live, limits, this.#work, new MemoryMeter(freeBytes));
     this.#work.renew(this.#turnWork);
   }
 

@@ -5,9 +5,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { MEMORY_MARGIN_BYTES } from "@quorate/platform";
 import { deleteRange, op, put, TestStore, txn } from "../store/testing/harness.ts";
 import { LISTED_CHANGES_MAX } from "../store/write-txn.ts";
-import { RESERVE_BYTES } from "./event-memory.ts";
 import { RecordingSink, type SeenEvent } from "./testing/recording-sink.ts";
 import { WatchHub } from "./watch-hub.ts";
 import { type Watcher, WatchFilter } from "./watcher.ts";
@@ -192,7 +192,7 @@ for (const [what, others] of [
     const it = storeOfLongKeys();
     const sink = new RecordingSink();
     const unsentBytes = (): number => sink.deliveries.reduce((sum, { shared }) => sum + (shared?.sizeBytes ?? 0), 0);
-    const hub = new WatchHub({ source: it.store, freeBytes: () => RESERVE_BYTES + 14_000_000 - unsentBytes() });
+    const hub = new WatchHub({ source: it.store, freeBytes: () => MEMORY_MARGIN_BYTES + 14_000_000 - unsentBytes() });
     it.store.listen(hub);
 
     const all = {
