@@ -18,7 +18,7 @@ import { freePorts, MAIN, NODE, ServerProcess } from "../harness/processes.ts";
 import { Calls } from "../harness/rpc.ts";
 
 const TXN_KEYS = 125;
-const ALL_KEYS: { key: Buffer; rangeEnd: Buffer } = { key: Buffer.from("big/"), rangeEnd: Buffer.from("big0") };
+export const ALL_KEYS: { key: Buffer; rangeEnd: Buffer } = { key: Buffer.from("big/"), rangeEnd: Buffer.from("big0") };
 
 export interface SmallCluster {
   /** A connection to the first member. */
@@ -34,6 +34,8 @@ export interface SmallCluster {
    * connection to it.
    */
   restartOne(): Promise<Calls>;
+  /** Stops the last member during `work`. Resolves with its new process, and a connection to it. */
+  stopOneDuring(work: () => Promise<unknown>): Promise<{ process: ServerProcess; calls: Calls }>;
   /** Runs a command at the last member, from outside the cgroups. Rejects if it fails. */
   run(...words: string[]): Promise<{ stdout: string; stderr: string }>;
   /** Runs a command in the last member's cgroup, as `kubectl exec` does. Rejects if it fails. */
@@ -45,16 +47,22 @@ export interface SmallCluster {
   assertEmptyAndAlive(): Promise<void>;
 }
 
+interface SmallClusterOptions {
+  readonly names?: readonly string[];
+  readonly valueBytes?: number;
+  readonly flags?: readonly string[];
+}
+
 export async function smallCluster(
   t: TestContext,
   limitMiB: number,
-  { names = ["a", "b", "c"], valueBytes = 32 }: { names?: readonly string[]; valueBytes?: number } = {},
+  { names = ["a", "b", "c"], valueBytes = 32, flags = [] }: SmallClusterOptions = {},
 ): Promise<SmallCluster> {
   const value = Buffer.alloc(valueBytes, "v");
   const seats = [];
   for (const name of names) seats.push({ name, ports: await freePorts() });
   const cgroups = seats.map(() => new MemoryCgroup(limitMiB));
-  const starts = seats.map((seat, i, cluster) => ({ ...seat, cluster, cgroup: cgroups[i]!.directory }));
+  const starts = seats.map((seat, i, cluster) => ({ ...seat, cluster, flags, cgroup: cgroups[i]!.directory }));
 
   const processes: ServerProcess[] = [];
   t.after(async () => {
@@ -75,6 +83,13 @@ export async function smallCluster(
   const execute = (program: string, args: readonly string[]) =>
     promisify(execFile)(program, [...args, `--endpoints=${processes.at(-1)!.endpoint}`], { signal: t.signal });
   const run: SmallCluster["run"] = (...words) => execute(NODE, [MAIN, ...words]);
+
+  const startLastAgain = async (): Promise<{ process: ServerProcess; calls: Calls }> => {
+    const start = starts.at(-1)!;
+    const process = await ServerProcess.quorate({ ...start, directory: processes.at(-1)!.directory });
+    processes.push(process);
+    return { process, calls: connect(start.ports.client) };
+  };
 
   const assertNoneKilled = (): void => {
     const killCounts = cgroups.map(({ killCount }) => killCount);
@@ -110,10 +125,14 @@ export async function smallCluster(
     },
 
     async restartOne() {
-      const last = processes.at(-1)!;
-      await last.kill("SIGKILL");
-      processes.push(await ServerProcess.quorate({ ...starts.at(-1)!, directory: last.directory }));
-      return connect(starts.at(-1)!.ports.client);
+      await processes.at(-1)!.kill("SIGKILL");
+      return (await startLastAgain()).calls;
+    },
+
+    async stopOneDuring(work) {
+      await processes.at(-1)!.kill("SIGTERM");
+      await work();
+      return startLastAgain();
     },
 
     async freeSpace(what) {

@@ -11,4 +11,4 @@ export {
   LeaseNotFoundError,
   LeaseTtlTooLargeError,
 } from "./lease-record.ts";
-export { type LeaseTimeToLive, Lessor, Renewal } from "./lessor.ts";
+export { checkLeaseTable, type LeaseTimeToLive, Lessor, Renewal } from "./lessor.ts";

@@ -82,6 +82,19 @@ export interface LeaseTable {
   put(key: Uint8Array, value: Uint8Array | null): void;
 }
 
+/** Visits the rows of that table. */
+type LeaseScan = (visit: (key: Uint8Array, value: Uint8Array) => void) => void;
+
+/** Returns the bytes that {@link Lessor.load} would take for these rows, and throws as it would. */
+export function checkLeaseTable(scan: LeaseScan): number {
+  let count = 0;
+  scan((key, value) => {
+    decodeLeaseRecord(key, value);
+    count++;
+  });
+  return count * LEASE_BYTES;
+}
+
 export interface LessorOptions {
   readonly clock: Clock;
   readonly table: LeaseTable;
@@ -156,15 +169,20 @@ export class Lessor {
     this.#checkpointIntervalMs = options.checkpointIntervalMs ?? null;
   }
 
-  /**
-   * Replaces all leases with those in the table, at startup and after a snapshot. Their keys must be attached
-   * afterwards. Throws LeaseRecordCorruptError.
-   */
-  load(scan: (visit: (key: Uint8Array, value: Uint8Array) => void) => void): void {
+  /** Forgets all leases, and leaves their table as it is. A listing that has begun continues with the old leases. */
+  clear(): void {
     this.demote();
     this.#leases.clear();
     this.#keyBytes = 0;
     this.#attachedKeyCount = 0;
+  }
+
+  /**
+   * Replaces all leases with those in the table, at startup and after a snapshot. Their keys must be attached
+   * afterwards. Throws LeaseRecordCorruptError.
+   */
+  load(scan: LeaseScan): void {
+    this.clear();
     scan((key, value) => {
       const record = decodeLeaseRecord(key, value);
       const ttlSeconds = this.effectiveTtlSeconds(record.ttlSeconds);

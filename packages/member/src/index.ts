@@ -23,7 +23,7 @@ export type { Probe, ProbeOutcome, Vitals } from "./fitness/vitals.ts";
 export type { AdmissionOptions } from "./interceptors/admission.ts";
 export type { FetchVersions } from "./leader/leader-tasks.ts";
 export { Member, type MemberCallbacks } from "./member.ts";
-export type { AutoCompaction, MemberOptions, MemberSettings } from "./member-options.ts";
+export type { AutoCompaction, MemberOptions, MemberSettings, ProcessMemory } from "./member-options.ts";
 export type { MemberView } from "./member-view.ts";
 export { observersWithoutWitnessSupport } from "./observer/health-reports.ts";
 export { type ConnectedObserver, OBSERVERS_MAX } from "./observer/replication-sender.ts";

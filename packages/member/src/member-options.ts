@@ -114,6 +114,14 @@ export interface WatchLimits {
   readonly maxWatchers?: number;
 }
 
+/** What a member needs to replace its state within the memory of its process. */
+export interface ProcessMemory {
+  /** Measures what the process can still take before it is killed or aborts, in bytes. */
+  freeBytes(): number;
+  /** Frees all garbage before it returns. */
+  collectGarbage(): void;
+}
+
 /**
  * The flow control limits of the replication streams between members and observers. Both ends must use the same values.
  */
@@ -141,6 +149,8 @@ export interface MemberOptions extends MemberSettings {
   readonly watchLimits?: WatchLimits;
   /** The memory for the key index and the leases together, and for the leases alone. Default: unlimited. */
   readonly stateLimits?: StateLimits | undefined;
+  /** Default: the memory always suffices for a snapshot's state beside the old one. */
+  readonly processMemory?: ProcessMemory | undefined;
   /**
    * The flow-control limits of replication streams. Default: STREAM_LIMITS in observer/replication-stream.ts, which are
    * sized for megabytes of entries.

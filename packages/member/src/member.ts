@@ -183,7 +183,7 @@ export class Member implements MemberView {
   #isReady = false;
   #isStopping = false;
   /**
-   * True after database corruption interrupted the applying of an entry. The in-memory state may be partially updated,
+   * True after an error interrupted the applying of an entry or snapshot. The in-memory state may be partially updated,
    * and is never flushed.
    */
   #isHalted = false;
@@ -274,6 +274,7 @@ export class Member implements MemberView {
         {
           stateReplaced: (old) => this.#stateReplaced(old),
           diverged: resources.isObserver ? null : (error) => this.#withdraw(error),
+          failed: (error) => this.#halt(error),
         },
       ),
     );
@@ -444,6 +445,13 @@ export class Member implements MemberView {
     this.#callbacks.failed(error);
   }
 
+  /** Like {@link #withdraw}, for a member whose state in memory is unusable. */
+  #halt(error: Error): void {
+    this.#isHalted = true;
+    this.state.abandon();
+    this.#withdraw(error);
+  }
+
   /**
    * Calls {@link StateMachine.apply}, and halts the member if an entry needs a corrupt record: such an entry can be
    * neither completed nor rolled back.
@@ -453,10 +461,7 @@ export class Member implements MemberView {
       return this.state.apply(entries, first);
     } catch (error) {
       if (!(error instanceof StorageCorruptError)) throw error;
-      this.#isHalted = true;
-      this.state.abandon();
-      this.stopWork();
-      this.#callbacks.failed(new MemberHalted(error));
+      this.#halt(new MemberHalted(error));
       return first;
     }
   }

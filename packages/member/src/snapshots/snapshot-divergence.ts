@@ -4,6 +4,8 @@ import { compareBytes } from "@quorate/platform";
 import type { AppliedState } from "../state-machine/applied-state.ts";
 
 type History = Pick<AppliedState, "backend" | "store">;
+/** A snapshot's keys need not be loaded. */
+type ReceivedHistory = Pick<AppliedState, "backend" | "opening">;
 
 /**
  * Only this many of the newest revisions are compared, because the comparison runs in one event-loop turn. Histories
@@ -17,9 +19,9 @@ const RECORDS_MAX = 64;
  * entries than `own`, yet lacks some of the writes in `own`. False if the records that would prove the loss are
  * compacted or corrupt.
  */
-export function lacksWritesOf(own: History, received: History): boolean {
+export function lacksWritesOf(own: History, received: ReceivedHistory): boolean {
   const { revision, compactRevision } = own.store;
-  if (received.store.revision < revision) return true;
+  if (received.opening.revision < revision) return true;
   try {
     // Compare the two histories from up to three starting points: the last revision, then further back. The last
     // revision goes first because, in an uncompacted history, only that revision is certain to be newer than the point
@@ -38,7 +40,7 @@ export function lacksWritesOf(own: History, received: History): boolean {
  * at most RECORDS_MAX records. `own` must not have compacted any record from `firstRevision` on. A record that only
  * `own` has does not count as a difference, because `received` might have compacted it.
  */
-function differFrom(firstRevision: number, own: History, received: History): boolean {
+function differFrom(firstRevision: number, own: History, received: ReceivedHistory): boolean {
   let count = 0;
   let differs = false;
   const visit: RecordVisitor["visit"] = (main, sub, _isTombstone, bytes, start, end) => {

@@ -9,12 +9,14 @@
  *     index and members are exactly those that the message announces. The member tables of an old etcd are corrected first.
  *  3. The key index, leases, users and the rest are loaded from it, about a millisecond per event-loop turn. Meanwhile the
  *     old state keeps serving, and an unusable file changes nothing. The key index is begun during step 2 (early-index.ts).
+ *     What does not fit into the memory beside the old state is only checked (snapshot-loading.ts).
  *  4. The message is passed to Raft. Raft accepts the snapshot unless its log has reached that index meanwhile, in which case
  *     the database is removed. From here on, no entry is applied to the old state.
  *  5. When the current WAL write has completed, consensus/wal-writer.ts calls {@link install}. The old state is no longer
  *     written, and the WAL restarts at the snapshot's index.
  *  6. Once that is durable, the new state replaces the old one synchronously, so that no reader sees a mix. Components that
- *     hold parts of the old state are notified, and the old database is removed.
+ *     hold parts of the old state are notified, and the old database is removed. If step 3 has left keys, they are loaded
+ *     in the same turn, into the memory of the old ones.
  *
  * After a crash before the WAL has restarted, the member starts with the old state, and afterwards with the new one:
  * the WAL determines which database is used (startup/open-member.ts).
@@ -40,7 +42,7 @@ import {
 import type { Consensus } from "../consensus/consensus.ts";
 import type { WalWriter } from "../consensus/wal-writer.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
-import type { MemberOptions } from "../member-options.ts";
+import type { MemberOptions, ProcessMemory } from "../member-options.ts";
 import {
   AppliedState,
   type AppliedStateOptions,
@@ -54,6 +56,7 @@ import { readerOver } from "../state-machine/index-checkpoint.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { EarlyIndex } from "./early-index.ts";
 import { lacksWritesOf } from "./snapshot-divergence.ts";
+import { loadingMeter, loadWhatFits } from "./snapshot-loading.ts";
 
 /** This member cannot use a snapshot that it has received. */
 export class UselessSnapshot extends Error {
@@ -64,11 +67,12 @@ export interface SnapshotInstallationDeps {
   readonly databases: Databases;
   readonly consensus: Consensus;
   readonly walWriter: Pick<WalWriter, "replace">;
-  readonly state: Pick<StateMachine, "abandon" | "backend" | "membership" | "replace" | "store">;
+  readonly state: Pick<StateMachine, "abandon" | "backend" | "membership" | "replace" | "state" | "store">;
   readonly counters: MemberCounters;
 }
 
-export type SnapshotInstallationOptions = Pick<MemberOptions, "applyBudget" | "timers"> & AppliedStateOptions;
+export type SnapshotInstallationOptions = Pick<MemberOptions, "applyBudget" | "processMemory" | "timers"> &
+  AppliedStateOptions;
 
 export interface SnapshotInstallationCallbacks {
   /** Called when the new state is installed. `old` is the previous membership. */
@@ -78,6 +82,8 @@ export interface SnapshotInstallationCallbacks {
    * accepts any snapshot.
    */
   readonly diverged: ((error: HistoryDiverged) => void) | null;
+  /** Called when the installed snapshot cannot be loaded. The member has no usable state, and the process must exit. */
+  failed(error: Error): void;
 }
 
 /**
@@ -86,6 +92,7 @@ export interface SnapshotInstallationCallbacks {
  */
 const RESTORE_SLICE_RECORDS = 2000;
 const FROM_REMOVED = "its sender was removed from the cluster";
+const AMPLE_MEMORY: ProcessMemory = { freeBytes: () => Number.POSITIVE_INFINITY, collectGarbage: () => {} };
 
 export class SnapshotInstallation {
   readonly #deps: SnapshotInstallationDeps;
@@ -93,7 +100,7 @@ export class SnapshotInstallation {
   readonly #callbacks: SnapshotInstallationCallbacks;
   /** True from the arrival of a file until its state is installed or rejected. */
   #isInProgress = false;
-  /** The state loaded from the received snapshot; null until loading is complete. */
+  /** The state of the received snapshot; null until all of it is loaded or checked. */
   #received: AppliedState | null = null;
   /** Null unless a database is being built from a snapshot that came without a checkpoint. */
   #earlyIndex: EarlyIndex | null = null;
@@ -153,8 +160,8 @@ export class SnapshotInstallation {
       return;
     }
     this.#isInProgress = true;
-    const { timers } = this.#options;
-    if (checkpoint === undefined) this.#earlyIndex = new EarlyIndex(databases, path, timers, this.#sliceRecords);
+    const pace = { timers: this.#options.timers, sliceRecords: this.#sliceRecords, meter: loadingMeter(this.#memory) };
+    if (checkpoint === undefined) this.#earlyIndex = new EarlyIndex(databases, path, pace);
     databases.receive(path, metadata.index, (error, storage) => {
       const restore = this.#earlyIndex?.finish();
       this.#earlyIndex = null;
@@ -194,6 +201,9 @@ export class SnapshotInstallation {
     counters.isInstalling = true;
     const marker = { ...metadata, confState: Buffer.from(confStateJson(metadata.confState)) };
     walWriter.replace(marker, hardState, () => {
+      const failure = received.opening.isDone ? null : this.#loadInPlaceOfOldState(received);
+      if (failure !== null) return this.#callbacks.failed(failure);
+
       const old = state.membership;
       state.replace(received, metadata);
       counters.isInstalling = false;
@@ -208,6 +218,25 @@ export class SnapshotInstallation {
     this.#isStopped = true;
     this.#earlyIndex?.finish();
     if (this.#received !== null) this.#discard(this.#received);
+  }
+
+  /** Blocks the event loop, because no request could be served between the two states. */
+  #loadInPlaceOfOldState(received: AppliedState): Error | null {
+    this.#options.log.warn("too little memory to load the snapshot beside the old keys; pausing to replace them");
+    this.#deps.state.state.release();
+    this.#memory.collectGarbage();
+
+    try {
+      received.loadRest();
+      return null;
+    } catch (cause) {
+      throwIfBroken(cause);
+      return new Error(`cannot load the installed snapshot: ${(cause as Error).message}`, { cause });
+    }
+  }
+
+  get #memory(): ProcessMemory {
+    return this.#options.processMemory ?? AMPLE_MEMORY;
   }
 
   get #sliceRecords(): number {
@@ -259,10 +288,11 @@ export class SnapshotInstallation {
    */
   #restore(state: AppliedState, message: Message, done: (error: Error | null) => void): void {
     const { consensus } = this.#deps;
+    const loading = loadWhatFits(state, this.#memory, this.#sliceRecords);
     const step = (): void => {
       if (this.#isStopped) return;
       try {
-        if (state.opening.step(this.#sliceRecords)) return this.#options.timers.nextTurn(step);
+        if (!loading.next().done) return this.#options.timers.nextTurn(step);
         if (this.#isFromRemoved(message)) throw new UselessSnapshot(FROM_REMOVED);
       } catch (cause) {
         throwIfBroken(cause);

@@ -71,6 +71,7 @@ export class OfflineWal {
     const { clusterId, memberId } = this.identity;
     const state = new AppliedState(storage, { ...UNUSED_LEASE_TIMING, clusterId, clock, log });
     const { appliedIndex, appliedTerm } = state.backend;
+    state.checkLeases();
     if (!state.storageVersion.isSupported) throw new UselessSnapshot(state.storageVersion.unsupportedReason);
     if (state.membership.member(memberId) === undefined) {
       throw new UselessSnapshot("the database does not list this member");

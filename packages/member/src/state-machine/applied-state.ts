@@ -5,7 +5,7 @@
  */
 
 import { AuthStore, type AuthTable } from "@quorate/auth";
-import { Lessor } from "@quorate/lease";
+import { checkLeaseTable, Lessor } from "@quorate/lease";
 import {
   compareVersions,
   correctingRows,
@@ -46,8 +46,8 @@ export class AppliedState {
   readonly alarms: Alarms;
   readonly auth: AuthStore;
   readonly lessor: Lessor;
-  /** Loads the store's keys in batches, so that other work can run between the batches. */
-  readonly opening: StoreOpening;
+  /** The progress of {@link load}. */
+  readonly opening: Omit<StoreOpening, "step">;
   /** The Raft configuration at the applied index; empty before the first change is applied. Set by the applier. */
   confState: ConfState;
   /** No configuration change was applied after this index. It may be later than the last change. Set by the applier. */
@@ -55,6 +55,8 @@ export class AppliedState {
   /** Called for each applied request that has changed table rows. `timeMs` is 0 unless the request carries its time. */
   rowListener: ((index: number, timeMs: number, hasRevision: boolean, rows: readonly TableChange[]) => void) | null =
     null;
+  readonly #opening: StoreOpening;
+  #hasLoadedLeases = false;
 
   /**
    * Loads the whole state from `storage` synchronously. `checkpoint` is a saved copy of the key index; if it matches
@@ -62,13 +64,11 @@ export class AppliedState {
    */
   static open(storage: Storage, options: AppliedStateOptions, checkpoint?: CheckpointReader): AppliedState {
     const state = new AppliedState(storage, options, checkpoint);
-    while (state.opening.step(Number.MAX_SAFE_INTEGER)) {
-      // Each iteration loads the next batch of keys from storage.
-    }
+    state.loadRest();
     return state;
   }
 
-  /** The state is usable once {@link opening} has completed. See StoreOptions for `checkpoint` and `restore`. */
+  /** The keys and leases are usable once {@link load} has completed. See StoreOptions for `checkpoint` and `restore`. */
   constructor(storage: Storage, options: AppliedStateOptions, checkpoint?: CheckpointReader, restore?: IndexRestore) {
     const { clusterId, heartbeatMs, electionTicks, clock, log } = options;
     const backend = new Backend({ storage, ...options.recordMemory });
@@ -93,10 +93,38 @@ export class AppliedState {
       expiryRetryMs: 5000 + 2 * electionTicks * heartbeatMs,
       ...(options.leaseCheckpointMs === null ? {} : { checkpointIntervalMs: options.leaseCheckpointMs }),
     });
-    this.lessor.load((visit) => storage.scan("lease", visit));
     this.confState = confStateIn(storage) ?? EMPTY_CONF_STATE;
     this.confIndex = backend.appliedIndex;
-    this.opening = Store.startOpening({ backend, leases: this.lessor, log, checkpoint, restore });
+    this.#opening = Store.startOpening({ backend, leases: this.lessor, log, checkpoint, restore });
+    this.opening = this.#opening;
+  }
+
+  /**
+   * Loads the next `budgetRecords` records, so that other work can run between two calls. The first call also loads all
+   * leases. Returns false when the state is complete. Throws LeaseRecordCorruptError, or like StoreOpening.step.
+   */
+  load(budgetRecords: number): boolean {
+    if (!this.#hasLoadedLeases) this.lessor.load((visit) => this.backend.storage.scan("lease", visit));
+    this.#hasLoadedLeases = true;
+    return this.#opening.step(budgetRecords);
+  }
+
+  /** Completes {@link load} in one call. */
+  loadRest(): void {
+    while (this.load(Number.MAX_SAFE_INTEGER)) {
+      // Each iteration completes one phase of the opening.
+    }
+  }
+
+  /** Returns the memory that the leases will take, in bytes, without loading them. Throws LeaseRecordCorruptError. */
+  checkLeases(): number {
+    return checkLeaseTable((visit) => this.backend.storage.scan("lease", visit));
+  }
+
+  /** Leaves the memory of the keys and leases to the garbage collector. Neither may be used afterwards. */
+  release(): void {
+    this.store.index.release();
+    this.lessor.clear();
   }
 
   get store(): Store {

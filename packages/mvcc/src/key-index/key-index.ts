@@ -131,6 +131,16 @@ export class KeyIndex {
     return this.#nodes.uncountedBytes;
   }
 
+  /**
+   * Leaves the memory of all keys and revisions to the garbage collector, even if a reader still refers to the index.
+   * Reading a key or revision afterwards throws, so the index never looks empty.
+   */
+  release(): void {
+    this.#slab.release();
+    this.#tree.release();
+    this.#nodes.release();
+  }
+
   // Writing.
 
   /**

@@ -59,6 +59,12 @@ export class KeySlab {
     return this.#chunks.length;
   }
 
+  /** See KeyIndex.release. */
+  release(): void {
+    this.#words.length = 0;
+    this.#bytes.length = 0;
+  }
+
   /**
    * Copies the key into a newly allocated block, and returns the block's address (the key's slot). Throws
    * KeyIndexLimitError.

@@ -664,6 +664,12 @@ export class KeyTree {
 
   // Pages.
 
+  /** See KeyIndex.release. */
+  release(): void {
+    this.#words.length = 0;
+    this.#heads.length = 0;
+  }
+
   #allocatePage(): number {
     let page = this.#firstFreePage;
     if (page !== NONE) {

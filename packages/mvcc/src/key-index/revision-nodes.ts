@@ -128,6 +128,12 @@ export class RevisionNodes {
     return (this.#chunks.length * NODE_WORDS * 4 + this.#leaseChunkCount * 8) * NODES_PER_CHUNK;
   }
 
+  /** See KeyIndex.release. */
+  release(): void {
+    this.#chunks.length = 0;
+    this.#leaseChunks.length = 0;
+  }
+
   /** Allocates a node and returns its ID. Throws KeyIndexLimitError. */
   allocate(
     older: number,

@@ -86,6 +86,31 @@ test("opening in slices of any size, interleaved with opening another store, giv
   }
 });
 
+test("a check of the remaining records finds the revision and takes no memory, and the opening continues after it", () => {
+  const it = history();
+  for (const indexedCount of [1, 50, 1000]) {
+    const backend = new Backend({ storage: new MemoryStorage({ image: it.storage.image }) });
+    const leases = new TestLeases([1n, 2n]);
+    const opening = Store.startOpening({ backend, leases, log: silentLog });
+    assert.throws(() => opening.revision, /when all records were seen/);
+    opening.step(indexedCount);
+
+    const { indexBytes } = opening;
+    while (opening.check(7)) assert.equal(opening.isDone, false);
+    assert.deepEqual([opening.revision, opening.indexBytes], [it.store.revision, indexBytes]);
+
+    while (opening.step(100)) assert.equal(opening.isDone, false);
+    assert.deepEqual(everything(storeWith(opening.store, leases)), everything(it));
+  }
+});
+
+test("a released index fails its readers instead of looking empty", () => {
+  const { store } = history();
+  store.index.release();
+  assert.throws(() => store.range(range("k1", "")), TypeError);
+  assert.throws(() => store.range(range("\0", "\0", { countOnly: true })), TypeError);
+});
+
 test("a revision bump sets the store's revision, belongs to no key, and counts in hashes until a later bump replaces it", () => {
   // covers: SN-11
   const it = history();

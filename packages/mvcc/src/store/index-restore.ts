@@ -101,6 +101,39 @@ export class IndexRestore implements RecordVisitor {
   }
 }
 
+/** Parses the records that an {@link IndexRestore} has not reached, as it would, but keeps nothing. */
+export class RecordCheck implements RecordVisitor {
+  /** The revision of the last record indexed or checked. */
+  lastMain: number;
+  #lastSub: number;
+  readonly #view = new RecordView();
+  #left = 0;
+
+  constructor({ lastMain, lastSub }: IndexRestore) {
+    this.lastMain = lastMain;
+    this.#lastSub = lastSub;
+  }
+
+  /** Checks the next `budget` records of `source`. Returns false when there are no more. Throws RecordCorruptError. */
+  step(source: Pick<Storage, "scanRecords">, budget: number): boolean {
+    this.#left = budget;
+    source.scanRecords(this.lastMain, this.#lastSub + 1, this);
+    return this.#left === 0;
+  }
+
+  visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
+    const isBump = start === end && !isTombstone;
+    if (!isBump) this.#view.parse(bytes, start, end, main, sub);
+    return this.visitHead(main, sub);
+  }
+
+  visitHead(main: number, sub: number): boolean {
+    this.lastMain = main;
+    this.#lastSub = sub;
+    return --this.#left > 0;
+  }
+}
+
 /**
  * Reattaches keys to the leases named in their newest records. The leases must have been restored first. A record that
  * names a missing lease is logged and ignored; that should not happen, because revoking a lease deletes its keys.

@@ -46,6 +46,7 @@ import {
   IndexRestore,
   LeaseAttachment,
   RESTORE_CHUNK_RECORDS,
+  RecordCheck,
   readCheckpoint,
 } from "./index-restore.ts";
 import {
@@ -488,6 +489,8 @@ export class StoreOpening {
   readonly #leases: LeaseAttachment;
   /** The rebuild of the key index from the stored records; null once all records are indexed. */
   #restore: IndexRestore | null;
+  #check: RecordCheck | null = null;
+  #isRevisionKnown = false;
   #isDone = false;
 
   /** Created by {@link Store.startOpening}. */
@@ -510,14 +513,50 @@ export class StoreOpening {
     if (this.#restore === null) {
       this.#isDone = !this.#leases.step(budgetRecords);
     } else if (!this.#restore.step(this.#state.backend, budgetRecords)) {
-      const state = this.#state;
-      state.lastSub = Math.max(0, this.#restore.lastSub);
-      // Compaction may have removed the newest revisions' records, if they were tombstones. Include the compact
-      // revision, so that the store's revision never goes backwards.
-      state.revision = Math.max(state.revision, this.#restore.lastMain, state.compactRevision);
+      this.#state.lastSub = Math.max(0, this.#restore.lastSub);
+      this.#recordsEnded(this.#restore.lastMain);
       this.#restore = null;
     }
     return !this.#isDone;
+  }
+
+  /**
+   * Checks `budgetRecords` more of the records that {@link step} has not indexed yet, without taking memory for them.
+   * Returns false when all are checked. `step` can continue afterwards.
+   * @throws RecordCorruptError
+   */
+  check(budgetRecords: number): boolean {
+    assert(budgetRecords > 0, "a slice is not empty");
+    if (this.#restore === null) return false;
+
+    this.#check ??= new RecordCheck(this.#restore);
+    const hasMore = this.#check.step(this.#state.backend, budgetRecords);
+    if (!hasMore) this.#recordsEnded(this.#check.lastMain);
+    return hasMore;
+  }
+
+  #recordsEnded(lastMain: number): void {
+    const state = this.#state;
+    // Compaction may have removed the newest revisions' records, if they were tombstones. Include the compact
+    // revision, so that the store's revision never goes backwards.
+    state.revision = Math.max(state.revision, lastMain, state.compactRevision);
+    this.#isRevisionKnown = true;
+  }
+
+  /** True once {@link step} has returned false. */
+  get isDone(): boolean {
+    return this.#isDone;
+  }
+
+  /** The memory of the key index so far, in bytes. */
+  get indexBytes(): number {
+    return this.#state.index.memoryBytes();
+  }
+
+  /** The revision of the store, once {@link step} or {@link check} has returned false. */
+  get revision(): number {
+    assert(this.#isRevisionKnown, "the revision is read when all records were seen");
+    return this.#state.revision;
   }
 
   /** The store, once {@link step} has returned false. */

@@ -7,9 +7,15 @@ import { headerOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle
 import { parseUrls, type ServiceUrl } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
 import { decodeSnapshot, type SnapshotMetadata } from "@quorate/raft";
+import { allocatableBytes } from "../system/cache-sizes.ts";
 import { IncomingBody } from "./file-transfer.ts";
 import { type HttpClient, readResponse, specOf, textOf } from "./http-client.ts";
-import { CHECKPOINT_BYTES, CHECKPOINT_IDLE_TIMEOUT_MS, SNAPSHOT_RESPONSE_TIMEOUT_MS } from "./limits.ts";
+import {
+  CHECKPOINT_BYTES,
+  CHECKPOINT_IDLE_TIMEOUT_MS,
+  CHECKPOINT_MEMORY_FACTOR,
+  SNAPSHOT_RESPONSE_TIMEOUT_MS,
+} from "./limits.ts";
 import { FILES_FORMAT } from "./routes.ts";
 
 export interface DatabaseRequest {
@@ -73,7 +79,7 @@ export async function fetchDatabase(http: HttpClient, request: DatabaseRequest):
 
 /**
  * Downloads the key index checkpoint (a saved copy of the in-memory key index) of the member at `url`. Resolves with
- * null if the member has none, the transfer stalls, or `signal` aborts it.
+ * null if the member has none, memory is short, the transfer stalls, or `signal` aborts it.
  */
 export function fetchCheckpoint(
   http: HttpClient,
@@ -85,6 +91,8 @@ export function fetchCheckpoint(
   const read = async (response: IncomingMessage): Promise<Uint8Array | null> => {
     const sizeBytes = Number(response.headers["content-length"]);
     if (response.statusCode !== 200 || !(sizeBytes <= CHECKPOINT_BYTES)) return null;
+    if (CHECKPOINT_MEMORY_FACTOR * sizeBytes > allocatableBytes()) return null;
+
     const checkpoint = Buffer.allocUnsafeSlow(sizeBytes);
     const body = new IncomingBody(response, http.timers, CHECKPOINT_IDLE_TIMEOUT_MS);
     let at = 0;

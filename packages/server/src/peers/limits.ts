@@ -130,6 +130,8 @@ export const SNAPSHOT_PIECE_CHUNKS = 1024;
  * keys.
  */
 export const CHECKPOINT_BYTES: number = 256 * 1024 * 1024;
+/** A downloaded checkpoint and the key index that is loaded from it take up to this multiple of its size. */
+export const CHECKPOINT_MEMORY_FACTOR = 4;
 export const CHECKPOINT_IDLE_TIMEOUT_MS = 5_000;
 
 /**

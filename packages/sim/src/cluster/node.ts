@@ -9,7 +9,7 @@
  * decides what happens between a start and the exit (supervisor-host.ts).
  */
 import type { Exit, Interruption } from "@quorate/lifecycle";
-import type { DatabaseOffer } from "@quorate/member";
+import type { DatabaseOffer, ProcessMemory } from "@quorate/member";
 import {
   type Bootstrap,
   MEMBER_DIRECTORY,
@@ -21,7 +21,9 @@ import {
   SimulatedMachine,
 } from "@quorate/member/testing";
 import { VERSIONS } from "@quorate/membership";
+import { MEMORY_MARGIN_BYTES } from "@quorate/platform";
 import type { NodeId, RawNode } from "@quorate/raft";
+import type { Prng } from "../engine/prng.ts";
 import type { MachineTiming } from "../engine/run-config.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { makeDurably } from "../recovery/file-operations.ts";
@@ -131,6 +133,7 @@ export class SimNode {
   drainBackups: (done: () => void) => void = (done) => done();
   readonly #listener: SimNodeListener;
   readonly #identity: Bootstrap;
+  readonly #memory: ProcessMemory;
 
   constructor(listener: SimNodeListener, name: string, identity: Bootstrap) {
     const { config, prngs } = listener.sim;
@@ -145,6 +148,7 @@ export class SimNode {
     this.id = this.memberId = identity.memberId;
     this.isObserver = identity.kind === "observer";
     this.#identity = identity;
+    this.#memory = sometimesFull(prngs.get(`memory of ${name}`), prngs.parameter("full memory one in", [0, 3, 1]));
     this.timing = { ...config.machine };
     this.clock = { rate: 1 + clockDrift * prngs.get(`clock of ${name}`).between(-1, 1), wallAheadMs: 0 };
     this.process = this.#newProcess();
@@ -285,6 +289,7 @@ export class SimNode {
         snapshotHoldMs: listener.sim.config.snapshotHoldMs,
         watchLimits: listener.sim.config.watchLimits,
         streamLimits: listener.sim.config.streamLimits,
+        processMemory: this.#memory,
       },
       opened: (parts) => {
         this.memberId = parts.id;
@@ -314,6 +319,16 @@ export class SimNode {
     const process = new SimProcess(sim.time, sim.prngs.get(`process of ${this.name}`), this, afterEvent);
     return process;
   }
+}
+
+const SPARE_BYTES = 100_000;
+
+/** Returns a memory that is full at one in `times` measurements, and otherwise has room for a few more keys. */
+function sometimesFull(prng: Prng, times: number): ProcessMemory {
+  return {
+    freeBytes: () => (prng.oneIn(times) ? 0 : MEMORY_MARGIN_BYTES + SPARE_BYTES),
+    collectGarbage: () => {},
+  };
 }
 
 export function peerUrlOf(name: string): string {

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { PutRequest, PutResponse } from "@quorate/api/messages";
 import type { Message } from "@quorate/raft";
+import type { MemberOptions } from "../../member-options.ts";
 import { type ClusterMachine, SimulatedCluster } from "../../testing/simulated-cluster.ts";
 
 export function put(cluster: SimulatedCluster, key: string): void {
@@ -21,12 +22,12 @@ export interface Received {
  * Returns a cluster with a follower that needs a snapshot, because the follower was partitioned for too long. Each
  * snapshot that the follower receives is appended to the returned list `received`.
  */
-export async function withLaggingFollower(): Promise<{
+export async function withLaggingFollower(options: Partial<MemberOptions> = {}): Promise<{
   cluster: SimulatedCluster;
   follower: ClusterMachine;
   received: Received[];
 }> {
-  const cluster = await SimulatedCluster.serving(3, { snapshotCount: 10, snapshotCatchupEntries: 1 });
+  const cluster = await SimulatedCluster.serving(3, { snapshotCount: 10, snapshotCatchupEntries: 1 }, options);
   const [follower] = cluster.followers as [ClusterMachine];
   cluster.partition(follower);
   for (let i = 0; i < 100; i++) {
