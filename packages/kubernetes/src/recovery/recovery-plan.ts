@@ -29,6 +29,7 @@ import {
   servedVersionOf,
 } from "./object-fields.ts";
 import { NOT_SERVED, Plan } from "./plan.ts";
+import { PodOrdinals } from "./pod-ordinals.ts";
 import { addressesOf, byRank, type Context, claimOf, MADE_AGAIN, ruleOf } from "./resource-rules.ts";
 import type { Selection } from "./selection.ts";
 import { containersOf, definitionOf, type Place, placeOf, SERVICES, statefulSetOf, VOLUMES } from "./storage-keys.ts";
@@ -70,8 +71,8 @@ class Planner {
   #present = new Map<string, ApiObject>();
   /** The UIDs of those in `#present` that are not being deleted. */
   readonly #livingUids = new Set<string | undefined>();
-  /** The numbers of the Pods in `#present`, by the path of the StatefulSet that their names fit. */
-  readonly #podOrdinals = new Map<string, number[]>();
+  /** Of the Pods in `#present`. */
+  readonly #podOrdinals = new PodOrdinals();
 
   constructor(selection: Selection, history: DeletionHistory, plan: Plan) {
     this.#plan = plan;
@@ -154,8 +155,7 @@ class Planner {
       if (!isBeingDeleted(object)) this.#livingUids.add(object.metadata.uid);
 
       const place = placeOf(path);
-      const set = statefulSetOf(place);
-      if (set !== undefined) this.#podOrdinals.set(set.path, [...(this.#podOrdinals.get(set.path) ?? []), set.ordinal]);
+      this.#podOrdinals.add(place);
       if (place.resource !== SERVICES) continue;
 
       for (const address of addressesOf(object)) this.#reserved.add(address);
@@ -273,7 +273,7 @@ class Planner {
       returning: (path) => this.#candidates.get(path)?.before,
       isDeleted: (path) => (this.#history.keys.get(path)?.now ?? "present") !== "present",
       isRuledOut: (path) => this.#ruledOut.has(path),
-      podOrdinals: () => this.#podOrdinals.get(place.path) ?? [],
+      podOrdinals: () => this.#podOrdinals.of(place),
       reserve: (address) => {
         if (this.#reserved.has(address)) return false;
 

@@ -14,6 +14,7 @@ import type { Decode, Version } from "./deletion-history.ts";
 import { awaitsManagers, haveSameManagers } from "./managed-fields.ts";
 import { type ApiObject, contentOf, isBeingDeleted, isEphemeral, objectOf } from "./object-fields.ts";
 import { type DeleteStep, obstacleTo, Plan, type Step } from "./plan.ts";
+import { PodOrdinals } from "./pod-ordinals.ts";
 import { planRecovery } from "./recovery-plan.ts";
 import { byRank, claimsOf, missingClaimText } from "./resource-rules.ts";
 import {
@@ -41,7 +42,6 @@ import {
   placeOf,
   SERVICES,
   serviceOf,
-  statefulSetOf,
   VOLUMES,
 } from "./storage-keys.ts";
 
@@ -97,8 +97,8 @@ class RevertPlanner {
   readonly #decode: Decode;
   /** The present versions of all definitions and Services, by path. */
   readonly #referred = new Map<string, StateVersion>();
-  /** The numbers of the present Pods, by the path of the StatefulSet that their names fit. */
-  readonly #podOrdinals = new Map<string, number[]>();
+  /** Of the present Pods. */
+  readonly #podOrdinals = new PodOrdinals();
   /** The paths of the claims that have vanished since the moment, and are not selected. */
   readonly #unselectedLostClaims = new Set<string>();
   /** By the UID of their owner. Read when it is first needed. */
@@ -176,7 +176,7 @@ class RevertPlanner {
     for (const { place, past, present } of this.#pairs()) {
       const isReferred = place.resource === DEFINITIONS || place.resource === SERVICES;
       if (isReferred && present !== undefined) this.#referred.set(place.path, present);
-      if (present !== undefined) this.#notePod(place);
+      if (present !== undefined) this.#podOrdinals.add(place);
       if (past !== undefined) hasPast = true;
 
       const isLostClaim = place.resource === CLAIMS && present === undefined;
@@ -196,15 +196,6 @@ class RevertPlanner {
     if (!isAnySelected) return { why: "no such object exists, now or at that moment. The prefix matches whole names" };
     if (!hasPast) return { why: `at that moment no API server had stored anything under ${this.#selection.root}` };
     return null;
-  }
-
-  #notePod(place: Place): void {
-    const set = statefulSetOf(place);
-    if (set === undefined) return;
-
-    const ordinals = this.#podOrdinals.get(set.path) ?? [];
-    ordinals.push(set.ordinal);
-    this.#podOrdinals.set(set.path, ordinals);
   }
 
   /** Yields a history in which all that has vanished since the moment was deleted at once, at an unknown time. */
@@ -282,7 +273,7 @@ class RevertPlanner {
 
     // Most of a Job's or Pod's spec is immutable, and a Helm hook makes its Job again for each release.
     const isOtherRun = runsOnce(place) && isMadeAgain;
-    const podOrdinals = this.#podOrdinals.get(place.path) ?? [];
+    const podOrdinals = this.#podOrdinals.of(place);
 
     if (differs && isLeftToController) {
       plan.leaveOut(place, MAINTAINED);
