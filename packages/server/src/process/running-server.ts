@@ -468,6 +468,13 @@ export class RunningServer {
     log.info("closed etcd server", { name: config.name, "data-dir": config.dataDirectory });
   }
 
+  /** Frees the keys and leases of a stopped member, so that its successor in this process has their memory. */
+  releaseState(): void {
+    const { state, options } = this.#opened.member;
+    state.state.release();
+    options.processMemory?.collectGarbage();
+  }
+
   /**
    * Stores the last increment, after the last client is disconnected. The member follows its cluster meanwhile, because
    * other members that are stopping too rely on it for their last writes.

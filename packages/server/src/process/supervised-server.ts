@@ -169,7 +169,7 @@ export class SupervisedServer implements Host {
         await this.#open();
         break;
       case "close":
-        await this.#close();
+        await this.#closeForSuccessor();
         break;
       case "adopt":
         await this.#adopt(action);
@@ -244,6 +244,12 @@ export class SupervisedServer implements Host {
     return this.#closed;
   }
 
+  async #closeForSuccessor(): Promise<void> {
+    await this.#close();
+    // A member whose files are gone has no successor, and may not have finished closing.
+    if (this.#server?.lostPath === null) this.#server.releaseState();
+  }
+
   async #adopt({ staged }: ActionOf<"adopt">): Promise<void> {
     const config = this.#config;
     if (this.#server !== null) {
@@ -298,7 +304,7 @@ export class SupervisedServer implements Host {
     // Respond to health probes during the rejoin, because contacting the peers might take a long time. Do not do so
     // here if the member has a join secret: the code that waits for a join token then opens its own listeners.
     await (error === null || this.#config.builtInCa?.autoBootstrap ? this.#wait.end() : this.#wait.begin());
-    const admitted = await rejoin(this.#config, cause, this.#platform, () => this.#close());
+    const admitted = await rejoin(this.#config, cause, this.#platform, () => this.#closeForSuccessor());
     if (admitted === null) return DECLINED;
     if (admitted === "leaderless") return { kind: admitted };
     if (error !== null) log.warn("this member gets its data from the others", { error });
