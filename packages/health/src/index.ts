@@ -63,7 +63,6 @@ export type { CaReport, InsecureSetting, SecurityReport } from "./security-repor
 export { newMemberFlags, unknownSettingsWarnings } from "./shared-settings.ts";
 export { type SharedSettings, shellQuote } from "./shell-quoting.ts";
 export {
-  ALWAYS_DELETABLE_KEYS,
   DELETE_TOO_LARGE,
   DISARM_SHARE,
   type Fullness,
@@ -71,6 +70,7 @@ export {
   type HeavyPrefix,
   NEARLY_FULL,
   SMALL_DELETE_BYTES,
+  SMALLEST_DELETE_LIMIT_KEYS,
   type SpaceReport,
   type SpaceUsage,
   type VolumeReport,

@@ -10,8 +10,8 @@ export const NEARLY_FULL = 0.8;
 export const DISARM_SHARE = 0.9;
 /** A member admits a delete whose tombstones take at most this much, although its memory budget is used up. */
 export const SMALL_DELETE_BYTES: number = 4 * 1024 * 1024;
-/** After a compaction, a member admits some deletes of this many keys, even if its container is about to run out of memory. */
-export const ALWAYS_DELETABLE_KEYS = 5000;
+/** The limit for one delete when a container is about to run out of memory. Such deletes still add up until a compaction. */
+export const SMALLEST_DELETE_LIMIT_KEYS = 5000;
 /** A member's error for a delete that does not fit. */
 export const DELETE_TOO_LARGE =
   'too little memory to delete so many keys at once: delete smaller ranges and compact, or run "quorate space free PREFIX"';

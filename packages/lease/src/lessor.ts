@@ -155,6 +155,7 @@ export class Lessor {
   #ownCheckpointCount = 0;
   #keyBytes = 0;
   #attachedKeyCount = 0;
+  #largestKeyCount = 0;
   /** Non-null while a new leader is still starting the timers of a very large number of leases. */
   #promotion: Promotion | null = null;
 
@@ -175,6 +176,7 @@ export class Lessor {
     this.#leases.clear();
     this.#keyBytes = 0;
     this.#attachedKeyCount = 0;
+    this.#largestKeyCount = 0;
   }
 
   /**
@@ -262,6 +264,7 @@ export class Lessor {
     if (keys === undefined || !keys.add(key)) return;
     this.#keyBytes += KEY_BYTES + key.length;
     this.#attachedKeyCount++;
+    this.#largestKeyCount = Math.max(this.#largestKeyCount, keys.size);
   }
 
   /**
@@ -297,6 +300,11 @@ export class Lessor {
   /** The number of keys of all leases. */
   get attachedKeyCount(): number {
     return this.#attachedKeyCount;
+  }
+
+  /** The most keys that one lease has had since {@link load}. */
+  get largestKeyCount(): number {
+    return this.#largestKeyCount;
   }
 
   /** The number of scheduled expiries, checkpoints and holds; 0 on a follower. */

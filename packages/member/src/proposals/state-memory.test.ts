@@ -8,7 +8,7 @@ import {
   PutRequest,
   TxnRequest,
 } from "@quorate/api/messages";
-import { ALWAYS_DELETABLE_KEYS, DELETE_TOO_LARGE, SMALL_DELETE_BYTES } from "@quorate/health";
+import { DELETE_TOO_LARGE, SMALL_DELETE_BYTES, SMALLEST_DELETE_LIMIT_KEYS } from "@quorate/health";
 import { DELETED_KEY_BYTES } from "@quorate/mvcc";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import type { StateLimits } from "./memory-budget.ts";
@@ -92,9 +92,11 @@ test("the keys of a large delete count until a later compaction, and then nothin
   assert.equal(count, 20);
 });
 
-test("the memory for the expiry of all leases is set aside, less a small delete", async () => {
+test("in a container, the memory for the expiry of all leases is set aside, less a small delete", async () => {
   const { send, putShortKeys, store, lessor } = await memberWith(0);
-  const memory = new StateMemory({ store, lessor }, LIMITS);
+  const measure: StateLimits["measure"] = (done) => done({ expectedBytes: LIMITS.totalBytes, freeBytes: 0 });
+  const memory = new StateMemory({ store, lessor }, { ...LIMITS, totalBytes: Infinity, measure });
+  for (let i = 0; i < 10; i++) memory.check();
   const reservedBytes = (): number =>
     Math.round(memory.share * LIMITS.totalBytes) - store.index.usedBytes - lessor.usedBytes;
 
@@ -106,6 +108,18 @@ test("the memory for the expiry of all leases is set aside, less a small delete"
 
   assert.equal(send("Lease/LeaseRevoke", LeaseRevokeRequest, { ID: 2n }), "");
   assert.equal(reservedBytes(), (keyCount - 2000) * DELETED_KEY_BYTES - SMALL_DELETE_BYTES);
+});
+
+test("under a limit of the address space, only the expiry of the largest lease is", async () => {
+  const { send, putShortKeys, store, lessor } = await memberWith(0);
+  for (const ID of [1n, 2n]) assert.equal(send("Lease/LeaseGrant", LeaseGrantRequest, { ID, TTL: 1000 }), "");
+  const keyCount = SMALL_DELETE_KEYS + 5000;
+  putShortKeys(keyCount, 1n);
+  assert.equal(send("KV/Put", PutRequest, { key: Buffer.from("other"), lease: 2n }), "");
+
+  const { share } = new StateMemory({ store, lessor }, LIMITS);
+  const reservedBytes = Math.round(share * LIMITS.totalBytes) - store.index.usedBytes - lessor.usedBytes;
+  assert.equal(reservedBytes, keyCount * DELETED_KEY_BYTES - SMALL_DELETE_BYTES);
 });
 
 test("a full container raises NOSPACE, and a larger one clears it without a restart", async () => {
@@ -121,7 +135,7 @@ test("a full container raises NOSPACE, and a larger one clears it without a rest
 /** The keys of one small delete take 1,800 MiB, which is more than was expected to fit. */
 function inContainerWith(freeMiB: number): StateMemory {
   const store = { index: { usedBytes: 1800 * MIB, liveKeyCount: SMALL_DELETE_KEYS } };
-  const lessor = { usedBytes: 0, attachedKeyCount: 0 };
+  const lessor = { usedBytes: 0, attachedKeyCount: 0, largestKeyCount: 0 };
   const measure: StateLimits["measure"] = (done) => done({ expectedBytes: 1700 * MIB, freeBytes: freeMiB * MIB });
   const memory = new StateMemory({ store, lessor } as never, { ...LIMITS, totalBytes: Infinity, measure });
   memory.check();
@@ -147,7 +161,7 @@ test("small deletes that would use up a container's margin are refused until a c
   putShortKeys(200_000);
 
   const deletePage = (): string => {
-    const request = firstShortKeys(200_000 - store.keyCount + ALWAYS_DELETABLE_KEYS);
+    const request = firstShortKeys(200_000 - store.keyCount + SMALLEST_DELETE_LIMIT_KEYS);
     return send("KV/DeleteRange", DeleteRangeRequest, request);
   };
   for (let i = 0; i < 10; i++) send("KV/DeleteRange", DeleteRangeRequest, { key: Buffer.from("absent") });

@@ -5,7 +5,7 @@
  */
 
 import { StatusCode } from "@quorate/api";
-import { ALWAYS_DELETABLE_KEYS, DELETE_TOO_LARGE, SMALL_DELETE_BYTES } from "@quorate/health";
+import { DELETE_TOO_LARGE, SMALL_DELETE_BYTES, SMALLEST_DELETE_LIMIT_KEYS } from "@quorate/health";
 import { DELETED_KEY_BYTES, type DeleteRangeInput, deleteFits, type TxnInput, walkOps } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
 import type { StateMachine } from "../state-machine/state-machine.ts";
@@ -46,7 +46,7 @@ export class StateMemory {
 
   /** The fraction of the limits that is in use. */
   get share(): number {
-    return this.#shareOf(this.#neededBytes(), this.#budget.bytes);
+    return Math.max(this.#calculatedShare(), this.#containerBytes() / this.#budget.measuredBytes);
   }
 
   /**
@@ -54,9 +54,8 @@ export class StateMemory {
    * near, because the last fifth of a container is memory that people use. Hot path: read for every put.
    */
   get pressure(): number {
-    const neededBytes = this.#neededBytes();
-    const isNearMeasuredLimit = neededBytes > this.#budget.measuredBytes - NEAR_BYTES;
-    return this.#shareOf(neededBytes, isNearMeasuredLimit ? this.#budget.bytes : this.#limits.totalBytes);
+    const isNearMeasuredLimit = this.#containerBytes() > this.#budget.measuredBytes - NEAR_BYTES;
+    return isNearMeasuredLimit ? this.share : this.#calculatedShare();
   }
 
   /** True if some delete might not fit. */
@@ -81,21 +80,28 @@ export class StateMemory {
     return false;
   }
 
-  #shareOf(neededBytes: number, totalBytes: number): number {
-    return Math.max(neededBytes / totalBytes, this.#state.lessor.usedBytes / this.#limits.leaseBytes);
+  /** The calculated limits leave so much free that the garbage of one lease is collected in time for the next. */
+  #calculatedShare(): number {
+    const { lessor } = this.#state;
+    const addressShare = this.#bytesWithExpiryOf(lessor.largestKeyCount) / this.#limits.totalBytes;
+    return Math.max(addressShare, lessor.usedBytes / this.#limits.leaseBytes);
   }
 
-  /** An expiry cannot be refused, and all leases may expire together, so the memory for that is set aside. */
-  #neededBytes(): number {
-    const revocationBytes = this.#state.lessor.attachedKeyCount * DELETED_KEY_BYTES;
-    return this.#usedBytes() + Math.max(0, revocationBytes - SMALL_DELETE_BYTES);
+  /** All leases may expire together, which uses up a container's margin before their garbage is collected. */
+  #containerBytes(): number {
+    return this.#bytesWithExpiryOf(this.#state.lessor.attachedKeyCount);
+  }
+
+  /** An expiry cannot be refused, so the memory for deleting its keys is set aside. */
+  #bytesWithExpiryOf(keyCount: number): number {
+    return this.#usedBytes() + Math.max(0, keyCount * DELETED_KEY_BYTES - SMALL_DELETE_BYTES);
   }
 
   #roomBytes(): number {
     const usedBytes = this.#usedBytes();
     const isMarginRunningOut = usedBytes > this.#budget.measuredBytes + NEAR_BYTES;
     const atOnceBytes = isMarginRunningOut
-      ? ALWAYS_DELETABLE_KEYS * DELETED_KEY_BYTES
+      ? SMALLEST_DELETE_LIMIT_KEYS * DELETED_KEY_BYTES
       : SMALL_DELETE_BYTES + Math.max(0, this.#budget.bytes - usedBytes);
     if (this.#allowance === null) return atOnceBytes;
 
