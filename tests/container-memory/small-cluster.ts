@@ -25,8 +25,10 @@ export interface SmallCluster {
   readonly calls: Calls;
   /** The number of keys that `fill` has written. */
   keyCount(): number;
-  /** Puts keys under big/, with names of 67 bytes. */
+  /** Puts keys under big/, with names of 67 bytes, until there are `keyCount`. */
   fill(keyCount: number, lease?: bigint): Promise<void>;
+  /** Deletes the keys before the one with this number. */
+  deleteBefore(number: number): Promise<void>;
   /** Resolves with the number of deleted keys. */
   deleteAll(): Promise<number>;
   /**
@@ -51,18 +53,26 @@ interface SmallClusterOptions {
   readonly names?: readonly string[];
   readonly valueBytes?: number;
   readonly flags?: readonly string[];
+  /** Of a cluster's only member. Default: a temporary one. */
+  readonly directory?: string;
 }
 
 export async function smallCluster(
   t: TestContext,
   limitMiB: number,
-  { names = ["a", "b", "c"], valueBytes = 32, flags = [] }: SmallClusterOptions = {},
+  { names = ["a", "b", "c"], valueBytes = 32, flags = [], directory }: SmallClusterOptions = {},
 ): Promise<SmallCluster> {
   const value = Buffer.alloc(valueBytes, "v");
   const seats = [];
   for (const name of names) seats.push({ name, ports: await freePorts() });
   const cgroups = seats.map(() => new MemoryCgroup(limitMiB));
-  const starts = seats.map((seat, i, cluster) => ({ ...seat, cluster, flags, cgroup: cgroups[i]!.directory }));
+  const starts = seats.map((seat, i, cluster) => ({
+    ...seat,
+    cluster,
+    flags,
+    ...(directory && { directory }),
+    cgroup: cgroups[i]!.directory,
+  }));
 
   const processes: ServerProcess[] = [];
   t.after(async () => {
@@ -122,6 +132,11 @@ export async function smallCluster(
         ALL_KEYS,
       );
       return response.deleted;
+    },
+
+    async deleteBefore(number) {
+      const request = { key: ALL_KEYS.key, rangeEnd: Buffer.from(keyOf(number)) };
+      await calls.unary("etcdserverpb.KV/DeleteRange", DeleteRangeRequest, DeleteRangeResponse, request);
     },
 
     async restartOne() {

@@ -135,9 +135,15 @@ async function deleteKeys(
     return { keyCount: deleted, revision: header!.revision };
   }
   printLine("Deleting in parts, because a member is short of memory. If this is interrupted, run it again.");
-  const compactSoFar = ({ keyCount, revision }: Deleted): Promise<void> => {
+  const compactSoFar = async ({ keyCount, revision }: Deleted): Promise<void> => {
     printLine(`Compacting after ${counted(keyCount)}.`);
-    return compactVoters(session, revision);
+    const { hasWaited } = await compactVoters(session, revision);
+    if (hasWaited) return;
+
+    // Only a finished compaction makes room for more deletes.
+    for (const { state } of await votersOf(session)) {
+      if (state?.usage?.limitsDeletes) await untilCompacted(session, state, revision, deadlineOf(session));
+    }
   };
   return deleteInParts(session, request, compactSoFar).catch(
     explained((text) => `${text}. Some keys may be deleted; the same command continues`),
@@ -174,10 +180,11 @@ async function reclaimSpace(
 }
 
 /** Compacts at `revision`, and waits for one member to finish, unless a voter is low on disk space. */
-async function compactVoters(session: Session, revision: number): Promise<void> {
+async function compactVoters(session: Session, revision: number): Promise<{ hasWaited: boolean }> {
   // A physical compaction waits for a database commit, and a full volume may have no space for that commit.
   const isLowOnDisk = (await votersOf(session)).some(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
   await compact(session, await session.connect(), revision, !isLowOnDisk);
+  return { hasWaited: !isLowOnDisk };
 }
 
 /**
@@ -197,7 +204,7 @@ async function awaitReclaim(
   revision: number,
   printLine: (text: string) => void,
 ): Promise<Voter> {
-  let { state } = voter;
+  const { state } = voter;
   if (state === null) return voter;
   const { endpoint } = state;
   if (state.usage === null) {
@@ -208,16 +215,34 @@ async function awaitReclaim(
     printLine(`Defragmented ${nameText(Buffer.from(voter.name))}.`);
     return { ...voter, state: await voterStatusAt(session, endpoint) };
   }
+  const untilMs = deadlineOf(session);
+  const compacted = await untilCompacted(session, state, revision, untilMs);
+  return { ...voter, state: await withVolumeFreed(session, compacted, untilMs) };
+}
+
+/** Returns the time of `performance.now` at which a wait for a member ends. */
+function deadlineOf(session: Session): number {
   const limitMs = longCallLimits(session).timeoutMs ?? parseDurationMs(session.values.text("command-timeout"))!;
-  const untilMs = performance.now() + limitMs;
+  return performance.now() + limitMs;
+}
+
+/** Polls a member until it has finished the compaction at `revision`, or until `untilMs`. Returns its last status. */
+async function untilCompacted(
+  session: Session,
+  first: VoterStatus,
+  revision: number,
+  untilMs: number,
+): Promise<VoterStatus | null> {
   // A member with a corrupt database does not compact, and reports the corruption in its status errors.
-  const isCorrupt = state.status.errors.some((text) => corruptionIn(text) !== undefined);
+  const isCorrupt = first.status.errors.some((text) => corruptionIn(text) !== undefined);
+
+  let state: VoterStatus | null = first;
   while (state?.usage && (state.usage.isCompacting || state.usage.compactRevision < revision)) {
     if (isCorrupt || performance.now() > untilMs) break;
     await sleep(POLL_MS);
-    state = await voterStatusAt(session, endpoint);
+    state = await voterStatusAt(session, first.endpoint);
   }
-  return { ...voter, state: await withVolumeFreed(session, state, untilMs) };
+  return state;
 }
 
 /** Polls a member until its volume has enough free space, or until its database stops shrinking. */
