@@ -518,3 +518,17 @@ describe("a StatefulSet and its claims", () => {
     assert.equal(saidWith("disk"), "");
   });
 });
+
+describe("Helm's record of a release", () => {
+  for (const resource of ["secrets", "configmaps"]) {
+    it(`in ${resource} makes the plan incomplete if an uninstall had begun`, () => {
+      const record = `${resource}/shop/sh.helm.release.v1.web.v1`;
+      const isCompleteWith = (labels: object): boolean =>
+        new Store().put(record, {}, { labels }).remove(record).plan().isComplete;
+
+      assert.equal(isCompleteWith({ owner: "helm", status: "uninstalling" }), false);
+      assert.equal(isCompleteWith({ owner: "helm", status: "deployed" }), true);
+      assert.equal(isCompleteWith({ status: "uninstalling" }), true);
+    });
+  }
+});

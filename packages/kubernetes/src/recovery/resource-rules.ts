@@ -82,7 +82,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   [VOLUMES, { isPrerequisite: true, leaveOut: isReclaimed, prepare: prepareVolume }],
   // A claim precedes its StatefulSet, which would otherwise make an empty one of the same name.
   [CLAIMS, { holdsData: true, isPrerequisite: true, prepare: prepareClaim, resume: resumeClaim }],
-  ["configmaps", { leaveOut: (_, { place }) => isRootCertificate(place) && MADE_AGAIN }],
+  ["configmaps", { leaveOut: (_, { place }) => isRootCertificate(place) && MADE_AGAIN, prepare: checkHelmRecord }],
   [SERVICES, { prepare: prepareService }],
   [ENDPOINTS, { leaveOut: followsSelector }],
   [
@@ -277,15 +277,15 @@ export function isToken({ type }: ApiObject): boolean {
 
 function prepareSecret(secret: ApiObject, context: Context): void {
   if (isToken(secret)) prepareToken(secret, context);
+  checkHelmRecord(secret, context);
+}
 
-  // `helm uninstall` marks its record before it deletes anything.
-  const isUninstalledRelease =
-    secret.type === "helm.sh/release.v1" && secret.metadata.labels?.status === "uninstalling";
-  if (isUninstalledRelease) {
-    context.lack(
-      'Helm had begun to uninstall this release, and will not upgrade it. "quorate revert" undoes an uninstall',
-    );
-  }
+/** Helm records a release in a Secret or ConfigMap. `helm uninstall` marks that record before it deletes anything. */
+function checkHelmRecord({ metadata: { labels } }: ApiObject, { lack }: Context): void {
+  const isUninstalledRelease = labels?.owner === "helm" && labels.status === "uninstalling";
+  if (!isUninstalledRelease) return;
+
+  lack('Helm had begun to uninstall this release, and will not upgrade it. "quorate revert" undoes an uninstall');
 }
 
 /** A token names the UIDs of its account and its Secret. The token controller fills an empty Secret with a new one. */
