@@ -4,9 +4,15 @@ import { execFile } from "node:child_process";
 import type { TestContext } from "node:test";
 import { promisify } from "node:util";
 import {
+  CompactionRequest,
+  CompactionResponse,
   DeleteRangeRequest,
   DeleteRangeResponse,
   type Init,
+  MoveLeaderRequest,
+  MoveLeaderResponse,
+  StatusRequest,
+  StatusResponse,
   TxnRequest,
   TxnResponse,
   type WatchCreateRequest,
@@ -17,6 +23,7 @@ import { MemoryCgroup } from "../harness/memory-cgroup.ts";
 import { freePorts, MAIN, NODE, ServerProcess } from "../harness/processes.ts";
 import { Calls } from "../harness/rpc.ts";
 
+export const SHORT_RAFT_LOG = "--snapshot-catchup-entries=10";
 const TXN_KEYS = 125;
 export const ALL_KEYS: { key: Buffer; rangeEnd: Buffer } = { key: Buffer.from("big/"), rangeEnd: Buffer.from("big0") };
 
@@ -36,8 +43,11 @@ export interface SmallCluster {
    * connection to it.
    */
   restartOne(): Promise<Calls>;
-  /** Stops the last member during `work`. Resolves with its new process, and a connection to it. */
-  stopOneDuring(work: () => Promise<unknown>): Promise<{ process: ServerProcess; calls: Calls }>;
+  /**
+   * Stops the last member during `work`, and until it needs a snapshot. Resolves with its new process, and a connection
+   * to it. The cluster must have the flag {@link SHORT_RAFT_LOG}.
+   */
+  leaveOneBehind(work: () => Promise<unknown>): Promise<{ process: ServerProcess; calls: Calls }>;
   /** Runs a command at the last member, from outside the cgroups. Rejects if it fails. */
   run(...words: string[]): Promise<{ stdout: string; stderr: string }>;
   /** Runs a command in the last member's cgroup, as `kubectl exec` does. Rejects if it fails. */
@@ -88,6 +98,7 @@ export async function smallCluster(
   };
   const calls = connect(starts[0]!.ports.client);
   let writtenCount = 0;
+  let compactRevision = 1;
 
   // `runQuorate` would replace the long timeout that `space free` has for a large compaction.
   const execute = (program: string, args: readonly string[]) =>
@@ -144,9 +155,10 @@ export async function smallCluster(
       return (await startLastAgain()).calls;
     },
 
-    async stopOneDuring(work) {
+    async leaveOneBehind(work) {
       await processes.at(-1)!.kill("SIGTERM");
       await work();
+      await discardEntries([calls, connect(starts[1]!.ports.client)], ++compactRevision);
       return startLastAgain();
     },
 
@@ -174,6 +186,24 @@ export function watchOutcome(calls: Calls, options: Init<WatchCreateRequest>): P
     const request = WatchRequest.encode({ createRequest: { ...ALL_KEYS, ...options } });
     call.send(request, 0, request.length);
   });
+}
+
+/**
+ * Makes the leader lack the entries so far, and compacts at `revision`. A leader keeps entries for a member that it has
+ * heard lately, so its follower takes over.
+ */
+async function discardEntries(members: readonly [Calls, Calls], revision: number): Promise<void> {
+  const statusOf = (calls: Calls) => calls.unary("etcdserverpb.Maintenance/Status", StatusRequest, StatusResponse, {});
+  for (let i = 0; i < 50; i++) await members[0].put("other");
+
+  const first = await statusOf(members[0]);
+  const [leader, follower] = first.leader === first.header!.memberId ? members : members.toReversed();
+
+  // The follower discards entries after a flush, for which a physical compaction waits.
+  await follower!.unary("etcdserverpb.KV/Compact", CompactionRequest, CompactionResponse, { revision, physical: true });
+
+  const targetID = (await statusOf(follower!)).header!.memberId;
+  await leader!.unary("etcdserverpb.Maintenance/MoveLeader", MoveLeaderRequest, MoveLeaderResponse, { targetID });
 }
 
 function keyOf(number: number): string {
