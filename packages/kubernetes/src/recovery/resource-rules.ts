@@ -69,6 +69,11 @@ export const BINDING_ANNOTATIONS: readonly string[] = [
 /** What the token controller writes into a token's Secret. */
 export const TOKEN_DATA: readonly string[] = ["token", "ca.crt", "namespace"];
 export const TOKEN_ACCOUNT_UID = "kubernetes.io/service-account.uid";
+/** Where Kubernetes records when a token was last used, and since when it is invalid for lack of use. */
+export const TOKEN_USE_LABELS: readonly string[] = [
+  "kubernetes.io/legacy-token-last-used",
+  "kubernetes.io/legacy-token-invalid-since",
+];
 const JOB_LABELS: readonly string[] = ["controller-uid", "batch.kubernetes.io/controller-uid"];
 const FINISHED = "they had finished, and would run again";
 /** Claims are looked for up to this many replicas, so that a mistyped number does not hold up the plan. */
@@ -292,7 +297,7 @@ function checkHelmRecord({ metadata: { labels } }: ApiObject, { lack }: Context)
 function prepareToken({ metadata, data }: ApiObject, { note }: Context): void {
   remove(data, ...TOKEN_DATA);
   remove(metadata.annotations, TOKEN_ACCOUNT_UID);
-  remove(metadata.labels, "kubernetes.io/legacy-token-last-used", "kubernetes.io/legacy-token-invalid-since");
+  remove(metadata.labels, ...TOKEN_USE_LABELS);
   note("it gets a new token, which the users of the old one need");
 }
 

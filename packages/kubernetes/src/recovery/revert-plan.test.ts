@@ -116,6 +116,15 @@ describe("the plan of a revert", () => {
     assert.equal(overwritten.isComplete, false);
   });
 
+  it("of a token is complete although the token was used since", () => {
+    const token = { type: "kubernetes.io/service-account-token" };
+    const usedOn = (day: string) => ({ labels: { "kubernetes.io/legacy-token-last-used": day } });
+    for (const then of [{}, usedOn("2026-12-23")]) {
+      const plan = revertedObject("secrets/shop/token", [token, then], [token, usedOn("2026-12-24")]);
+      assert.deepEqual([plan.actions, plan.isComplete], [[], true]);
+    }
+  });
+
   it("finishes what a stopped run has written", () => {
     const plan = revertedObject(WEB, [{}], [{}, { managedFields: [{ manager: UNDO_MANAGER }] }]);
     assert.deepEqual(plan.actions, [`finish ${WEB}`]);

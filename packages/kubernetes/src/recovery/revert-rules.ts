@@ -14,6 +14,7 @@ import {
   ruleOf,
   TOKEN_ACCOUNT_UID,
   TOKEN_DATA,
+  TOKEN_USE_LABELS,
 } from "./resource-rules.ts";
 import { CLAIMS, NAMESPACES, type Place, SERVICES, VOLUMES } from "./storage-keys.ts";
 
@@ -79,14 +80,16 @@ export function keepPresentFields(
   if (resource === SERVICES) keepClusterIps(wanted, present);
 
   // The Deployment's controller numbers its rollouts, and a revert is one more.
-  if (resource === "deployments") keepAnnotations(wanted, present, DEPLOYMENT_REVISION);
+  if (resource === "deployments") keepEntries("annotations", wanted, present, DEPLOYMENT_REVISION);
+
+  const isTokenSecret = resource === "secrets" && isToken(wanted);
+  if (isTokenSecret) keepEntries("labels", wanted, present, ...TOKEN_USE_LABELS);
 
   // These differ after an undo has created the object, or its claim.
-  const isTokenMadeAgain = isMadeAgain && resource === "secrets" && isToken(wanted);
-  if (resource === CLAIMS) keepAnnotations(wanted, present, ...BINDING_ANNOTATIONS);
+  if (resource === CLAIMS) keepEntries("annotations", wanted, present, ...BINDING_ANNOTATIONS);
   if (resource === VOLUMES) copy(present.spec?.claimRef, wanted.spec?.claimRef, "uid", "resourceVersion");
-  if (isTokenMadeAgain) {
-    keepAnnotations(wanted, present, TOKEN_ACCOUNT_UID);
+  if (isTokenSecret && isMadeAgain) {
+    keepEntries("annotations", wanted, present, TOKEN_ACCOUNT_UID);
     copy(present.data, wanted.data, ...TOKEN_DATA);
   }
 }
@@ -109,12 +112,17 @@ export function deletesClaims(
   return hasPods && (kept.start > running.start || kept.end < running.end);
 }
 
-function keepAnnotations(wanted: ApiObject, present: ApiObject, ...names: readonly string[]): void {
-  const annotations = wanted.metadata.annotations ?? {};
-  copy(present.metadata.annotations, annotations, ...names);
+function keepEntries(
+  field: "annotations" | "labels",
+  wanted: ApiObject,
+  present: ApiObject,
+  ...names: readonly string[]
+): void {
+  const entries = wanted.metadata[field] ?? {};
+  copy(present.metadata[field], entries, ...names);
 
-  if (Object.keys(annotations).length > 0) wanted.metadata.annotations = annotations;
-  else remove(wanted.metadata, "annotations");
+  if (Object.keys(entries).length > 0) wanted.metadata[field] = entries;
+  else remove(wanted.metadata, field);
 }
 
 /** A Service that was made again has other cluster IPs, which cannot be changed. */
