@@ -413,8 +413,10 @@ export class Member implements MemberView {
   stop(done: (error: Error | null) => void): void {
     this.stopWork();
     // Wait for a snapshot installation in progress: it replaces the state, and the new state is what must be closed.
-    if (this.#isHalted) this.walWriter.whenIdle(() => this.state.drop(done));
-    else this.walWriter.whenIdle(() => this.state.close(done));
+    this.walWriter.whenIdle(() => {
+      if (this.#isHalted) this.#installation.close(() => this.state.drop(done));
+      else this.state.close(done);
+    });
   }
 
   /**

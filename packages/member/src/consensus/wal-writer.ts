@@ -503,15 +503,22 @@ export class WalWriter implements DurableLog {
     if (!this.#isBusy) this.#next();
   }
 
-  /** Restarts the WAL at a snapshot's index. Calls `done` when that is durable and the old segments are released. */
-  replace(marker: SnapshotMark, hardState: HardState, done: () => void): void {
+  /**
+   * Restarts the WAL at a snapshot's index. Calls `done` when that is durable and the old segments are released. The
+   * write waits for `prepare`, and the writer is not idle meanwhile.
+   */
+  replace(
+    marker: SnapshotMark,
+    hardState: HardState,
+    done: () => void,
+    prepare: (proceed: () => void) => void = (proceed) => proceed(),
+  ): void {
     assert(this.#save === null && this.#saveDone === null, "no save is in progress when the WAL is replaced");
     this.whenIdle(() => {
       this.#markerIndex = marker.index;
       this.#isBusy = true;
-      this.#attempt(() =>
-        this.#wal.replaceWithSnapshot(marker, hardState, (error) => this.#markerWritten(marker, done, error)),
-      );
+      const written = (error: Error | null): void => this.#markerWritten(marker, done, error);
+      prepare(() => this.#attempt(() => this.#wal.replaceWithSnapshot(marker, hardState, written)));
     });
   }
 

@@ -29,7 +29,7 @@ import {
   MembershipConflict,
   membersOfSnapshot,
 } from "@quorate/membership";
-import type { IndexRestore, Storage, TableChange } from "@quorate/mvcc";
+import { type IndexRestore, type Storage, StorageCorruptError, type TableChange } from "@quorate/mvcc";
 import { assert, throwIfBroken } from "@quorate/platform";
 import {
   type HardState,
@@ -51,6 +51,7 @@ import {
   membershipIn,
   termIn,
 } from "../state-machine/applied-state.ts";
+import { MemberHalted } from "../state-machine/corruption-tracker.ts";
 import type { Databases } from "../state-machine/databases.ts";
 import { readerOver } from "../state-machine/index-checkpoint.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
@@ -67,7 +68,10 @@ export interface SnapshotInstallationDeps {
   readonly databases: Databases;
   readonly consensus: Consensus;
   readonly walWriter: Pick<WalWriter, "replace">;
-  readonly state: Pick<StateMachine, "abandon" | "backend" | "membership" | "replace" | "state" | "store">;
+  readonly state: Pick<
+    StateMachine,
+    "abandon" | "backend" | "membership" | "replace" | "state" | "store" | "whenLastFlushEnded"
+  >;
   readonly counters: MemberCounters;
 }
 
@@ -82,7 +86,7 @@ export interface SnapshotInstallationCallbacks {
    * accepts any snapshot.
    */
   readonly diverged: ((error: HistoryDiverged) => void) | null;
-  /** Called when the installed snapshot cannot be loaded. The member has no usable state, and the process must exit. */
+  /** Called when the installed snapshot cannot be loaded. The member has no usable state, and must halt. */
   failed(error: Error): void;
 }
 
@@ -91,6 +95,8 @@ export interface SnapshotInstallationCallbacks {
  * `applyBudget` lowers the number.
  */
 const RESTORE_SLICE_RECORDS = 2000;
+/** The early index leaves this much memory to the thread that builds the database meanwhile. */
+const BUILDING_BYTES = 32 * 1024 * 1024;
 const FROM_REMOVED = "its sender was removed from the cluster";
 const AMPLE_MEMORY: ProcessMemory = { freeBytes: () => Number.POSITIVE_INFINITY, collectGarbage: () => {} };
 
@@ -104,6 +110,8 @@ export class SnapshotInstallation {
   #received: AppliedState | null = null;
   /** Null unless a database is being built from a snapshot that came without a checkpoint. */
   #earlyIndex: EarlyIndex | null = null;
+  /** The database of an installed snapshot that could not be loaded. */
+  #unloadable: Storage | null = null;
   #isStopped = false;
 
   constructor(
@@ -160,7 +168,8 @@ export class SnapshotInstallation {
       return;
     }
     this.#isInProgress = true;
-    const pace = { timers: this.#options.timers, sliceRecords: this.#sliceRecords, meter: loadingMeter(this.#memory) };
+    const meter = loadingMeter(this.#memory, BUILDING_BYTES);
+    const pace = { timers: this.#options.timers, sliceRecords: this.#sliceRecords, meter };
     if (checkpoint === undefined) this.#earlyIndex = new EarlyIndex(databases, path, pace);
     databases.receive(path, metadata.index, (error, storage) => {
       const restore = this.#earlyIndex?.finish();
@@ -200,8 +209,13 @@ export class SnapshotInstallation {
     state.abandon();
     counters.isInstalling = true;
     const marker = { ...metadata, confState: Buffer.from(confStateJson(metadata.confState)) };
-    walWriter.replace(marker, hardState, () => {
-      const failure = received.opening.isDone ? null : this.#loadInPlaceOfOldState(received);
+
+    const isLoaded = received.opening.isDone;
+    // A flush reads the keys of a large delete from the old index, which must last until then.
+    const prepare = (proceed: () => void): void => (isLoaded ? proceed() : state.whenLastFlushEnded(proceed));
+
+    const replaceState = (): void => {
+      const failure = isLoaded ? null : this.#loadInPlaceOfOldState(received);
       if (failure !== null) return this.#callbacks.failed(failure);
 
       const old = state.membership;
@@ -210,7 +224,8 @@ export class SnapshotInstallation {
       if (!this.#isStopped) this.#callbacks.stateReplaced(old);
       done();
       log.info("applied snapshot", { "applied-index": metadata.index, "took-ms": clock.monotonicMs() - startedMs });
-    });
+    };
+    walWriter.replace(marker, hardState, replaceState, prepare);
   }
 
   /** Rejects further snapshots. An installation that has already begun still completes. */
@@ -218,6 +233,12 @@ export class SnapshotInstallation {
     this.#isStopped = true;
     this.#earlyIndex?.finish();
     if (this.#received !== null) this.#discard(this.#received);
+  }
+
+  /** Closes the database that a failed installation has left open, if any. It stays on disk, for the next start. */
+  close(done: () => void): void {
+    if (this.#unloadable === null) done();
+    else this.#unloadable.close(done);
   }
 
   /** Blocks the event loop, because no request could be served between the two states. */
@@ -231,6 +252,8 @@ export class SnapshotInstallation {
       return null;
     } catch (cause) {
       throwIfBroken(cause);
+      this.#unloadable = received.backend.storage;
+      if (cause instanceof StorageCorruptError) return new MemberHalted(cause);
       return new Error(`cannot load the installed snapshot: ${(cause as Error).message}`, { cause });
     }
   }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LeaseGrantRequest, LeaseGrantResponse, PutRequest, PutResponse } from "@quorate/api/messages";
+import type { Storage } from "@quorate/mvcc";
 import { MEMORY_MARGIN_BYTES } from "@quorate/platform";
 import type { ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { install, put, withLaggingFollower } from "./testing/lagging-follower.ts";
@@ -87,8 +88,10 @@ for (const damaged of ["record", "lease"]) {
 test("a read error after the old keys were released ends the member, and its next start has the snapshot", async () => {
   const { cluster, follower, memory } = await withMemory(0);
   const receive = follower.databases.receive.bind(follower.databases);
+  let received: Storage | null = null;
   follower.databases.receive = (path, at, done) =>
     receive(path, at, (error, storage) => {
+      received = storage;
       memory.collectGarbage = () => {
         storage!.scanRecords = () => {
           throw new Error("input/output error");
@@ -101,7 +104,36 @@ test("a read error after the old keys were released ends the member, and its nex
   cluster.advance(100);
   assert.match(String(follower.failure), /cannot load the installed snapshot: input\/output error/);
 
+  const stopped: (Error | null)[] = [];
+  follower.member.stop((error) => stopped.push(error));
+  cluster.settle();
+  assert.deepEqual(stopped, [null]);
+  assert.throws(() => received!.close(() => {}), /closed once/);
+
   follower.kill();
   await follower.openOver({ clock: cluster.platform, timers: cluster.platform });
   assert.deepEqual(contentsOf(follower), contentsOf(cluster.leader));
+});
+
+test("the old keys are released only when their flush has ended, and a stop meanwhile closes the new state", async () => {
+  const { cluster, follower, memory } = await withMemory(0);
+  const { storage, member } = follower;
+  const commit = storage.commit.bind(storage);
+  let beginCommit = (): void => assert.fail("nothing is flushed");
+  storage.commit = (batch, done) => {
+    beginCommit = () => commit(batch, done);
+  };
+  member.state.labelAlarm(member.id, "member");
+  cluster.advance(2000);
+
+  assert.equal(firstAnswer(cluster, follower), null);
+  const stopped: (Error | null)[] = [];
+  member.stop((error) => stopped.push(error));
+  cluster.advance(1000);
+  assert.deepEqual([memory.collectionCount, stopped], [0, []]);
+
+  beginCommit();
+  cluster.settle();
+  assert.deepEqual([memory.collectionCount, stopped, follower.failure], [1, [null], null]);
+  assert.equal(member.state.store.revision, cluster.leader.member.state.store.revision);
 });

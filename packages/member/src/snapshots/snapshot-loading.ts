@@ -7,15 +7,19 @@ import { MEMORY_MARGIN_BYTES, MemoryMeter } from "@quorate/platform";
 import type { ProcessMemory } from "../member-options.ts";
 import type { AppliedState } from "../state-machine/applied-state.ts";
 
-/** Returns a meter that measures after the first slice, because the old state may have filled the memory already. */
-export function loadingMeter(memory: ProcessMemory): MemoryMeter {
-  return new MemoryMeter(() => memory.freeBytes(), 0);
+/**
+ * Returns a meter that leaves `reservedBytes` free beyond the usual margin. It measures after the first slice, because
+ * the old state may have filled the memory already.
+ */
+export function loadingMeter(memory: ProcessMemory, reservedBytes = 0): MemoryMeter {
+  return new MemoryMeter(() => memory.freeBytes() - reservedBytes, 0);
 }
 
 /** Yields after every `sliceRecords` records. Throws like AppliedState.load. */
 export function* loadWhatFits(state: AppliedState, memory: ProcessMemory, sliceRecords: number): Generator<void, void> {
   // The leases are loaded all at once.
   const hasRoomForLeases = memory.freeBytes() - state.checkLeases() >= MEMORY_MARGIN_BYTES;
+  yield;
   if (hasRoomForLeases) yield* loadMetered(state, loadingMeter(memory), sliceRecords);
 
   while (state.opening.check(sliceRecords)) yield;

@@ -71,7 +71,9 @@ export class OfflineWal {
     const { clusterId, memberId } = this.identity;
     const state = new AppliedState(storage, { ...UNUSED_LEASE_TIMING, clusterId, clock, log });
     const { appliedIndex, appliedTerm } = state.backend;
+    // Throws for a corrupt lease, which would fail the next start.
     state.checkLeases();
+
     if (!state.storageVersion.isSupported) throw new UselessSnapshot(state.storageVersion.unsupportedReason);
     if (state.membership.member(memberId) === undefined) {
       throw new UselessSnapshot("the database does not list this member");

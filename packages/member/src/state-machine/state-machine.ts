@@ -347,6 +347,11 @@ export class StateMachine {
     this.#compaction.stop();
   }
 
+  /** Call after {@link abandon}. Calls back when no flush reads the key index any more. */
+  whenLastFlushEnded(done: () => void): void {
+    this.#writeBehind.whenLastFlushEnded(done);
+  }
+
   /**
    * Replaces the old state and its components with the state of an installed snapshot. The WAL must already start at
    * the snapshot. The swap is synchronous, so no reader sees a mix of both states. Callbacks that were waiting for a

@@ -145,6 +145,7 @@ export class WriteBehind {
   #isFull = false;
   #isClosing = false;
   #isAbandoned = false;
+  #lastFlushEnded: (() => void) | null = null;
   /**
    * The function that continues `close`, or null unless `close` is waiting for a flush. It is called when that flush
    * completes, and also if the flush fails because the volume is full.
@@ -264,6 +265,13 @@ export class WriteBehind {
     this.#deps.indexCheckpoint.abandon();
   }
 
+  /** Calls back when the flush that was in progress at {@link abandon} has ended, even with an error. */
+  whenLastFlushEnded(done: () => void): void {
+    assert(this.#isAbandoned && this.#lastFlushEnded === null, "one caller waits for an abandoned state's flush");
+    if (this.#deps.backend.isFlushing) this.#lastFlushEnded = done;
+    else done();
+  }
+
   /** Removes and returns the callers waiting for a flush, once an installed snapshot has made the flush unnecessary. */
   takeWaiters(): (() => void)[] {
     return [...this.#flushing.splice(0), ...this.#waiters.splice(0)];
@@ -296,7 +304,7 @@ export class WriteBehind {
     this.#flushingBytes = this.#accumulatedBytes;
     this.#accumulatedBytes = 0;
     backend.flush((error) => {
-      if (this.#isAbandoned) return;
+      if (this.#isAbandoned) return this.#lastFlushEnded?.();
       if (error instanceof StorageFullError) return this.#rejected(error);
       if (error !== null) {
         this.#callbacks.failed(error);

@@ -133,7 +133,8 @@ export class KeyIndex {
 
   /**
    * Leaves the memory of all keys and revisions to the garbage collector, even if a reader still refers to the index.
-   * Reading a key or revision afterwards throws, so the index never looks empty.
+   * Reading a key or revision afterwards throws, so the index never looks empty. A flush may read keys, so it must have
+   * ended, and every other reader must notice first that its store is gone.
    */
   release(): void {
     this.#slab.release();

@@ -39,7 +39,7 @@ export function memoryLimitsFor(
   };
 }
 
-/** Measures what the process can still take under all its limits, in bytes. */
+/** Measures what the process can still take under all its limits, in bytes. V8's heap limits the leases. */
 export function allocatableBytes(): number {
   return Math.min(measureFreeBytes(), freeAddressBytes() - FREE_BYTES, getHeapStatistics().total_available_size);
 }

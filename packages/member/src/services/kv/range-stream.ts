@@ -113,7 +113,8 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
 
   recheck(pace: WorkBudget): boolean {
     const caller = this.#caller!;
-    const rejection = caller.refusal() ?? caller.refusalOf(this.#request.key, this.#request.rangeEnd);
+    const refusal = caller.refusal() ?? caller.refusalOf(this.#request.key, this.#request.rangeEnd);
+    const rejection = refusal ?? (this.#pin.isReplaced ? "LeaderChanged" : null);
     pace.left -= 1 + this.#member.state.auth.takeSteps();
     this.#isHeld = false;
     if (rejection !== null) this.#fail(rejection);
