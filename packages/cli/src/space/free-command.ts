@@ -137,10 +137,9 @@ async function deleteKeys(
   printLine("Deleting in parts, because a member is short of memory. If this is interrupted, run it again.");
   const compactSoFar = async ({ keyCount, revision }: Deleted): Promise<void> => {
     printLine(`Compacting after ${counted(keyCount)}.`);
-    const { hasWaited } = await compactVoters(session, revision);
-    if (hasWaited) return;
+    await compactVoters(session, revision);
 
-    // Only a finished compaction makes room for more deletes.
+    // Only a finished compaction makes room for more deletes, and each voter has its own.
     for (const { state } of await votersOf(session)) {
       if (state?.usage?.limitsDeletes) await untilCompacted(session, state, revision, deadlineOf(session));
     }
@@ -180,11 +179,10 @@ async function reclaimSpace(
 }
 
 /** Compacts at `revision`, and waits for one member to finish, unless a voter is low on disk space. */
-async function compactVoters(session: Session, revision: number): Promise<{ hasWaited: boolean }> {
+async function compactVoters(session: Session, revision: number): Promise<void> {
   // A physical compaction waits for a database commit, and a full volume may have no space for that commit.
   const isLowOnDisk = (await votersOf(session)).some(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
   await compact(session, await session.connect(), revision, !isLowOnDisk);
-  return { hasWaited: !isLowOnDisk };
 }
 
 /**
