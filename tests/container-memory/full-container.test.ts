@@ -60,6 +60,27 @@ test("three members that fill 256 MiB each with leased keys survive the end of a
   await cluster.assertEmptyAndAlive();
 });
 
+test("three members that fill 256 MiB each with leases raise NOSPACE", {
+  skip: withoutMemoryCgroups(),
+  timeout: 540_000,
+}, async (t) => {
+  const cluster = await smallCluster(t, 256);
+  const { calls } = cluster;
+  let leaseCount = 0;
+  const grant = async (): Promise<void> => {
+    await calls.unary("etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, LeaseGrantResponse, { TTL: 3600 });
+    leaseCount++;
+  };
+  const fillWithLeases = async (): Promise<void> => {
+    while (leaseCount < 2_000_000) await Promise.all(Array.from({ length: 125 }, grant));
+  };
+
+  await assert.rejects(fillWithLeases(), /database space exceeded/);
+  t.diagnostic(`the alarm came at ${leaseCount} leases`);
+  assert.ok(leaseCount > 150_000);
+  await cluster.assertEmptyAndAlive();
+});
+
 test("a member whose container and volume are both full is freed by one command", {
   skip: withoutMemoryCgroups() || withoutVolumes(),
   timeout: 540_000,

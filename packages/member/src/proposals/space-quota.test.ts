@@ -155,7 +155,7 @@ test("an alarm that is still pending during one check is cleared if space is fre
   let raise: () => void = () => assert.fail("no alarm was proposed");
   const backend = { sizeInUseBytes: () => usedBytes, sizeBytes: () => QUOTA, storage: { tableBytes: () => usedBytes } };
   const store = { index: { liveBytes: 0, historyBytes: 0, usedBytes: 0 } };
-  const lessor = { usedBytes: 0, attachedKeyCount: 0, largestKeyCount: 0 };
+  const lessor = { usedBytes: 0, count: 0, attachedKeyCount: 0, largestKeyCount: 0 };
   const alarms = { isRaised: () => isRaised, originOf: () => (isRaised ? "member" : null) };
   const propose: Proposals["propose"] = (_op, _bytes, _start, _end, handler) => {
     raise = () => {

@@ -135,7 +135,7 @@ test("a full container raises NOSPACE, and a larger one clears it without a rest
 /** The keys of one small delete take 1,800 MiB, which is more than was expected to fit. */
 function inContainerWith(freeMiB: number): StateMemory {
   const store = { index: { usedBytes: 1800 * MIB, liveKeyCount: SMALL_DELETE_KEYS } };
-  const lessor = { usedBytes: 0, attachedKeyCount: 0, largestKeyCount: 0 };
+  const lessor = { usedBytes: 0, count: 0, attachedKeyCount: 0, largestKeyCount: 0 };
   const measure: StateLimits["measure"] = (done) => done({ expectedBytes: 1700 * MIB, freeBytes: freeMiB * MIB });
   const memory = new StateMemory({ store, lessor } as never, { ...LIMITS, totalBytes: Infinity, measure });
   memory.check();
@@ -147,6 +147,19 @@ test("a nearly full container is reported, but keeps its history and clears its 
   assert.equal(inContainerWith(32).pressure, 0);
   assert.ok(inContainerWith(31).pressure > 0.99);
   assert.equal(inContainerWith(24).pressure, 1);
+});
+
+test("many leases fill a container before their estimate does, but only if its memory is measured to be short", () => {
+  const pressureWith = (count: number, freeMiB: number): number => {
+    const store = { index: { usedBytes: 0 } };
+    const lessor = { usedBytes: 120 * MIB, count, attachedKeyCount: 0, largestKeyCount: 0 };
+    const measure: StateLimits["measure"] = (done) => done({ expectedBytes: 158 * MIB, freeBytes: freeMiB * MIB });
+    const memory = new StateMemory({ store, lessor } as never, { ...LIMITS, totalBytes: Infinity, measure });
+    memory.check();
+    return memory.pressure;
+  };
+
+  assert.deepEqual([pressureWith(200_000, 24), pressureWith(200_000, 32), pressureWith(100, 24)], [1, 0, 0]);
 });
 
 test("small deletes are limited too once they have used a third of a container's margin", () => {

@@ -15,6 +15,8 @@ type State = Pick<StateMachine, "lessor" | "store">;
 
 /** A state within this distance of a measured limit is near it. */
 const NEAR_BYTES = 8 * 1024 * 1024;
+/** What a lease may take beyond its estimate, as garbage of the main thread and of the thread that writes its row. */
+const UNCERTAIN_LEASE_BYTES = 400;
 const UNLIMITED: StateLimits = { totalBytes: Number.POSITIVE_INFINITY, leaseBytes: Number.POSITIVE_INFINITY };
 
 export class StateMemory {
@@ -40,7 +42,7 @@ export class StateMemory {
 
   /** Keeps the budget current. Call about twice a second. */
   check(): void {
-    this.#budget.check(this.#usedBytes());
+    this.#budget.check(this.#usedBytes(), this.#state.lessor.count * UNCERTAIN_LEASE_BYTES);
     this.#renewAllowance();
   }
 
