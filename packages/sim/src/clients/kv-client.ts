@@ -170,7 +170,8 @@ export class KvClient extends ClusterActor<Cluster> {
   #enforceDeadline(at: SimNode, operation: KvOperation, requiresLeader: boolean): () => void {
     const { process, member } = at;
     const electionWaitMs = requiresLeader ? 2 * this.sim.config.electionMs : 0;
-    const limitMs = electionWaitMs + member.requestTimeoutMs * (isRead(operation) ? 2 : 1);
+    const requestMs = member.requestTimeoutMs * (isRead(operation) ? 2 : 1);
+    const limitMs = electionWaitMs + requestMs;
     const overdue = (): void => {
       const detail = `${this.name} has waited ${limitMs + MARGIN_MS} ms for ${at.name} to ${describeOperation(operation)}`;
       throw this.sim.verdict.violate("liveness", "a member completes each call in time", detail);
@@ -186,12 +187,18 @@ export class KvClient extends ClusterActor<Cluster> {
       leftMs -= TICK_MS;
       timer = process.after(TICK_MS, tick);
     };
-    let timer = process.after(0, () => {
-      timer = process.after(limitMs, () => {
+    const awaitRequest = (): void => {
+      timer = process.after(requestMs, () => {
         stopListening = this.cluster.listen({ afterEvent });
         tick();
       });
-    });
+    };
+    // A pause does not count toward the wait for an election, and the request's own timeouts begin after that wait.
+    const awaitElection = (waitMs: number): void => {
+      if (waitMs <= 0) return awaitRequest();
+      timer = process.after(Math.min(TICK_MS, waitMs), () => awaitElection(waitMs - TICK_MS));
+    };
+    let timer = process.after(0, () => awaitElection(electionWaitMs));
     return () => {
       timer.cancel();
       stopListening();

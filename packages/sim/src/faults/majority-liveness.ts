@@ -187,7 +187,10 @@ class MajorityLivenessCheck {
     return true;
   }
 
-  /** Waits until all voters have followed one leader for an election timeout. */
+  /**
+   * Waits until all voters have followed one leader for an election timeout. None may suspect it from an earlier fault,
+   * because that voter and the minority together could depose it.
+   */
   #awaitStableLeader(): void {
     const { time, config } = this.#cluster.sim;
     let steady = { term: 0, sinceMs: 0 };
@@ -198,7 +201,9 @@ class MajorityLivenessCheck {
       const isFollowed =
         voters.length > 0 && voters.every(({ raft }) => raft.lead === leader?.id && raft.term === term);
       if (!isFollowed || term !== steady.term) steady = { term, sinceMs: time.nowMs };
-      if (leader !== null && time.nowMs > steady.sinceMs + config.electionMs) {
+
+      const isSuspected = voters.some(({ state, member }) => state === "up" && member.fitness.report.suspectsLeader);
+      if (leader !== null && !isSuspected && time.nowMs > steady.sinceMs + config.electionMs) {
         const followers = voters.filter((node) => node !== leader);
         const size = Math.floor((voters.length - 1) / 2);
         const first = this.#rng.below(followers.length - size + 1);
