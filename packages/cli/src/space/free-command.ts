@@ -139,9 +139,12 @@ async function deleteKeys(
     printLine(`Compacting after ${counted(keyCount)}.`);
     await compactVoters(session, revision);
 
-    // Only a finished compaction makes room for more deletes, and each voter has its own.
+    // Only a finished compaction makes room for more deletes, and each voter has its own. The wait is for the one that a
+    // voter has begun, because a voter that is cut off from its peers would never begin this one.
     for (const { state } of await votersOf(session)) {
-      if (state?.usage?.limitsDeletes) await untilCompacted(session, state, revision, deadlineOf(session));
+      if (!state?.usage?.limitsDeletes) continue;
+
+      await untilCompacted(session, state, state.usage.compactRevision, deadlineOf(session));
     }
   };
   return deleteInParts(session, request, compactSoFar).catch(
