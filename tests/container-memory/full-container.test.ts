@@ -9,7 +9,7 @@ import { LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeR
 import { withoutMemoryCgroups } from "../harness/memory-cgroup.ts";
 import { until } from "../harness/processes.ts";
 import { Volume, withoutVolumes } from "../harness/volume.ts";
-import { smallCluster } from "./small-cluster.ts";
+import { SHORT_RAFT_LOG, smallCluster } from "./small-cluster.ts";
 
 test("three members that fill 256 MiB each raise NOSPACE, refuse a large or endless delete, restart, and are freed in parts", {
   skip: withoutMemoryCgroups(),
@@ -60,24 +60,27 @@ test("three members that fill 256 MiB each with leased keys survive the end of a
   await cluster.assertEmptyAndAlive();
 });
 
-test("three members that fill 256 MiB each with leases raise NOSPACE", {
+test("three members in 256 MiB each send a snapshot of 120,000 leases, and raise NOSPACE when more fill them", {
   skip: withoutMemoryCgroups(),
   timeout: 540_000,
 }, async (t) => {
-  const cluster = await smallCluster(t, 256);
+  const cluster = await smallCluster(t, 256, { flags: [SHORT_RAFT_LOG] });
   const { calls } = cluster;
   let leaseCount = 0;
   const grant = async (): Promise<void> => {
     await calls.unary("etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, LeaseGrantResponse, { TTL: 3600 });
     leaseCount++;
   };
-  const fillWithLeases = async (): Promise<void> => {
-    while (leaseCount < 2_000_000) await Promise.all(Array.from({ length: 125 }, grant));
+  const fillWithLeases = async (count: number): Promise<void> => {
+    while (leaseCount < count) await Promise.all(Array.from({ length: 125 }, grant));
   };
 
-  await assert.rejects(fillWithLeases(), /database space exceeded/);
+  await fillWithLeases(120_000);
+  const { process } = await cluster.leaveOneBehind(async () => {});
+  await until("the follower has a snapshot", () => process.log.includes("applied snapshot"));
+
+  await assert.rejects(fillWithLeases(2_000_000), /database space exceeded/);
   t.diagnostic(`the alarm came at ${leaseCount} leases`);
-  assert.ok(leaseCount > 150_000);
   await cluster.assertEmptyAndAlive();
 });
 

@@ -98,7 +98,7 @@ export async function smallCluster(
   };
   const calls = connect(starts[0]!.ports.client);
   let writtenCount = 0;
-  let compactRevision = 1;
+  let compactRevision = 0;
 
   // `runQuorate` would replace the long timeout that `space free` has for a large compaction.
   const execute = (program: string, args: readonly string[]) =>
@@ -194,7 +194,10 @@ export function watchOutcome(calls: Calls, options: Init<WatchCreateRequest>): P
  */
 async function discardEntries(members: readonly [Calls, Calls], revision: number): Promise<void> {
   const statusOf = (calls: Calls) => calls.unary("etcdserverpb.Maintenance/Status", StatusRequest, StatusResponse, {});
-  for (let i = 0; i < 50; i++) await members[0].put("other");
+  // Unlike a put, a delete also gets into a full store.
+  const absent = { key: Buffer.from("absent") };
+  for (let i = 0; i < 50; i++)
+    await members[0].unary("etcdserverpb.KV/DeleteRange", DeleteRangeRequest, DeleteRangeResponse, absent);
 
   const first = await statusOf(members[0]);
   const [leader, follower] = first.leader === first.header!.memberId ? members : members.toReversed();

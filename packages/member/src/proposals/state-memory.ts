@@ -16,7 +16,9 @@ type State = Pick<StateMachine, "lessor" | "store">;
 /** A state within this distance of a measured limit is near it. */
 const NEAR_BYTES = 8 * 1024 * 1024;
 /** What a lease may take beyond its estimate, as garbage of the main thread and of the thread that writes its row. */
-const UNCERTAIN_LEASE_BYTES = 400;
+const UNCERTAIN_LEASE_BYTES = 540;
+/** What a lease takes for a moment, when a snapshot or a new manifest copies all rows. Measured: about 300 bytes. */
+const COPIED_LEASE_BYTES = 320;
 const UNLIMITED: StateLimits = { totalBytes: Number.POSITIVE_INFINITY, leaseBytes: Number.POSITIVE_INFINITY };
 
 export class StateMemory {
@@ -91,7 +93,8 @@ export class StateMemory {
 
   /** All leases may expire together, which uses up a container's margin before their garbage is collected. */
   #containerBytes(): number {
-    return this.#bytesWithExpiryOf(this.#state.lessor.attachedKeyCount);
+    const { attachedKeyCount, count } = this.#state.lessor;
+    return this.#bytesWithExpiryOf(attachedKeyCount) + count * COPIED_LEASE_BYTES;
   }
 
   /** An expiry cannot be refused, so the memory for deleting its keys is set aside. */
