@@ -250,8 +250,8 @@ const REPLICATION: readonly KnownBug[] = [
     edits: [
       {
         file: MEMBER,
-        find: "else this.walWriter.whenIdle(() => this.state.close(done));",
-        put: "else this.state.close(done);",
+        find: "    this.walWriter.whenIdle(() => {",
+        put: "    if (!this.#isHalted) return this.state.close(done);\n    this.walWriter.whenIdle(() => {",
       },
     ],
   },

@@ -129,8 +129,8 @@ export const STORAGE: readonly KnownBug[] = [
     edits: [
       {
         file: "mvcc/src/store/index-restore.ts",
-        find: "this.#left = budget;",
-        put: "this.#left = budget;\n    this.index.portionAfter = this.lastMain;",
+        find: "source.scanRecords(this.lastMain, this.lastSub + 1, this);",
+        put: "this.index.portionAfter = this.lastMain;\n    source.scanRecords(this.lastMain, this.lastSub + 1, this);",
       },
       {
         file: KEY_INDEX,
