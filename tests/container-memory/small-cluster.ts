@@ -63,7 +63,7 @@ interface SmallClusterOptions {
   readonly names?: readonly string[];
   readonly valueBytes?: number;
   readonly flags?: readonly string[];
-  /** Of a cluster's only member. Default: a temporary one. */
+  /** The directory of a cluster's only member. Default: a temporary one. */
   readonly directory?: string;
 }
 

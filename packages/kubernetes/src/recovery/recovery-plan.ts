@@ -71,7 +71,7 @@ class Planner {
   #present = new Map<string, ApiObject>();
   /** The UIDs of those in `#present` that are not being deleted. */
   readonly #livingUids = new Set<string | undefined>();
-  /** Of the Pods in `#present`. */
+  /** The replica numbers of the Pods in `#present`. */
   readonly #podOrdinals = new PodOrdinals();
 
   constructor(selection: Selection, history: DeletionHistory, plan: Plan) {

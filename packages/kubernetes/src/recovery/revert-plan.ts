@@ -97,7 +97,7 @@ class RevertPlanner {
   readonly #decode: Decode;
   /** The present versions of all definitions and Services, by path. */
   readonly #referred = new Map<string, StateVersion>();
-  /** Of the present Pods. */
+  /** The replica numbers of the Pods that exist now. */
   readonly #podOrdinals = new PodOrdinals();
   /** The paths of the claims that have vanished since the moment, and are not selected. */
   readonly #unselectedLostClaims = new Set<string>();

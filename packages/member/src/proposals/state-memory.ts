@@ -91,7 +91,10 @@ export class StateMemory {
     return Math.max(addressShare, lessor.usedBytes / this.#limits.leaseBytes);
   }
 
-  /** All leases may expire together, which uses up a container's margin before their garbage is collected. */
+  /**
+   * The bytes that the state needs in a container, with room for a copy of the lease rows and for the expiry of all
+   * leases together. That expiry would use up the margin before its garbage is collected.
+   */
   #containerBytes(): number {
     const { attachedKeyCount, count } = this.#state.lessor;
     return this.#bytesWithExpiryOf(attachedKeyCount) + count * COPIED_LEASE_BYTES;

@@ -17,7 +17,7 @@ export function loadingMeter(memory: ProcessMemory, reservedBytes = 0): MemoryMe
 
 /** Yields after every `sliceRecords` records. Throws like AppliedState.load. */
 export function* loadWhatFits(state: AppliedState, memory: ProcessMemory, sliceRecords: number): Generator<void, void> {
-  // The leases are loaded all at once.
+  // The lessor loads all leases in one step, which the meter could not stop.
   const hasRoomForLeases = memory.freeBytes() - state.checkLeases() >= MEMORY_MARGIN_BYTES;
   yield;
   if (hasRoomForLeases) yield* loadMetered(state, loadingMeter(memory), sliceRecords);
