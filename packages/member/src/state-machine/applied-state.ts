@@ -47,7 +47,7 @@ export class AppliedState {
   readonly auth: AuthStore;
   readonly lessor: Lessor;
   /** The progress of {@link load}. */
-  readonly opening: Omit<StoreOpening, "step">;
+  readonly opening: Omit<StoreOpening<Store>, "step">;
   /** The Raft configuration at the applied index; empty before the first change is applied. Set by the applier. */
   confState: ConfState;
   /** No configuration change was applied after this index. It may be later than the last change. Set by the applier. */
@@ -55,7 +55,7 @@ export class AppliedState {
   /** Called for each applied request that has changed table rows. `timeMs` is 0 unless the request carries its time. */
   rowListener: ((index: number, timeMs: number, hasRevision: boolean, rows: readonly TableChange[]) => void) | null =
     null;
-  readonly #opening: StoreOpening;
+  readonly #opening: StoreOpening<Store>;
   #hasLoadedLeases = false;
 
   /**

@@ -27,26 +27,21 @@ export const RESTORE_CHUNK_RECORDS = 10_000;
 
 const ON_DISK = -1;
 
-/** Incrementally adds records to a key index, in ascending order. */
-export class IndexRestore implements RecordVisitor {
-  readonly index: KeyIndex;
-  readonly bumps: RevisionBumps = new RevisionBumps();
-  /** The revision of the last record indexed. */
+/** Visits records in ascending order, a limited number at a time. */
+abstract class SteppedScan implements RecordVisitor {
+  /** The revision of the last record visited. */
   lastMain: number;
   lastSub: number;
-  readonly #view = new RecordView();
   #left = 0;
 
-  /** Continues after the last record of `checkpoint`. Default: starts with an empty index. */
-  constructor(checkpoint: Checkpoint | null = null) {
-    this.index = checkpoint?.index ?? new KeyIndex();
-    this.lastMain = checkpoint?.lastMain ?? 0;
-    this.lastSub = checkpoint?.lastSub ?? -1;
+  constructor(lastMain: number, lastSub: number) {
+    this.lastMain = lastMain;
+    this.lastSub = lastSub;
   }
 
   /**
-   * Indexes the next `budget` records of `source`. Returns false when there are no more. The source may differ between
-   * calls if it has the same records.
+   * Visits the next `budget` records of `source`. Returns false when there are no more. The source may differ between
+   * calls if it has the same records. Throws RecordCorruptError.
    */
   step(source: Pick<Storage, "scanRecords">, budget: number): boolean {
     this.#left = budget;
@@ -54,25 +49,48 @@ export class IndexRestore implements RecordVisitor {
     return this.#left === 0;
   }
 
+  abstract visit(
+    main: number,
+    sub: number,
+    isTombstone: boolean,
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+  ): boolean;
+
+  /** Notes a record as visited. Returns false if it was the last of this step. */
+  protected advance(main: number, sub: number): boolean {
+    this.lastMain = main;
+    this.lastSub = sub;
+    return --this.#left > 0;
+  }
+}
+
+/** Incrementally adds records to a key index. */
+export class IndexRestore extends SteppedScan {
+  readonly index: KeyIndex;
+  readonly bumps: RevisionBumps = new RevisionBumps();
+  readonly #view = new RecordView();
+
+  /** Continues after the last record of `checkpoint`. Default: starts with an empty index. */
+  constructor(checkpoint: Checkpoint | null = null) {
+    super(checkpoint?.lastMain ?? 0, checkpoint?.lastSub ?? -1);
+    this.index = checkpoint?.index ?? new KeyIndex();
+  }
+
   /** Indexes one record. Called by the record scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     const size = end - start;
     if (size === 0 && !isTombstone) this.bumps.add(main);
     else this.#add(main, sub, isTombstone, bytes, start, size);
-    return this.#advance(main, sub);
+    return this.advance(main, sub);
   }
 
   /** Indexes one put without a lease. Called by the record scan. */
   visitHead(main: number, sub: number, head: RecordHead): boolean {
     const { bytes, keyStart, keyEnd, createRevision, version, sizeBytes } = head;
     this.index.restorePut(bytes, keyStart, keyEnd, main, sub, createRevision, version, ON_DISK, sizeBytes, false);
-    return this.#advance(main, sub);
-  }
-
-  #advance(main: number, sub: number): boolean {
-    this.lastMain = main;
-    this.lastSub = sub;
-    return --this.#left > 0;
+    return this.advance(main, sub);
   }
 
   #add(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, size: number): void {
@@ -102,35 +120,21 @@ export class IndexRestore implements RecordVisitor {
 }
 
 /** Parses the records that an {@link IndexRestore} has not reached, as it would, but keeps nothing. */
-export class RecordCheck implements RecordVisitor {
-  /** The revision of the last record indexed or checked. */
-  lastMain: number;
-  #lastSub: number;
+export class RecordCheck extends SteppedScan {
   readonly #view = new RecordView();
-  #left = 0;
 
   constructor({ lastMain, lastSub }: IndexRestore) {
-    this.lastMain = lastMain;
-    this.#lastSub = lastSub;
-  }
-
-  /** Checks the next `budget` records of `source`. Returns false when there are no more. Throws RecordCorruptError. */
-  step(source: Pick<Storage, "scanRecords">, budget: number): boolean {
-    this.#left = budget;
-    source.scanRecords(this.lastMain, this.#lastSub + 1, this);
-    return this.#left === 0;
+    super(lastMain, lastSub);
   }
 
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     const isBump = start === end && !isTombstone;
     if (!isBump) this.#view.parse(bytes, start, end, main, sub);
-    return this.visitHead(main, sub);
+    return this.advance(main, sub);
   }
 
   visitHead(main: number, sub: number): boolean {
-    this.lastMain = main;
-    this.#lastSub = sub;
-    return --this.#left > 0;
+    return this.advance(main, sub);
   }
 }
 

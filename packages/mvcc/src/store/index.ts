@@ -8,7 +8,8 @@ export type { RecordCache, RecordList } from "./record-list.ts";
 export type { DeleteRangeInput, PutInput, TxnInput } from "./requests.ts";
 export { CompactedError, FutureRevisionError, isSingleKey } from "./requests.ts";
 export { noLeases } from "./state.ts";
-export { Store, type StoreOpening } from "./store.ts";
+export { Store } from "./store.ts";
+export type { StoreOpening } from "./store-opening.ts";
 export { type DeleteRangeResult, isShortTxn, type OpResult, type PutResult, type TxnResult } from "./txn.ts";
 export {
   checkTxn,
