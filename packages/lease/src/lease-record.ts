@@ -56,8 +56,8 @@ interface LeaseRecord {
 }
 
 export function encodeLeaseKey(id: bigint): Uint8Array {
-  const key = new Uint8Array(KEY_SIZE_BYTES);
-  new DataView(key.buffer).setBigInt64(0, id);
+  const key = Buffer.allocUnsafe(KEY_SIZE_BYTES);
+  key.writeBigInt64BE(id);
   return key;
 }
 
@@ -65,7 +65,7 @@ export function encodeLeaseRecord(lease: LeaseRecord): Uint8Array {
   let sizeBytes = 1 + varintSizeBig(lease.id);
   if (lease.ttlSeconds !== 0) sizeBytes += 1 + varintSize(lease.ttlSeconds);
   if (lease.remainingTtlSeconds !== 0) sizeBytes += 1 + varintSize(lease.remainingTtlSeconds);
-  const bytes = new Uint8Array(sizeBytes);
+  const bytes = Buffer.allocUnsafe(sizeBytes);
   bytes[0] = ID;
   let at = writeVarintBig(bytes, 1, lease.id);
   if (lease.ttlSeconds !== 0) {

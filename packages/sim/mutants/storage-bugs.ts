@@ -114,11 +114,20 @@ export const STORAGE: readonly KnownBug[] = [
     fault: "The backend retains the buffer of a lease's key, which the lessor reuses for the next key.",
     losesData: true,
     edits: [
-      { file: BACKEND, find: "key: new Uint8Array(key),", put: "key," },
+      {
+        file: "mvcc/src/backend/table-changes.ts",
+        find: "this.#set(table, latin1Text(key), value",
+        put: "(TableChanges.keys ??= new Map()).set(latin1Text(key), key);\n    this.#set(table, latin1Text(key), value",
+      },
+      {
+        file: "mvcc/src/backend/table-changes.ts",
+        find: "key: bytesOf(key),",
+        put: 'key: table === "lease" ? TableChanges.keys.get(key) : bytesOf(key),',
+      },
       {
         file: "lease/src/lease-record.ts",
-        find: "const key = new Uint8Array(KEY_SIZE_BYTES);",
-        put: "const key = (encodeLeaseKey.buffer ??= new Uint8Array(KEY_SIZE_BYTES));",
+        find: "const key = Buffer.allocUnsafe(KEY_SIZE_BYTES);",
+        put: "const key = (encodeLeaseKey.buffer ??= Buffer.alloc(KEY_SIZE_BYTES));",
       },
     ],
   },

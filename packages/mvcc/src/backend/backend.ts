@@ -37,6 +37,7 @@ import {
   TableKeySizeError,
   type UnreadableDrop,
 } from "./storage.ts";
+import { TableChanges } from "./table-changes.ts";
 
 export interface BackendOptions {
   storage: Storage;
@@ -71,7 +72,7 @@ export class Backend {
   readonly #reserved = new RecordSpan();
   readonly #merging: MergingVisitor;
 
-  #openChanges = new TableChanges();
+  readonly #openChanges = new TableChanges();
   #sealedChanges = new TableChanges();
   /**
    * The records that compaction has dropped since the last flush began. The first #sealedDrops records in the list
@@ -278,7 +279,7 @@ export class Backend {
 
   /** Returns the table changes since the last call of {@link applied}, or null if there are none. */
   openChanges(): readonly TableChange[] | null {
-    return this.#openChanges.count === 0 ? null : this.#openChanges.toArray();
+    return this.#openChanges.count === 0 ? null : [...this.#openChanges];
   }
 
   /**
@@ -296,7 +297,10 @@ export class Backend {
     this.#sealedRecordCount = this.#recordCount;
     this.#runBytes.sealed = this.#runBytes.added;
     this.#sealedDrops = this.#drops.length;
-    if (this.#openChanges.count > 0) this.#sealedChanges.mergeFrom(this.#openChanges);
+    if (this.#openChanges.count === 0) return;
+
+    this.#sealedChanges.add(this.#openChanges);
+    this.#openChanges.clear();
   }
 
   /**
@@ -399,7 +403,7 @@ export class Backend {
       deletedKeys: this.#recordBuffer.unflushedKeys,
       drops: this.#flushingDrops.toPairs(),
       unreadableDrops,
-      changes: changes.toArray(),
+      changes,
     };
     this.storage.commit(batch, (error) => {
       this.#isFlushing = false;
@@ -428,8 +432,8 @@ export class Backend {
   /** Returns everything up to the last `applied` call that is not durable, even if its flush is running or has failed. */
   unflushedBatch(): StorageBatch {
     const changes = new TableChanges();
-    for (const { table, key, value } of [...this.#flushingChanges.toArray(), ...this.#sealedChanges.toArray()])
-      changes.put(table, key, value);
+    changes.add(this.#flushingChanges);
+    changes.add(this.#sealedChanges);
     changes.put("meta", CONSISTENT_INDEX, bigEndian64(this.#appliedIndex));
     changes.put("meta", TERM, bigEndian64(this.#appliedTerm));
     const drops = new CompactedRevisionList();
@@ -439,7 +443,7 @@ export class Backend {
       recordCount: this.#flushingRecordCount + this.#sealedRecordCount,
       deletedKeys: this.#recordBuffer.unflushedKeys,
       drops: drops.toPairs().subarray(0, 2 * (this.#flushingDrops.length + this.#sealedDrops)),
-      changes: changes.toArray(),
+      changes,
     };
   }
 
@@ -448,7 +452,7 @@ export class Backend {
    * batch's table changes.
    */
   #requeueBatch(changes: TableChanges): void {
-    changes.mergeFrom(this.#sealedChanges);
+    changes.add(this.#sealedChanges);
     this.#sealedChanges = changes;
     this.#sealedDrops += this.#flushingDrops.length;
     this.#flushingDrops.append(this.#drops);
@@ -557,56 +561,4 @@ function bigEndian64(value: number): Uint8Array {
   const bytes = new Uint8Array(8);
   writeBigEndian64(bytes, 0, value);
   return bytes;
-}
-
-/**
- * Pending changes to the metadata tables, keeping only the latest change per key. Keys and values are copied, because
- * the caller may reuse its buffers.
- */
-class TableChanges {
-  readonly #byKey = new Map<string, TableChange>();
-  #sizeBytes = 0;
-
-  get count(): number {
-    return this.#byKey.size;
-  }
-
-  /** The total size of the pending keys and values, in bytes. */
-  get sizeBytes(): number {
-    return this.#sizeBytes;
-  }
-
-  put(table: Table, key: Uint8Array, value: Uint8Array | null): void {
-    // Copy the key and value with `new Uint8Array`, because a Buffer's slice() returns a view of the same memory.
-    this.#set({ table, key: new Uint8Array(key), value: value === null ? null : new Uint8Array(value) });
-  }
-
-  /** Moves all changes from `newer` into this set, replacing changes to the same keys, and empties `newer`. */
-  mergeFrom(newer: TableChanges): void {
-    for (const change of newer.#byKey.values()) this.#set(change);
-    newer.#byKey.clear();
-    newer.#sizeBytes = 0;
-  }
-
-  toArray(): TableChange[] {
-    return [...this.#byKey.values()];
-  }
-
-  #set(change: TableChange): void {
-    const name = nameOf(change);
-    const old = this.#byKey.get(name);
-    if (old !== undefined) this.#sizeBytes -= sizeOf(old);
-    this.#byKey.set(name, change);
-    this.#sizeBytes += sizeOf(change);
-  }
-}
-
-/** Returns a unique map key for a change: table names contain no slash, and latin1 preserves every byte of the key. */
-function nameOf(change: TableChange): string {
-  const { table, key } = change;
-  return `${table}/${Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString("latin1")}`;
-}
-
-function sizeOf(change: TableChange): number {
-  return change.key.length + (change.value === null ? 0 : change.value.length);
 }

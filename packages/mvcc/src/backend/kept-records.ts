@@ -2,7 +2,7 @@
 import { NO_BYTES } from "@quorate/platform";
 import { CompactedRevisionList } from "./compacted-revision-list.ts";
 import { FRAME_HEADER_BYTES, FrameView } from "./record-frame.ts";
-import type { DeletedKeys, StorageBatch } from "./storage.ts";
+import type { DeletedKeys, RecordBatch } from "./storage.ts";
 
 /**
  * A cursor over the new records of a batch. It skips those that a compaction in the same batch drops, so a compaction can
@@ -17,7 +17,7 @@ export class KeptRecords {
   isInRun = false;
   bytes: Uint8Array = NO_BYTES;
   start = 0;
-  readonly #batch: StorageBatch;
+  readonly #batch: RecordBatch;
   #dropped: CompactedRevisionList | null = null;
   #nextRegion = 0;
   #frames: FrameView | null = null;
@@ -26,7 +26,7 @@ export class KeptRecords {
   #nextAt = 0;
   #regionEnd = 0;
 
-  constructor(batch: StorageBatch) {
+  constructor(batch: RecordBatch) {
     this.#batch = batch;
   }
 
@@ -92,7 +92,7 @@ export function dropsFrom(main: number, drops: ArrayLike<number>): CompactedRevi
 }
 
 /** Returns the size of a batch's kept records, with `overheadBytes` added for each. */
-export function keptBytesOf(batch: StorageBatch, overheadBytes = 0): number {
+export function keptBytesOf(batch: RecordBatch, overheadBytes = 0): number {
   let total = 0;
   for (const records = new KeptRecords(batch); records.next(); ) total += records.sizeBytes + overheadBytes;
   return total;

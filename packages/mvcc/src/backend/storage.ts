@@ -210,7 +210,13 @@ export interface RecordHead {
 }
 
 /** An atomic change to storage, applied in this order: add records, remove dropped records, change tables. */
-export interface StorageBatch {
+export interface StorageBatch extends RecordBatch {
+  /** The table changes, at most one per key. They may be iterated several times. */
+  readonly changes: Iterable<TableChange>;
+}
+
+/** The part of a batch that adds and removes records. */
+export interface RecordBatch {
   /** The new records, as frames (record-frame.ts) in ascending order. All are newer than every stored record. */
   readonly regions: readonly RecordRegion[];
   readonly recordCount: number;
@@ -226,8 +232,6 @@ export interface StorageBatch {
    * them. Default: none.
    */
   readonly unreadableDrops?: readonly UnreadableDrop[];
-  /** The table changes, at most one per key. */
-  readonly changes: readonly TableChange[];
 }
 
 /**

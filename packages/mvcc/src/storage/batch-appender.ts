@@ -5,9 +5,8 @@
 import { assert, NO_BYTES } from "@quorate/platform";
 import { KeptRecords, keptBytesOf } from "../backend/kept-records.ts";
 import { FRAME_HEADER_BYTES } from "../backend/record-frame.ts";
-import type { StorageBatch } from "../backend/storage.ts";
 import type { Appender } from "./file-writer.ts";
-import { OutOfSpace, type StorageDisk } from "./thread-protocol.ts";
+import { OutOfSpace, type StorageDisk, type WriterBatch } from "./thread-protocol.ts";
 
 export interface BatchTarget {
   readonly platform: StorageDisk;
@@ -18,7 +17,7 @@ export interface BatchTarget {
 }
 
 export class BatchAppender {
-  readonly batch: StorageBatch;
+  readonly batch: WriterBatch;
   /** The size of the records appended so far, with their frames' headers. */
   appendedBytes = 0;
   readonly #target: BatchTarget;
@@ -26,7 +25,7 @@ export class BatchAppender {
   #hasRecord: boolean;
   #checkAtBytes: number;
 
-  constructor(batch: StorageBatch, target: BatchTarget) {
+  constructor(batch: WriterBatch, target: BatchTarget) {
     this.batch = batch;
     this.#target = target;
     this.#records = new KeptRecords(batch);

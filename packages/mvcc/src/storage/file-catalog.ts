@@ -11,7 +11,7 @@
 
 import { NO_BYTES } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
-import { Tables, writeWithLength } from "./metadata-tables.ts";
+import { Tables } from "./metadata-tables.ts";
 import { RevisionFile } from "./revision-file.ts";
 
 export class Catalog {
@@ -110,9 +110,13 @@ export class Catalog {
       writer.varint(file.id);
       write(file, writer);
     }
-    writeWithLength(writer, section);
-    // Copy to an exact-size buffer, because posting a view to another thread clones its whole ArrayBuffer.
-    return new Uint8Array(writer.bytes());
+    writer.varint(section.length);
+
+    // The buffer has the exact size, because posting a view to another thread clones its whole ArrayBuffer.
+    const edit = new Uint8Array(writer.position + section.length);
+    edit.set(writer.bytes());
+    edit.set(section, writer.position);
+    return edit;
   }
 
   #apply(edit: Uint8Array, isFirst: boolean): RevisionFile[] {

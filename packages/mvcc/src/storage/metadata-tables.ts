@@ -9,9 +9,9 @@
  * tables are preserved, so a later release can add tables without a format change.
  */
 
-import { compareBytes, NO_BYTES } from "@quorate/platform";
+import { assert, compareBytes, copyBytes, NO_BYTES } from "@quorate/platform";
 import { latin1Text } from "@quorate/platform/bytes";
-import { Reader, Writer } from "@quorate/protobuf";
+import { Reader, varintSize, Writer, writeVarint } from "@quorate/protobuf";
 import type { TableChange } from "../backend/storage.ts";
 
 type RowVisitor = (key: Uint8Array, value: Uint8Array) => void;
@@ -53,7 +53,8 @@ export class Tables {
 
   /** Visits a table's rows in ascending key order. Key and value are borrowed. */
   scan(name: string, visit: RowVisitor): void {
-    this.#tables.get(name)?.scan(visit);
+    const rows = this.#tables.get(name)?.liveRows();
+    rows?.scan((row) => visit(row.key(), row.value()!));
   }
 
   /** Returns the names of all tables that have or had rows. */
@@ -61,15 +62,40 @@ export class Tables {
     return [...this.#tables.keys()];
   }
 
-  /** Encodes all rows of all tables, for the first entry of a new manifest (the database's journal). */
+  /**
+   * Encodes all rows of all tables, for the first entry of a new manifest (the database's journal). The result has a
+   * buffer of its own, and is the only copy that is made of the rows that were sorted already.
+   */
   toSection(): Uint8Array {
-    const section = new SectionWriter();
-    for (const [name, table] of this.#tables) table.scan((key, value) => section.add(name, key, value));
-    return section.finish();
+    const tables = [...this.#tables]
+      .map(([name, table]) => ({ name: Buffer.from(name), rows: table.liveRows() }))
+      .map(({ name, rows }) => ({ name, rows, rowBytes: rows.measure() }))
+      .filter(({ rowBytes }) => rowBytes > 0);
+
+    let sizeBytes = 0;
+    for (const { name, rowBytes } of tables) sizeBytes += sizeWithLength(name.length) + sizeWithLength(rowBytes);
+
+    const section = new Uint8Array(sizeBytes);
+    let at = 0;
+    for (const { name, rows, rowBytes } of tables) {
+      at = writeVarint(section, at, name.length);
+      at = copyBytes(name, 0, name.length, section, at);
+      at = writeVarint(section, at, rowBytes);
+      rows.scan((row) => {
+        at = copyBytes(row.bytes, row.start, row.end, section, at);
+      });
+    }
+
+    assert(at === sizeBytes, "the rows fill their section");
+    return section;
   }
 }
 
-export function sectionOf(changes: readonly TableChange[]): Uint8Array {
+function sizeWithLength(sizeBytes: number): number {
+  return varintSize(sizeBytes) + sizeBytes;
+}
+
+export function sectionOf(changes: Iterable<TableChange>): Uint8Array {
   const section = new SectionWriter();
   for (const { table, key, value } of changes) section.add(table, key, value);
   return section.finish();
@@ -97,7 +123,7 @@ export class SectionWriter {
   }
 }
 
-export function writeWithLength(writer: Writer, bytes: Uint8Array): void {
+function writeWithLength(writer: Writer, bytes: Uint8Array): void {
   writer.varint(bytes.length);
   writer.raw(bytes, 0, bytes.length);
 }
@@ -129,11 +155,38 @@ class Table {
     return undefined;
   }
 
-  scan(visit: RowVisitor): void {
+  liveRows(): LiveRows {
+    return new LiveRows(this.#sorted, Buffer.concat(this.#commits));
+  }
+}
+
+/** The rows that a table has at one moment: its sorted rows, merged with the newest change of each key. */
+class LiveRows {
+  readonly #sorted: Uint8Array;
+  readonly #changes: Uint8Array;
+  readonly #newestStarts: Uint32Array;
+
+  constructor(sorted: Uint8Array, changes: Uint8Array) {
+    this.#sorted = sorted;
+    this.#changes = changes;
+    this.#newestStarts = newestRowsByKey(changes);
+  }
+
+  /** Returns the encoded size of all rows, in bytes. */
+  measure(): number {
+    let sizeBytes = 0;
+    this.scan((row) => {
+      sizeBytes += row.end - row.start;
+    });
+    return sizeBytes;
+  }
+
+  /** Visits the rows in ascending key order. The cursor is borrowed. */
+  scan(visit: (row: RowCursor) => void): void {
     const old = new RowCursor(this.#sorted);
-    const changed = new RowCursor(Buffer.concat(this.#commits));
+    const changed = new RowCursor(this.#changes);
     let hasOld = old.next();
-    for (const start of newestRowsByKey(changed.bytes)) {
+    for (const start of this.#newestStarts) {
       changed.moveTo(start);
       for (; hasOld; hasOld = old.next()) {
         const order = old.compareKey(changed.bytes, changed.keyStart, changed.keyEnd);
@@ -171,10 +224,11 @@ function newestRowsByKey(rows: Uint8Array): Uint32Array {
 /** Reads encoded rows one at a time. It starts before the first row. */
 class RowCursor {
   readonly bytes: Uint8Array;
+  /** The current row is `bytes[start, end)`. */
+  start = 0;
+  end = 0;
   keyStart = 0;
   keyEnd = 0;
-  /** The offset after the current row. */
-  end = 0;
   /** The length of the current row's value, or -1 if the row deletes its key. */
   #valueBytes = -1;
   readonly #reader = new Reader();
@@ -195,6 +249,7 @@ class RowCursor {
     const reader = this.#reader;
     reader.reset(this.bytes, start, this.bytes.length);
     const keyBytes = reader.length();
+    this.start = start;
     this.keyStart = reader.position;
     this.keyEnd = reader.position + keyBytes;
     reader.position = this.keyEnd;
@@ -206,14 +261,17 @@ class RowCursor {
     return compareBytes(this.bytes, this.keyStart, this.keyEnd, other, start, end);
   }
 
+  key(): Uint8Array {
+    return this.bytes.subarray(this.keyStart, this.keyEnd);
+  }
+
   value(): Uint8Array | null {
     return this.#valueBytes < 0 ? null : this.bytes.subarray(this.end - this.#valueBytes, this.end);
   }
 
   /** Passes the current row to the visitor, unless the row deletes its key. */
-  visit(visit: RowVisitor): void {
-    const value = this.value();
-    if (value !== null) visit(this.bytes.subarray(this.keyStart, this.keyEnd), value);
+  visit(visit: (row: RowCursor) => void): void {
+    if (this.#valueBytes >= 0) visit(this);
   }
 }
 

@@ -12,6 +12,7 @@ import {
 import { collect, Rng, recordBytes } from "../backend/testing/records.ts";
 import { bucketsOf, record, snapshotSuite, writeSnapshot } from "../backend/testing/snapshot-suite.ts";
 import { batchOf, close, commit, defragment, dropsOf, storageSuite } from "../backend/testing/storage-suite.ts";
+import { readManifest } from "./manifest.ts";
 import type { RevisionStorage } from "./revision-storage.ts";
 import { StorageWriter } from "./storage-writer.ts";
 import { DIRECTORY, SimulatedStorages } from "./testing/simulated-storages.ts";
@@ -323,6 +324,21 @@ test("for a caller of an earlier release, a commit that runs out of space fails 
   const setup = { directory: DIRECTORY, manifestBytes: result.manifestBytes, fileBytes: 16 * 1024 };
   const response = new StorageWriter({ disk, freeBytes: () => Number.POSITIVE_INFINITY }, setup).handle(...request);
   assert.equal(response.kind === "failed" && response.problem.code, "ENOSPC");
+});
+
+test("the writer commits the rows that a caller of an earlier release sends one by one", async () => {
+  const storages = new SimulatedStorages(1);
+  const { disk } = storages;
+  await close(storages.open());
+
+  const manifestBytes = readManifest(disk, DIRECTORY, null).sizeBytes;
+  const setup = { directory: DIRECTORY, manifestBytes, fileBytes: 16 * 1024 };
+  const writer = new StorageWriter({ disk, freeBytes: () => Number.POSITIVE_INFINITY }, setup);
+  const changes = [{ table: "lease", key: Buffer.from("k"), value: Buffer.from("v") } as const];
+  writer.handle({ kind: "commit", batch: { ...batchOf([]), changes } });
+  writer.close();
+
+  assert.equal(Buffer.from(storages.open().get("lease", Buffer.from("k"))!).toString(), "v");
 });
 
 test("an fsync that runs out of space is never retried", async () => {

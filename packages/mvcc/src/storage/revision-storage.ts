@@ -44,7 +44,7 @@ import { openDirectory, removeDirectory, VERSION } from "./database-directory.ts
 import type { Catalog } from "./file-catalog.ts";
 import { FILE_BYTES } from "./file-writer.ts";
 import { MANIFEST, putNewManifestInPlace, writeNewManifest } from "./manifest.ts";
-import { Tables } from "./metadata-tables.ts";
+import { sectionOf, Tables } from "./metadata-tables.ts";
 import { RecordReader } from "./record-reader.ts";
 import {
   OutOfSpace,
@@ -338,10 +338,11 @@ export class RevisionStorage implements Storage {
         obstacle === null ? this.#failure : new StorageFullError(obstacle.detail, obstacle.code, obstacle.neededBytes),
       );
     };
-    const isEmpty = batch.recordCount === 0 && batch.drops.length === 0 && batch.changes.length === 0;
+    const changes = sectionOf(batch.changes);
+    const isEmpty = batch.recordCount === 0 && batch.drops.length === 0 && changes.length === 0;
     if (isEmpty || this.#failure !== null) return this.#runWithoutWriter(end);
 
-    const request = { kind: "commit", batch: { ...batch, deletedKeys: undefined } } as const;
+    const request = { kind: "commit", batch: { ...batch, deletedKeys: undefined, changes } } as const;
     this.#send(request, end, this.#tombstoneParts.of(batch));
   }
 
@@ -379,7 +380,7 @@ export class RevisionStorage implements Storage {
     const catalog = this.#catalog;
     // A failed request may have replaced the manifest without reporting its new size, which would look like corruption.
     const isFromMemory = unflushed !== undefined || this.#failure !== null;
-    const batch = unflushed === undefined ? undefined : withoutRuns(unflushed());
+    const batch = unflushed === undefined ? undefined : sendable(unflushed());
     const task = {
       ...others,
       kind: "write",
@@ -583,4 +584,9 @@ function snapshotError(operation: "read" | "write", path: string, problem: Seria
   const error = new SnapshotError(operation, path, problem.detail, problem.code);
   if (problem.damage !== undefined) error.cause = new StorageCorruptError(...problem.damage);
   return error;
+}
+
+/** Returns a batch with the same effect that can be sent to a thread. */
+function sendable(batch: StorageBatch): StorageBatch {
+  return { ...withoutRuns(batch), changes: [...batch.changes] };
 }

@@ -101,7 +101,7 @@ function writeInto(
   });
   const reader = new RecordReader({ disk, directory, catalog });
   const batch = fromMemory?.batch;
-  const rows = batch?.changes ?? task.rows ?? [];
+  const rows = [...(batch?.changes ?? task.rows ?? [])];
   const contents: SnapshotContents = {
     scan(table, visit) {
       const added = rows.filter((row) => row.table === table).sort((a, b) => Buffer.compare(b.key, a.key));

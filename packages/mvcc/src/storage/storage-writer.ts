@@ -8,12 +8,12 @@
  */
 import { keptBytesOf } from "../backend/kept-records.ts";
 import { FRAME_HEADER_BYTES } from "../backend/record-frame.ts";
-import type { StorageBatch } from "../backend/storage.ts";
 import {
   OutOfSpace,
   type SerializedError,
   type StorageDisk,
   serializeError,
+  type WriterBatch,
   type WriterReport,
   type WriterRequest,
   type WriterResponse,
@@ -71,7 +71,7 @@ export class StorageWriter {
     }
   }
 
-  #reject(batch: StorageBatch, error: OutOfSpace): SerializedError {
+  #reject(batch: WriterBatch, error: OutOfSpace): SerializedError {
     // One share stays free for the WAL. The other is an allowance for dictionaries and the manifest's new entry.
     const neededBytes = keptBytesOf(batch, FRAME_HEADER_BYTES) + 2 * this.#setup.fileBytes * SMALL_COMMIT_SHARE;
     const problem = { ...serializeError(error), neededBytes };
@@ -83,7 +83,7 @@ export class StorageWriter {
    * True if a commit that was rejected for lack of disk space should not be attempted again yet, because it would still
    * not fit. Each attempt to write a large batch nearly fills the volume, which should not happen every second.
    */
-  #shouldSkipRetry(batch: StorageBatch, rejected: Rejection): boolean {
+  #shouldSkipRetry(batch: WriterBatch, rejected: Rejection): boolean {
     const smallBytes = this.#setup.fileBytes * SMALL_COMMIT_SHARE;
     if (rejected.sizeBytes <= smallBytes || ++rejected.count >= BLIND_RETRY_REQUESTS) return false;
     return this.#freeBytes() <= rejected.freeBytes && keptBytesOf(batch) >= rejected.sizeBytes;

@@ -7,6 +7,7 @@
 import { type Clock, type Disk, isNoSpace, throwIfBroken } from "@quorate/platform";
 import {
   type DigestRequest,
+  type RecordBatch,
   type RevisionRange,
   SnapshotCorruptError,
   type SnapshotForm,
@@ -16,6 +17,7 @@ import {
   type SnapshotTask,
   type StorageBatch,
   StorageCorruptError,
+  type TableChange,
 } from "../backend/storage.ts";
 
 export interface StorageDisk {
@@ -75,9 +77,17 @@ export interface WriterSetup {
   readonly retriesCommits?: boolean;
 }
 
+/** A batch as the writer gets it. It has no `deletedKeys`, which cannot be sent to a thread. */
+export interface WriterBatch extends RecordBatch {
+  /**
+   * The table changes as one section (metadata-tables.ts), because cloning an object for each row takes far more memory.
+   * A member of an earlier release sends the rows.
+   */
+  readonly changes: Uint8Array | readonly TableChange[];
+}
+
 export type WriterRequest =
-  /** The batch has no `deletedKeys`, which cannot be sent to a thread. */
-  | { readonly kind: "commit"; readonly batch: StorageBatch }
+  | { readonly kind: "commit"; readonly batch: WriterBatch }
   /** Continues a commit that needs tombstones (../backend/tombstone-runs.ts). */
   | { readonly kind: "tombstones"; readonly bytes: Uint8Array }
   /**

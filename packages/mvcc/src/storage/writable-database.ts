@@ -19,13 +19,7 @@
  *   aborts, and the writer stays usable.
  */
 import { assert, type DiskFile, nullOnError } from "@quorate/platform";
-import {
-  type DigestRequest,
-  isInRange,
-  type StorageBatch,
-  StorageCorruptError,
-  type UnreadableDrop,
-} from "../backend/storage.ts";
+import { type DigestRequest, isInRange, StorageCorruptError, type UnreadableDrop } from "../backend/storage.ts";
 import { BatchAppender } from "./batch-appender.ts";
 import { CRC_CACHE } from "./crc-cache.ts";
 import { removeUncommitted } from "./database-directory.ts";
@@ -58,6 +52,7 @@ import {
   type StorageDisk,
   serializeError,
   unlessFull,
+  type WriterBatch,
   type WriterReport,
   type WriterRequest,
   type WriterSetup,
@@ -151,7 +146,7 @@ export class WritableDatabase {
   }
 
   /** The batch of a commit that needs tombstones; otherwise null. */
-  get unfinishedBatch(): StorageBatch | null {
+  get unfinishedBatch(): WriterBatch | null {
     return this.#appending?.batch ?? null;
   }
 
@@ -229,7 +224,7 @@ export class WritableDatabase {
     nullOnError(() => this.#delete({ name: CRC_CACHE }));
   }
 
-  #beginCommit(batch: StorageBatch): Change {
+  #beginCommit(batch: WriterBatch): Change {
     if (batch.regions.length > 0) unlessFull(() => this.#resumeLastFile());
 
     this.#appending = new BatchAppender(batch, {
@@ -252,7 +247,9 @@ export class WritableDatabase {
     this.#undigestedBytes = this.#committedBytes + batch.recordCount * DIGEST_OVERHEAD_BYTES;
     for (const drop of batch.unreadableDrops ?? []) this.#dropUnreadable(drop);
     this.#drop(batch.drops);
-    return this.#persistEdit([], sectionOf(batch.changes));
+
+    const { changes } = batch;
+    return this.#persistEdit([], changes instanceof Uint8Array ? changes : sectionOf(changes));
   }
 
   #digest(range: DigestRequest): Float64Array {
