@@ -73,6 +73,7 @@ import { memoryLimitsFor } from "../system/cache-sizes.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { exists } from "../system/file-lookup.ts";
+import { processMemoryOf } from "../system/process-memory.ts";
 import { addressableBytes } from "../system/process-stats.ts";
 import { fences } from "../system/write-fence.ts";
 import { logTls, type PortCredentials } from "../tls/credentials.ts";
@@ -399,6 +400,7 @@ function coreOf(
     {
       ...memberOptionsOf(config, platform, { tokens, passwords }),
       ...memoryLimitsFor(addressableBytes()),
+      processMemory: processMemoryOf(hooks.heap),
       traffic: metrics.traffic,
       observes: observerController !== null,
       identity,

@@ -124,6 +124,7 @@ async function run(
   const { SupervisedServer } = await import("./supervised-server.ts");
   const hooks: ServerHooks = {
     timers,
+    heap,
     resting: () => void heap.releaseMemory(),
     converting: (text) => manager.working(text),
     waiting: (text) => manager.status(text),

@@ -1,10 +1,13 @@
 /** What connects a server to the process or thread that runs it. */
 import { channel } from "node:diagnostics_channel";
 import type { Timers } from "@quorate/platform";
+import type { V8Heap } from "../system/garbage-collection.ts";
 
 export interface ServerHooks {
   /** The timers of the process, with which the member shares its wake-ups. Default: the member has its own. */
   readonly timers?: Timers;
+  /** The heap whose collections the process paces. Default: the member has its own handle for it. */
+  readonly heap?: V8Heap;
   /** Called when the member has had no writes for a while, which is a good moment to release memory. */
   readonly resting?: () => void;
   /**

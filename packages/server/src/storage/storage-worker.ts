@@ -11,6 +11,7 @@ import {
   type WriterRequest,
   type WriterSetup,
 } from "@quorate/mvcc/storage-thread";
+import { collectInBackground } from "../system/background-collection.ts";
 import { fenceWith, type Holdings } from "../system/write-fence.ts";
 import { CpuYielder } from "./cpu-yielder.ts";
 import type { ConversionMessage } from "./legacy-format/conversion.ts";
@@ -46,6 +47,11 @@ const YIELD_MS = 0.02;
  * thread then does not sleep until it has caught up, because the member would soon hold back writes (bench/pods.ts).
  */
 const BEHIND_BYTES = 20 * 1024 * 1024;
+/**
+ * A new manifest leaves several dead copies of the metadata tables. From this size on they are collected at once, because
+ * V8 would let up to 64 MB accumulate.
+ */
+const LARGE_TABLES_BYTES = 512 * 1024;
 
 const { work, isSynced, holdings } = workerData as StorageWorkerData;
 const port = parentPort!;
@@ -88,5 +94,8 @@ if (work.kind === "task") {
     const isReclaiming = request.kind === "tidy" || request.kind === "defragment";
     if (isReclaiming) sleep(Math.min(performance.now() - startedMs, PAUSE_MS_MAX));
     port.postMessage(answer);
+
+    const rewrittenBytes = answer.kind === "done" ? (answer.section?.length ?? 0) : 0;
+    if (rewrittenBytes >= LARGE_TABLES_BYTES) void collectInBackground();
   });
 }

@@ -1,9 +1,8 @@
 /** Sizes the member's caches, and limits what clients can make it keep, by its memory limit. */
 import { getHeapStatistics } from "node:v8";
 import type { MemberOptions, MemoryMeasurement, Platform } from "@quorate/member";
-import { freeAddressBytes } from "./address-space.ts";
-import { freeMemory, freeMemorySync } from "./free-memory.ts";
-import { V8Heap } from "./garbage-collection.ts";
+import { freeMemory } from "./free-memory.ts";
+import { FREE_ADDRESS_BYTES, measureFreeBytes } from "./process-memory.ts";
 import { memoryLimit } from "./process-stats.ts";
 
 const MIB = 1024 * 1024;
@@ -12,8 +11,6 @@ const RECORD_CACHE_SHARE = 1 / 16;
 const RECORD_CACHE_MIB_MIN = 4;
 const RECORD_CACHE_MIB_MAX = 64;
 const WATCHER_BYTES = 600;
-/** Stays free at the limits: what a thread needs to start (address-space.ts), and a margin for garbage and deletes. */
-const FREE_BYTES = 128 * MIB;
 
 /** Returns the size of the cache of recent records: a sixteenth of the memory beyond 256 MiB, from 4 to 64 MiB. */
 export function recordMemoryFor(limitBytes: number): NonNullable<Platform["recordMemory"]> {
@@ -25,27 +22,15 @@ export function recordMemoryFor(limitBytes: number): NonNullable<Platform["recor
  * Returns the limits near which the process would be killed or abort, or could start no thread to write or save its
  * data. They are no lower, because a member must not reject data on which an earlier release runs.
  */
-export function memoryLimitsFor(
-  addressBytes: number,
-): Pick<MemberOptions, "processMemory" | "stateLimits" | "watchLimits"> {
-  const totalBytes = stateBytesIn(addressBytes - FREE_BYTES);
+export function memoryLimitsFor(addressBytes: number): Pick<MemberOptions, "stateLimits" | "watchLimits"> {
+  const totalBytes = stateBytesIn(addressBytes - FREE_ADDRESS_BYTES);
   // A third of what a lease counts is address space for garbage, which does not count against the heap's limit.
   const leaseBytes = Math.floor(1.25 * getHeapStatistics().heap_size_limit);
 
   return {
-    processMemory: { freeBytes: allocatableBytes, collectGarbage: () => new V8Heap().collectAll() },
     stateLimits: { totalBytes, leaseBytes, measure: (done) => void measureMemory().then(done) },
     watchLimits: { maxWatchers: Math.floor(totalBytes / WATCHER_BYTES), freeBytes: measureFreeBytes },
   };
-}
-
-/** Measures what the process can still take under all its limits, in bytes. V8's heap limits the leases. */
-export function allocatableBytes(): number {
-  return Math.min(measureFreeBytes(), freeAddressBytes() - FREE_BYTES, getHeapStatistics().total_available_size);
-}
-
-function measureFreeBytes(): number {
-  return freeMemorySync("/", { withCgroupSwap: true })?.freeBytes ?? Number.POSITIVE_INFINITY;
 }
 
 async function measureMemory(): Promise<MemoryMeasurement | null> {

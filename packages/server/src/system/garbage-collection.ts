@@ -4,12 +4,12 @@
  */
 import { performance } from "node:perf_hooks";
 import { cachedDataVersionTag, getHeapStatistics, setFlagsFromString } from "node:v8";
-import { measureMemory, runInNewContext } from "node:vm";
+import { runInNewContext } from "node:vm";
 import type { Timer, Timers } from "@quorate/platform";
 import { isAddressSpaceLow } from "./address-space.ts";
+import { collectInBackground } from "./background-collection.ts";
 import { GarbagePacer, type HeapPolicy, type HeapSizes, type PacedHeap, QUIET_INTERVAL_MS } from "./garbage-pacer.ts";
 import type { Malloc } from "./libc.ts";
-import { withoutWarnings } from "./node-warnings.ts";
 
 type Collect = (options?: {
   readonly type: "major" | "minor";
@@ -91,9 +91,7 @@ export class V8Heap implements PacedHeap {
   }
 
   startFullCollection(done: () => void): void {
-    // An eager measurement is Node's only way to start a collection that marks in the background. `gc` would block the
-    // event loop for the whole collection.
-    withoutWarnings(() => measureMemory({ execution: "eager" })).then(done, done);
+    void collectInBackground().then(done);
   }
 
   collectAll(): void {
@@ -121,9 +119,22 @@ export class V8Heap implements PacedHeap {
    * would block far longer, so it is collected incrementally.
    */
   async releaseMemory(): Promise<void> {
-    if (this.sizes().objectBytes > SMALL_HEAP_BYTES) await new Promise<void>((done) => this.startFullCollection(done));
+    if (this.sizes().objectBytes > SMALL_HEAP_BYTES) await collectInBackground();
     if (this.sizes().objectBytes <= SMALL_HEAP_BYTES) this.#collectEverything();
     this.trim();
+  }
+
+  /**
+   * Collects all garbage in one pause. If the heap was trimmed before, as a nearly full one is, the freed buffers also go
+   * back to the operating system. Objects could not use their pages otherwise.
+   */
+  releaseNow(): void {
+    this.collectAll();
+    if (this.#malloc === null) return;
+
+    // Another thread frees the buffers, and the next collection waits for it.
+    this.collectYoung();
+    this.#malloc.trimNow();
   }
 
   /** Does nothing without `koffi` or glibc. The free pages then stay in the process for later use. */

@@ -197,6 +197,11 @@ test("a heap that nearly fills the memory limit keeps little garbage, and is tri
   assert.equal(heap.trims, heap.fullCollections + heap.youngCollections);
 });
 
+test("a heap is nearly full with fewer bytes of objects than of buffers", () => {
+  assert.ok(heapWith({ busy: 0.9, objectBytes: 70 * MIB, liveBytes: 20 * MIB }).run(0, 256 * MIB).trims > 0);
+  assert.equal(heapWith({ busy: 0.9, objectBytes: 20 * MIB, liveBytes: 70 * MIB }).run(0, 256 * MIB).trims, 0);
+});
+
 test("a nearly full heap gets no full collection for garbage that dies young", () => {
   assert.equal(heapWith({ busy: 0.9, liveBytes: 160 * MIB }).run(0, 256 * MIB).fullCollections, 0);
 });

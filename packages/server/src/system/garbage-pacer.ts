@@ -97,6 +97,8 @@ const URGENT_OBJECT_BYTES_MAX = 128 * MIB;
  */
 const NEARLY_FULL_LIMIT_SHARE = 0.6;
 const NEARLY_FULL_GROWTH_SHARE = 1 / 64;
+/** Objects count this many times toward a nearly full heap, because V8 keeps gaps between them, and freed pages. */
+const OBJECT_WEIGHT = 2;
 
 /** A busy period is over when the event loop has had time to spare for this long. */
 const BUSY_PERIOD_END_MS = 10_000;
@@ -160,7 +162,7 @@ export class GarbagePacer {
     this.#liveBytes = Math.min(this.#liveBytes, totalBytes);
     const youngBytes = Math.max(objectBytes - this.#oldObjectBytes, bufferBytes - this.#oldBufferBytes);
     const isUrgent = bufferBytes - this.#liveBufferBytes >= this.#limitBytes * URGENT_LIMIT_SHARE;
-    const isNearlyFull = totalBytes >= this.#limitBytes * NEARLY_FULL_LIMIT_SHARE;
+    const isNearlyFull = objectBytes * OBJECT_WEIGHT + bufferBytes >= this.#limitBytes * NEARLY_FULL_LIMIT_SHARE;
     if (isUrgent && objectBytes <= URGENT_OBJECT_BYTES_MAX) {
       this.#heap.collectAll();
       this.#liveBufferBytes = Number.POSITIVE_INFINITY;

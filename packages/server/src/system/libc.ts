@@ -53,13 +53,18 @@ const LOADED_THRESHOLD_BYTES = 4 * 1024 * 1024;
 
 /** Controls when glibc returns free memory to the operating system. The constructor throws with another C library. */
 export class Malloc {
-  readonly #trim = promisify(libc.func("int malloc_trim(size_t padding)").async);
+  readonly #trim = libc.func("int malloc_trim(size_t padding)");
   readonly #mallopt = libc.func("int mallopt(int parameter, int value)");
   #isKept = true;
 
   /** Returns the free pages, from a thread of Node's pool. It misses those at the top of each thread's arena. */
   trim(): Promise<unknown> {
-    return this.#trim(0);
+    return promisify(this.#trim.async)(0);
+  }
+
+  /** Like {@link trim}, on the calling thread. */
+  trimNow(): void {
+    this.#trim(0);
   }
 
   /** Switches between glibc's initial thresholds, with which arenas shrink as memory is freed, and those for load. */
