@@ -88,7 +88,7 @@ test("an entry without effects advances the durable index", () => {
   assert.equal(backend.flushedIndex, 2);
   assert.deepEqual(
     storage.get("meta", Buffer.from("consistent_index")),
-    new Uint8Array([0, 0, 0, 0, 0, 0, 0, 2]),
+    Buffer.from([0, 0, 0, 0, 0, 0, 0, 2]),
     "etcd's key, 8 bytes big-endian",
   );
   assert.deepEqual(storage.get("meta", Buffer.from("term")), new Uint8Array([0, 0, 0, 0, 0, 0, 0, 5]));

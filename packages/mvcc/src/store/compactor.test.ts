@@ -164,7 +164,7 @@ test("the scheduled and finished compact revisions are stored in the table meta,
   it.store.compact(5);
   it.flush();
   const note = (name: string) => it.storage.get("meta", Buffer.from(name));
-  const five = Uint8Array.from(Buffer.from("00000000000000055f0000000000000000", "hex"));
+  const five = Buffer.from("00000000000000055f0000000000000000", "hex");
   assert.deepEqual(note("scheduledCompactRev"), five);
   assert.equal(note("finishedCompactRev"), undefined);
   it.compactAll();

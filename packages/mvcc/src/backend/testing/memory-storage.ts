@@ -241,7 +241,7 @@ export class MemoryImage implements SnapshotTarget {
       if (old !== undefined) this.#tableBytes -= change.key.length + old.length;
       if (change.value === null) entries.delete(name);
       else {
-        entries.set(name, new Uint8Array(change.value));
+        entries.set(name, change.value.slice());
         this.#tableBytes += change.key.length + change.value.length;
       }
     }
