@@ -4,7 +4,8 @@ import { test } from "node:test";
 import { LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse } from "@quorate/api/messages";
 import { withoutMemoryCgroups } from "../harness/memory-cgroup.ts";
 import { until } from "../harness/processes.ts";
-import { SHORT_RAFT_LOG, smallCluster } from "./small-cluster.ts";
+import type { Calls } from "../harness/rpc.ts";
+import { keyOf, SHORT_RAFT_LOG, smallCluster } from "./small-cluster.ts";
 
 test("three members that fill 256 MiB each with leased keys survive the end of all leases at once", {
   skip: withoutMemoryCgroups(),
@@ -15,8 +16,7 @@ test("three members that fill 256 MiB each with leased keys survive the end of a
   const leases: bigint[] = [];
   const fillWithLeases = async (): Promise<void> => {
     while (cluster.keyCount() < 2_000_000) {
-      const grant = { TTL: 3600 };
-      const { ID } = await calls.unary("etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, LeaseGrantResponse, grant);
+      const ID = await grant(calls);
       leases.push(ID);
       await cluster.fill(cluster.keyCount() + 5000, ID);
     }
@@ -27,32 +27,44 @@ test("three members that fill 256 MiB each with leased keys survive the end of a
   assert.ok(cluster.keyCount() > 500_000);
 
   // A leader proposes the same entries for leases that expire together.
-  const revoke = (ID: bigint) =>
-    calls.unary("etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, LeaseRevokeResponse, { ID });
-  await Promise.all(leases.map(revoke));
+  await Promise.all(leases.map((lease) => revoke(calls, lease)));
   await cluster.assertEmptyAndAlive();
 });
 
-test("three members in 256 MiB each send a snapshot of 120,000 leases, and raise NOSPACE when more fill them", {
+test("three members in 256 MiB each send a snapshot of 200,000 keys with a lease each, and raise NOSPACE when more fill them", {
   skip: withoutMemoryCgroups(),
   timeout: 540_000,
 }, async (t) => {
   const cluster = await smallCluster(t, 256, { flags: [SHORT_RAFT_LOG] });
   const { calls } = cluster;
-  let leaseCount = 0;
-  const grant = async (): Promise<void> => {
-    await calls.unary("etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, LeaseGrantResponse, { TTL: 3600 });
-    leaseCount++;
+  const leases: bigint[] = [];
+  const putLeasedKey = async (): Promise<void> => {
+    const lease = await grant(calls);
+    leases.push(lease);
+    await calls.put(keyOf(leases.length), "v".repeat(32), { lease });
   };
   const fillWithLeases = async (count: number): Promise<void> => {
-    while (leaseCount < count) await Promise.all(Array.from({ length: 125 }, grant));
+    while (leases.length < count) await Promise.all(Array.from({ length: 125 }, putLeasedKey));
   };
 
-  await fillWithLeases(120_000);
+  await fillWithLeases(200_000);
   const { process } = await cluster.leaveOneBehind(async () => {});
   await until("the follower has a snapshot", () => process.log.includes("applied snapshot"));
 
   await assert.rejects(fillWithLeases(2_000_000), /database space exceeded/);
-  t.diagnostic(`the alarm came at ${leaseCount} leases`);
+  t.diagnostic(`the alarm came at ${leases.length} leases`);
+
+  // A leader proposes at most 500 expiries at a time.
+  while (leases.length > 0) await Promise.all(leases.splice(-500).map((lease) => revoke(calls, lease)));
   await cluster.assertEmptyAndAlive();
 });
+
+async function grant(calls: Calls): Promise<bigint> {
+  const request = { TTL: 3600 };
+  const { ID } = await calls.unary("etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, LeaseGrantResponse, request);
+  return ID;
+}
+
+function revoke(calls: Calls, ID: bigint): Promise<unknown> {
+  return calls.unary("etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, LeaseRevokeResponse, { ID });
+}

@@ -209,6 +209,6 @@ async function discardEntries(members: readonly [Calls, Calls], revision: number
   await leader!.unary("etcdserverpb.Maintenance/MoveLeader", MoveLeaderRequest, MoveLeaderResponse, { targetID });
 }
 
-function keyOf(number: number): string {
+export function keyOf(number: number): string {
   return `big/${String(number).padStart(63, "0")}`;
 }

@@ -56,11 +56,8 @@ export class MemoryBudget {
     return this.#measuredBytes;
   }
 
-  /**
-   * Starts a measurement if one is due. Call about twice a second, with the size of the state. The state may take
-   * `uncertainBytes` more than that, so the measurement decides that much earlier.
-   */
-  check(usedBytes: number, uncertainBytes = 0): void {
+  /** Starts a measurement if one is due. Call about twice a second, with the size of the state. */
+  check(usedBytes: number): void {
     const { measure } = this.#limits;
     if (measure === undefined || this.#isMeasuring) return;
 
@@ -77,7 +74,7 @@ export class MemoryBudget {
 
       // The margin is for the writes between two measurements, and for the small deletes that free a full member.
       const fittingBytes = usedBytes + measurement.freeBytes - MEMORY_MARGIN_BYTES;
-      this.#measuredBytes = Math.max(measurement.expectedBytes - uncertainBytes, fittingBytes);
+      this.#measuredBytes = Math.max(measurement.expectedBytes, fittingBytes);
     });
   }
 }

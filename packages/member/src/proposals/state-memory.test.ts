@@ -151,20 +151,20 @@ test("a nearly full container is reported, but keeps its history and clears its 
   assert.equal(inContainerWith(24).pressure, 1);
 });
 
-test("many leases fill a container before their estimate does, but only if its memory is measured to be short", () => {
+test("in a container, the memory for copying the rows of all leases is set aside", () => {
   const pressureWith = (count: number, freeMiB: number): number => {
     const store = { index: { usedBytes: 0 } };
-    const lessor = { usedBytes: 120 * MIB, count, attachedKeyCount: 0, largestKeyCount: 0 };
+    const lessor = { usedBytes: 150 * MIB, count, attachedKeyCount: 0, largestKeyCount: 0 };
     const measure: StateLimits["measure"] = (done) => done({ expectedBytes: 158 * MIB, freeBytes: freeMiB * MIB });
     const memory = new StateMemory({ store, lessor } as never, { ...LIMITS, totalBytes: Infinity, measure });
     memory.check();
     return memory.pressure;
   };
 
-  // Copying their rows takes 61 MiB.
-  assert.ok(pressureWith(200_000, 24 + 61) > 1);
-  assert.equal(pressureWith(200_000, 32 + 62), 0);
-  assert.equal(pressureWith(100, 24), 0);
+  // Copying their rows takes 24.4 MiB.
+  assert.ok(pressureWith(200_000, 24 + 24) > 1);
+  assert.equal(pressureWith(200_000, 32 + 25), 0);
+  assert.equal(pressureWith(100, 24 + 24), 0);
 });
 
 test("small deletes are limited too once they have used a third of a container's margin", () => {

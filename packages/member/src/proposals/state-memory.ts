@@ -15,10 +15,8 @@ type State = Pick<StateMachine, "lessor" | "store">;
 
 /** A state within this distance of a measured limit is near it. */
 const NEAR_BYTES = 8 * 1024 * 1024;
-/** What a lease may take beyond its estimate, as garbage of the main thread and of the thread that writes its row. */
-const UNCERTAIN_LEASE_BYTES = 540;
-/** What a lease takes for a moment, when a snapshot or a new manifest copies all rows. Measured: about 300 bytes. */
-const COPIED_LEASE_BYTES = 320;
+/** What a lease takes for a moment, when a snapshot or a new manifest makes five copies of its row. */
+const COPIED_LEASE_BYTES = 128;
 const UNLIMITED: StateLimits = { totalBytes: Number.POSITIVE_INFINITY, leaseBytes: Number.POSITIVE_INFINITY };
 
 export class StateMemory {
@@ -44,7 +42,7 @@ export class StateMemory {
 
   /** Keeps the budget current. Call about twice a second. */
   check(): void {
-    this.#budget.check(this.#usedBytes(), this.#state.lessor.count * UNCERTAIN_LEASE_BYTES);
+    this.#budget.check(this.#usedBytes());
     this.#renewAllowance();
   }
 
