@@ -139,12 +139,9 @@ async function deleteKeys(
     printLine(`Compacting after ${counted(keyCount)}.`);
     await compactVoters(session, revision);
 
-    // Only a finished compaction makes room for more deletes, and each voter has its own. The wait is for the one that a
-    // voter has begun, because a voter that is cut off from its peers would never begin this one.
+    // Only a finished compaction makes room for more deletes, and each voter has its own.
     for (const { state } of await votersOf(session)) {
-      if (!state?.usage?.limitsDeletes) continue;
-
-      await untilCompacted(session, state, state.usage.compactRevision, deadlineOf(session));
+      if (state?.usage?.limitsDeletes) await untilCompacted(session, state, revision, deadlineOf(session));
     }
   };
   return deleteInParts(session, request, compactSoFar).catch(
@@ -164,7 +161,13 @@ async function reclaimSpace(
   const voters: Voter[] = [];
   // One voter at a time, because an etcd member serves no requests while it is being defragmented.
   for (const voter of await votersOf(session)) voters.push(await awaitReclaim(session, voter, revision, printLine));
-  const reachable = voters.flatMap(({ state }) => state ?? []);
+
+  for (const { name, state } of voters) {
+    if (state === null || hasLeader(state)) continue;
+    printLine(`${nameText(Buffer.from(name))} has no leader, so it is not checked. It compacts when it has caught up.`);
+  }
+
+  const reachable = voters.flatMap(({ state }) => state ?? []).filter(hasLeader);
   const { alarms } = await session.call(methods.alarm, { action: AlarmAction.GET });
   const raised = alarms.filter(({ alarm }) => alarm === AlarmType.NOSPACE);
   if (raised.length > 0 && reachable.some(({ usage }) => usage?.hasRoom === false))
@@ -238,12 +241,25 @@ async function untilCompacted(
   const isCorrupt = first.status.errors.some((text) => corruptionIn(text) !== undefined);
 
   let state: VoterStatus | null = first;
-  while (state?.usage && (state.usage.isCompacting || state.usage.compactRevision < revision)) {
+  while (state !== null && isCompactionPending(state, revision)) {
     if (isCorrupt || performance.now() > untilMs) break;
     await sleep(POLL_MS);
     state = await voterStatusAt(session, first.endpoint);
   }
   return state;
+}
+
+/** A member without a leader does not begin the compaction, and may be cut off from its peers for long. */
+function isCompactionPending(state: VoterStatus, revision: number): boolean {
+  const { usage } = state;
+  if (usage === null) return false;
+
+  const willBegin = usage.compactRevision < revision && hasLeader(state);
+  return willBegin || usage.isCompacting;
+}
+
+function hasLeader({ status }: VoterStatus): boolean {
+  return status.leader !== 0n;
 }
 
 /** Polls a member until its volume has enough free space, or until its database stops shrinking. */
