@@ -38,8 +38,10 @@ test("a set that grows past a few keys and shrinks again equals a model, and ear
       const text = String(random.below(keyCount));
       const isAdding = random.below(5) < (step < 200 ? 4 : 1);
 
-      if (isAdding) assert.equal(set.add(Buffer.from(text)), model.size < model.add(text).size);
-      else assert.equal(set.remove(Buffer.from(text)), model.delete(text));
+      const isChanged = isAdding ? set.add(Buffer.from(text)) : set.remove(Buffer.from(text));
+      assert.equal(isChanged, isAdding !== model.has(text));
+      if (isAdding) model.add(text);
+      else model.delete(text);
 
       const sorted = [...model].sort();
       assert.deepEqual([...listing], before, `seed ${seed}`);

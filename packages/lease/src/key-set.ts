@@ -37,7 +37,11 @@ export class KeySet implements Ascending {
   /** Removes the key and returns true, if it is present. */
   remove(key: Uint8Array): boolean {
     const text = latin1Text(key);
-    if (this.#keys instanceof SortedStringSet) return this.#keys.delete(text);
+    if (this.#keys instanceof SortedStringSet) {
+      const isRemoved = this.#keys.delete(text);
+      if (this.#keys.size === 0) this.#keys = NO_KEYS;
+      return isRemoved;
+    }
 
     const texts = arrayOf(this.#keys);
     const at = lowerBound(texts, text);

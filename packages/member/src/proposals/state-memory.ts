@@ -15,7 +15,7 @@ type State = Pick<StateMachine, "lessor" | "store">;
 
 /** A state within this distance of a measured limit is near it. */
 const NEAR_BYTES = 8 * 1024 * 1024;
-/** What a lease takes for a moment, when a snapshot or a new manifest makes five copies of its row. */
+/** What a lease takes for a moment, when a snapshot or a new manifest makes about five copies of its row of 23 bytes. */
 const COPIED_LEASE_BYTES = 128;
 const UNLIMITED: StateLimits = { totalBytes: Number.POSITIVE_INFINITY, leaseBytes: Number.POSITIVE_INFINITY };
 

@@ -91,7 +91,7 @@ test("an entry without effects advances the durable index", () => {
     Buffer.from([0, 0, 0, 0, 0, 0, 0, 2]),
     "etcd's key, 8 bytes big-endian",
   );
-  assert.deepEqual(storage.get("meta", Buffer.from("term")), new Uint8Array([0, 0, 0, 0, 0, 0, 0, 5]));
+  assert.deepEqual(storage.get("meta", Buffer.from("term")), Buffer.from([0, 0, 0, 0, 0, 0, 0, 5]));
 });
 
 test("the applied index and term never decrease", () => {

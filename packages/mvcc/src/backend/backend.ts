@@ -299,7 +299,7 @@ export class Backend {
     this.#sealedDrops = this.#drops.length;
     if (this.#openChanges.count === 0) return;
 
-    this.#sealedChanges.add(this.#openChanges);
+    this.#sealedChanges.addAll(this.#openChanges);
     this.#openChanges.clear();
   }
 
@@ -432,8 +432,8 @@ export class Backend {
   /** Returns everything up to the last `applied` call that is not durable, even if its flush is running or has failed. */
   unflushedBatch(): StorageBatch {
     const changes = new TableChanges();
-    changes.add(this.#flushingChanges);
-    changes.add(this.#sealedChanges);
+    changes.addAll(this.#flushingChanges);
+    changes.addAll(this.#sealedChanges);
     changes.put("meta", CONSISTENT_INDEX, bigEndian64(this.#appliedIndex));
     changes.put("meta", TERM, bigEndian64(this.#appliedTerm));
     const drops = new CompactedRevisionList();
@@ -452,7 +452,7 @@ export class Backend {
    * batch's table changes.
    */
   #requeueBatch(changes: TableChanges): void {
-    changes.add(this.#sealedChanges);
+    changes.addAll(this.#sealedChanges);
     this.#sealedChanges = changes;
     this.#sealedDrops += this.#flushingDrops.length;
     this.#flushingDrops.append(this.#drops);

@@ -13,7 +13,7 @@ test("each key of each table keeps its latest change, which alone is counted", (
   const newer = new TableChanges();
   newer.put("lease", bytes("a"), null);
   newer.put("lease", bytes("b"), bytes("second"));
-  older.add(newer);
+  older.addAll(newer);
   newer.clear();
 
   assert.deepEqual(

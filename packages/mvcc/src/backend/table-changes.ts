@@ -26,7 +26,7 @@ export class TableChanges implements Iterable<TableChange> {
   }
 
   /** Adds all changes of `newer`, which replace those of the same keys. */
-  add(newer: TableChanges): void {
+  addAll(newer: TableChanges): void {
     for (const [table, rows] of newer.#tables) {
       for (const [key, value] of rows) this.#set(table, key, value);
     }
@@ -41,8 +41,9 @@ export class TableChanges implements Iterable<TableChange> {
   /** Yields copies of the changes, table by table. */
   *[Symbol.iterator](): Generator<TableChange, void> {
     for (const [table, rows] of this.#tables) {
-      for (const [key, value] of rows)
+      for (const [key, value] of rows) {
         yield { table, key: bytesOf(key), value: value === null ? null : bytesOf(value) };
+      }
     }
   }
 

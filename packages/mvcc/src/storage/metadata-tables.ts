@@ -63,13 +63,13 @@ export class Tables {
   }
 
   /**
-   * Encodes all rows of all tables, for the first entry of a new manifest (the database's journal). The result has a
-   * buffer of its own, and is the only copy that is made of the rows that were sorted already.
+   * Encodes all rows of all tables, for the first entry of a new manifest (the database's journal). The rows are
+   * measured first, so that they are copied once, into a buffer of exactly their size.
    */
   toSection(): Uint8Array {
     const tables = [...this.#tables]
       .map(([name, table]) => ({ name: Buffer.from(name), rows: table.liveRows() }))
-      .map(({ name, rows }) => ({ name, rows, rowBytes: rows.measure() }))
+      .map(({ name, rows }) => ({ name, rows, rowBytes: rows.encodedBytes() }))
       .filter(({ rowBytes }) => rowBytes > 0);
 
     let sizeBytes = 0;
@@ -173,7 +173,7 @@ class LiveRows {
   }
 
   /** Returns the encoded size of all rows, in bytes. */
-  measure(): number {
+  encodedBytes(): number {
     let sizeBytes = 0;
     this.scan((row) => {
       sizeBytes += row.end - row.start;
@@ -191,11 +191,11 @@ class LiveRows {
       for (; hasOld; hasOld = old.next()) {
         const order = old.compareKey(changed.bytes, changed.keyStart, changed.keyEnd);
         if (order > 0) break;
-        if (order < 0) old.visit(visit);
+        if (order < 0) old.visitIfLive(visit);
       }
-      changed.visit(visit);
+      changed.visitIfLive(visit);
     }
-    for (; hasOld; hasOld = old.next()) old.visit(visit);
+    for (; hasOld; hasOld = old.next()) old.visitIfLive(visit);
   }
 }
 
@@ -270,7 +270,7 @@ class RowCursor {
   }
 
   /** Passes the current row to the visitor, unless the row deletes its key. */
-  visit(visit: (row: RowCursor) => void): void {
+  visitIfLive(visit: (row: RowCursor) => void): void {
     if (this.#valueBytes >= 0) visit(this);
   }
 }

@@ -2,7 +2,7 @@
  * The platform interface of the storage engine, and the messages that it exchanges with its worker threads. The server
  * runs the writer and the snapshot tasks in threads (server/src/storage); the simulator runs the same code on one
  * thread (single-thread-platform.ts). The message fields must not be renamed: after an in-place upgrade, a running
- * member may start a worker of the newer release.
+ * member of 0.1.0 or early 1.0.0 may start a worker of the newer release.
  */
 import { type Clock, type Disk, isNoSpace, throwIfBroken } from "@quorate/platform";
 import {
@@ -81,7 +81,7 @@ export interface WriterSetup {
 export interface WriterBatch extends RecordBatch {
   /**
    * The table changes as one section (metadata-tables.ts), because cloning an object for each row takes far more memory.
-   * A member of an earlier release sends the rows.
+   * The old members that the file header names send the rows.
    */
   readonly changes: Uint8Array | readonly TableChange[];
 }

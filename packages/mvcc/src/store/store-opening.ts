@@ -3,8 +3,9 @@ import { assert } from "@quorate/platform";
 import { type IndexRestore, LeaseAttachment, RecordCheck } from "./index-restore.ts";
 import type { StoreState } from "./state.ts";
 
-export class StoreOpening<Store> {
-  readonly #store: Store;
+/** `Opened` is the class `Store`, which imports this file. */
+export class StoreOpening<Opened> {
+  readonly #store: Opened;
   readonly #state: StoreState;
   readonly #leases: LeaseAttachment;
   /** The rebuild of the key index from the stored records; null once all records are indexed. */
@@ -14,7 +15,7 @@ export class StoreOpening<Store> {
   #isDone = false;
 
   /** Created by `Store.startOpening`. */
-  constructor(store: Store, state: StoreState, restore: IndexRestore) {
+  constructor(store: Opened, state: StoreState, restore: IndexRestore) {
     this.#store = store;
     this.#state = state;
     this.#restore = restore;
@@ -80,7 +81,7 @@ export class StoreOpening<Store> {
   }
 
   /** The store, once {@link step} has returned false. */
-  get store(): Store {
+  get store(): Opened {
     assert(this.#isDone, "a store is used when it is open");
     return this.#store;
   }

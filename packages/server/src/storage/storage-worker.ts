@@ -95,7 +95,7 @@ if (work.kind === "task") {
     if (isReclaiming) sleep(Math.min(performance.now() - startedMs, PAUSE_MS_MAX));
     port.postMessage(answer);
 
-    const rewrittenBytes = answer.kind === "done" ? (answer.section?.length ?? 0) : 0;
-    if (rewrittenBytes >= LARGE_TABLES_BYTES) void collectInBackground();
+    const newTablesBytes = answer.kind === "done" ? (answer.section?.length ?? 0) : 0;
+    if (newTablesBytes >= LARGE_TABLES_BYTES) void collectInBackground();
   });
 }

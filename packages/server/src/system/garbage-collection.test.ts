@@ -15,6 +15,15 @@ test("releasing memory collects garbage, and leaves no gc function behind", asyn
   assert.equal("gc" in globalThis, false);
 });
 
+test("releasing memory at once frees dead buffers before it returns", () => {
+  let garbage: Uint8Array | null = new Uint8Array(32e6);
+  const before = process.memoryUsage().arrayBuffers;
+  assert.equal(garbage.length, 32e6);
+  garbage = null;
+  new V8Heap().releaseNow();
+  assert.ok(before - process.memoryUsage().arrayBuffers > 30e6);
+});
+
 test("a full collection reports its end, and prints no warning", async (t) => {
   const emitWarning = t.mock.method(process, "emitWarning");
   const keepAlive = setInterval(() => {}, 10);

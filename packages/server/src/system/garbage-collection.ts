@@ -125,16 +125,15 @@ export class V8Heap implements PacedHeap {
   }
 
   /**
-   * Collects all garbage in one pause. If the heap was trimmed before, as a nearly full one is, the freed buffers also go
-   * back to the operating system. Objects could not use their pages otherwise.
+   * Collects all garbage in one pause, and returns the pages of freed buffers to the operating system, so that V8 can get
+   * them for objects. That needs the C library, which an earlier trim has loaded if the heap is nearly full.
    */
   releaseNow(): void {
     this.collectAll();
-    if (this.#malloc === null) return;
 
     // Another thread frees the buffers, and the next collection waits for it.
     this.collectYoung();
-    this.#malloc.trimNow();
+    this.#malloc?.trimNow();
   }
 
   /** Does nothing without `koffi` or glibc. The free pages then stay in the process for later use. */

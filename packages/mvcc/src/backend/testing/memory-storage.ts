@@ -241,7 +241,7 @@ export class MemoryImage implements SnapshotTarget {
       if (old !== undefined) this.#tableBytes -= change.key.length + old.length;
       if (change.value === null) entries.delete(name);
       else {
-        entries.set(name, change.value.slice());
+        entries.set(name, Buffer.from(change.value));
         this.#tableBytes += change.key.length + change.value.length;
       }
     }
