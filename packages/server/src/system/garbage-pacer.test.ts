@@ -13,6 +13,7 @@ class FakeHeap implements PacedHeap {
   youngCollections = 0;
   fullCollections = 0;
   trims = 0;
+  releases = 0;
   policy: HeapPolicy = "default";
   peakGarbageBytes = 0;
 
@@ -36,6 +37,10 @@ class FakeHeap implements PacedHeap {
   collectAll(): void {
     this.youngBytes = 0;
     this.oldGarbageBytes = 0;
+  }
+
+  async releaseMemory(): Promise<void> {
+    this.releases++;
   }
 
   setPolicy(policy: HeapPolicy): void {
@@ -200,6 +205,22 @@ test("a heap that nearly fills the memory limit keeps little garbage, and is tri
 test("a heap is nearly full with fewer bytes of objects than of buffers", () => {
   assert.ok(heapWith({ busy: 0.9, objectBytes: 70 * MIB, liveBytes: 20 * MIB }).run(0, 256 * MIB).trims > 0);
   assert.equal(heapWith({ busy: 0.9, objectBytes: 20 * MIB, liveBytes: 70 * MIB }).run(0, 256 * MIB).trims, 0);
+});
+
+test("the pages of objects are released once when a nearly full heap has lost half of them, and not with ample memory", () => {
+  const releasesIn = (limitMiB: number, ...sizesMiB: number[]): number => {
+    const heap = new FakeHeap();
+    const pacer = new GarbagePacer(heap, limitMiB * MIB);
+    for (const sizeMiB of sizesMiB) {
+      heap.objectBytes = sizeMiB * MIB;
+      pacer.check();
+    }
+    return heap.releases;
+  };
+
+  assert.equal(releasesIn(256, 80, 60, 41), 0);
+  assert.equal(releasesIn(256, 80, 60, 40, 15), 1);
+  assert.equal(releasesIn(16_384, 80, 60, 40, 15), 0);
 });
 
 test("a nearly full heap gets no full collection for garbage that dies young", () => {

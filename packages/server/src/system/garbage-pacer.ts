@@ -11,6 +11,7 @@
  * - An incremental collection can fall behind a burst of large requests. Before that exhausts a small memory limit, a
  *   full collection blocks the event loop.
  * - A heap that fills most of the memory limit has no room for old garbage or free pages, so both go early.
+ * - V8 keeps the pages of dead objects. When a nearly full heap has lost half its objects, buffers get those pages.
  * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
  *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
  * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
@@ -46,6 +47,8 @@ export interface PacedHeap {
   startFullCollection(done: () => void): void;
   /** Collects the whole heap in one pause. */
   collectAll(): void;
+  /** Collects the whole heap, and has V8 return the pages that it keeps for new objects. Never rejects. */
+  releaseMemory(): Promise<void>;
   /** A heap begins with the policy "default". */
   setPolicy(policy: HeapPolicy): void;
   /** Starts returning the C library's free pages to the operating system. */
@@ -129,6 +132,8 @@ export class GarbagePacer {
   #liveBufferBytes = Number.POSITIVE_INFINITY;
   /** The same for objects and buffers together. */
   #liveBytes = Number.POSITIVE_INFINITY;
+  /** The largest old generation of a nearly full heap since its pages were last released. */
+  #fullObjectBytes = 0;
   #isCollecting = false;
   #isBusy = false;
   #isLoadLight = false;
@@ -171,6 +176,8 @@ export class GarbagePacer {
     } else if (totalBytes >= PACED_BYTES_MIN && youngBytes >= (this.#isBusy ? BUSY_YOUNG_BYTES : YOUNG_BYTES)) {
       this.#collect();
     }
+    this.#releaseAfterShrinking(objectBytes, isNearlyFull);
+
     this.#quietChecks = totalBytes - this.#lastTotalBytes > QUIET_BYTES ? 0 : this.#quietChecks + 1;
     this.#lastTotalBytes = totalBytes;
     const isActive = this.#quietChecks < QUIET_CHECKS;
@@ -222,6 +229,17 @@ export class GarbagePacer {
     this.#heap.collectYoung();
     this.#oldObjectBytes = Number.POSITIVE_INFINITY;
     this.#oldBufferBytes = Number.POSITIVE_INFINITY;
+  }
+
+  #releaseAfterShrinking(objectBytes: number, isNearlyFull: boolean): void {
+    const oldBytes = Math.min(this.#oldObjectBytes, objectBytes);
+    if (isNearlyFull) this.#fullObjectBytes = Math.max(this.#fullObjectBytes, oldBytes);
+
+    const hasShrunk = this.#fullObjectBytes >= PACED_BYTES_MIN && objectBytes <= this.#fullObjectBytes / 2;
+    if (!hasShrunk) return;
+
+    this.#fullObjectBytes = 0;
+    void this.#heap.releaseMemory();
   }
 
   #releaseAfterBusyPeriod(elapsedMs: number): void {
