@@ -101,8 +101,11 @@ export async function smallCluster(
   let compactRevision = 0;
 
   // `runQuorate` would replace the long timeout that `space free` has for a large compaction.
-  const execute = (program: string, args: readonly string[]) =>
-    promisify(execFile)(program, [...args, `--endpoints=${processes.at(-1)!.endpoint}`], { signal: t.signal });
+  const execute = (program: string, args: readonly string[]) => {
+    const namesDirectory = args.some((arg) => arg.startsWith("--data-dir="));
+    const endpoints = namesDirectory ? [] : [`--endpoints=${processes.at(-1)!.endpoint}`];
+    return promisify(execFile)(program, [...args, ...endpoints], { signal: t.signal });
+  };
   const run: SmallCluster["run"] = (...words) => execute(NODE, [MAIN, ...words]);
 
   const startLastAgain = async (): Promise<{ process: ServerProcess; calls: Calls }> => {

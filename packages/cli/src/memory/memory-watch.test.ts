@@ -66,6 +66,13 @@ test("a command that does not fit exits before the memory is used up, and says w
   assert.match(command.printed, /15 MiB of 256 MiB are left.*nothing was changed\nRun the command outside/);
 });
 
+test("a command is not stopped after the watch has ended", async () => {
+  const command = new Command();
+  command.watch.end();
+  await command.allocate("liveMiB", 1000);
+  assert.equal(command.printed, "");
+});
+
 test("a command without a member is not stopped, nor is a small one beside a full member", async () => {
   const alone = Object.assign(new Command(), { memberMiB: 0 });
   await alone.allocate("liveMiB", 1000);

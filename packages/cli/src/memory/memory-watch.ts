@@ -45,9 +45,11 @@ const ADVICE =
 
 export class MemoryWatch {
   readonly #process: WatchedProcess;
+  readonly #advice: string;
   #isShared: boolean | undefined;
   #isStarted = false;
-  #hasStoppedCommand = false;
+  /** True once the watch has stopped the command, or was ended. */
+  #isOver = false;
   #stopWriting: (() => void) | null = null;
   /** The last measurement, with the size that this process had then. */
   #measured: (FreeMemory & { readonly residentBytes: number }) | null = null;
@@ -55,8 +57,10 @@ export class MemoryWatch {
   #liveBytes = 0;
   #checkedAtMs = -Infinity;
 
-  constructor(watched: WatchedProcess) {
+  /** `advice` is printed with a shortage. Default: that for a command which can run on another machine. */
+  constructor(watched: WatchedProcess, advice: string = ADVICE) {
     this.#process = watched;
+    this.#advice = advice;
   }
 
   /** True if `run` was called, and a member runs under the same memory limit. The command should then save memory. */
@@ -75,7 +79,7 @@ export class MemoryWatch {
     this.#isStarted = true;
     await this.#process.sleep(START_MS);
 
-    while (this.sharesLimit() && !this.#hasStoppedCommand) {
+    while (this.sharesLimit() && !this.#isOver) {
       await this.measure();
       await this.#process.sleep(MEASURE_MS);
     }
@@ -98,7 +102,7 @@ export class MemoryWatch {
 
   /** A loop that blocks the event loop must call this, which is cheap enough for each key. It may exit the process. */
   check(): void {
-    if (this.#measured === null || this.#hasStoppedCommand) return;
+    if (this.#measured === null || this.#isOver) return;
 
     const nowMs = this.#process.monotonicMs();
     if (nowMs - this.#checkedAtMs < CHECK_MS) return;
@@ -121,7 +125,7 @@ export class MemoryWatch {
     if (sizeBytes < HARMLESS_BYTES) return;
 
     await this.measure();
-    if (this.#measured === null || this.#hasStoppedCommand) return;
+    if (this.#measured === null || this.#isOver) return;
 
     const { freeBytes, limitBytes } = this.#measured;
     if (freeBytes - sizeBytes < RESERVE_BYTES) this.#stopCommand(freeBytes, limitBytes);
@@ -130,6 +134,11 @@ export class MemoryWatch {
   /** From now on, a shortage calls `stop` instead of exiting, so that the command can say how far it has got. */
   beginWrites(stop: () => void): void {
     this.#stopWriting = stop;
+  }
+
+  /** From now on, the command is not stopped, because stopping halfway would be worse than a shortage. */
+  end(): void {
+    this.#isOver = true;
   }
 
   /** Calls `limitGarbage` until `work` has settled, and settles as that does. */
@@ -161,11 +170,11 @@ export class MemoryWatch {
   }
 
   #stopCommand(freeBytes: number, limitBytes: number): void {
-    this.#hasStoppedCommand = true;
+    this.#isOver = true;
 
     const left = `${mibText(Math.max(0, freeBytes))} of ${mibText(limitBytes)} are left`;
     const outcome = this.#stopWriting === null ? "nothing was changed" : "nothing more is written";
-    this.#process.printError(`Error: not enough memory beside the member (${left}), so ${outcome}\n${ADVICE}\n`);
+    this.#process.printError(`Error: not enough memory beside the member (${left}), so ${outcome}\n${this.#advice}\n`);
 
     // An exception could be taken for a failure of the work that it interrupts, such as a corrupt backup.
     if (this.#stopWriting === null) this.#process.exitWithError();

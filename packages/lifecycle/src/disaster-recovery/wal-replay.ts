@@ -88,6 +88,8 @@ export async function applyWholeLog(
   const committedAuthVersion = authVersionOf(stopped.parts.state.auth);
   const witness = usableWitnessOf(stopped.parts, options.maxLearners) ?? undefined;
   const lastEntry = await commitAll(stopped);
+  stopped.parts.state.release();
+
   const { parts, locks } = await open();
   try {
     const member = await new Promise<Member>((resolve, reject) => {
@@ -107,6 +109,7 @@ export async function applyWholeLog(
     const known = { roster: cachedMemberListOf(member), isObservers: parts.isObserver, ...knownOf(state) };
     await settled<unknown>((done) => state.backend.storage.writeSnapshot(snapshotPath, done));
     await settled((done) => member.stop(done));
+    state.state.release();
     return { snapshotPath, lastEntry, committedRevision, ...known, committedAuthVersion, witness };
   } finally {
     for (const lock of locks) lock.release();

@@ -97,6 +97,8 @@ export interface RecoveryTargetOptions {
   readonly identityFiles?: readonly string[];
   /** If true, the directory may be an observer's, in which no cluster must be built. Default: false. */
   readonly allowsObserver?: boolean;
+  /** See `Platform.checkMemory`. */
+  readonly checkMemory?: (() => void) | undefined;
 }
 
 export interface CorruptDirectory {
@@ -118,7 +120,7 @@ const POLL_INTERVAL_MS = 100;
 
 export class RecoveryTarget {
   readonly config: Config;
-  readonly #platform: Platform & Files = filesOf(machinePlatform(silentLog));
+  readonly #platform: Platform & Files;
   readonly #tls: PeerTlsFiles | null;
   readonly #client: PeerClient;
   readonly #scratch: string;
@@ -172,7 +174,8 @@ export class RecoveryTarget {
     return target;
   }
 
-  private constructor({ settings, tls, identityFiles = [] }: RecoveryTargetOptions) {
+  private constructor({ settings, tls, identityFiles = [], checkMemory }: RecoveryTargetOptions) {
+    this.#platform = filesOf({ ...machinePlatform(silentLog), checkMemory });
     this.#identities = readIdentities(identityFiles);
     this.config = configOf(settings, true);
     const directory = resolve(this.config.dataDirectory);

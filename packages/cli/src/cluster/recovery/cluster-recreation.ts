@@ -112,6 +112,8 @@ export async function recreateCluster(
   if (raised > revision)
     printLine(`The revision is raised to ${raised}, because time has passed since the plan was made.`);
   const install = await recoveryTarget.build({ ...recreation, revision: raised });
+  context.memory?.end();
+
   const obstacle = await recoveryTarget.lockMembers(recreation, isRunning);
   if (obstacle !== null)
     throw new CommandFailure(`${obstacle}. Nothing was changed here; see "${ownCommand()} cluster status"`);

@@ -8,6 +8,7 @@ import { exists, existsForThisUser } from "@quorate/server/file-lookup";
 import { directoryWithData } from "@quorate/server/local-ca";
 import type { CachedMemberList, RecoveryTarget } from "@quorate/server/recovery";
 import { waitNoticeAt } from "@quorate/server/wait-notice";
+import type { MemoryWatch } from "../../memory/memory-watch.ts";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import {
@@ -54,6 +55,8 @@ export interface RecoveryContext {
   } | null;
   /** The member's static pod, if kubeadm runs it. */
   readonly kubeadm: KubeadmMember | null;
+  /** Exits before loading a copy uses up the memory of a member in this container; null if nothing is watched. */
+  readonly memory: MemoryWatch | null;
 }
 
 interface ContextOptions {
@@ -61,6 +64,8 @@ interface ContextOptions {
   readonly allowsObserver?: boolean;
   /** True if the command does not mean kubeadm's member. Default: false. */
   readonly ignoresKubeadm?: boolean;
+  /** Default: null. */
+  readonly memory?: MemoryWatch | null;
 }
 
 /**
@@ -69,7 +74,7 @@ interface ContextOptions {
  */
 export async function openRecoveryContext(
   values: OptionValues,
-  { allowsObserver = false, ignoresKubeadm = false }: ContextOptions = {},
+  { allowsObserver = false, ignoresKubeadm = false, memory = null }: ContextOptions = {},
 ): Promise<RecoveryContext> {
   // Import the recovery module lazily, because it loads the storage engine. A static import would make shell
   // completion, which imports this file, load the engine too.
@@ -126,12 +131,18 @@ export async function openRecoveryContext(
   const defined = Object.entries(settings).filter((each): each is [string, string] => each[1] !== undefined);
   const identityFiles = [values.identity ?? []].flat().map(String);
   const tls = givenTls ?? kubeadm?.peerTls ?? null;
-  const recoveryTarget = await RecoveryTarget.open({ settings: new Map(defined), tls, identityFiles, allowsObserver });
+  const recoveryTarget = await RecoveryTarget.open({
+    settings: new Map(defined),
+    tls,
+    identityFiles,
+    allowsObserver,
+    checkMemory: memory === null ? undefined : () => memory.check(),
+  });
 
   const isRunning = await isRunningIn(recoveryTarget.config.dataDirectory);
   const cachedMembers = readCachedMemberList(recoveryTarget.config.dataDirectory);
   const waitNotice = isRunning ? await waitNoticeAt(clientAddressOf(cachedMembers)) : null;
-  return { recoveryTarget, values, isRunning, waitNotice, cachedMembers, local, kubeadm };
+  return { recoveryTarget, values, isRunning, waitNotice, cachedMembers, local, kubeadm, memory };
 }
 
 /**
