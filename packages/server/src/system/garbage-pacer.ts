@@ -134,6 +134,7 @@ export class GarbagePacer {
   #liveBytes = Number.POSITIVE_INFINITY;
   /** The largest old generation of a nearly full heap since its pages were last released. */
   #fullObjectBytes = 0;
+  #sinceReleaseMs: number = FULL_INTERVAL_MS;
   #isCollecting = false;
   #isBusy = false;
   #isLoadLight = false;
@@ -168,6 +169,8 @@ export class GarbagePacer {
     const youngBytes = Math.max(objectBytes - this.#oldObjectBytes, bufferBytes - this.#oldBufferBytes);
     const isUrgent = bufferBytes - this.#liveBufferBytes >= this.#limitBytes * URGENT_LIMIT_SHARE;
     const isNearlyFull = objectBytes * OBJECT_WEIGHT + bufferBytes >= this.#limitBytes * NEARLY_FULL_LIMIT_SHARE;
+    if (isNearlyFull) this.#fullObjectBytes = Math.max(this.#fullObjectBytes, this.#oldObjectBytes);
+
     if (isUrgent && objectBytes <= URGENT_OBJECT_BYTES_MAX) {
       this.#heap.collectAll();
       this.#liveBufferBytes = Number.POSITIVE_INFINITY;
@@ -176,8 +179,6 @@ export class GarbagePacer {
     } else if (totalBytes >= PACED_BYTES_MIN && youngBytes >= (this.#isBusy ? BUSY_YOUNG_BYTES : YOUNG_BYTES)) {
       this.#collect();
     }
-    this.#releaseAfterShrinking(objectBytes, isNearlyFull);
-
     this.#quietChecks = totalBytes - this.#lastTotalBytes > QUIET_BYTES ? 0 : this.#quietChecks + 1;
     this.#lastTotalBytes = totalBytes;
     const isActive = this.#quietChecks < QUIET_CHECKS;
@@ -194,6 +195,7 @@ export class GarbagePacer {
     const isQuiet = !isActive || this.#isLoadLight;
     if (isQuiet && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes);
     this.#releaseAfterBusyPeriod(delayMs);
+    this.#releaseAfterShrinking(objectBytes, delayMs);
     return delayMs;
   }
 
@@ -231,13 +233,12 @@ export class GarbagePacer {
     this.#oldBufferBytes = Number.POSITIVE_INFINITY;
   }
 
-  #releaseAfterShrinking(objectBytes: number, isNearlyFull: boolean): void {
-    const oldBytes = Math.min(this.#oldObjectBytes, objectBytes);
-    if (isNearlyFull) this.#fullObjectBytes = Math.max(this.#fullObjectBytes, oldBytes);
-
+  #releaseAfterShrinking(objectBytes: number, elapsedMs: number): void {
+    this.#sinceReleaseMs += elapsedMs;
     const hasShrunk = this.#fullObjectBytes >= PACED_BYTES_MIN && objectBytes <= this.#fullObjectBytes / 2;
-    if (!hasShrunk) return;
+    if (!hasShrunk || this.#sinceReleaseMs < FULL_INTERVAL_MS) return;
 
+    this.#sinceReleaseMs = 0;
     this.#fullObjectBytes = 0;
     void this.#heap.releaseMemory();
   }
