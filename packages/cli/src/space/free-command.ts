@@ -30,6 +30,8 @@ import {
 import { nameText, reportText, tableText, voterJson, voterText } from "./usage-report.ts";
 
 const POLL_MS = 100;
+/** A voter that has no leader for this long is taken to be cut off from its peers. An election is over sooner. */
+const CUT_OFF_MS = 5000;
 /**
  * How long to keep polling a member that is low on disk space. The time is measured from when the member's database
  * last shrank. If the member has nothing left to reclaim, MEASURING_MS applies instead.
@@ -162,12 +164,14 @@ async function reclaimSpace(
   // One voter at a time, because an etcd member serves no requests while it is being defragmented.
   for (const voter of await votersOf(session)) voters.push(await awaitReclaim(session, voter, revision, printLine));
 
-  for (const { name, state } of voters) {
-    if (state === null || hasLeader(state)) continue;
+  // If no voter has a leader, none is cut off from a working cluster.
+  const isLed = voters.some(({ state }) => state !== null && hasLeader(state));
+  const cutOff = voters.filter(({ state }) => isLed && state !== null && !hasLeader(state));
+  for (const { name } of cutOff) {
     printLine(`${nameText(Buffer.from(name))} has no leader, so it is not checked. It compacts when it has caught up.`);
   }
 
-  const reachable = voters.flatMap(({ state }) => state ?? []).filter(hasLeader);
+  const reachable = voters.filter((voter) => !cutOff.includes(voter)).flatMap(({ state }) => state ?? []);
   const { alarms } = await session.call(methods.alarm, { action: AlarmAction.GET });
   const raised = alarms.filter(({ alarm }) => alarm === AlarmType.NOSPACE);
   if (raised.length > 0 && reachable.some(({ usage }) => usage?.hasRoom === false))
@@ -230,7 +234,10 @@ function deadlineOf(session: Session): number {
   return performance.now() + limitMs;
 }
 
-/** Polls a member until it has finished the compaction at `revision`, or until `untilMs`. Returns its last status. */
+/**
+ * Polls a member until it has finished the compaction at `revision`, or is cut off and so does not begin it, or until
+ * `untilMs`. Returns its last status.
+ */
 async function untilCompacted(
   session: Session,
   first: VoterStatus,
@@ -241,21 +248,20 @@ async function untilCompacted(
   const isCorrupt = first.status.errors.some((text) => corruptionIn(text) !== undefined);
 
   let state: VoterStatus | null = first;
-  while (state !== null && isCompactionPending(state, revision)) {
+  let ledMs = performance.now();
+  while (state?.usage) {
+    if (hasLeader(state)) ledMs = performance.now();
+
+    const { isCompacting, compactRevision } = state.usage;
+    const isCutOff = performance.now() - ledMs > CUT_OFF_MS;
+    const isSettled = isCutOff || (hasLeader(state) && compactRevision >= revision);
+    if (isSettled && !isCompacting) break;
     if (isCorrupt || performance.now() > untilMs) break;
+
     await sleep(POLL_MS);
     state = await voterStatusAt(session, first.endpoint);
   }
   return state;
-}
-
-/** A member without a leader does not begin the compaction, and may be cut off from its peers for long. */
-function isCompactionPending(state: VoterStatus, revision: number): boolean {
-  const { usage } = state;
-  if (usage === null) return false;
-
-  const willBegin = usage.compactRevision < revision && hasLeader(state);
-  return willBegin || usage.isCompacting;
 }
 
 function hasLeader({ status }: VoterStatus): boolean {
