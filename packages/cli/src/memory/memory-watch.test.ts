@@ -66,6 +66,13 @@ test("a command that does not fit exits before the memory is used up, and says w
   assert.match(command.printed, /15 MiB of 256 MiB are left.*nothing was changed\nRun the command outside/);
 });
 
+test("a command exits even if its error cannot be printed", async () => {
+  const command = new Command();
+  command.printError = () => assert.fail("EPIPE");
+  await command.allocate("liveMiB", 1000);
+  assert.ok(command.hasExited);
+});
+
 test("a command is not stopped after the watch has ended", async () => {
   const command = new Command();
   command.watch.end();

@@ -8,6 +8,7 @@
  * Only `require` takes an estimate. Otherwise a command is stopped only if it does not fit. Without such a member the
  * watch does nothing.
  */
+import { nullOnError } from "@quorate/platform";
 import type { FreeMemory } from "@quorate/server/free-memory";
 
 export interface WatchedProcess {
@@ -136,9 +137,10 @@ export class MemoryWatch {
     this.#stopWriting = stop;
   }
 
-  /** From now on, the command is not stopped, because stopping halfway would be worse than a shortage. */
+  /** From now on, the command is not stopped, because stopping halfway would be worse than a shortage. Its garbage goes. */
   end(): void {
     this.#isOver = true;
+    if (this.isActive) this.#process.collectGarbage();
   }
 
   /** Calls `limitGarbage` until `work` has settled, and settles as that does. */
@@ -174,9 +176,10 @@ export class MemoryWatch {
 
     const left = `${mibText(Math.max(0, freeBytes))} of ${mibText(limitBytes)} are left`;
     const outcome = this.#stopWriting === null ? "nothing was changed" : "nothing more is written";
-    this.#process.printError(`Error: not enough memory beside the member (${left}), so ${outcome}\n${this.#advice}\n`);
+    const text = `Error: not enough memory beside the member (${left}), so ${outcome}\n${this.#advice}\n`;
 
     // An exception could be taken for a failure of the work that it interrupts, such as a corrupt backup.
+    nullOnError(() => this.#process.printError(text));
     if (this.#stopWriting === null) this.#process.exitWithError();
     else this.#stopWriting();
   }

@@ -111,6 +111,7 @@ export function readSnapshot(
   const { appliedTerm: term, appliedIndex: index } = state.backend;
   const known = { ...knownOf(state), lastEntry: { term, index } };
   const memberList = owner && cachedMemberListOf({ id: owner.memberId, state });
+  state.release();
   return { path, snapshotPath, roster: memberList, writtenMs: statSync(path).mtimeMs, ...known };
 }
 

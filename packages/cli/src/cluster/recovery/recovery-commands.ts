@@ -1,5 +1,5 @@
 import { writeSync } from "node:fs";
-import { lacksSpace } from "@quorate/platform";
+import { lacksSpace, nullOnError } from "@quorate/platform";
 import { MemoryWatch } from "../../memory/memory-watch.ts";
 import { ownProcess } from "../../memory/own-process.ts";
 import { CONFIRMATION_OPTIONS, CommandFailure, throwAsFailure } from "../confirmation-prompt.ts";
@@ -75,7 +75,7 @@ ${HOW_TO_RUN}`,
 };
 
 const MEMORY_ADVICE =
-  "This command loads all keys and leases once more. Raise the container's memory limit to twice what the member uses, " +
+  "This command loads all keys and leases once more. Raise the container's memory limit to twice what a member with this data uses, " +
   "plus 128 MiB, and run it again.";
 
 async function run(values: OptionValues, names: readonly string[], isRescue: boolean): Promise<number> {
@@ -91,7 +91,8 @@ async function run(values: OptionValues, names: readonly string[], isRescue: boo
 
   // This command writes the recovered data into the running member's directory, for the member to pick up. If a signal
   // interrupts the command, withdraw that data, so that the recovery cannot take effect unexpectedly later.
-  process.once("exit", () => context.recoveryTarget.close());
+  // An error must not undo the exit, which may come in the middle of reading a copy.
+  process.once("exit", () => nullOnError(() => context.recoveryTarget.close()));
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.once(signal, () => process.exit(1));
 
   try {
