@@ -8,8 +8,8 @@ export const FEW_KEYS_MAX = 32;
 const NO_KEYS: readonly string[] = [];
 
 /**
- * Most leases have one key or a few (a lock, a session, a registered service), and a sorted set would take 450 bytes for
- * each of those leases. So the keys are stored in the smallest form that holds them.
+ * Most leases have one key or a few (a lock, a session, a registered service), and a sorted set would take several
+ * hundred bytes for each of those leases. So the keys are stored in the smallest form that holds them.
  */
 export class KeySet implements Ascending {
   /** The only key, or a sorted array that is replaced and never changed, or a set that once had more than a few keys. */

@@ -137,7 +137,7 @@ export class MemoryWatch {
     this.#stopWriting = stop;
   }
 
-  /** From now on, the command is not stopped, because stopping halfway would be worse than a shortage. Its garbage goes. */
+  /** Collects garbage once more, and ends the watch. Call before steps that must not be interrupted. */
   end(): void {
     this.#isOver = true;
     if (this.isActive) this.#process.collectGarbage();

@@ -81,7 +81,7 @@ export interface WriterSetup {
 export interface WriterBatch extends RecordBatch {
   /**
    * The table changes as one section (metadata-tables.ts), because cloning an object for each row takes far more memory.
-   * The old members that the file header names send the rows.
+   * A member of 0.1.0 or early 1.0.0 sends an array of rows.
    */
   readonly changes: Uint8Array | readonly TableChange[];
 }

@@ -6,7 +6,7 @@ import type { V8Heap } from "../system/garbage-collection.ts";
 export interface ServerHooks {
   /** The timers of the process, with which the member shares its wake-ups. Default: the member has its own. */
   readonly timers?: Timers;
-  /** The heap whose collections the process paces. Default: the member has its own handle for it. */
+  /** The heap object with which the process paces garbage collection. Default: the member creates its own. */
   readonly heap?: V8Heap;
   /** Called when the member has had no writes for a while, which is a good moment to release memory. */
   readonly resting?: () => void;

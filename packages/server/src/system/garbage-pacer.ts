@@ -11,7 +11,7 @@
  * - An incremental collection can fall behind a burst of large requests. Before that exhausts a small memory limit, a
  *   full collection blocks the event loop.
  * - A heap that fills most of the memory limit has no room for old garbage or free pages, so both go early.
- * - V8 keeps the pages of dead objects. When a nearly full heap has lost half its objects, buffers get those pages.
+ * - V8 keeps the pages of dead objects. They are released when a nearly full heap has lost half its objects.
  * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
  *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
  * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
