@@ -9,7 +9,7 @@
 import { AlarmAction, AlarmType, CompareResult, CompareTarget, prefixEnd } from "@quorate/api";
 import { CompactedError, NoSpaceError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
-import { blockedCompactionAdvice, corruptionIn } from "@quorate/health";
+import { blockedCompactionAdvice } from "@quorate/health";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
 import { sizeText } from "@quorate/platform/formats";
 import { confirmInSession, sleep, stepLines } from "../cluster/confirmation-prompt.ts";
@@ -18,6 +18,7 @@ import { explained } from "../ctl/command.ts";
 import { withEndpoint } from "../ctl/commands/endpoint.ts";
 import type { Session } from "../ctl/session.ts";
 import { counted } from "../history/output-format.ts";
+import { type PolledVoter, untilCompacted, type WaitResult } from "./compaction-wait.ts";
 import { type Deleted, deleteInParts } from "./delete-in-parts.ts";
 import {
   longCallLimits,
@@ -30,8 +31,6 @@ import {
 import { nameText, reportText, tableText, voterJson, voterText } from "./usage-report.ts";
 
 const POLL_MS = 100;
-/** A voter that has no leader for this long is taken to be cut off from its peers. An election is over sooner. */
-const CUT_OFF_MS = 5000;
 /**
  * How long to keep polling a member that is low on disk space. The time is measured from when the member's database
  * last shrank. If the member has nothing left to reclaim, MEASURING_MS applies instead.
@@ -143,7 +142,8 @@ async function deleteKeys(
 
     // Only a finished compaction makes room for more deletes, and each voter has its own.
     for (const { state } of await votersOf(session)) {
-      if (state?.usage?.limitsDeletes) await untilCompacted(session, state, revision, deadlineOf(session));
+      if (!state?.usage?.limitsDeletes) continue;
+      await untilCompacted(polled(session, state, deadlineOf(session)), state, revision);
     }
   };
   return deleteInParts(session, request, compactSoFar).catch(
@@ -160,18 +160,19 @@ async function reclaimSpace(
   const cluster = await session.connect();
   await compactVoters(session, revision);
   printLine(`Compacted at revision ${revision}.`);
-  const voters: Voter[] = [];
-  // One voter at a time, because an etcd member serves no requests while it is being defragmented.
-  for (const voter of await votersOf(session)) voters.push(await awaitReclaim(session, voter, revision, printLine));
 
-  // If no voter has a leader, none is cut off from a working cluster.
-  const isLed = voters.some(({ state }) => state !== null && hasLeader(state));
-  const cutOff = voters.filter(({ state }) => isLed && state !== null && !hasLeader(state));
-  for (const { name } of cutOff) {
-    printLine(`${nameText(Buffer.from(name))} has no leader, so it is not checked. It compacts when it has caught up.`);
+  const voters: Voter[] = [];
+  const reachable: VoterStatus[] = [];
+  // One voter at a time, because an etcd member serves no requests while it is being defragmented.
+  for (const voter of await votersOf(session)) {
+    const { state, isCutOff } = await awaitReclaim(session, voter, revision, printLine);
+    voters.push({ ...voter, state });
+
+    const name = nameText(Buffer.from(voter.name));
+    if (isCutOff) printLine(`${name} has no leader, so it is not checked. It compacts when it has caught up.`);
+    else if (state !== null) reachable.push(state);
   }
 
-  const reachable = voters.filter((voter) => !cutOff.includes(voter)).flatMap(({ state }) => state ?? []);
   const { alarms } = await session.call(methods.alarm, { action: AlarmAction.GET });
   const raised = alarms.filter(({ alarm }) => alarm === AlarmType.NOSPACE);
   if (raised.length > 0 && reachable.some(({ usage }) => usage?.hasRoom === false))
@@ -211,9 +212,10 @@ async function awaitReclaim(
   voter: Voter,
   revision: number,
   printLine: (text: string) => void,
-): Promise<Voter> {
+): Promise<WaitResult> {
   const { state } = voter;
-  if (state === null) return voter;
+  if (state === null) return { state, isCutOff: false };
+
   const { endpoint } = state;
   if (state.usage === null) {
     await withEndpoint(session, endpoint, async (member) => {
@@ -221,11 +223,14 @@ async function awaitReclaim(
       await member.call(methods.defragment, {}, longCallLimits(session));
     });
     printLine(`Defragmented ${nameText(Buffer.from(voter.name))}.`);
-    return { ...voter, state: await voterStatusAt(session, endpoint) };
+    return { state: await voterStatusAt(session, endpoint), isCutOff: false };
   }
+
   const untilMs = deadlineOf(session);
-  const compacted = await untilCompacted(session, state, revision, untilMs);
-  return { ...voter, state: await withVolumeFreed(session, compacted, untilMs) };
+  const compacted = await untilCompacted(polled(session, state, untilMs), state, revision);
+  if (compacted.isCutOff) return compacted;
+
+  return { state: await withVolumeFreed(session, compacted.state, untilMs), isCutOff: false };
 }
 
 /** Returns the time of `performance.now` at which a wait for a member ends. */
@@ -234,38 +239,17 @@ function deadlineOf(session: Session): number {
   return performance.now() + limitMs;
 }
 
-/**
- * Polls a member until it has finished the compaction at `revision`, or is cut off and so does not begin it, or until
- * `untilMs`. Returns its last status.
- */
-async function untilCompacted(
-  session: Session,
-  first: VoterStatus,
-  revision: number,
-  untilMs: number,
-): Promise<VoterStatus | null> {
-  // A member with a corrupt database does not compact, and reports the corruption in its status errors.
-  const isCorrupt = first.status.errors.some((text) => corruptionIn(text) !== undefined);
-
-  let state: VoterStatus | null = first;
-  let ledMs = performance.now();
-  while (state?.usage) {
-    if (hasLeader(state)) ledMs = performance.now();
-
-    const { isCompacting, compactRevision } = state.usage;
-    const isCutOff = performance.now() - ledMs > CUT_OFF_MS;
-    const isSettled = isCutOff || (hasLeader(state) && compactRevision >= revision);
-    if (isSettled && !isCompacting) break;
-    if (isCorrupt || performance.now() > untilMs) break;
-
-    await sleep(POLL_MS);
-    state = await voterStatusAt(session, first.endpoint);
-  }
-  return state;
-}
-
-function hasLeader({ status }: VoterStatus): boolean {
-  return status.leader !== 0n;
+function polled(session: Session, { endpoint }: VoterStatus, untilMs: number): PolledVoter {
+  return {
+    async nextStatus() {
+      await sleep(POLL_MS);
+      return voterStatusAt(session, endpoint);
+    },
+    async confirmQuorum() {
+      await session.call(methods.memberList, { linearizable: true });
+    },
+    isPastDeadline: () => performance.now() > untilMs,
+  };
 }
 
 /** Polls a member until its volume has enough free space, or until its database stops shrinking. */
