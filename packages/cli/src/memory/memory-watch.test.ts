@@ -80,6 +80,16 @@ test("a command is not stopped after the watch has ended", async () => {
   assert.equal(command.printed, "");
 });
 
+test("the end of a running watch collects the garbage", async () => {
+  const command = new Command();
+  await command.allocate("garbageMiB", 5);
+
+  const running = command.watch.run();
+  command.watch.end();
+  assert.equal(command.garbageMiB, 0);
+  await running;
+});
+
 test("a command without a member is not stopped, nor is a small one beside a full member", async () => {
   const alone = Object.assign(new Command(), { memberMiB: 0 });
   await alone.allocate("liveMiB", 1000);

@@ -91,8 +91,7 @@ async function run(values: OptionValues, names: readonly string[], isRescue: boo
 
   // This command writes the recovered data into the running member's directory, for the member to pick up. If a signal
   // interrupts the command, withdraw that data, so that the recovery cannot take effect unexpectedly later.
-  // An error must not undo the exit, which may come in the middle of reading a copy.
-  process.once("exit", () => nullOnError(() => context.recoveryTarget.close()));
+  process.once("exit", () => closeAtExit(context.recoveryTarget));
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.once(signal, () => process.exit(1));
 
   try {
@@ -107,6 +106,16 @@ async function run(values: OptionValues, names: readonly string[], isRescue: boo
     return 0;
   } finally {
     context.recoveryTarget.close();
+  }
+}
+
+/** Never throws: `process.exit` would pass the error to its caller, which may be reading a copy and take that for corrupt. */
+function closeAtExit(target: { close(): void }): void {
+  try {
+    target.close();
+  } catch (error) {
+    const risk = "If the member was offered the recovered data already, the recovery may still take effect";
+    nullOnError(() => writeSync(2, `Warning: could not clean up (${(error as Error).message}). ${risk}.\n`));
   }
 }
 
