@@ -11,7 +11,8 @@
  * - An incremental collection can fall behind a burst of large requests. Before that exhausts a small memory limit, a
  *   full collection blocks the event loop.
  * - A heap that fills most of the memory limit has no room for old garbage or free pages, so both go early.
- * - V8 keeps the pages of dead objects. They are released when a nearly full heap has lost half its objects.
+ * - V8 keeps the pages of dead objects. They are released when a nearly full heap has lost half its objects, at most
+ *   every ten seconds.
  * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
  *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
  * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
@@ -167,6 +168,7 @@ export class GarbagePacer {
     const totalBytes = objectBytes + bufferBytes;
     this.#liveBytes = Math.min(this.#liveBytes, totalBytes);
     const youngBytes = Math.max(objectBytes - this.#oldObjectBytes, bufferBytes - this.#oldBufferBytes);
+
     const isUrgent = bufferBytes - this.#liveBufferBytes >= this.#limitBytes * URGENT_LIMIT_SHARE;
     const isNearlyFull = objectBytes * OBJECT_WEIGHT + bufferBytes >= this.#limitBytes * NEARLY_FULL_LIMIT_SHARE;
     if (isNearlyFull) this.#fullObjectBytes = Math.max(this.#fullObjectBytes, this.#oldObjectBytes);
@@ -179,6 +181,7 @@ export class GarbagePacer {
     } else if (totalBytes >= PACED_BYTES_MIN && youngBytes >= (this.#isBusy ? BUSY_YOUNG_BYTES : YOUNG_BYTES)) {
       this.#collect();
     }
+
     this.#quietChecks = totalBytes - this.#lastTotalBytes > QUIET_BYTES ? 0 : this.#quietChecks + 1;
     this.#lastTotalBytes = totalBytes;
     const isActive = this.#quietChecks < QUIET_CHECKS;
