@@ -11,7 +11,7 @@ export const CUT_OFF_POLLS = 50;
 export interface PolledVoter {
   /** Waits for the poll interval, and returns the voter's status; null if it is unreachable. */
   nextStatus(): Promise<VoterStatus | null>;
-  /** Resolves when the cluster has answered a linearizable read. Rejects with StoreError. */
+  /** Resolves when the cluster has answered a linearizable read, which waits out an election. Rejects with StoreError. */
   confirmQuorum(): Promise<void>;
   isPastDeadline(): boolean;
 }
@@ -23,8 +23,8 @@ export interface WaitResult {
 }
 
 /**
- * Polls a voter whose status was `first` until it has a leader and has finished the compaction at `revision`, is cut off or
- * unreachable, or the deadline has passed. Rejects with StoreError if the cluster has lost its quorum.
+ * Polls a voter whose status was `first` until it is cut off or unreachable, or until it has a leader and either the
+ * compaction at `revision` has finished or the deadline has passed. Rejects with StoreError if the quorum is lost.
  */
 export async function untilCompacted(voter: PolledVoter, first: VoterStatus, revision: number): Promise<WaitResult> {
   // A member with a corrupt database does not compact, and reports the corruption in its status errors.
@@ -35,8 +35,8 @@ export async function untilCompacted(voter: PolledVoter, first: VoterStatus, rev
   while (state?.usage) {
     const hasLeader = state.status.leader !== 0n;
     const hasCompacted = state.usage.compactRevision >= revision && !state.usage.isCompacting;
-    if (hasLeader && (hasCompacted || isCorrupt)) break;
-    if (voter.isPastDeadline()) break;
+    // Without a leader, the polls go on beyond the deadline, so that a short timeout still recognizes a cut-off voter.
+    if (hasLeader && (hasCompacted || isCorrupt || voter.isPastDeadline())) break;
 
     leaderlessPolls = hasLeader ? 0 : leaderlessPolls + 1;
     if (leaderlessPolls > CUT_OFF_POLLS) return { state, isCutOff: true };

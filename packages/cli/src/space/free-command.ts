@@ -246,7 +246,7 @@ function polled(session: Session, { endpoint }: VoterStatus, untilMs: number): P
       return voterStatusAt(session, endpoint);
     },
     async confirmQuorum() {
-      await session.call(methods.memberList, { linearizable: true });
+      await session.call(methods.memberList, { linearizable: true }, longCallLimits(session));
     },
     isPastDeadline: () => performance.now() > untilMs,
   };
