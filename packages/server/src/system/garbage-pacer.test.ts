@@ -221,6 +221,7 @@ test("the pages of objects are released once when a nearly full heap has lost ha
   assert.equal(releasesIn(256, 80, 60, 41), 0);
   assert.equal(releasesIn(256, 80, 60, 40, 15), 1);
   assert.equal(releasesIn(256, 80, 40, 80, 80, 40, 80, 80, 40), 1);
+  assert.equal(releasesIn(256, 80, 40, 80, 80, ...Array(50).fill(40)), 1, "not again after eight seconds");
   assert.equal(releasesIn(256, 80, 40, 80, 80, ...Array(100).fill(40)), 2, "again after ten seconds");
   assert.equal(releasesIn(256, 20, 80, 20), 0, "a burst of young objects");
   assert.equal(releasesIn(16_384, 80, 60, 40, 15), 0);

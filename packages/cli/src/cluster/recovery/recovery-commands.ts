@@ -109,12 +109,16 @@ async function run(values: OptionValues, names: readonly string[], isRescue: boo
   }
 }
 
-/** Never throws: `process.exit` would pass the error to its caller, which may be reading a copy and take that for corrupt. */
+/**
+ * Never throws. `process.exit` would pass the error to its caller, which may be reading a copy, and would report the copy as
+ * corrupt.
+ */
 function closeAtExit(target: { close(): void }): void {
   try {
     target.close();
   } catch (error) {
-    const risk = "If the member was offered the recovered data already, the recovery may still take effect";
+    const risk =
+      'If recovered data is left, the member may still switch to it; "quorate cluster status" shows the result';
     nullOnError(() => writeSync(2, `Warning: could not clean up (${(error as Error).message}). ${risk}.\n`));
   }
 }
