@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type ClusterMember, withCluster } from "../harness/cluster.ts";
 import { NamespacedNetwork, withoutNamespaces } from "../harness/network.ts";
-import { MAIN, NODE, RunningCommand, sleep, until } from "../harness/processes.ts";
+import { MAIN, NODE, RunningCommand, runQuorate, sleep, until } from "../harness/processes.ts";
 
 const OPTIONS = { skip: withoutNamespaces(), timeout: 120_000 };
 /** Longer than the default of --command-timeout. */
@@ -64,3 +64,28 @@ test("it waits out a long election among the other voters", OPTIONS, () =>
     network.reconnect(follower.host, leader.host);
   }),
 );
+
+test("it advises no further delete because of a voter that has not compacted yet", OPTIONS, async () => {
+  const network = new NamespacedNetwork();
+  // The isolated voter names its leader until its election timeout, and so only seems to lag.
+  const flags = ["--election-timeout=15000", "--quota-backend-bytes=4000000", "--auto-disarm-nospace=false"];
+  await withCluster({ size: 3, network, flags }, async (cluster) => {
+    const leader = await cluster.leader();
+    const lagging = await cluster.follower();
+    await assert.rejects(async () => {
+      for (let i = 0; i < 1000; i++) await leader.calls.put(`logs/${i}`, "x".repeat(100_000));
+    }, /database space exceeded/);
+    await until("the follower is full too", async () => (await lagging.status()).errors.length > 0);
+
+    const free = (...args: string[]) =>
+      runQuorate(["space", "free", ...args, "--yes", `--endpoints=${leader.clientUrl}`]);
+    for (const other of cluster.members) if (other !== lagging) network.cutBothWays(lagging.host, other.host);
+    const { code, stderr } = await free("logs/", "--command-timeout=2s");
+    assert.match(stderr, new RegExp(`${lagging.name} has not finished the compaction.*"quorate space free --history"`));
+    assert.equal(code, 1);
+
+    network.heal();
+    const resumed = await free("--history");
+    assert.match(resumed.stdout, /Writes work/, resumed.stderr);
+  });
+});

@@ -70,6 +70,7 @@ test("a voter that loses its leader after its compaction is cut off too", async 
 test("a corrupt voter, which does not compact, is not awaited", async () => {
   const corrupt = status({ errors: ["this member's database is damaged at revision 2"] });
   assert.equal((await waitFor(corrupt, [COMPACTED])).state, corrupt);
+  assert.equal((await waitFor(LAGGING, [corrupt, COMPACTED])).state, corrupt);
 });
 
 test("a voter that becomes unreachable ends the wait", async () => {

@@ -1,4 +1,5 @@
 /** Waits for one voter to finish a compaction, and recognizes a voter that cannot, because it is cut off from its peers. */
+import type { SpaceUsageResponse } from "@quorate/api/messages";
 import { corruptionIn } from "@quorate/health";
 import type { VoterStatus } from "./member-usage.ts";
 
@@ -11,7 +12,7 @@ export const CUT_OFF_POLLS = 50;
 export interface PolledVoter {
   /** Waits for the poll interval, and returns the voter's status; null if it is unreachable. */
   nextStatus(): Promise<VoterStatus | null>;
-  /** Resolves when the cluster has answered a linearizable read, which waits out an election. Rejects with StoreError. */
+  /** Resolves when the cluster has answered a linearizable read. Rejects with StoreError if none comes in time. */
   confirmQuorum(): Promise<void>;
   isPastDeadline(): boolean;
 }
@@ -27,16 +28,14 @@ export interface WaitResult {
  * compaction at `revision` has finished or the deadline has passed. Rejects with StoreError if the quorum is lost.
  */
 export async function untilCompacted(voter: PolledVoter, first: VoterStatus, revision: number): Promise<WaitResult> {
-  // A member with a corrupt database does not compact, and reports the corruption in its status errors.
-  const isCorrupt = first.status.errors.some((text) => corruptionIn(text) !== undefined);
-
   let state: VoterStatus | null = first;
   let leaderlessPolls = 0;
   while (state?.usage) {
     const hasLeader = state.status.leader !== 0n;
-    const hasCompacted = state.usage.compactRevision >= revision && !state.usage.isCompacting;
+    // A member with a corrupt database does not compact, and reports the corruption in its status errors.
+    const isCorrupt = state.status.errors.some((text) => corruptionIn(text) !== undefined);
     // Without a leader, the polls go on beyond the deadline, so that a short timeout still recognizes a cut-off voter.
-    if (hasLeader && (hasCompacted || isCorrupt || voter.isPastDeadline())) break;
+    if (hasLeader && (hasCompacted(state.usage, revision) || isCorrupt || voter.isPastDeadline())) break;
 
     leaderlessPolls = hasLeader ? 0 : leaderlessPolls + 1;
     if (leaderlessPolls > CUT_OFF_POLLS) return { state, isCutOff: true };
@@ -45,4 +44,14 @@ export async function untilCompacted(voter: PolledVoter, first: VoterStatus, rev
     state = await voter.nextStatus();
   }
   return { state, isCutOff: false };
+}
+
+/** True if a voter has a leader and no room, but may gain room from its unfinished compaction at `revision`. */
+export function mayGainRoom(state: VoterStatus | null, revision: number): boolean {
+  if (!state?.usage || state.status.leader === 0n) return false;
+  return !state.usage.hasRoom && !hasCompacted(state.usage, revision);
+}
+
+function hasCompacted(usage: SpaceUsageResponse, revision: number): boolean {
+  return usage.compactRevision >= revision && !usage.isCompacting;
 }

@@ -18,7 +18,7 @@ import { explained } from "../ctl/command.ts";
 import { withEndpoint } from "../ctl/commands/endpoint.ts";
 import type { Session } from "../ctl/session.ts";
 import { counted } from "../history/output-format.ts";
-import { type PolledVoter, untilCompacted, type WaitResult } from "./compaction-wait.ts";
+import { mayGainRoom, type PolledVoter, untilCompacted, type WaitResult } from "./compaction-wait.ts";
 import { type Deleted, deleteInParts } from "./delete-in-parts.ts";
 import {
   longCallLimits,
@@ -69,24 +69,38 @@ export async function free(session: Session, prefix: Uint8Array | null, sinceMs:
   for (const voter of voters) printLine(`  ${voterText(voter)}`);
   end({ isDone: true, keyCount, compactRevision: revision, writesWork, members: voters.map(voterJson) });
   if (writesWork) return printLine("Writes work.");
+
   const left = await usageByPrefix(session, NO_BYTES, sinceMs);
   if (left !== null) printLine(`\n${reportText(left, sinceMs)}`);
+  throw new CommandError(EXIT.error, `writes are still rejected: ${rejectionAdvice(voters, revision)}`);
+}
+
+/** Returns why writes are still rejected after the compaction at `revision`, and what to do about it. */
+function rejectionAdvice(voters: readonly Voter[], revision: number): string {
   const blocked = voters.find(({ state }) => isCompactionBlocked(state));
   if (blocked !== undefined) {
     const full = `the volume of ${nameText(Buffer.from(blocked.name))} is full`;
-    const advice = blockedCompactionAdvice(blocked.state!.usage!.compactionMissingBytes);
-    throw new CommandError(EXIT.error, `writes are still rejected: ${full}. ${advice}`);
+    return `${full}. ${blockedCompactionAdvice(blocked.state!.usage!.compactionMissingBytes)}`;
   }
+
+  // This voter's usage is outdated, so it is no reason to delete more keys.
+  const compacting = voters.find(({ state }) => mayGainRoom(state, revision));
+  if (compacting !== undefined) {
+    const unfinished = `${nameText(Buffer.from(compacting.name))} has not finished the compaction`;
+    return `${unfinished}. Check it with "quorate cluster status". ${RESUME_HINT}`;
+  }
+
   const lowOnDisk = voters.find(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
   if (lowOnDisk !== undefined) {
     const needs = `${sizeText(lowOnDisk.state!.usage!.volumeMissingBytes)} more have to be free on the volume of ${nameText(Buffer.from(lowOnDisk.name))}`;
     const remedy =
       'Enlarge it, delete files of other programs there, or free a prefix; "quorate cluster status" says which helps';
-    throw new CommandError(EXIT.error, `writes are still rejected: ${needs}. ${remedy}`);
+    return `${needs}. ${remedy}`;
   }
-  const advice =
+
+  const remedy =
     'Free another prefix, or start the members with a larger --quota-backend-bytes, or more memory if "quorate cluster status" says so';
-  throw new CommandError(EXIT.error, `writes are still rejected: a tenth of the quota has to be free. ${advice}`);
+  return `a tenth of the quota has to be free. ${remedy}`;
 }
 
 /**
