@@ -68,10 +68,11 @@ test("it waits out a long election among the other voters", OPTIONS, () =>
 test("it advises no further delete because of a voter that has not compacted yet", OPTIONS, async () => {
   const network = new NamespacedNetwork();
   // The isolated voter names its leader until its election timeout, and so only seems to lag.
-  const flags = ["--election-timeout=15000", "--quota-backend-bytes=4000000", "--auto-disarm-nospace=false"];
+  const flags = ["--election-timeout=30000", "--quota-backend-bytes=4000000", "--auto-disarm-nospace=false"];
   await withCluster({ size: 3, network, flags }, async (cluster) => {
     const leader = await cluster.leader();
     const lagging = await cluster.follower();
+    await leader.calls.put("tmp/1", "x");
     await assert.rejects(async () => {
       for (let i = 0; i < 1000; i++) await leader.calls.put(`logs/${i}`, "x".repeat(100_000));
     }, /database space exceeded/);
@@ -80,7 +81,10 @@ test("it advises no further delete because of a voter that has not compacted yet
     const free = (...args: string[]) =>
       runQuorate(["space", "free", ...args, "--yes", `--endpoints=${leader.clientUrl}`]);
     for (const other of cluster.members) if (other !== lagging) network.cutBothWays(lagging.host, other.host);
-    const { code, stderr } = await free("logs/", "--command-timeout=2s");
+    const tooLittle = await free("tmp/", "--command-timeout=5s");
+    assert.match(tooLittle.stderr, /Free another prefix/, "the other voters have compacted, and are still full");
+
+    const { code, stderr } = await free("logs/", "--command-timeout=5s");
     assert.match(stderr, new RegExp(`${lagging.name} has not finished the compaction.*"quorate space free --history"`));
     assert.equal(code, 1);
 

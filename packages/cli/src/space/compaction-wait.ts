@@ -1,5 +1,4 @@
 /** Waits for one voter to finish a compaction, and recognizes a voter that cannot, because it is cut off from its peers. */
-import type { SpaceUsageResponse } from "@quorate/api/messages";
 import { corruptionIn } from "@quorate/health";
 import type { VoterStatus } from "./member-usage.ts";
 
@@ -35,7 +34,7 @@ export async function untilCompacted(voter: PolledVoter, first: VoterStatus, rev
     // A member with a corrupt database does not compact, and reports the corruption in its status errors.
     const isCorrupt = state.status.errors.some((text) => corruptionIn(text) !== undefined);
     // Without a leader, the polls go on beyond the deadline, so that a short timeout still recognizes a cut-off voter.
-    if (hasLeader && (hasCompacted(state.usage, revision) || isCorrupt || voter.isPastDeadline())) break;
+    if (hasLeader && (hasCompacted(state, revision) || isCorrupt || voter.isPastDeadline())) break;
 
     leaderlessPolls = hasLeader ? 0 : leaderlessPolls + 1;
     if (leaderlessPolls > CUT_OFF_POLLS) return { state, isCutOff: true };
@@ -46,12 +45,8 @@ export async function untilCompacted(voter: PolledVoter, first: VoterStatus, rev
   return { state, isCutOff: false };
 }
 
-/** True if a voter has a leader and no room, but may gain room from its unfinished compaction at `revision`. */
-export function mayGainRoom(state: VoterStatus | null, revision: number): boolean {
-  if (!state?.usage || state.status.leader === 0n) return false;
-  return !state.usage.hasRoom && !hasCompacted(state.usage, revision);
-}
-
-function hasCompacted(usage: SpaceUsageResponse, revision: number): boolean {
-  return usage.compactRevision >= revision && !usage.isCompacting;
+/** True if a voter reports that it has finished the compaction at `revision`. Until then, its usage is outdated. */
+export function hasCompacted(state: VoterStatus | null, revision: number): boolean {
+  if (!state?.usage) return false;
+  return state.usage.compactRevision >= revision && !state.usage.isCompacting;
 }

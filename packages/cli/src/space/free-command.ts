@@ -18,7 +18,7 @@ import { explained } from "../ctl/command.ts";
 import { withEndpoint } from "../ctl/commands/endpoint.ts";
 import type { Session } from "../ctl/session.ts";
 import { counted } from "../history/output-format.ts";
-import { mayGainRoom, type PolledVoter, untilCompacted, type WaitResult } from "./compaction-wait.ts";
+import { hasCompacted, type PolledVoter, untilCompacted, type WaitResult } from "./compaction-wait.ts";
 import { type Deleted, deleteInParts } from "./delete-in-parts.ts";
 import {
   longCallLimits,
@@ -83,14 +83,16 @@ function rejectionAdvice(voters: readonly Voter[], revision: number): string {
     return `${full}. ${blockedCompactionAdvice(blocked.state!.usage!.compactionMissingBytes)}`;
   }
 
-  // This voter's usage is outdated, so it is no reason to delete more keys.
-  const compacting = voters.find(({ state }) => mayGainRoom(state, revision));
-  if (compacting !== undefined) {
-    const unfinished = `${nameText(Buffer.from(compacting.name))} has not finished the compaction`;
-    return `${unfinished}. Check it with "quorate cluster status". ${RESUME_HINT}`;
+  // Only the usage of a voter that has compacted is a reason to delete more keys.
+  const compacted = voters.filter(({ state }) => hasCompacted(state, revision));
+  const isFull = ({ state }: Voter): boolean => state?.usage?.hasRoom === false;
+  const fullWithLeader = voters.find((voter) => isFull(voter) && voter.state!.status.leader !== 0n);
+  if (fullWithLeader !== undefined && !compacted.some(isFull)) {
+    const unfinished = `${nameText(Buffer.from(fullWithLeader.name))} has not finished the compaction`;
+    return `${unfinished}. "quorate cluster status" says whether it lags or needs a repair. Afterward, ${RESUME_HINT}`;
   }
 
-  const lowOnDisk = voters.find(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
+  const lowOnDisk = compacted.find(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
   if (lowOnDisk !== undefined) {
     const needs = `${sizeText(lowOnDisk.state!.usage!.volumeMissingBytes)} more have to be free on the volume of ${nameText(Buffer.from(lowOnDisk.name))}`;
     const remedy =
