@@ -83,6 +83,15 @@ function rejectionAdvice(voters: readonly Voter[], revision: number): string {
     return `${full}. ${blockedCompactionAdvice(blocked.state!.usage!.compactionMissingBytes)}`;
   }
 
+  // This comes before the check of the compaction, because a voter with a full volume may not even receive it.
+  const lowOnDisk = voters.find(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
+  if (lowOnDisk !== undefined) {
+    const needs = `${sizeText(lowOnDisk.state!.usage!.volumeMissingBytes)} more have to be free on the volume of ${nameText(Buffer.from(lowOnDisk.name))}`;
+    const remedy =
+      'Enlarge it, delete files of other programs there, or free a prefix; "quorate cluster status" says which helps';
+    return `${needs}. ${remedy}`;
+  }
+
   // Only the usage of a voter that has compacted is a reason to delete more keys.
   const compacted = voters.filter(({ state }) => hasCompacted(state, revision));
   const isFull = ({ state }: Voter): boolean => state?.usage?.hasRoom === false;
@@ -90,14 +99,6 @@ function rejectionAdvice(voters: readonly Voter[], revision: number): string {
   if (fullWithLeader !== undefined && !compacted.some(isFull)) {
     const unfinished = `${nameText(Buffer.from(fullWithLeader.name))} has not finished the compaction`;
     return `${unfinished}. "quorate cluster status" says whether it lags or needs a repair. Afterward, ${RESUME_HINT}`;
-  }
-
-  const lowOnDisk = compacted.find(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
-  if (lowOnDisk !== undefined) {
-    const needs = `${sizeText(lowOnDisk.state!.usage!.volumeMissingBytes)} more have to be free on the volume of ${nameText(Buffer.from(lowOnDisk.name))}`;
-    const remedy =
-      'Enlarge it, delete files of other programs there, or free a prefix; "quorate cluster status" says which helps';
-    return `${needs}. ${remedy}`;
   }
 
   const remedy =
