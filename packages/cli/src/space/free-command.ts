@@ -92,7 +92,8 @@ function rejectionAdvice(voters: readonly Voter[], revision: number): string {
     return `${needs}. ${remedy}`;
   }
 
-  // Only the usage of a voter that has compacted is a reason to delete more keys.
+  // The quota is a reason to delete more keys only if a voter is still full after its compaction. A voter without a
+  // leader is cut off, and has been reported as not checked.
   const compacted = voters.filter(({ state }) => hasCompacted(state, revision));
   const isFull = ({ state }: Voter): boolean => state?.usage?.hasRoom === false;
   const fullWithLeader = voters.find((voter) => isFull(voter) && voter.state!.status.leader !== 0n);
