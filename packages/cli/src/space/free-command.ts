@@ -9,7 +9,6 @@
 import { AlarmAction, AlarmType, CompareResult, CompareTarget, prefixEnd } from "@quorate/api";
 import { CompactedError, NoSpaceError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
-import { blockedCompactionAdvice } from "@quorate/health";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
 import { sizeText } from "@quorate/platform/formats";
 import { confirmInSession, sleep, stepLines } from "../cluster/confirmation-prompt.ts";
@@ -18,7 +17,7 @@ import { explained } from "../ctl/command.ts";
 import { withEndpoint } from "../ctl/commands/endpoint.ts";
 import type { Session } from "../ctl/session.ts";
 import { counted } from "../history/output-format.ts";
-import { hasCompacted, type PolledVoter, untilCompacted, type WaitResult } from "./compaction-wait.ts";
+import { type PolledVoter, untilCompacted, type WaitResult } from "./compaction-wait.ts";
 import { type Deleted, deleteInParts } from "./delete-in-parts.ts";
 import {
   longCallLimits,
@@ -28,6 +27,7 @@ import {
   voterStatusAt,
   votersOf,
 } from "./member-usage.ts";
+import { isCompactionBlocked, RESUME_HINT, rejectionAdvice } from "./rejection-advice.ts";
 import { nameText, reportText, tableText, voterJson, voterText } from "./usage-report.ts";
 
 const POLL_MS = 100;
@@ -42,7 +42,6 @@ const MEASURING_MS = 2500;
  * applied the disarm yet, or might still use an outdated figure for its free space.
  */
 const SETTLING_MS = 2000;
-const RESUME_HINT = '"quorate space free --history" continues without deleting keys';
 
 /**
  * Frees space. `prefix` is the non-empty prefix to delete, or null to free only the history. The printed usage tables
@@ -73,38 +72,6 @@ export async function free(session: Session, prefix: Uint8Array | null, sinceMs:
   const left = await usageByPrefix(session, NO_BYTES, sinceMs);
   if (left !== null) printLine(`\n${reportText(left, sinceMs)}`);
   throw new CommandError(EXIT.error, `writes are still rejected: ${rejectionAdvice(voters, revision)}`);
-}
-
-/** Returns why writes are still rejected after the compaction at `revision`, and what to do about it. */
-function rejectionAdvice(voters: readonly Voter[], revision: number): string {
-  const blocked = voters.find(({ state }) => isCompactionBlocked(state));
-  if (blocked !== undefined) {
-    const full = `the volume of ${nameText(Buffer.from(blocked.name))} is full`;
-    return `${full}. ${blockedCompactionAdvice(blocked.state!.usage!.compactionMissingBytes)}`;
-  }
-
-  // This comes before the check of the compaction, because a voter with a full volume may not even receive it.
-  const lowOnDisk = voters.find(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
-  if (lowOnDisk !== undefined) {
-    const needs = `${sizeText(lowOnDisk.state!.usage!.volumeMissingBytes)} more have to be free on the volume of ${nameText(Buffer.from(lowOnDisk.name))}`;
-    const remedy =
-      'Enlarge it, delete files of other programs there, or free a prefix; "quorate cluster status" says which helps';
-    return `${needs}. ${remedy}`;
-  }
-
-  // The quota is a reason to delete more keys only if a voter is still full after its compaction. A voter without a
-  // leader is cut off, and has been reported as not checked.
-  const compacted = voters.filter(({ state }) => hasCompacted(state, revision));
-  const isFull = ({ state }: Voter): boolean => state?.usage?.hasRoom === false;
-  const fullWithLeader = voters.find((voter) => isFull(voter) && voter.state!.status.leader !== 0n);
-  if (fullWithLeader !== undefined && !compacted.some(isFull)) {
-    const unfinished = `${nameText(Buffer.from(fullWithLeader.name))} has not finished the compaction`;
-    return `${unfinished}. "quorate cluster status" says whether it lags or needs a repair. Afterward, ${RESUME_HINT}`;
-  }
-
-  const remedy =
-    'Free another prefix, or start the members with a larger --quota-backend-bytes, or more memory if "quorate cluster status" says so';
-  return `a tenth of the quota has to be free. ${remedy}`;
 }
 
 /**
@@ -290,11 +257,6 @@ async function withVolumeFreed(
     if (hasShrunk || (isBlocked && !isCompactionBlocked(state))) changedMs = performance.now();
   }
   return state;
-}
-
-/** True if the member's last attempt to commit a compaction found its volume full. */
-function isCompactionBlocked(state: VoterStatus | null): boolean {
-  return (state?.usage?.compactionMissingBytes ?? 0) > 0;
 }
 
 const PROBED_KEY = Buffer.from("health");
