@@ -6,7 +6,9 @@ import { rejectionAdvice } from "./rejection-advice.ts";
 const REVISION = 9;
 const MEGABYTE = 1e6;
 const FULL = { hasRoom: false };
+const LOW_ON_DISK = { ...FULL, volumeMissingBytes: 5 * MEGABYTE };
 const LAGGING = { compactRevision: 0 };
+const CUT_OFF = { ...LAGGING, leader: 0n };
 
 /** Returns a voter that has a leader, has compacted and has room, except for what `differences` says. */
 function voter(name: string, { leader = 1n, ...differences }: Record<string, unknown> = {}): Voter {
@@ -19,6 +21,10 @@ function voter(name: string, { leader = 1n, ...differences }: Record<string, unk
     ...differences,
   };
   return { name, state: { status: { leader }, usage } } as unknown as Voter;
+}
+
+function unreachable(name: string): Voter {
+  return { id: 1n, name, state: null };
 }
 
 function adviceFor(...voters: Voter[]): string {
@@ -38,20 +44,48 @@ test("a full voter that has not finished its compaction is no reason to delete k
   }
 });
 
-test("a full volume is named even if its voter has not received the compaction, because waiting may not help", () => {
-  const advice = adviceFor(voter("a"), voter("b", { ...FULL, ...LAGGING, volumeMissingBytes: 5 * MEGABYTE }));
-  assert.match(advice, /more have to be free on the volume of b\./);
+test("a voter that is low on disk space after its compaction is named with what it lacks", () => {
+  const advice = adviceFor(voter("a", { ...LOW_ON_DISK, ...LAGGING }), voter("b", LOW_ON_DISK));
+  assert.match(advice, /^5(\.0)? MB more have to be free on the volume of b\. Enlarge it, .* or free a prefix/);
+});
+
+test("the full volume of a voter that has not compacted is named, and is no reason to delete keys", () => {
+  const advice = adviceFor(voter("a"), voter("b", { ...LOW_ON_DISK, ...LAGGING }));
+  assert.match(advice, /more have to be free on the volume of b\..*Enlarge the volume.*--history/);
+  assert.doesNotMatch(advice, /prefix/);
 });
 
 test("a volume that is too full for the compaction is named before one that is only low on space", () => {
-  const low = { ...FULL, volumeMissingBytes: 5 * MEGABYTE };
-  const advice = adviceFor(voter("a", low), voter("b", { ...low, compactionMissingBytes: MEGABYTE }));
-  assert.match(advice, /^the volume of b is full/);
+  const advice = adviceFor(
+    voter("a", LOW_ON_DISK),
+    voter("b", { ...LOW_ON_DISK, compactionMissingBytes: 2 * MEGABYTE }),
+  );
+  assert.match(advice, /^the volume of b is full\..* 2(\.0)? MB/);
+});
+
+test("the volume of a cut-off voter does not hide that the others are over their quota", () => {
+  const advice = adviceFor(voter("a", { ...LOW_ON_DISK, ...CUT_OFF }), voter("b", FULL), voter("c", FULL));
+  assert.match(advice, /^a tenth of the quota/);
 });
 
 test("an unreachable or cut-off voter is not named in place of one that lags", () => {
-  const unreachable = { id: 1n, name: "a", state: null };
-  const cutOff = voter("b", { ...FULL, ...LAGGING, leader: 0n });
-  const advice = adviceFor(unreachable, cutOff, voter("c", { ...FULL, ...LAGGING }));
+  const advice = adviceFor(unreachable("a"), voter("b", { ...FULL, ...CUT_OFF }), voter("c", { ...FULL, ...LAGGING }));
   assert.match(advice, /^c has not finished the compaction/);
+});
+
+test("voters that could not be checked are named, and are no reason to delete keys", () => {
+  const advice = adviceFor(unreachable("a"), voter("b", { ...FULL, ...CUT_OFF }), voter("c"));
+  assert.match(advice, /^a, b could not be checked/);
+  assert.doesNotMatch(advice, /prefix/);
+});
+
+test("no delete is advised while every voter reports room", () => {
+  const advice = adviceFor(voter("a"), voter("b"));
+  assert.match(advice, /^no voter says that it is full/);
+  assert.doesNotMatch(advice, /prefix/);
+});
+
+test("a defragmented etcd member, which reports no usage, is taken for the full one", () => {
+  const etcd = { name: "b", state: { status: { leader: 1n }, usage: null } } as unknown as Voter;
+  assert.match(adviceFor(voter("a"), etcd), /Free another prefix/);
 });

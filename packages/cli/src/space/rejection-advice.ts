@@ -7,39 +7,79 @@ import { nameText } from "./usage-report.ts";
 
 export const RESUME_HINT = '"quorate space free --history" continues without deleting keys';
 
-/** Returns why writes are still rejected after the compaction at `revision`, and what to do about it. */
+const QUOTA_ADVICE =
+  "a tenth of the quota has to be free. " +
+  'Free another prefix, or start the members with a larger --quota-backend-bytes, or more memory if "quorate cluster status" says so';
+
+/**
+ * Returns why writes are still rejected after the compaction at `revision`, and what to do about it. Only a voter that
+ * has finished that compaction is a reason to delete more keys, because the usage of the others is outdated.
+ */
 export function rejectionAdvice(voters: readonly Voter[], revision: number): string {
   const blocked = voters.find(({ state }) => isCompactionBlocked(state));
   if (blocked !== undefined) {
-    const full = `the volume of ${nameText(Buffer.from(blocked.name))} is full`;
-    return `${full}. ${blockedCompactionAdvice(blocked.state!.usage!.compactionMissingBytes)}`;
+    const remedy = blockedCompactionAdvice(blocked.state!.usage!.compactionMissingBytes);
+    return `the volume of ${nameOf(blocked)} is full. ${remedy}`;
   }
 
-  // This comes before the check of the compaction, because a voter with a full volume may not even receive it.
-  const lowOnDisk = voters.find(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
+  const compacted = voters.filter(({ state }) => hasCompacted(state, revision));
+  const lowOnDisk = compacted.find(isLowOnDisk);
   if (lowOnDisk !== undefined) {
-    const needs = `${sizeText(lowOnDisk.state!.usage!.volumeMissingBytes)} more have to be free on the volume of ${nameText(Buffer.from(lowOnDisk.name))}`;
     const remedy =
       'Enlarge it, delete files of other programs there, or free a prefix; "quorate cluster status" says which helps';
-    return `${needs}. ${remedy}`;
+    return `${missingSpaceText(lowOnDisk)}. ${remedy}`;
   }
+  if (compacted.some(isFull)) return QUOTA_ADVICE;
 
-  // The quota is a reason to delete more keys only if a voter is still full after its compaction. A voter without a
-  // leader is cut off, and has been reported as not checked.
-  const compacted = voters.filter(({ state }) => hasCompacted(state, revision));
-  const isFull = ({ state }: Voter): boolean => state?.usage?.hasRoom === false;
-  const fullWithLeader = voters.find((voter) => isFull(voter) && voter.state!.status.leader !== 0n);
-  if (fullWithLeader !== undefined && !compacted.some(isFull)) {
-    const unfinished = `${nameText(Buffer.from(fullWithLeader.name))} has not finished the compaction`;
-    return `${unfinished}. "quorate cluster status" says whether it lags or needs a repair. Afterward, ${RESUME_HINT}`;
-  }
+  const connected = voters.filter(hasLeader);
+  const lagging = connected.find(isFull);
+  if (lagging !== undefined) return laggingAdvice(lagging);
 
-  const remedy =
-    'Free another prefix, or start the members with a larger --quota-backend-bytes, or more memory if "quorate cluster status" says so';
-  return `a tenth of the quota has to be free. ${remedy}`;
+  // etcd and earlier releases do not say whether they have room. They have been compacted and defragmented by now.
+  const hasVoterWithoutUsage = connected.some(({ state }) => state!.usage === null);
+  if (hasVoterWithoutUsage) return QUOTA_ADVICE;
+
+  const unchecked = voters.filter((voter) => !hasLeader(voter)).map(nameOf);
+  const finding =
+    unchecked.length > 0 ? `${unchecked.join(", ")} could not be checked` : "no voter says that it is full";
+  return `${finding}. Look for the cause with "quorate cluster status". Afterward, ${RESUME_HINT}`;
 }
 
 /** True if the member's last attempt to commit a compaction found its volume full. */
 export function isCompactionBlocked(state: VoterStatus | null): boolean {
   return (state?.usage?.compactionMissingBytes ?? 0) > 0;
+}
+
+/** Returns the advice for a full voter that has a leader, and has not finished the compaction. */
+function laggingAdvice(voter: Voter): string {
+  // A voter with a full volume may not even receive the compaction, so waiting need not help.
+  if (isLowOnDisk(voter)) {
+    const remedy = "It has not finished the compaction. Enlarge the volume, or delete files of other programs there";
+    return `${missingSpaceText(voter)}. ${remedy}. Afterward, ${RESUME_HINT}`;
+  }
+
+  const remedy = '"quorate cluster status" says whether it lags or needs a repair';
+  return `${nameOf(voter)} has not finished the compaction. ${remedy}. Afterward, ${RESUME_HINT}`;
+}
+
+function missingSpaceText(voter: Voter): string {
+  return `${sizeText(voter.state!.usage!.volumeMissingBytes)} more have to be free on the volume of ${nameOf(voter)}`;
+}
+
+/** True if the voter's quota, memory or volume leaves no room for writes. */
+function isFull({ state }: Voter): boolean {
+  return state?.usage?.hasRoom === false;
+}
+
+function isLowOnDisk({ state }: Voter): boolean {
+  return (state?.usage?.volumeMissingBytes ?? 0) > 0;
+}
+
+/** False for a voter that is unreachable, or cut off from its peers. */
+function hasLeader({ state }: Voter): boolean {
+  return state !== null && state.status.leader !== 0n;
+}
+
+function nameOf({ name }: Voter): string {
+  return nameText(Buffer.from(name));
 }
