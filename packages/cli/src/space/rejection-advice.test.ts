@@ -8,7 +8,7 @@ const MEGABYTE = 1e6;
 const FULL = { hasRoom: false };
 const LOW_ON_DISK = { ...FULL, volumeMissingBytes: 5 * MEGABYTE };
 const LAGGING = { compactRevision: 0 };
-const CUT_OFF = { ...LAGGING, leader: 0n };
+const CUT_OFF = { leader: 0n };
 
 /** Returns a voter that has a leader, has compacted and has room, except for what `differences` says. */
 function voter(name: string, { leader = 1n, ...differences }: Record<string, unknown> = {}): Voter {
@@ -25,6 +25,10 @@ function voter(name: string, { leader = 1n, ...differences }: Record<string, unk
 
 function unreachable(name: string): Voter {
   return { id: 1n, name, state: null };
+}
+
+function etcd(name: string, leader = 1n): Voter {
+  return { name, state: { status: { leader }, usage: null } } as unknown as Voter;
 }
 
 function adviceFor(...voters: Voter[]): string {
@@ -51,7 +55,7 @@ test("a voter that is low on disk space after its compaction is named with what 
 
 test("the full volume of a voter that has not compacted is named, and is no reason to delete keys", () => {
   const advice = adviceFor(voter("a"), voter("b", { ...LOW_ON_DISK, ...LAGGING }));
-  assert.match(advice, /more have to be free on the volume of b\..*Enlarge the volume.*--history/);
+  assert.match(advice, /more have to be free on the volume of b\..*cluster status.*--history/);
   assert.doesNotMatch(advice, /prefix/);
 });
 
@@ -85,7 +89,12 @@ test("no delete is advised while every voter reports room", () => {
   assert.doesNotMatch(advice, /prefix/);
 });
 
-test("a defragmented etcd member, which reports no usage, is taken for the full one", () => {
-  const etcd = { name: "b", state: { status: { leader: 1n }, usage: null } } as unknown as Voter;
-  assert.match(adviceFor(voter("a"), etcd), /Free another prefix/);
+test("a defragmented etcd member, which reports no usage, is the full one if all other voters have room", () => {
+  assert.match(adviceFor(voter("a"), etcd("b")), /Free another prefix/);
+});
+
+test("an etcd member is no reason to delete keys while another voter lags or could not be checked", () => {
+  assert.match(adviceFor(etcd("a"), voter("b", { ...FULL, ...LAGGING })), /^b has not finished the compaction/);
+  assert.match(adviceFor(etcd("a"), unreachable("b")), /^b could not be checked/);
+  assert.match(adviceFor(etcd("a"), etcd("b", 0n)), /^b could not be checked/);
 });

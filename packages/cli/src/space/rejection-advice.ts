@@ -10,10 +10,11 @@ export const RESUME_HINT = '"quorate space free --history" continues without del
 const QUOTA_ADVICE =
   "a tenth of the quota has to be free. " +
   'Free another prefix, or start the members with a larger --quota-backend-bytes, or more memory if "quorate cluster status" says so';
+const UNKNOWN_CAUSE_ADVICE = `Look for the cause with "quorate cluster status". Afterward, ${RESUME_HINT}`;
 
 /**
- * Returns why writes are still rejected after the compaction at `revision`, and what to do about it. Only a voter that
- * has finished that compaction is a reason to delete more keys, because the usage of the others is outdated.
+ * Returns why writes are still rejected after the compaction at `revision`, and what to do about it. A voter that has
+ * not finished that compaction, or could not be checked, is no reason to delete more keys.
  */
 export function rejectionAdvice(voters: readonly Voter[], revision: number): string {
   const blocked = voters.find(({ state }) => isCompactionBlocked(state));
@@ -22,7 +23,8 @@ export function rejectionAdvice(voters: readonly Voter[], revision: number): str
     return `the volume of ${nameOf(blocked)} is full. ${remedy}`;
   }
 
-  const compacted = voters.filter(({ state }) => hasCompacted(state, revision));
+  const connected = voters.filter(hasLeader);
+  const compacted = connected.filter(({ state }) => hasCompacted(state, revision));
   const lowOnDisk = compacted.find(isLowOnDisk);
   if (lowOnDisk !== undefined) {
     const remedy =
@@ -31,18 +33,15 @@ export function rejectionAdvice(voters: readonly Voter[], revision: number): str
   }
   if (compacted.some(isFull)) return QUOTA_ADVICE;
 
-  const connected = voters.filter(hasLeader);
   const lagging = connected.find(isFull);
   if (lagging !== undefined) return laggingAdvice(lagging);
 
-  // etcd and earlier releases do not say whether they have room. They have been compacted and defragmented by now.
-  const hasVoterWithoutUsage = connected.some(({ state }) => state!.usage === null);
-  if (hasVoterWithoutUsage) return QUOTA_ADVICE;
-
   const unchecked = voters.filter((voter) => !hasLeader(voter)).map(nameOf);
-  const finding =
-    unchecked.length > 0 ? `${unchecked.join(", ")} could not be checked` : "no voter says that it is full";
-  return `${finding}. Look for the cause with "quorate cluster status". Afterward, ${RESUME_HINT}`;
+  if (unchecked.length > 0) return `${unchecked.join(", ")} could not be checked. ${UNKNOWN_CAUSE_ADVICE}`;
+
+  // etcd and earlier releases do not say whether they have room. They are defragmented, and no other voter is full.
+  const hasVoterWithoutUsage = connected.some(({ state }) => state!.usage === null);
+  return hasVoterWithoutUsage ? QUOTA_ADVICE : `no voter says that it is full. ${UNKNOWN_CAUSE_ADVICE}`;
 }
 
 /** True if the member's last attempt to commit a compaction found its volume full. */
@@ -54,7 +53,8 @@ export function isCompactionBlocked(state: VoterStatus | null): boolean {
 function laggingAdvice(voter: Voter): string {
   // A voter with a full volume may not even receive the compaction, so waiting need not help.
   if (isLowOnDisk(voter)) {
-    const remedy = "It has not finished the compaction. Enlarge the volume, or delete files of other programs there";
+    const remedy =
+      'It has not finished the compaction, so delete no more keys yet. "quorate cluster status" says what limits the volume';
     return `${missingSpaceText(voter)}. ${remedy}. Afterward, ${RESUME_HINT}`;
   }
 
