@@ -5,6 +5,7 @@
  *
  * A row is the highest value in the last of 3.5 retention periods. The clusters of all rounds run at once. RSS includes
  * as many pages of the executable as the kernel happens to keep mapped, so its anonymous part has rows of its own.
+ * Collecting garbage earlier trades CPU time for memory, so the members' mean CPU use has a row too.
  *
  * BENCH_RETENTION_SECONDS=40 is the short form, for experiments. Higher rates would not do, because a member collects
  * its garbage differently under them.
@@ -40,6 +41,8 @@ interface Memory {
 interface Settled {
   readonly busy: Memory;
   readonly others: Memory;
+  /** The mean CPU use of all three members together, over the whole load. */
+  readonly cores: number;
 }
 
 const row = rowsOf(await overlapped(ROUNDS, ROUNDS, measure));
@@ -48,6 +51,7 @@ await row(`${NAME}: RSS of the busy member`, 0.6, ({ busy }) => busy.rssBytes / 
 await row(`${NAME}: RSS of the others`, 0.8, ({ others }) => others.rssBytes / MEGABYTE, " MB", { bound: 130 });
 await row(`${NAME}: anonymous RSS of the busy member`, 0.6, ({ busy }) => busy.anonymousBytes / MEGABYTE, " MB");
 await row(`${NAME}: anonymous RSS of the others`, 0.6, ({ others }) => others.anonymousBytes / MEGABYTE, " MB");
+await row(`${NAME}: CPU`, 0.9, ({ cores }) => cores, " cores");
 
 async function measure(kind: ServerKind, whileIdle: WhileIdle): Promise<Settled> {
   const destination = newDirectory(kind);
@@ -81,7 +85,9 @@ async function backupWriterOf(cluster: MeasuredCluster, destination: string): Pr
   throw new Error("no member stores increments");
 }
 
-async function underLoad({ kind, members }: MeasuredCluster, busy: MeasuredServer): Promise<Settled> {
+async function underLoad(cluster: MeasuredCluster, busy: MeasuredServer): Promise<Settled> {
+  const { kind, members } = cluster;
+  const cpuSecondsBefore = cluster.cpuSeconds();
   const loadMs = PERIODS * RETENTION_MS;
   const endMs = performance.now() + loadMs;
   const writer = new OpenLoop([busy.port], WRITES_PER_SECOND, { isTls: true, next: queueWrites() });
@@ -108,7 +114,8 @@ async function underLoad({ kind, members }: MeasuredCluster, busy: MeasuredServe
   const worker = workerOf(busy);
   if (worker !== null) console.log(`${kind}: the backup's process has ${anonymousMemoryOf(worker)} of anonymous RSS`);
 
-  return { busy: highestOf(ofBusy), others: highestOf(ofOthers) };
+  const cores = (cluster.cpuSeconds() - cpuSecondsBefore) / (loadMs / 1000);
+  return { busy: highestOf(ofBusy), others: highestOf(ofOthers), cores };
 }
 
 function highestOf(samples: readonly Memory[]): Memory {
