@@ -3,7 +3,7 @@
  * a second and deletes the 50 oldest, so that 3 MB are live. The retention is five minutes, and each member is scraped
  * once a second. Quorate also has continuous backup, and the client uses the member that writes it: the busy member.
  *
- * A row is the highest value in the last of 3.5 retention periods. The clusters of all rounds run at once. RSS includes
+ * A memory row is the peak in the last of 3.5 retention periods. The clusters of all rounds run at once. RSS includes
  * as many pages of the executable as the kernel happens to keep mapped, so its anonymous part has rows of its own.
  * Collecting garbage earlier trades CPU time for memory, so the members' mean CPU use has a row too.
  *
