@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
 import { cachedDataVersionTag } from "node:v8";
+import { Worker } from "node:worker_threads";
 import type { Timers } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { paceGarbageCollection, V8Heap, withStartupFlags } from "./garbage-collection.ts";
@@ -37,7 +39,7 @@ test("code that a member caches under load is valid for the next start", () => {
   const heap = new V8Heap();
   heap.expectLoad();
   heap.collectYoung();
-  for (const policy of ["small", "large"] as const) {
+  for (const policy of ["shrinking", "small", "large"] as const) {
     heap.setPolicy(policy);
     const loadedTag = cachedDataVersionTag();
     withStartupFlags(() => assert.equal(cachedDataVersionTag(), startupTag));
@@ -45,10 +47,33 @@ test("code that a member caches under load is valid for the next start", () => {
   }
 });
 
+/** Returns the size of a new thread's young generation, after many of its objects have survived young collections. */
+async function youngBytesAfterSurvivors(): Promise<number> {
+  const program = `
+    const survivors = Array.from({ length: 800_000 }, (_, index) => ({ index }));
+    const young = require("node:v8").getHeapSpaceStatistics().find(({ space_name }) => space_name === "new_space");
+    require("node:worker_threads").parentPort.postMessage([young.space_size, survivors.length]);
+  `;
+  const [[youngBytes]] = await once(new Worker(program, { eval: true, execArgv: [] }), "message");
+  return youngBytes;
+}
+
+const skip = !process.version.startsWith("v24.") && "the policies apply only on Node 24";
+
+test("a young generation does not grow under the small policy, and grows again afterwards", { skip }, async () => {
+  const heap = new V8Heap();
+  heap.setPolicy("small");
+  const smallBytes = await youngBytesAfterSurvivors();
+
+  heap.setPolicy("default");
+  const defaultBytes = await youngBytesAfterSurvivors();
+  assert.ok(defaultBytes >= 2 * smallBytes, `${smallBytes} and ${defaultBytes} bytes`);
+});
+
 test("only the checks of a quiet heap wait for another timer's wake-up, and none follows a cancellation", (t) => {
   const timers = new ManualPlatform();
   const heap = new V8Heap();
-  t.mock.method(heap, "sizes", () => ({ objectBytes: 1, bufferBytes: 1 }));
+  t.mock.method(heap, "sizes", () => ({ objectBytes: 1, bufferBytes: 1, unusedBytes: 0 }));
   const { mock } = t.mock.method(timers as Timers, "after");
 
   const pacing = paceGarbageCollection(heap, 2 ** 30, timers);

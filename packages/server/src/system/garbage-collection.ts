@@ -43,25 +43,33 @@ function setFixedGrowth(isSet: boolean): void {
 }
 
 /** Makes the full collections of all threads' heaps earlier, and lets them return pages. Measured on Node 24 only. */
-function setSmallHeaps(isSet: boolean): void {
+function setShrinking(isSet: boolean): void {
   if (process.version.startsWith("v24.")) setFlagsFromString(`--${isSet ? "" : "no-"}optimize-for-size`);
 }
 
-/** Calls `run` under the V8 flags that the process started with, so that the next start accepts code that it caches. */
-export function withStartupFlags(run: () => void): void {
-  whileUnset(setBufferLimit, () => whileUnset(setFixedGrowth, () => whileUnset(setSmallHeaps, run)));
+/** Keeps the young generations of all threads' heaps from growing, or lets them double. Measured on Node 24 only. */
+function setFixedYoungSize(isSet: boolean): void {
+  if (process.version.startsWith("v24.")) setFlagsFromString(`--semi-space-growth-factor=${isSet ? 1 : 2}`);
 }
 
-function whileUnset(setFlag: (isSet: boolean) => void, run: () => void): void {
-  // V8's flags cannot be read back, but the tag changes with them.
-  const tag = cachedDataVersionTag();
-  setFlag(false);
-  const wasSet = cachedDataVersionTag() !== tag;
+const FLAG_SETTERS = [setBufferLimit, setFixedGrowth, setShrinking, setFixedYoungSize];
+
+/** Calls `run` under the V8 flags that the process started with, so that the next start accepts code that it caches. */
+export function withStartupFlags(run: () => void): void {
+  const settersInUse = FLAG_SETTERS.filter(unsetFlag);
   try {
     run();
   } finally {
-    setFlag(wasSet);
+    for (const setFlag of settersInUse) setFlag(true);
   }
+}
+
+/** Returns true if the flag was set. */
+function unsetFlag(setFlag: (isSet: boolean) => void): boolean {
+  // V8's flags cannot be read back, but the tag changes with them.
+  const tag = cachedDataVersionTag();
+  setFlag(false);
+  return cachedDataVersionTag() !== tag;
 }
 
 /** The main thread's heap. */
@@ -76,8 +84,8 @@ export class V8Heap implements PacedHeap {
   #utilization = performance.eventLoopUtilization();
 
   sizes(): HeapSizes {
-    const { used_heap_size, external_memory } = getHeapStatistics();
-    return { objectBytes: used_heap_size, bufferBytes: external_memory };
+    const { total_heap_size, used_heap_size, external_memory } = getHeapStatistics();
+    return { objectBytes: used_heap_size, bufferBytes: external_memory, unusedBytes: total_heap_size - used_heap_size };
   }
 
   expectLoad(): void {
@@ -99,7 +107,8 @@ export class V8Heap implements PacedHeap {
   }
 
   setPolicy(policy: HeapPolicy): void {
-    setSmallHeaps(policy === "small");
+    setShrinking(policy === "shrinking");
+    setFixedYoungSize(policy === "shrinking" || policy === "small");
     setFixedGrowth(policy === "large");
     if (policy === "large") this.#malloc?.keepFreePages(true);
   }

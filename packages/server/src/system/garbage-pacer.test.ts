@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { GarbagePacer, type HeapPolicy, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
+import { GarbagePacer, type HeapPolicy, type HeapSizes, type PacedHeap, QUIET_INTERVAL_MS } from "./garbage-pacer.ts";
 
 const MIB = 1024 * 1024;
 
@@ -9,6 +9,7 @@ class FakeHeap implements PacedHeap {
   liveBytes = 30 * MIB;
   youngBytes = 0;
   oldGarbageBytes = 0;
+  unusedBytes = 0;
   busy = 0.2;
   youngCollections = 0;
   fullCollections = 0;
@@ -18,7 +19,8 @@ class FakeHeap implements PacedHeap {
   peakGarbageBytes = 0;
 
   sizes(): HeapSizes {
-    return { objectBytes: this.objectBytes, bufferBytes: this.liveBytes + this.youngBytes + this.oldGarbageBytes };
+    const bufferBytes = this.liveBytes + this.youngBytes + this.oldGarbageBytes;
+    return { objectBytes: this.objectBytes, bufferBytes, unusedBytes: this.unusedBytes };
   }
 
   expectLoad(): void {}
@@ -231,15 +233,15 @@ test("a nearly full heap gets no full collection for garbage that dies young", (
   assert.equal(heapWith({ busy: 0.9, liveBytes: 160 * MIB }).run(0, 256 * MIB).fullCollections, 0);
 });
 
-test("a light load keeps a few megabytes of garbage, with at most six full collections a minute", () => {
+test("a light load keeps a few megabytes of garbage, with at most three full collections a minute", () => {
   const heap = new FakeHeap();
   const pacer = new GarbagePacer(heap, 16_384 * MIB);
   for (let ms = 0; ms < 600_000; ms += pacer.check()) {
     heap.youngBytes += 80_000;
     heap.oldGarbageBytes += 40_000;
-    assert.ok(heap.youngBytes < 2 * MIB && heap.oldGarbageBytes < 3 * MIB);
+    assert.ok(heap.youngBytes < 2 * MIB && heap.oldGarbageBytes < 5 * MIB);
   }
-  assert.ok(heap.fullCollections <= 60);
+  assert.ok(heap.fullCollections <= 30);
 });
 
 /** Allocates at these rates, in bytes per millisecond, and returns the policy at the end. */
@@ -260,6 +262,20 @@ test("the heap is kept small under a light load, but not in a member that has on
   assert.equal(policyAfter(heap, pacer, 20_000, 2500, 150), "small");
 });
 
+test("a heap shrinks only under a light load, and only while much of it is unused", () => {
+  const heap = heapWith({ unusedBytes: 30 * MIB });
+  const pacer = new GarbagePacer(heap, 16_384 * MIB);
+  assert.equal(policyAfter(heap, pacer, 600_000, 100, 5), "default");
+  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "shrinking");
+
+  heap.unusedBytes = 4 * MIB;
+  assert.equal(policyAfter(heap, pacer, 200, 400, 150), "small");
+
+  heap.unusedBytes = 8 * MIB;
+  assert.equal(policyAfter(heap, pacer, 200, 400, 150), "shrinking");
+  assert.equal(policyAfter(heap, pacer, 1300, 20_000, 150), "default");
+});
+
 test("a small heap gives way to a busy event loop at once, and to any steady load within about a second", () => {
   for (const [busy, youngRate, durationMs] of [
     [0.9, 500_000, 250],
@@ -270,6 +286,36 @@ test("a small heap gives way to a busy event loop at once, and to any steady loa
     assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "small");
     assert.equal(policyAfter(heap, pacer, durationMs, youngRate, 150), "default");
   }
+});
+
+test("a heap does not shrink while a burst interrupts a light load", () => {
+  const heap = heapWith({ unusedBytes: 30 * MIB });
+  const pacer = new GarbagePacer(heap, 16_384 * MIB);
+  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "shrinking");
+
+  assert.equal(policyAfter(heap, pacer, 600, 20_000, 150), "small");
+  assert.equal(policyAfter(heap, pacer, 600, 400, 150), "shrinking");
+});
+
+test("a light load is checked as rarely as an idle heap", () => {
+  const heap = new FakeHeap();
+  const pacer = new GarbagePacer(heap, 16_384 * MIB);
+  assert.equal(policyAfter(heap, pacer, 20_000, 2500, 150), "small");
+
+  for (let i = 0; i < 100; i++) {
+    heap.youngBytes += 2500 * QUIET_INTERVAL_MS;
+    assert.equal(pacer.check(), QUIET_INTERVAL_MS);
+  }
+});
+
+test("a small heap gives way to a steady load whose garbage V8 collects before a rare check sees it", () => {
+  const heap = new FakeHeap();
+  const pacer = new GarbagePacer(heap, 16_384 * MIB);
+  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "small");
+
+  heap.busy = 0.4;
+  for (let ms = 0; ms < 1500; ms += pacer.check()) heap.youngBytes = (heap.youngBytes + 300_000) % MIB;
+  assert.equal(heap.policy, "default");
 });
 
 test("a heap of many objects is not kept small, because its full collections take long", () => {

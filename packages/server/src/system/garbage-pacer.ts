@@ -17,8 +17,11 @@
  *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
  * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
  * - Even an idle member leaves old garbage, and its compilers leave free pages for hours. Both go once a minute.
- * - A light load leaves old garbage between quiet moments. V8 then keeps the heap small, and each megabyte of young
- *   garbage is collected and trimmed (bench/steady-memory.ts).
+ * - A light load leaves old garbage between quiet moments. The young generation then stops growing, and each megabyte of
+ *   young garbage is collected and trimmed (bench/steady-memory.ts).
+ * - Under a light load, V8 shrinks the heap only while it has many unused pages, and the heap is checked as rarely as an
+ *   idle one. More collections and checks would stall a member with a low CPU limit (`limited-leader` in
+ *   bench/gray-failures.ts).
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/control-plane.ts, bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
@@ -28,15 +31,18 @@
 export interface HeapSizes {
   readonly objectBytes: number;
   readonly bufferBytes: number;
+  /** The room in V8's pages that holds no object: gaps in the old generation, and the rest of the young one. */
+  readonly unusedBytes: number;
 }
 
 /**
  * How V8 sizes the heap:
- * - "small": it compacts the heap and shrinks the young generation, at the price of more full collections;
+ * - "shrinking": it compacts the heap and shrinks the young generation, at the price of more full collections;
+ * - "small": the young generation does not grow;
  * - "default": by its own heuristics;
  * - "large": the heap may triple between two of its full collections.
  */
-export type HeapPolicy = "small" | "default" | "large";
+export type HeapPolicy = "shrinking" | "small" | "default" | "large";
 
 export interface PacedHeap {
   sizes(): HeapSizes;
@@ -111,9 +117,12 @@ const BUSY_PERIOD_END_MS = 10_000;
 const QUIET_FULL_INTERVAL_MS = 60_000;
 /** Such a heap gets a young collection after this much allocation, and an early full one for this much old garbage. */
 const QUIET_YOUNG_BYTES = MIB;
-const QUIET_OLD_BYTES = 1.5 * MIB;
-/** A load counts as light once it has left that much old garbage, and until it runs this long without a quiet moment. */
+const QUIET_OLD_BYTES = 4 * MIB;
+/** A load counts as light once it has left this much old garbage, and until it runs this long without a quiet moment. */
+const LIGHT_OLD_BYTES = 1.5 * MIB;
 const LIGHT_ACTIVE_MS_MAX = 1000;
+/** Under a light load, a heap shrinks while this much of it is unused. A heap that has shrunk has about half as much. */
+const SHRINK_UNUSED_BYTES = 8 * MIB;
 
 /** The heap is checked often while more than {@link QUIET_BYTES} are allocated between two checks. */
 const ACTIVE_INTERVAL_MS = 20;
@@ -122,6 +131,10 @@ export const QUIET_INTERVAL_MS = 200;
 const QUIET_BYTES = 128 * 1024;
 /** The number of consecutive quiet checks after which the heap is checked less often. */
 const QUIET_CHECKS = 10;
+/** A light load may allocate as fast between two rare checks as between two frequent ones. */
+const LIGHT_QUIET_BYTES = QUIET_BYTES * (QUIET_INTERVAL_MS / ACTIVE_INTERVAL_MS);
+/** From this busy share of the event loop, a light load is checked often, however little it seems to allocate. */
+const LIGHT_BUSY_SHARE_MAX = 0.35;
 
 export class GarbagePacer {
   readonly #heap: PacedHeap;
@@ -161,7 +174,7 @@ export class GarbagePacer {
 
   /** Collects garbage if that is due. Returns the delay in milliseconds until it should be called again. */
   check(): number {
-    const { objectBytes, bufferBytes } = this.#heap.sizes();
+    const { objectBytes, bufferBytes, unusedBytes } = this.#heap.sizes();
     this.#oldObjectBytes = Math.min(this.#oldObjectBytes, objectBytes);
     this.#oldBufferBytes = Math.min(this.#oldBufferBytes, bufferBytes);
     this.#liveBufferBytes = Math.min(this.#liveBufferBytes, bufferBytes);
@@ -182,7 +195,7 @@ export class GarbagePacer {
       this.#collect();
     }
 
-    this.#quietChecks = totalBytes - this.#lastTotalBytes > QUIET_BYTES ? 0 : this.#quietChecks + 1;
+    this.#quietChecks = this.#wasQuiet(totalBytes - this.#lastTotalBytes) ? this.#quietChecks + 1 : 0;
     this.#lastTotalBytes = totalBytes;
     const isActive = this.#quietChecks < QUIET_CHECKS;
     if (!isActive) this.#activeCollections = 0;
@@ -191,23 +204,31 @@ export class GarbagePacer {
     const hasFewObjects = objectBytes < PACED_BYTES_MIN;
     const isUnderLoad = this.#sinceBusyMs !== null || this.#activeMs >= LIGHT_ACTIVE_MS_MAX;
     if (isUnderLoad || !hasFewObjects) this.#isLoadLight = false;
-    this.#updatePolicy(totalBytes);
+    this.#updatePolicy(totalBytes, !isActive && unusedBytes >= SHRINK_UNUSED_BYTES);
 
     const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
     this.#sinceFullMs += delayMs;
-    const isQuiet = !isActive || this.#isLoadLight;
-    if (isQuiet && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes);
+    if (!isActive && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes);
     this.#releaseAfterBusyPeriod(delayMs);
     this.#releaseAfterShrinking(objectBytes, delayMs);
     return delayMs;
   }
 
-  #updatePolicy(totalBytes: number): void {
+  /** Judges the time since the previous check, in which the heap has grown by `grownBytes`. */
+  #wasQuiet(grownBytes: number): boolean {
+    const isRareCheck = this.#quietChecks >= QUIET_CHECKS;
+    if (!this.#isLoadLight || !isRareCheck) return grownBytes <= QUIET_BYTES;
+
+    // V8 empties a small young generation between two checks, so the heap's growth alone can miss a heavy load.
+    return grownBytes <= LIGHT_QUIET_BYTES && this.#heap.busyShare() < LIGHT_BUSY_SHARE_MAX;
+  }
+
+  #updatePolicy(totalBytes: number, mayShrink: boolean): void {
     const isSustained = this.#activeCollections >= SUSTAINED_COLLECTIONS || this.#activeMs >= SUSTAINED_MS;
     const hasRoomToGrow = totalBytes < this.#limitBytes * LIMIT_SHARE;
 
     let policy: HeapPolicy = "default";
-    if (this.#isLoadLight) policy = "small";
+    if (this.#isLoadLight) policy = mayShrink ? "shrinking" : "small";
     else if (isSustained && hasRoomToGrow) policy = "large";
 
     if (policy !== this.#policy) this.#heap.setPolicy(policy);
@@ -215,10 +236,10 @@ export class GarbagePacer {
   }
 
   #collectQuiet(youngBytes: number): void {
-    const hasOldGarbage = this.#oldBufferBytes - this.#liveBufferBytes >= QUIET_OLD_BYTES;
-    const intervalMs = hasOldGarbage ? FULL_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
+    const oldGarbageBytes = this.#oldBufferBytes - this.#liveBufferBytes;
+    const intervalMs = oldGarbageBytes >= QUIET_OLD_BYTES ? FULL_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
     const isBetweenBursts = this.#sinceBusyMs !== null;
-    if (hasOldGarbage && !isBetweenBursts) this.#isLoadLight = true;
+    if (oldGarbageBytes >= LIGHT_OLD_BYTES && !isBetweenBursts) this.#isLoadLight = true;
 
     if (this.#sinceFullMs >= intervalMs) {
       this.#startFullCollection(() => this.#heap.rest());
