@@ -200,6 +200,7 @@ export const UNHARMED: readonly Scenario[] = [
     interceptsSyncs: true,
   },
   { id: "starved-follower", title: "a follower gets 5 % of a core", fault: throttled(0.05), victim: "follower" },
+  { id: "limited-leader", title: "the leader gets 8 % of a core", fault: throttled(0.08), victim: "leader" },
   { id: "frozen-leader", title: "the leader gets 3 % of a core", fault: throttled(0.03), victim: "leader" },
   { id: "overload", title: "general overload", fault: overload, victim: "leader", runsAlone: true },
   {
