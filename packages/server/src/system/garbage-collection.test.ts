@@ -7,6 +7,8 @@ import type { Timers } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { paceGarbageCollection, V8Heap, withStartupFlags } from "./garbage-collection.ts";
 
+const skip = !process.version.startsWith("v24.") && "the policies apply only on Node 24";
+
 test("releasing memory collects garbage, and leaves no gc function behind", async () => {
   let garbage: number[][] | null = Array.from({ length: 200 }, () => new Array<number>(10_000).fill(1.5));
   const before = process.memoryUsage().heapUsed;
@@ -47,6 +49,15 @@ test("code that a member caches under load is valid for the next start", () => {
   }
 });
 
+test("each policy sets other V8 flags", { skip }, () => {
+  const heap = new V8Heap();
+  const tags = (["shrinking", "small", "large", "default"] as const).map((policy) => {
+    heap.setPolicy(policy);
+    return cachedDataVersionTag();
+  });
+  assert.equal(new Set(tags).size, tags.length);
+});
+
 /** Returns the size of a new thread's young generation, after many of its objects have survived young collections. */
 async function youngBytesAfterSurvivors(): Promise<number> {
   const program = `
@@ -58,9 +69,7 @@ async function youngBytesAfterSurvivors(): Promise<number> {
   return youngBytes;
 }
 
-const skip = !process.version.startsWith("v24.") && "the policies apply only on Node 24";
-
-test("a young generation does not grow under the small policy, and grows again afterwards", { skip }, async () => {
+test("young generations grow under the default policy, but not under the small one", { skip }, async () => {
   const heap = new V8Heap();
   heap.setPolicy("small");
   const smallBytes = await youngBytesAfterSurvivors();

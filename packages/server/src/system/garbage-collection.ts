@@ -56,20 +56,19 @@ const FLAG_SETTERS = [setBufferLimit, setFixedGrowth, setShrinking, setFixedYoun
 
 /** Calls `run` under the V8 flags that the process started with, so that the next start accepts code that it caches. */
 export function withStartupFlags(run: () => void): void {
-  const settersInUse = FLAG_SETTERS.filter(unsetFlag);
+  const settersInUse: typeof FLAG_SETTERS = [];
+  for (const setFlag of FLAG_SETTERS) {
+    // V8's flags cannot be read back, but the tag changes with them.
+    const tag = cachedDataVersionTag();
+    setFlag(false);
+    if (cachedDataVersionTag() !== tag) settersInUse.push(setFlag);
+  }
+
   try {
     run();
   } finally {
     for (const setFlag of settersInUse) setFlag(true);
   }
-}
-
-/** Returns true if the flag was set. */
-function unsetFlag(setFlag: (isSet: boolean) => void): boolean {
-  // V8's flags cannot be read back, but the tag changes with them.
-  const tag = cachedDataVersionTag();
-  setFlag(false);
-  return cachedDataVersionTag() !== tag;
 }
 
 /** The main thread's heap. */

@@ -276,7 +276,7 @@ test("a heap shrinks only under a light load, and only while much of it is unuse
   assert.equal(policyAfter(heap, pacer, 1300, 20_000, 150), "default");
 });
 
-test("a small heap gives way to a busy event loop at once, and to any steady load within about a second", () => {
+test("a small heap gives way to a busy event loop at once, and to a steady load within about a second", () => {
   for (const [busy, youngRate, durationMs] of [
     [0.9, 500_000, 250],
     [0.2, 20_000, 1300],
@@ -297,25 +297,60 @@ test("a heap does not shrink while a burst interrupts a light load", () => {
   assert.equal(policyAfter(heap, pacer, 600, 400, 150), "shrinking");
 });
 
-test("a light load is checked as rarely as an idle heap", () => {
-  const heap = new FakeHeap();
+/** Returns a pacer that has seen a light load on `heap`. */
+function pacerUnderLightLoad(heap: FakeHeap): GarbagePacer {
   const pacer = new GarbagePacer(heap, 16_384 * MIB);
-  assert.equal(policyAfter(heap, pacer, 20_000, 2500, 150), "small");
+  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "small");
+  return pacer;
+}
 
-  for (let i = 0; i < 100; i++) {
-    heap.youngBytes += 2500 * QUIET_INTERVAL_MS;
-    assert.equal(pacer.check(), QUIET_INTERVAL_MS);
-  }
+test("a light load is checked at most 15 times a second, and only rarely once it has ended", () => {
+  const heap = new FakeHeap();
+  const pacer = pacerUnderLightLoad(heap);
+  const checksInTenSeconds = (bytesPerMs: number): number => {
+    let checks = 0;
+    for (let ms = 0; ms < 10_000; checks++) {
+      const delayMs = pacer.check();
+      heap.youngBytes += bytesPerMs * delayMs;
+      ms += delayMs;
+    }
+    return checks;
+  };
+
+  assert.ok(checksInTenSeconds(2500) <= 150);
+  checksInTenSeconds(0);
+  assert.equal(checksInTenSeconds(0), 10_000 / QUIET_INTERVAL_MS);
 });
 
 test("a small heap gives way to a steady load whose garbage V8 collects before a rare check sees it", () => {
   const heap = new FakeHeap();
-  const pacer = new GarbagePacer(heap, 16_384 * MIB);
-  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "small");
+  const pacer = pacerUnderLightLoad(heap);
+  policyAfter(heap, pacer, 400, 20_000, 0);
+  policyAfter(heap, pacer, 200, 0, 0);
+  assert.equal(heap.policy, "small");
 
-  heap.busy = 0.4;
-  for (let ms = 0; ms < 1500; ms += pacer.check()) heap.youngBytes = (heap.youngBytes + 300_000) % MIB;
+  for (let ms = 0; ms < 2500; ms += pacer.check()) heap.youngBytes = (heap.youngBytes + 300_000) % MIB;
   assert.equal(heap.policy, "default");
+});
+
+test("old buffers that arrive in lumps are collected from 12 MiB on, without waiting for ten seconds", () => {
+  const heap = new FakeHeap();
+  const pacer = pacerUnderLightLoad(heap);
+
+  let nextLumpMs = 0;
+  for (let ms = 0; ms < 60_000; ms += pacer.check()) {
+    for (; nextLumpMs <= ms; nextLumpMs += 400) heap.oldGarbageBytes += MIB;
+    assert.ok(heap.oldGarbageBytes <= 14 * MIB);
+  }
+});
+
+test("a short job that keeps the event loop busy does not end a light load", () => {
+  const heap = new FakeHeap();
+  const pacer = pacerUnderLightLoad(heap);
+
+  heap.busy = 0.9;
+  heap.youngBytes += 2 * MIB;
+  assert.equal(policyAfter(heap, pacer, 300, 40_000, 0), "small");
 });
 
 test("a heap of many objects is not kept small, because its full collections take long", () => {

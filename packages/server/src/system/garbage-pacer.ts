@@ -19,8 +19,8 @@
  * - Even an idle member leaves old garbage, and its compilers leave free pages for hours. Both go once a minute.
  * - A light load leaves old garbage between quiet moments. The young generation then stops growing, and each megabyte of
  *   young garbage is collected and trimmed (bench/steady-memory.ts).
- * - Under a light load, V8 shrinks the heap only while it has many unused pages, and the heap is checked as rarely as an
- *   idle one. More collections and checks would stall a member with a low CPU limit (`limited-leader` in
+ * - Under a light load, V8 shrinks the heap only while it has many unused pages, and most checks are as far apart as
+ *   in an idle member. More collections and checks would stall a member with a low CPU limit (`limited-leader` in
  *   bench/gray-failures.ts).
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
@@ -131,10 +131,13 @@ export const QUIET_INTERVAL_MS = 200;
 const QUIET_BYTES = 128 * 1024;
 /** The number of consecutive quiet checks after which the heap is checked less often. */
 const QUIET_CHECKS = 10;
-/** A light load may allocate as fast between two rare checks as between two frequent ones. */
+/** Under a light load, a rare check allows about the same allocation rate as a frequent one. */
 const LIGHT_QUIET_BYTES = QUIET_BYTES * (QUIET_INTERVAL_MS / ACTIVE_INTERVAL_MS);
-/** From this busy share of the event loop, a light load is checked often, however little it seems to allocate. */
-const LIGHT_BUSY_SHARE_MAX = 0.35;
+/**
+ * Only this many rare checks in a row allow it. V8 empties a small young generation between two of them, so they can miss
+ * a heavy load.
+ */
+const LIGHT_RARE_CHECKS_MAX = 5;
 
 export class GarbagePacer {
   readonly #heap: PacedHeap;
@@ -195,7 +198,7 @@ export class GarbagePacer {
       this.#collect();
     }
 
-    this.#quietChecks = this.#wasQuiet(totalBytes - this.#lastTotalBytes) ? this.#quietChecks + 1 : 0;
+    this.#quietChecks = totalBytes - this.#lastTotalBytes > this.#quietBytes() ? 0 : this.#quietChecks + 1;
     this.#lastTotalBytes = totalBytes;
     const isActive = this.#quietChecks < QUIET_CHECKS;
     if (!isActive) this.#activeCollections = 0;
@@ -204,23 +207,23 @@ export class GarbagePacer {
     const hasFewObjects = objectBytes < PACED_BYTES_MIN;
     const isUnderLoad = this.#sinceBusyMs !== null || this.#activeMs >= LIGHT_ACTIVE_MS_MAX;
     if (isUnderLoad || !hasFewObjects) this.#isLoadLight = false;
-    this.#updatePolicy(totalBytes, !isActive && unusedBytes >= SHRINK_UNUSED_BYTES);
+    const mayShrink = !isActive && unusedBytes >= SHRINK_UNUSED_BYTES;
+    this.#updatePolicy(totalBytes, mayShrink);
 
     const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
     this.#sinceFullMs += delayMs;
-    if (!isActive && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes);
+    const isQuiet = !isActive || this.#isLoadLight;
+    if (isQuiet && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes);
     this.#releaseAfterBusyPeriod(delayMs);
     this.#releaseAfterShrinking(objectBytes, delayMs);
     return delayMs;
   }
 
-  /** Judges the time since the previous check, in which the heap has grown by `grownBytes`. */
-  #wasQuiet(grownBytes: number): boolean {
-    const isRareCheck = this.#quietChecks >= QUIET_CHECKS;
-    if (!this.#isLoadLight || !isRareCheck) return grownBytes <= QUIET_BYTES;
-
-    // V8 empties a small young generation between two checks, so the heap's growth alone can miss a heavy load.
-    return grownBytes <= LIGHT_QUIET_BYTES && this.#heap.busyShare() < LIGHT_BUSY_SHARE_MAX;
+  /** Returns the most that the heap may have grown since the previous check to count as quiet. */
+  #quietBytes(): number {
+    const rareChecks = this.#quietChecks - QUIET_CHECKS;
+    const isLenient = this.#isLoadLight && rareChecks >= 0 && rareChecks < LIGHT_RARE_CHECKS_MAX;
+    return isLenient ? LIGHT_QUIET_BYTES : QUIET_BYTES;
   }
 
   #updatePolicy(totalBytes: number, mayShrink: boolean): void {
@@ -238,10 +241,11 @@ export class GarbagePacer {
   #collectQuiet(youngBytes: number): void {
     const oldGarbageBytes = this.#oldBufferBytes - this.#liveBufferBytes;
     const intervalMs = oldGarbageBytes >= QUIET_OLD_BYTES ? FULL_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
+    const hasMuchOldGarbage = oldGarbageBytes >= Math.max(OLD_BYTES_MIN, this.#liveBufferBytes * OLD_GROWTH_SHARE);
     const isBetweenBursts = this.#sinceBusyMs !== null;
     if (oldGarbageBytes >= LIGHT_OLD_BYTES && !isBetweenBursts) this.#isLoadLight = true;
 
-    if (this.#sinceFullMs >= intervalMs) {
+    if (this.#sinceFullMs >= intervalMs || hasMuchOldGarbage) {
       this.#startFullCollection(() => this.#heap.rest());
     } else if (youngBytes >= QUIET_YOUNG_BYTES && !isBetweenBursts) {
       this.#collectYoungEarly();
