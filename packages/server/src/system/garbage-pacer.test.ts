@@ -344,6 +344,37 @@ test("old buffers that arrive in lumps are collected from 12 MiB on, without wai
   }
 });
 
+test("lumps of young garbage cause no full collections in a nearly full heap under a light load", () => {
+  const heap = heapWith({ liveBytes: 130 * MIB });
+  const pacer = new GarbagePacer(heap, 256 * MIB);
+  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "small");
+
+  heap.fullCollections = 0;
+  for (let lump = 0; lump < 50; lump++) {
+    heap.youngBytes += 2.5 * MIB;
+    policyAfter(heap, pacer, 500, 0, 0);
+  }
+  assert.ok(heap.fullCollections <= 1);
+});
+
+test("a large key index that grows under a light load gets a full collection only every ten seconds", () => {
+  const heap = heapWith({ liveBytes: 400 * MIB });
+  const pacer = pacerUnderLightLoad(heap);
+
+  heap.fullCollections = 0;
+  policyAfter(heap, pacer, 60_000, 0, 3000);
+  assert.ok(heap.fullCollections <= 6);
+});
+
+test("a heap without a light load is checked often after a small allocation", () => {
+  const heap = new FakeHeap();
+  const pacer = new GarbagePacer(heap, 16_384 * MIB);
+  while (pacer.check() < QUIET_INTERVAL_MS);
+
+  heap.youngBytes += MIB / 2;
+  assert.ok(pacer.check() < QUIET_INTERVAL_MS);
+});
+
 test("a short job that keeps the event loop busy does not end a light load", () => {
   const heap = new FakeHeap();
   const pacer = pacerUnderLightLoad(heap);

@@ -7,7 +7,7 @@
  *   same pages are used again and again.
  * - A full collection also frees the buffers that outlived two young collections. It pauses the event loop for several
  *   milliseconds, so a busy loop gets one only every ten seconds, at the beginning of a burst of load, or when memory
- *   is short.
+ *   is short. A load with quiet moments gets one as soon as that is worthwhile.
  * - An incremental collection can fall behind a burst of large requests. Before that exhausts a small memory limit, a
  *   full collection blocks the event loop.
  * - A heap that fills most of the memory limit has no room for old garbage or free pages, so both go early.
@@ -19,9 +19,9 @@
  * - Even an idle member leaves old garbage, and its compilers leave free pages for hours. Both go once a minute.
  * - A light load leaves old garbage between quiet moments. The young generation then stops growing, and each megabyte of
  *   young garbage is collected and trimmed (bench/steady-memory.ts).
- * - Under a light load, V8 shrinks the heap only while it has many unused pages, and most checks are as far apart as
- *   in an idle member. More collections and checks would stall a member with a low CPU limit (`limited-leader` in
- *   bench/gray-failures.ts).
+ * - Under a light load, V8 shrinks the heap only while it has many unused pages, and most of the time it is checked
+ *   as rarely as an idle one. More collections and checks would stall a member with a low CPU limit (`limited-leader` in
+ *   bench/gray-failures.ts). A heavier load ends this within a few seconds.
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/control-plane.ts, bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
@@ -134,8 +134,8 @@ const QUIET_CHECKS = 10;
 /** Under a light load, a rare check allows about the same allocation rate as a frequent one. */
 const LIGHT_QUIET_BYTES = QUIET_BYTES * (QUIET_INTERVAL_MS / ACTIVE_INTERVAL_MS);
 /**
- * Only this many rare checks in a row allow it. V8 empties a small young generation between two of them, so they can miss
- * a heavy load.
+ * After this many rare checks, {@link QUIET_BYTES} applies again. V8 empties a small young generation between two of them,
+ * so they can miss a heavy load.
  */
 const LIGHT_RARE_CHECKS_MAX = 5;
 
@@ -184,6 +184,8 @@ export class GarbagePacer {
     const totalBytes = objectBytes + bufferBytes;
     this.#liveBytes = Math.min(this.#liveBytes, totalBytes);
     const youngBytes = Math.max(objectBytes - this.#oldObjectBytes, bufferBytes - this.#oldBufferBytes);
+    // This precedes the collections below, because dead buffers are still counted right after a young collection.
+    const oldGarbageBytes = this.#oldBufferBytes - this.#liveBufferBytes;
 
     const isUrgent = bufferBytes - this.#liveBufferBytes >= this.#limitBytes * URGENT_LIMIT_SHARE;
     const isNearlyFull = objectBytes * OBJECT_WEIGHT + bufferBytes >= this.#limitBytes * NEARLY_FULL_LIMIT_SHARE;
@@ -213,7 +215,7 @@ export class GarbagePacer {
     const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
     this.#sinceFullMs += delayMs;
     const isQuiet = !isActive || this.#isLoadLight;
-    if (isQuiet && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes);
+    if (isQuiet && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes, oldGarbageBytes);
     this.#releaseAfterBusyPeriod(delayMs);
     this.#releaseAfterShrinking(objectBytes, delayMs);
     return delayMs;
@@ -238,10 +240,9 @@ export class GarbagePacer {
     this.#policy = policy;
   }
 
-  #collectQuiet(youngBytes: number): void {
-    const oldGarbageBytes = this.#oldBufferBytes - this.#liveBufferBytes;
+  #collectQuiet(youngBytes: number, oldGarbageBytes: number): void {
     const intervalMs = oldGarbageBytes >= QUIET_OLD_BYTES ? FULL_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
-    const hasMuchOldGarbage = oldGarbageBytes >= Math.max(OLD_BYTES_MIN, this.#liveBufferBytes * OLD_GROWTH_SHARE);
+    const hasMuchOldGarbage = oldGarbageBytes >= this.#worthwhileGarbageBytes();
     const isBetweenBursts = this.#sinceBusyMs !== null;
     if (oldGarbageBytes >= LIGHT_OLD_BYTES && !isBetweenBursts) this.#isLoadLight = true;
 
@@ -310,11 +311,14 @@ export class GarbagePacer {
   #isFullCollectionDue(): boolean {
     if (this.#isCollecting) return false;
     const grownBytes = this.#oldBufferBytes - this.#liveBufferBytes;
-    // The cost of a full collection grows with the objects, so a larger heap must promise to free more.
-    const worthBytes = Math.max(OLD_BYTES_MIN, this.#oldObjectBytes / 2, this.#liveBufferBytes * OLD_GROWTH_SHARE);
-    if (grownBytes < worthBytes) return false;
+    if (grownBytes < this.#worthwhileGarbageBytes()) return false;
     if (this.#sinceFullMs >= FULL_INTERVAL_MS) return true;
     return this.#busyFullCollections < BURST_COLLECTIONS || grownBytes >= this.#limitBytes * LIMIT_SHARE;
+  }
+
+  /** The cost of a full collection grows with the objects, so a larger heap must promise to free more. */
+  #worthwhileGarbageBytes(): number {
+    return Math.max(OLD_BYTES_MIN, this.#oldObjectBytes / 2, this.#liveBufferBytes * OLD_GROWTH_SHARE);
   }
 
   #startFullCollection(done?: () => void): void {
