@@ -6,6 +6,7 @@ import { Worker } from "node:worker_threads";
 import type { Timers } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { paceGarbageCollection, V8Heap, withStartupFlags } from "./garbage-collection.ts";
+import { GarbagePacer } from "./garbage-pacer.ts";
 
 const skip = !process.version.startsWith("v24.") && "the policies apply only on Node 24";
 
@@ -93,4 +94,17 @@ test("only the checks of a quiet heap wait for another timer's wake-up, and none
   pacing.cancel();
   timers.pass(1000);
   assert.equal(mock.callCount(), slacksMs.length);
+});
+
+test("a check is late by the time beyond its delay and its slack", (t) => {
+  const timers = new ManualPlatform();
+  const now = t.mock.method(performance, "now", () => 0);
+  const { mock } = t.mock.method(GarbagePacer.prototype, "check", () => 200);
+  const pacing = paceGarbageCollection(new V8Heap(), 2 ** 30, timers);
+
+  now.mock.mockImplementation(() => 370);
+  timers.pass(300);
+  pacing.cancel();
+  const latesMs = mock.calls.map((call) => call.arguments[0]);
+  assert.deepEqual(latesMs, [0, 70]);
 });

@@ -186,10 +186,13 @@ export class V8Heap implements PacedHeap {
 export function paceGarbageCollection(heap: PacedHeap, limitBytes: number, timers: Timers): Timer {
   const pacer = new GarbagePacer(heap, limitBytes);
   let next: Timer;
+  let dueMs = performance.now();
   const check = (): void => {
-    const delayMs = pacer.check();
+    const delayMs = pacer.check(performance.now() - dueMs);
+
     // An idle member is not woken just for this.
     const slackMs = delayMs >= QUIET_INTERVAL_MS ? delayMs / 2 : undefined;
+    dueMs = performance.now() + delayMs + (slackMs ?? 0);
     next = timers.after(delayMs, check, slackMs);
   };
 

@@ -375,6 +375,35 @@ test("a heap without a light load is checked often after a small allocation", ()
   assert.ok(pacer.check() < QUIET_INTERVAL_MS);
 });
 
+test("a process whose checks run late neither shrinks nor collects early, until they are punctual again", () => {
+  const heap = new FakeHeap();
+  const pacer = pacerUnderLightLoad(heap);
+  Object.assign(heap, { unusedBytes: 30 * MIB, youngCollections: 0, fullCollections: 0 });
+
+  for (let second = 0; second < 15; second++) {
+    pacer.check(80);
+    assert.equal(policyAfter(heap, pacer, 1000, 50, 100), "small");
+  }
+  assert.deepEqual([heap.youngCollections, heap.fullCollections], [0, 0]);
+
+  assert.equal(policyAfter(heap, pacer, 6000, 50, 100), "shrinking");
+  assert.equal(heap.fullCollections, 1);
+});
+
+test("a process whose checks run late puts off a full collection that is not worthwhile yet", () => {
+  const heap = new FakeHeap();
+  const pacer = pacerUnderLightLoad(heap);
+  heap.fullCollections = 0;
+
+  let peakBytes = 0;
+  for (let ms = 0; ms < 60_000; ms += pacer.check(80)) {
+    heap.oldGarbageBytes += 100_000;
+    if (ms < 15_000) assert.equal(heap.fullCollections, 0);
+    peakBytes = Math.max(peakBytes, heap.oldGarbageBytes);
+  }
+  assert.ok(peakBytes <= 17 * MIB);
+});
+
 test("a short job that keeps the event loop busy does not end a light load", () => {
   const heap = new FakeHeap();
   const pacer = pacerUnderLightLoad(heap);

@@ -20,8 +20,9 @@
  * - A light load leaves old garbage between quiet moments. The young generation then stops growing, and each megabyte of
  *   young garbage is collected and trimmed (bench/steady-memory.ts).
  * - Under a light load, V8 shrinks the heap only while it has many unused pages, and most of the time it is checked
- *   as rarely as an idle one. More collections and checks would stall a member with a low CPU limit (`limited-leader` in
- *   bench/gray-failures.ts). A heavier load ends this within a few seconds.
+ *   as rarely as an idle one. A heavier load ends this within a few seconds.
+ * - A process whose checks run late lacks CPU time, for example under a CPU limit. A full collection could stall it for a
+ *   second, so it collects nothing merely to stay small (`limited-leader` in bench/gray-failures.ts).
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/control-plane.ts, bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
@@ -139,6 +140,10 @@ const LIGHT_QUIET_BYTES = QUIET_BYTES * (QUIET_INTERVAL_MS / ACTIVE_INTERVAL_MS)
  */
 const LIGHT_RARE_CHECKS_MAX = 5;
 
+/** A process counts as starved of CPU time after a check that ran this late, and for this long. */
+const STARVED_LATE_MS = 40;
+const STARVED_MS = 5000;
+
 export class GarbagePacer {
   readonly #heap: PacedHeap;
   readonly #limitBytes: number;
@@ -168,6 +173,7 @@ export class GarbagePacer {
   #sinceFullMs: number = FULL_INTERVAL_MS;
   #lastTotalBytes = 0;
   #quietChecks = 0;
+  #sinceLateMs: number = STARVED_MS;
 
   /** @param limitBytes The memory limit of the process. */
   constructor(heap: PacedHeap, limitBytes: number) {
@@ -175,8 +181,14 @@ export class GarbagePacer {
     this.#limitBytes = limitBytes;
   }
 
-  /** Collects garbage if that is due. Returns the delay in milliseconds until it should be called again. */
-  check(): number {
+  /**
+   * Collects garbage if that is due. Returns the delay in milliseconds until it should be called again.
+   *
+   * @param lateMs How much later than planned this call is.
+   */
+  check(lateMs: number = 0): number {
+    if (lateMs >= STARVED_LATE_MS) this.#sinceLateMs = 0;
+
     const { objectBytes, bufferBytes, unusedBytes } = this.#heap.sizes();
     this.#oldObjectBytes = Math.min(this.#oldObjectBytes, objectBytes);
     this.#oldBufferBytes = Math.min(this.#oldBufferBytes, bufferBytes);
@@ -209,16 +221,21 @@ export class GarbagePacer {
     const hasFewObjects = objectBytes < PACED_BYTES_MIN;
     const isUnderLoad = this.#sinceBusyMs !== null || this.#activeMs >= LIGHT_ACTIVE_MS_MAX;
     if (isUnderLoad || !hasFewObjects) this.#isLoadLight = false;
-    const mayShrink = !isActive && unusedBytes >= SHRINK_UNUSED_BYTES;
+    const mayShrink = !isActive && !this.#isStarved && unusedBytes >= SHRINK_UNUSED_BYTES;
     this.#updatePolicy(totalBytes, mayShrink);
 
     const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
     this.#sinceFullMs += delayMs;
+    this.#sinceLateMs += delayMs;
     const isQuiet = !isActive || this.#isLoadLight;
     if (isQuiet && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes, oldGarbageBytes);
     this.#releaseAfterBusyPeriod(delayMs);
     this.#releaseAfterShrinking(objectBytes, delayMs);
     return delayMs;
+  }
+
+  get #isStarved(): boolean {
+    return this.#sinceLateMs < STARVED_MS;
   }
 
   /** Returns the most that the heap may have grown since the previous check to count as quiet. */
@@ -241,14 +258,15 @@ export class GarbagePacer {
   }
 
   #collectQuiet(youngBytes: number, oldGarbageBytes: number): void {
-    const intervalMs = oldGarbageBytes >= QUIET_OLD_BYTES ? FULL_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
+    const mayCollectEarly = !this.#isStarved;
+    const intervalMs = mayCollectEarly && oldGarbageBytes >= QUIET_OLD_BYTES ? FULL_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
     const hasMuchOldGarbage = oldGarbageBytes >= this.#worthwhileGarbageBytes();
     const isBetweenBursts = this.#sinceBusyMs !== null;
     if (oldGarbageBytes >= LIGHT_OLD_BYTES && !isBetweenBursts) this.#isLoadLight = true;
 
     if (this.#sinceFullMs >= intervalMs || hasMuchOldGarbage) {
       this.#startFullCollection(() => this.#heap.rest());
-    } else if (youngBytes >= QUIET_YOUNG_BYTES && !isBetweenBursts) {
+    } else if (youngBytes >= QUIET_YOUNG_BYTES && mayCollectEarly && !isBetweenBursts) {
       this.#collectYoungEarly();
       if (this.#isLoadLight) this.#heap.rest();
       else this.#heap.trim();
