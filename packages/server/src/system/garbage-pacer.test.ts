@@ -375,23 +375,24 @@ test("a heap without a light load is checked often after a small allocation", ()
   assert.ok(pacer.check() < QUIET_INTERVAL_MS);
 });
 
-test("a process whose checks run late neither shrinks nor collects early, until they are punctual again", () => {
+test("a process whose checks run late neither shrinks nor trims, until they are nearly punctual again", () => {
   const heap = new FakeHeap();
   const pacer = pacerUnderLightLoad(heap);
-  Object.assign(heap, { unusedBytes: 30 * MIB, youngCollections: 0, fullCollections: 0 });
+  Object.assign(heap, { unusedBytes: 30 * MIB, youngCollections: 0, trims: 0 });
 
   for (let second = 0; second < 15; second++) {
     pacer.check(80);
     assert.equal(policyAfter(heap, pacer, 1000, 50, 100), "small");
   }
-  assert.deepEqual([heap.youngCollections, heap.fullCollections], [0, 0]);
+  assert.ok(heap.youngCollections > 0);
+  assert.equal(heap.trims, 0);
 
-  assert.equal(policyAfter(heap, pacer, 6000, 50, 100), "shrinking");
-  assert.equal(heap.fullCollections, 1);
+  for (let ms = 0; ms < 6000; ) ms += pacer.check(10);
+  assert.equal(heap.policy, "shrinking");
 });
 
 test("a process whose checks run late puts off a full collection that is not worthwhile yet", () => {
-  const heap = new FakeHeap();
+  const heap = heapWith({ objectBytes: 15 * MIB, liveBytes: 5 * MIB });
   const pacer = pacerUnderLightLoad(heap);
   heap.fullCollections = 0;
 
@@ -401,7 +402,7 @@ test("a process whose checks run late puts off a full collection that is not wor
     if (ms < 15_000) assert.equal(heap.fullCollections, 0);
     peakBytes = Math.max(peakBytes, heap.oldGarbageBytes);
   }
-  assert.ok(peakBytes <= 17 * MIB);
+  assert.ok(peakBytes <= 14 * MIB);
 });
 
 test("a short job that keeps the event loop busy does not end a light load", () => {

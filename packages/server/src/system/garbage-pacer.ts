@@ -21,8 +21,8 @@
  *   young garbage is collected and trimmed (bench/steady-memory.ts).
  * - Under a light load, V8 shrinks the heap only while it has many unused pages, and most of the time it is checked
  *   as rarely as an idle one. A heavier load ends this within a few seconds.
- * - A process whose checks run late lacks CPU time, for example under a CPU limit. A full collection could stall it for a
- *   second, so it collects nothing merely to stay small (`limited-leader` in bench/gray-failures.ts).
+ * - A process whose checks run late may lack CPU time, for example under a CPU limit. A full collection could stall it for
+ *   a second, so it puts off shrinking, trimming and early full collections (`limited-leader` in bench/gray-failures.ts).
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/control-plane.ts, bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
@@ -140,7 +140,10 @@ const LIGHT_QUIET_BYTES = QUIET_BYTES * (QUIET_INTERVAL_MS / ACTIVE_INTERVAL_MS)
  */
 const LIGHT_RARE_CHECKS_MAX = 5;
 
-/** A process counts as starved of CPU time after a check that ran this late, and for this long. */
+/**
+ * A process counts as starved of CPU time after a check that ran this late, and for this long. The slack of a rare check
+ * hides a delay of up to 100 ms, so a nearly idle process seldom notices a CPU limit.
+ */
 const STARVED_LATE_MS = 40;
 const STARVED_MS = 5000;
 
@@ -258,16 +261,19 @@ export class GarbagePacer {
   }
 
   #collectQuiet(youngBytes: number, oldGarbageBytes: number): void {
-    const mayCollectEarly = !this.#isStarved;
-    const intervalMs = mayCollectEarly && oldGarbageBytes >= QUIET_OLD_BYTES ? FULL_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
+    const mayCollectEarly = !this.#isStarved && oldGarbageBytes >= QUIET_OLD_BYTES;
+    const intervalMs = mayCollectEarly ? FULL_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
     const hasMuchOldGarbage = oldGarbageBytes >= this.#worthwhileGarbageBytes();
     const isBetweenBursts = this.#sinceBusyMs !== null;
     if (oldGarbageBytes >= LIGHT_OLD_BYTES && !isBetweenBursts) this.#isLoadLight = true;
 
     if (this.#sinceFullMs >= intervalMs || hasMuchOldGarbage) {
       this.#startFullCollection(() => this.#heap.rest());
-    } else if (youngBytes >= QUIET_YOUNG_BYTES && mayCollectEarly && !isBetweenBursts) {
+    } else if (youngBytes >= QUIET_YOUNG_BYTES && !isBetweenBursts) {
+      // A starved process needs this collection too, because it reveals the size of the old garbage.
       this.#collectYoungEarly();
+      if (this.#isStarved) return;
+
       if (this.#isLoadLight) this.#heap.rest();
       else this.#heap.trim();
     }
