@@ -19,8 +19,8 @@
  * - Even an idle member leaves old garbage, and its compilers leave free pages for hours. Both go once a minute.
  * - A light load leaves old garbage between quiet moments. The young generation then stops growing, and each megabyte of
  *   young garbage is collected and trimmed (bench/steady-memory.ts).
- * - Under a light load, V8 shrinks the heap only while it has many unused pages, and most of the time it is checked
- *   as rarely as an idle one. A heavier load ends this within a few seconds.
+ * - Under a light load, V8 shrinks the heap only while many of its pages are unused. Most of the time, the pacer checks
+ *   such a heap as rarely as an idle one. It notices a heavier load within a few seconds.
  * - A process whose checks run late may lack CPU time, for example under a CPU limit. A full collection could stall it for
  *   a second, so it puts off shrinking, trimming and early full collections (`limited-leader` in bench/gray-failures.ts).
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
@@ -122,7 +122,7 @@ const QUIET_OLD_BYTES = 4 * MIB;
 /** A load counts as light once it has left this much old garbage, and until it runs this long without a quiet moment. */
 const LIGHT_OLD_BYTES = 1.5 * MIB;
 const LIGHT_ACTIVE_MS_MAX = 1000;
-/** Under a light load, a heap shrinks while this much of it is unused. A heap that has shrunk has about half as much. */
+/** Under a light load, a heap shrinks while this much of it is unused. */
 const SHRINK_UNUSED_BYTES = 8 * MIB;
 
 /** The heap is checked often while more than {@link QUIET_BYTES} are allocated between two checks. */
@@ -132,7 +132,10 @@ export const QUIET_INTERVAL_MS = 200;
 const QUIET_BYTES = 128 * 1024;
 /** The number of consecutive quiet checks after which the heap is checked less often. */
 const QUIET_CHECKS = 10;
-/** Under a light load, a rare check allows about the same allocation rate as a frequent one. */
+/**
+ * A rare check is one after {@link QUIET_INTERVAL_MS}. Under a light load, it allows about the same allocation rate as a
+ * check after {@link ACTIVE_INTERVAL_MS}.
+ */
 const LIGHT_QUIET_BYTES = QUIET_BYTES * (QUIET_INTERVAL_MS / ACTIVE_INTERVAL_MS);
 /**
  * After this many rare checks, {@link QUIET_BYTES} applies again. V8 empties a small young generation between two of them,
