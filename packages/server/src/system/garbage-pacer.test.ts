@@ -391,6 +391,21 @@ test("a process whose checks run late neither shrinks nor trims, until they are 
   assert.equal(heap.policy, "shrinking");
 });
 
+test("a nearly full heap is trimmed even while its checks run late", () => {
+  const heap = heapWith({ liveBytes: 160 * MIB });
+  const pacer = new GarbagePacer(heap, 256 * MIB);
+
+  for (let period = 0; period < 12; period++) {
+    heap.trims = 0;
+    for (let ms = 0; ms < 5000; ) {
+      const delayMs = pacer.check(80);
+      heap.youngBytes += 400 * delayMs;
+      ms += delayMs;
+    }
+    assert.ok(heap.trims > 0);
+  }
+});
+
 test("a process whose checks run late puts off a full collection that is not worthwhile yet", () => {
   const heap = heapWith({ objectBytes: 15 * MIB, liveBytes: 5 * MIB });
   const pacer = pacerUnderLightLoad(heap);

@@ -234,7 +234,7 @@ export class GarbagePacer {
     this.#sinceFullMs += delayMs;
     this.#sinceLateMs += delayMs;
     const isQuiet = !isActive || this.#isLoadLight;
-    if (isQuiet && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes, oldGarbageBytes);
+    if (isQuiet && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes, oldGarbageBytes, isNearlyFull);
     this.#releaseAfterBusyPeriod(delayMs);
     this.#releaseAfterShrinking(objectBytes, delayMs);
     return delayMs;
@@ -263,7 +263,7 @@ export class GarbagePacer {
     this.#policy = policy;
   }
 
-  #collectQuiet(youngBytes: number, oldGarbageBytes: number): void {
+  #collectQuiet(youngBytes: number, oldGarbageBytes: number, isNearlyFull: boolean): void {
     const mayCollectEarly = !this.#isStarved && oldGarbageBytes >= QUIET_OLD_BYTES;
     const intervalMs = mayCollectEarly ? FULL_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
     const hasMuchOldGarbage = oldGarbageBytes >= this.#worthwhileGarbageBytes();
@@ -275,7 +275,7 @@ export class GarbagePacer {
     } else if (youngBytes >= QUIET_YOUNG_BYTES && !isBetweenBursts) {
       // A starved process needs this collection too, because it reveals the size of the old garbage.
       this.#collectYoungEarly();
-      if (this.#isStarved) return;
+      if (this.#isStarved && !isNearlyFull) return;
 
       if (this.#isLoadLight) this.#heap.rest();
       else this.#heap.trim();
