@@ -8,8 +8,9 @@ import { runInNewContext } from "node:vm";
 import type { Timer, Timers } from "@quorate/platform";
 import { isAddressSpaceLow } from "./address-space.ts";
 import { collectInBackground } from "./background-collection.ts";
-import { GarbagePacer, type HeapPolicy, type HeapSizes, type PacedHeap, QUIET_INTERVAL_MS } from "./garbage-pacer.ts";
+import { GarbagePacer, type HeapPolicy, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
 import type { Malloc } from "./libc.ts";
+import { QUIET_INTERVAL_MS } from "./load-gauge.ts";
 
 type Collect = (options?: {
   readonly type: "major" | "minor";

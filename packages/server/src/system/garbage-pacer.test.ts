@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { GarbagePacer, type HeapPolicy, type HeapSizes, type PacedHeap, QUIET_INTERVAL_MS } from "./garbage-pacer.ts";
+import { GarbagePacer, type HeapPolicy, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
+import { QUIET_INTERVAL_MS } from "./load-gauge.ts";
 
 const MIB = 1024 * 1024;
 

@@ -28,6 +28,8 @@
  * The sizes were chosen with bench/control-plane.ts, bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
  */
 
+import { LoadGauge } from "./load-gauge.ts";
+
 /** The sizes of a heap in bytes, garbage included. */
 export interface HeapSizes {
   readonly objectBytes: number;
@@ -86,12 +88,6 @@ const FULL_INTERVAL_MS = 10_000;
 const BUSY_SHARE_MAX = 0.5;
 /** The number of full collections at the beginning of a busy period. They keep a short burst from raising the peak. */
 const BURST_COLLECTIONS = 3;
-/**
- * Load has outlasted a burst after this many young collections, or this long, without a quiet period. Under a modest
- * load, V8's own full collections can be so frequent that no young one becomes due.
- */
-const SUSTAINED_COLLECTIONS = 16;
-const SUSTAINED_MS = 2000;
 /** Free pages are trimmed after this many young collections in a row with time to spare. */
 const TRIM_EVERY_COLLECTIONS = 3;
 /** Memory is short when old buffers have grown by this share of the memory limit. A heap of that size may not triple. */
@@ -119,40 +115,15 @@ const QUIET_FULL_INTERVAL_MS = 60_000;
 /** Such a heap gets a young collection after this much allocation, and an early full one for this much old garbage. */
 const QUIET_YOUNG_BYTES = MIB;
 const QUIET_OLD_BYTES = 4 * MIB;
-/** A load counts as light once it has left this much old garbage, and until it runs this long without a quiet moment. */
+/** A load counts as light once it has left this much old garbage. */
 const LIGHT_OLD_BYTES = 1.5 * MIB;
-const LIGHT_ACTIVE_MS_MAX = 1000;
 /** Under a light load, a heap shrinks while this much of it is unused. */
 const SHRINK_UNUSED_BYTES = 8 * MIB;
-
-/** The heap is checked often while more than {@link QUIET_BYTES} are allocated between two checks. */
-const ACTIVE_INTERVAL_MS = 20;
-/** A multiple of the default heartbeat interval, at which a member wakes up anyway. */
-export const QUIET_INTERVAL_MS = 200;
-const QUIET_BYTES = 128 * 1024;
-/** The number of consecutive quiet checks after which the heap is checked less often. */
-const QUIET_CHECKS = 10;
-/**
- * A rare check is one after {@link QUIET_INTERVAL_MS}. Under a light load, it allows about the same allocation rate as a
- * check after {@link ACTIVE_INTERVAL_MS}.
- */
-const LIGHT_QUIET_BYTES = QUIET_BYTES * (QUIET_INTERVAL_MS / ACTIVE_INTERVAL_MS);
-/**
- * After this many rare checks, {@link QUIET_BYTES} applies again. V8 empties a small young generation between two of them,
- * so they can miss a heavy load.
- */
-const LIGHT_RARE_CHECKS_MAX = 5;
-
-/**
- * A process counts as starved of CPU time after a check that ran this late, and for this long. The slack of a rare check
- * hides a delay of up to 100 ms, so a nearly idle process seldom notices a CPU limit.
- */
-const STARVED_LATE_MS = 40;
-const STARVED_MS = 5000;
 
 export class GarbagePacer {
   readonly #heap: PacedHeap;
   readonly #limitBytes: number;
+  readonly #load = new LoadGauge();
   /** The smallest sizes since the last young collection, which approximate the old generation. */
   #oldObjectBytes = Number.POSITIVE_INFINITY;
   #oldBufferBytes = Number.POSITIVE_INFINITY;
@@ -165,21 +136,14 @@ export class GarbagePacer {
   #sinceReleaseMs: number = FULL_INTERVAL_MS;
   #isCollecting = false;
   #isBusy = false;
-  #isLoadLight = false;
   #policy: HeapPolicy = "default";
   /** The number of young collections in a row before which the event loop had time to spare. */
   #spareCollections = 0;
-  /** The number of young collections, and the time, since the heap was last quiet. */
-  #activeCollections = 0;
-  #activeMs = 0;
   /** The number of full collections since the event loop last had time to spare. */
   #busyFullCollections = 0;
   /** The time since the last young collection of a busy event loop; null if its garbage has been released. */
   #sinceBusyMs: number | null = null;
   #sinceFullMs: number = FULL_INTERVAL_MS;
-  #lastTotalBytes = 0;
-  #quietChecks = 0;
-  #sinceLateMs: number = STARVED_MS;
 
   /** @param limitBytes The memory limit of the process. */
   constructor(heap: PacedHeap, limitBytes: number) {
@@ -193,8 +157,6 @@ export class GarbagePacer {
    * @param lateMs How much later than planned this call is.
    */
   check(lateMs: number = 0): number {
-    if (lateMs >= STARVED_LATE_MS) this.#sinceLateMs = 0;
-
     const { objectBytes, bufferBytes, unusedBytes } = this.#heap.sizes();
     this.#oldObjectBytes = Math.min(this.#oldObjectBytes, objectBytes);
     this.#oldBufferBytes = Math.min(this.#oldBufferBytes, bufferBytes);
@@ -218,66 +180,50 @@ export class GarbagePacer {
       this.#collect();
     }
 
-    this.#quietChecks = totalBytes - this.#lastTotalBytes > this.#quietBytes() ? 0 : this.#quietChecks + 1;
-    this.#lastTotalBytes = totalBytes;
-    const isActive = this.#quietChecks < QUIET_CHECKS;
-    if (!isActive) this.#activeCollections = 0;
-    this.#activeMs = isActive ? this.#activeMs + ACTIVE_INTERVAL_MS : 0;
-
     const hasFewObjects = objectBytes < PACED_BYTES_MIN;
-    const isUnderLoad = this.#sinceBusyMs !== null || this.#activeMs >= LIGHT_ACTIVE_MS_MAX;
-    if (isUnderLoad || !hasFewObjects) this.#isLoadLight = false;
-    const mayShrink = !isActive && !this.#isStarved && unusedBytes >= SHRINK_UNUSED_BYTES;
-    this.#updatePolicy(totalBytes, mayShrink);
+    const isBetweenBursts = this.#sinceBusyMs !== null;
+    this.#load.observe(totalBytes, lateMs);
+    if (isBetweenBursts || !hasFewObjects) this.#load.isLight = false;
+    this.#updatePolicy(totalBytes, unusedBytes);
 
-    const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
+    const delayMs = this.#load.planNextCheck();
     this.#sinceFullMs += delayMs;
-    this.#sinceLateMs += delayMs;
-    const isQuiet = !isActive || this.#isLoadLight;
+
+    const isQuiet = !this.#load.isActive || this.#load.isLight;
     if (isQuiet && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes, oldGarbageBytes, isNearlyFull);
+
     this.#releaseAfterBusyPeriod(delayMs);
     this.#releaseAfterShrinking(objectBytes, delayMs);
     return delayMs;
   }
 
-  get #isStarved(): boolean {
-    return this.#sinceLateMs < STARVED_MS;
-  }
-
-  /** Returns the most that the heap may have grown since the previous check to count as quiet. */
-  #quietBytes(): number {
-    const rareChecks = this.#quietChecks - QUIET_CHECKS;
-    const isLenient = this.#isLoadLight && rareChecks >= 0 && rareChecks < LIGHT_RARE_CHECKS_MAX;
-    return isLenient ? LIGHT_QUIET_BYTES : QUIET_BYTES;
-  }
-
-  #updatePolicy(totalBytes: number, mayShrink: boolean): void {
-    const isSustained = this.#activeCollections >= SUSTAINED_COLLECTIONS || this.#activeMs >= SUSTAINED_MS;
+  #updatePolicy(totalBytes: number, unusedBytes: number): void {
+    const mayShrink = !this.#load.isActive && !this.#load.isStarved && unusedBytes >= SHRINK_UNUSED_BYTES;
     const hasRoomToGrow = totalBytes < this.#limitBytes * LIMIT_SHARE;
 
     let policy: HeapPolicy = "default";
-    if (this.#isLoadLight) policy = mayShrink ? "shrinking" : "small";
-    else if (isSustained && hasRoomToGrow) policy = "large";
+    if (this.#load.isLight) policy = mayShrink ? "shrinking" : "small";
+    else if (this.#load.isSustained && hasRoomToGrow) policy = "large";
 
     if (policy !== this.#policy) this.#heap.setPolicy(policy);
     this.#policy = policy;
   }
 
   #collectQuiet(youngBytes: number, oldGarbageBytes: number, isNearlyFull: boolean): void {
-    const mayCollectEarly = !this.#isStarved && oldGarbageBytes >= QUIET_OLD_BYTES;
+    const mayCollectEarly = !this.#load.isStarved && oldGarbageBytes >= QUIET_OLD_BYTES;
     const intervalMs = mayCollectEarly ? FULL_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
     const hasMuchOldGarbage = oldGarbageBytes >= this.#worthwhileGarbageBytes();
     const isBetweenBursts = this.#sinceBusyMs !== null;
-    if (oldGarbageBytes >= LIGHT_OLD_BYTES && !isBetweenBursts) this.#isLoadLight = true;
+    if (oldGarbageBytes >= LIGHT_OLD_BYTES && !isBetweenBursts) this.#load.isLight = true;
 
     if (this.#sinceFullMs >= intervalMs || hasMuchOldGarbage) {
       this.#startFullCollection(() => this.#heap.rest());
     } else if (youngBytes >= QUIET_YOUNG_BYTES && !isBetweenBursts) {
       // A starved process needs this collection too, because it reveals the size of the old garbage.
       this.#collectYoungEarly();
-      if (this.#isStarved && !isNearlyFull) return;
+      if (this.#load.isStarved && !isNearlyFull) return;
 
-      if (this.#isLoadLight) this.#heap.rest();
+      if (this.#load.isLight) this.#heap.rest();
       else this.#heap.trim();
     }
   }
@@ -311,7 +257,7 @@ export class GarbagePacer {
     this.#heap.expectLoad();
     this.#heap.collectYoung();
     this.#isBusy = this.#heap.busyShare() >= BUSY_SHARE_MAX;
-    this.#activeCollections++;
+    this.#load.countYoungCollection();
     if (this.#isBusy) {
       this.#spareCollections = 0;
       this.#sinceBusyMs = 0;
