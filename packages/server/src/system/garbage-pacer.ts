@@ -23,6 +23,7 @@
  *   such a heap as rarely as an idle one. It notices a heavier load within a few seconds.
  * - A process whose checks run late may lack CPU time, for example under a CPU limit. A full collection could stall it for
  *   a second, so it puts off shrinking, trimming and early full collections (`limited-leader` in bench/gray-failures.ts).
+ *   A nearly full heap is still trimmed.
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/control-plane.ts, bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.

@@ -1,6 +1,6 @@
 /**
- * Judges a process's load for the garbage pacer (garbage-pacer.ts), and says how soon to check the heap again. It sees only
- * how much the heap grows between two checks, and how late they run.
+ * Judges a process's load for the garbage pacer (garbage-pacer.ts), and says how soon to check the heap again. It goes by
+ * how much the heap grows between two checks, how late they run, and how many young collections the load causes.
  */
 
 const KIB = 1024;
@@ -41,7 +41,7 @@ const STARVED_LATE_MS = 40;
 const STARVED_MS = 5000;
 
 export class LoadGauge {
-  /** Whether the load is light. The pacer sets this from the old garbage that it finds; a heavier load clears it. */
+  /** Whether the load is light. The pacer sets this from the old garbage. A heavier load or a larger heap clears it. */
   isLight = false;
   #lastTotalBytes = 0;
   #quietChecks = 0;
