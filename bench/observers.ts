@@ -85,7 +85,7 @@ async function timePuts(watcherPool: WatcherPool, leader: MeasuredServer, reader
   };
   const times: number[] = [];
   const cpuSeconds: number[] = [];
-  for (const endMs = performance.now() + FAN_OUT.ms; times.length < FAN_OUT.puts || performance.now() < endMs; ) {
+  for (const endMs = performance.now() + FAN_OUT.ms; times.length < FAN_OUT.puts || performance.now() < endMs;) {
     cpuSeconds.push(cpuSecondsOf(readers));
     times.push(await watcherPool.time(WATCHED, send));
   }

@@ -13,7 +13,7 @@ export function timesOf(
 ): { readonly median: number; readonly best: number } {
   const batch = Math.ceil(count / 50);
   const batches: number[] = [];
-  for (let i = 0; i < count; ) {
+  for (let i = 0; i < count;) {
     const end = Math.min(count, i + batch);
     const first = i;
     const start = process.hrtime.bigint();

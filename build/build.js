@@ -41,7 +41,7 @@ const USUAL_OPTIONS = {
   write: false,
   bundle: true,
   platform: "node",
-  target: "node20",
+  target: "node26",
   // Identifiers are not minified, so that stack traces stay readable.
   minifySyntax: true,
   minifyWhitespace: true,

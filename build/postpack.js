@@ -49,7 +49,7 @@ function withoutPrepare(bytes) {
 
 /** Returns the archive `tar` with the contents of the entry `name` passed through `edit`. Throws if it has no such entry. */
 function withEditedEntry(tar, name, edit) {
-  for (let offset = 0; offset < tar.length; ) {
+  for (let offset = 0; offset < tar.length;) {
     const start = offset + BLOCK_BYTES;
     const header = tar.subarray(offset, start);
     const sizeBytes = Number.parseInt(fieldOf(header, SIZE) || "0", 8);

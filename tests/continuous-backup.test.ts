@@ -175,7 +175,7 @@ test("100 random revisions, across leader changes, compactions and kills, equal 
   const write = async (count: number): Promise<void> => {
     const member = members.find(({ hasExited }) => !hasExited)!;
     await until("there is a leader", () => call(member, "kv/range", { key: "AA==" }).catch(() => false));
-    for (const wanted = revision + count; revision < wanted; ) {
+    for (const wanted = revision + count; revision < wanted;) {
       const key = (): string => btoa(`k${10 + rng.below(30)}`);
       const requestPut = { key: btoa(`k${10 + rng.below(30)}`), value: btoa(`v${revision}`) };
       const requestDeleteRange = { key: key(), range_end: key() };

@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { JsonReader, MESSAGE_TYPES } from "@quorate/api/messages";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 

@@ -53,7 +53,7 @@ describe("lists and changes by URL", { skip: without("curl") }, () => {
     const names = Array.from({ length: 25 }, (_, i) => `pages/${i + 10}`);
     for (const name of names) await calls.put(name, "x");
     const found: string[] = [];
-    for (let query: string | undefined = "?list&limit=10"; query !== undefined; ) {
+    for (let query: string | undefined = "?list&limit=10"; query !== undefined;) {
       const [head = "", body = ""]: string[] = curl("-i", `${keys}/pages/${query}`).split("\r\n\r\n");
       found.push(...body.trimEnd().split("\n"));
       query = /^link: <(.*)>; rel="next"$/im.exec(head)?.[1];

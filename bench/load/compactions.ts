@@ -14,7 +14,7 @@ import type { MeasuredServer } from "./servers.ts";
  */
 export async function compactRepeatedly(server: MeasuredServer, everyMs: number, endMs: number): Promise<void> {
   let revision = await revisionOf(server);
-  for (let dueMs = performance.now() + everyMs; Math.max(dueMs, performance.now()) < endMs; ) {
+  for (let dueMs = performance.now() + everyMs; Math.max(dueMs, performance.now()) < endMs;) {
     await sleep(Math.max(0, dueMs - performance.now()));
     dueMs = performance.now() + everyMs;
     const next = await revisionOf(server);

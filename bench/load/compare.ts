@@ -79,7 +79,7 @@ export async function overlapped<Seen>(
     };
     seen[kind][round] = await measure(kind, whileIdle).finally(() => endTurn());
   };
-  for (let round = 0; round < rounds; ) {
+  for (let round = 0; round < rounds;) {
     const runs: Promise<void>[] = [];
     for (const end = Math.min(rounds, round + roundsAtOnce); round < end; round++) {
       for (const kind of orderOf(round)) runs.push(run(round, kind));

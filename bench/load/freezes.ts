@@ -15,7 +15,7 @@ const [FREEZES, WAKE_UPS] = [0, 1];
 
 if (isMainThread) new Worker(import.meta.filename, { workerData: counts, execArgv: [] }).unref();
 else {
-  for (let lastMs = performance.now(); ; ) {
+  for (let lastMs = performance.now(); ;) {
     Atomics.wait(counts, FREEZES, counts[FREEZES]!, SLEEP_MS);
     const nowMs = performance.now();
     if (nowMs - lastMs > FROZEN_MS) Atomics.add(counts, FREEZES, 1);

@@ -70,7 +70,7 @@ if (process.argv[1] === import.meta.filename) {
     opened.flush();
   }
   const quiet = async (): Promise<number> => {
-    for (let before = 0; before === 0 || before < receivedBytes; ) {
+    for (let before = 0; before === 0 || before < receivedBytes;) {
       before = receivedBytes;
       await sleep(QUIET_MS);
     }

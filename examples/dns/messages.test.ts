@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type Answer, decode, encode, type OptAnswer, type Question } from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { respond } from "./messages.ts";
 import type { Resolution } from "./resolver.ts";
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { Replica } from "@quorate/client";
 import { decode, encode, type Question, type RecordType } from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { respond } from "./messages.ts";
 import { keyOf } from "./names.ts";
 import { Resolver } from "./resolver.ts";

@@ -33,14 +33,14 @@ export async function clientFiles(build) {
     splitting: true,
     format: "esm",
     platform: "node",
-    target: "node20",
+    target: "node26",
     legalComments: "none",
     logLevel: "warning",
   });
   const files = new Map();
   for (const { path, text } of outputFiles) {
     // Not minified: Node prints the source line of an uncaught error.
-    const { code } = await transform(text, { format: "cjs", platform: "node", target: "node20" });
+    const { code } = await transform(text, { format: "cjs", platform: "node", target: "node26" });
     // The type declarations have the docstrings.
     const bare = code.replace(/^ *\/\*\*.*?\*\/\n/gms, "");
     // A bundler that converts this to an ES module leaves `require` calls in place, where `require` is undefined.

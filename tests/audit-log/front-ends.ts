@@ -53,7 +53,7 @@ function seenInJson(text: string): Seen {
 /** Returns the first complete text message in a server's WebSocket frames, or null if more must arrive. */
 function messageIn(frames: Buffer): string | null {
   let text = "";
-  for (let at = 0; at + 2 <= frames.length; ) {
+  for (let at = 0; at + 2 <= frames.length;) {
     const short = frames[at + 1]!;
     const start = at + (short < 126 ? 2 : short === 126 ? 4 : 10);
     if (start > frames.length) break;

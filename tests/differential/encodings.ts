@@ -52,7 +52,7 @@ function shuffle(fields: Buffer[], seeded: Seeded): void {
 function fieldsOf(bytes: Uint8Array): Buffer[] {
   const whole = Buffer.from(bytes);
   const fields: Buffer[] = [];
-  for (let at = 0; at < whole.length; ) {
+  for (let at = 0; at < whole.length;) {
     const start = at;
     const afterTag = varintEnd(whole, at);
     const hasLength = (whole[at]! & 7) === 2;

@@ -262,7 +262,7 @@ export class Writer {
   }
 
   async #write(loop: number): Promise<void> {
-    for (let lastMs = performance.now(); !this.#isStopped; ) {
+    for (let lastMs = performance.now(); !this.#isStopped;) {
       const key = `${this.#prefix}${this.#keyCount++}`;
       if (this.#isPaused) lastMs = performance.now();
       else {

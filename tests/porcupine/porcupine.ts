@@ -10,8 +10,7 @@ import { complete } from "./completion.ts";
 
 /** "Unknown" means that the search timed out, which is not a pass. */
 export type PorcupineVerdict =
-  | { readonly result: "Ok" }
-  | { readonly result: "Illegal" | "Unknown"; readonly key: string };
+  { readonly result: "Ok" } | { readonly result: "Illegal" | "Unknown"; readonly key: string };
 
 const SOURCES = join(import.meta.dirname, "checker");
 /** The result of {@link withoutPorcupine}, so that a failed download is not repeated for each history. */

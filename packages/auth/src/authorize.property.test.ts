@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { PermissionType } from "@quorate/api";
 import { SortedStringSet } from "@quorate/platform";
 import { sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Access, AuthStore } from "./auth-store.ts";
 import { FakeTables } from "./testing/fake-tables.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { GrantTree, Intervals, type KeyRange, type Span } from "./key-intervals.ts";
 
 /**

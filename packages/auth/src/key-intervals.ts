@@ -75,7 +75,7 @@ export class Intervals {
    * allowed interval, and skips the other keys in that interval.
    */
   coverAll(keys: Ascending): boolean {
-    for (let text = keys.atOrAfter(""); text !== undefined; ) {
+    for (let text = keys.atOrAfter(""); text !== undefined;) {
       const key = Buffer.from(text, "latin1");
       const interval = this.#intervalContaining(key, 0, key.length);
       if (interval === null) return false;

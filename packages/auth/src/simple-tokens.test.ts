@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Login, NoTokens, SimpleTokens, type SimpleTokensOptions } from "./index.ts";
 
 const TTL_MS = 300_000;

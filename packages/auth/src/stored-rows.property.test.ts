@@ -8,7 +8,7 @@ import { PermissionType } from "@quorate/api";
 import { Role, User } from "@quorate/api/messages";
 import { runToCompletion, unlimitedBudget } from "@quorate/platform";
 import { sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { AuthStore } from "./auth-store.ts";
 import { encodeRevision } from "./auth-tables.ts";
 import { sortAfterGrant } from "./permission-order.ts";

@@ -110,7 +110,7 @@ export class PageSource {
 
   #read(into: Uint8Array, length: number, id: number): void {
     const position = id * this.pageBytes;
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       const pieceBytes = Math.min(length - at, READ_BYTES_MAX);
       const readBytes = this.#source.read(at === 0 ? into : into.subarray(at), pieceBytes, position + at);
       at += readBytes;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { property, sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BboltDamagedError } from "./page.ts";
 import { BboltReader } from "./reader.ts";
 import { type Contents, contentsOf, fileOf, MemoryFile, numberedPairs, readAll } from "./testing/file-fixtures.ts";

@@ -71,7 +71,7 @@ export function elementAt(bytes: Buffer, at: number, limit: number = bytes.lengt
 /** Returns the child elements of the DER element `parent`. Throws MalformedDer. */
 export function elementsOf(bytes: Buffer, parent: Element): Element[] {
   const elements: Element[] = [];
-  for (let at = parent.start; at < parent.end; ) {
+  for (let at = parent.start; at < parent.end;) {
     const next = elementAt(bytes, at, parent.end);
     elements.push(next);
     at = next.end;

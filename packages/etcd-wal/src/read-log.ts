@@ -177,7 +177,7 @@ class Segment {
    * examined.
    */
   #hasZeroSector(start: number, end: number): boolean {
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const sectorEnd = Math.min(end, (Math.floor(at / SECTOR_BYTES) + 1) * SECTOR_BYTES);
       if (isZero(this.#bytes, at, sectorEnd)) return true;
       at = sectorEnd;

@@ -5,8 +5,7 @@ import type { AuthClient, Permission } from "./services/auth.ts";
 
 /** A permission on one key or a range. */
 export type IPermissionRequest =
-  | { permission: keyof typeof Permission; range: Range }
-  | { permission: keyof typeof Permission; key: Buffer | string };
+  { permission: keyof typeof Permission; range: Range } | { permission: keyof typeof Permission; key: Buffer | string };
 
 export interface IPermissionResult {
   permission: keyof typeof Permission;

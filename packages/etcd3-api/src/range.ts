@@ -5,11 +5,7 @@ import type { IRequestOp, KVClient } from "./services/kv.ts";
 
 /** One key, a range, or all keys with a prefix. */
 export type Rangable =
-  | Range
-  | string
-  | Buffer
-  | { start: string | Buffer; end: string | Buffer }
-  | { prefix: string | Buffer };
+  Range | string | Buffer | { start: string | Buffer; end: string | Buffer } | { prefix: string | Buffer };
 
 /**
  * The keys from `start` (inclusive) to `end` (exclusive). An empty `end` means only `start`; a zero byte means

@@ -152,7 +152,7 @@ export function nextStep(members: readonly MemberState[], change: Change): NextS
 /** Returns all steps of the change, assuming that each succeeds and no member fails meanwhile. */
 export function planOf(members: readonly MemberState[], change: Change): Plan {
   const steps: Plan["steps"][number][] = [];
-  for (let now = members; ; ) {
+  for (let now = members; ;) {
     const step = nextStep(now, change);
     if (step.kind === "done") return { steps, refusal: null };
     if (step.kind === "refused") return { steps, refusal: step.why };

@@ -61,7 +61,7 @@ export class Promotion {
     for (let second = next.get(vacant); second !== undefined; second = next.get(vacant)) vacant = second;
     // Shorten the next search for a second in which another lease may expire (path compression). Each full second that
     // this search passed now points directly to the second that it found.
-    for (let second = first; second !== vacant; ) {
+    for (let second = first; second !== vacant;) {
       const after = next.get(second)!;
       next.set(second, vacant);
       second = after;

@@ -1,7 +1,7 @@
 /** Compares the lessor with a simple model that keeps plain objects and scans all of them every time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { LeaseExistsError, LeaseNotFoundError, LeaseTtlTooLargeError, Lessor, Renewal } from "./index.ts";
 
 const MIN_TTL_SECONDS = 2;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   clusterVersionText,
   compareVersions,

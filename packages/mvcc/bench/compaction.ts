@@ -47,7 +47,7 @@ async function puts(): Promise<void> {
 async function compaction(): Promise<number> {
   let longestMs = 0;
   store.compact(store.revision);
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const startMs = performance.now();
     more = store.compactionStep(1000);
     longestMs = Math.max(longestMs, performance.now() - startMs);

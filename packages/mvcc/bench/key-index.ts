@@ -122,7 +122,7 @@ for (const isScattered of [true, false]) {
     index.tombstone(index.find(key, 0, KEY_BYTES), main++, 0, 0, 40);
   }
   start = process.hrtime.bigint();
-  for (cursor = 0; cursor !== -1; ) cursor = index.compactSlice(main, cursor, 1000);
+  for (cursor = 0; cursor !== -1;) cursor = index.compactSlice(main, cursor, 1000);
   report("compaction that removes every key, per key", Number(process.hrtime.bigint() - start) / KEY_COUNT, "ns");
 }
 {

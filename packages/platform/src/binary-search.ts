@@ -3,7 +3,7 @@
 /** Returns the index of the first item for which `isBefore` is false. */
 export function firstNotBefore<T>(sorted: readonly T[], isBefore: (item: T) => boolean): number {
   let low = 0;
-  for (let high = sorted.length; low < high; ) {
+  for (let high = sorted.length; low < high;) {
     const middle = (low + high) >>> 1;
     if (isBefore(sorted[middle]!)) low = middle + 1;
     else high = middle;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { property } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   decodeConfChange,
   decodeConfChangeV2,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { jointCommittedIndex, jointVoteResult, majorityCommittedIndex } from "./tracker.ts";
 
 const ids = fc.uniqueArray(fc.bigInt(1n, 7n), { maxLength: 7 });

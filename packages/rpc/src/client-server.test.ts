@@ -73,7 +73,7 @@ test("responses do not depend on how the bytes are split into chunks", () => {
     const pair = joined(platform, testMethods(), {
       cut(bytes) {
         const pieces: Buffer[] = [];
-        for (let at = 0; at < bytes.length; ) {
+        for (let at = 0; at < bytes.length;) {
           const end = Math.min(bytes.length, at + 1 + random(largest));
           pieces.push(bytes.subarray(at, end));
           at = end;

@@ -120,7 +120,7 @@ property("good conversations with bytes changed, cut short or doubled, in any ch
     const hooks = new CountingObserver();
     const server = new RpcServer({ methods: testMethods(), clock: platform, timers: platform, hooks });
     const peer = new WirePeer(server, platform, false);
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = Math.min(bytes.length, at + 1 + chance.below(chance.seed % 2 === 0 ? 20 : 400));
       peer.send(bytes.subarray(at, end));
       at = end;

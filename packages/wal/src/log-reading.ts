@@ -149,7 +149,7 @@ class Segment {
   read(): void {
     const owners = this.#owners;
     let chain = chainSeed(this.#salt, this.sequence);
-    for (let start = 0; start < owners.length; ) {
+    for (let start = 0; start < owners.length;) {
       const batch = this.#batchAt(start, chain);
       if (batch !== null) {
         chain = batch.chain;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { property, sweep } from "@quorate/platform/testing";
 import { BOUND_MAX, MalformedMessage, Writer } from "@quorate/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   CompareUnion,
   DEPTH_IN_ENTRY,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Writer } from "@quorate/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   beginResponseOp,
   finishResponseOp,

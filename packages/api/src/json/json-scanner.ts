@@ -308,7 +308,7 @@ export function malformedString(text: Buffer, start: number, at: number, reason:
  */
 export function loneSurrogate(text: Buffer, start: number, at: number): MalformedJson {
   const end = new JsonScanner().scan(text, start, text.length);
-  for (let next = at + 1; ; ) {
+  for (let next = at + 1; ;) {
     if (text[next] !== BACKSLASH || text[next + 1] !== 0x75) {
       next += text[next] === BACKSLASH ? 2 : 1;
       continue;

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import * as reference from "@bufbuild/protobuf";
 import { property } from "@quorate/platform/testing";
 import { BOUND_MAX, InexactInteger } from "@quorate/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   AlarmRequest,
   AuthUserListResponse,
@@ -299,7 +299,7 @@ test("the scanner separates consecutive values in chunks that are split anywhere
   const text = Buffer.from('{"a":"}\\""} {"b":[1,{}]}\n12 "x"null');
   const scanner = new JsonScanner();
   const ends: number[] = [];
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const end = scanner.scan(text, at, at + 1);
     if (end >= 0) ends.push(end);
     at = end === at ? at : at + 1;

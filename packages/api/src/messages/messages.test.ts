@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { DescField, DescMessage } from "@bufbuild/protobuf";
 import { property } from "@quorate/platform/testing";
 import { BOUND_MAX, InexactInteger, MalformedMessage } from "@quorate/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { mutated, someMessage } from "../testing/message-generators.ts";
 import {
   ALL_MESSAGE_TYPES,

@@ -2,7 +2,7 @@
  * Generates random messages from the field tables for property tests, biased toward the edge cases that break codecs.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Field, MessageType } from "../messages/index.ts";
 
 const SAFE_MAX = Number.MAX_SAFE_INTEGER;

@@ -121,7 +121,7 @@ function cyclicIn(cas: readonly X509Certificate[]): readonly X509Certificate[] {
   const signs = (ca: X509Certificate, other: X509Certificate): boolean =>
     ca !== other && ca.subject?.toLowerCase() === other.issuer?.toLowerCase();
   // Each round drops the ends of the paths, so only cycles remain.
-  for (let count = -1; count !== cyclic.length; ) {
+  for (let count = -1; count !== cyclic.length;) {
     count = cyclic.length;
     cyclic = cyclic.filter((each, _, all) => all.some((ca) => signs(ca, each)) && all.some((to) => signs(each, to)));
   }

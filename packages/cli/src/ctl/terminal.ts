@@ -53,7 +53,7 @@ export function terminal(options: TerminalOptions = {}): CommandIo {
  * full disk.
  */
 function writeAll(descriptor: number, bytes: Uint8Array, outlivesReader = false): void {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     try {
       at += writeSync(descriptor, bytes, at);
     } catch (error) {

@@ -3,5 +3,5 @@ import { setFlagsFromString } from "node:v8";
 
 /** By default, the garbage grows to several times the live heap. Measured on Node 24 only (bench/export-import.ts). */
 export function limitHeapGrowth(): void {
-  if (process.version.startsWith("v24.")) setFlagsFromString("--heap-growing-percent=25");
+  setFlagsFromString("--heap-growing-percent=25");
 }

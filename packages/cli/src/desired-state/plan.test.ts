@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type KeyValue, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { UnknownOutcomeError } from "@quorate/client";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { joinStates } from "./comparison.ts";
 import { Plan } from "./plan.ts";
 import { type Target, writeAtomically } from "./transaction.ts";

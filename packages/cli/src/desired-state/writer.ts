@@ -68,7 +68,7 @@ class PipelinedWriter {
   }
 
   async run(): Promise<void> {
-    for (let failedRounds = 0; !this.#target.isStopped(); ) {
+    for (let failedRounds = 0; !this.#target.isStopped();) {
       const round = this.#nextRound();
       if (round.length === 0) return;
 
@@ -98,7 +98,7 @@ class PipelinedWriter {
   #nextRound(): Batch[] {
     const roundBytes = this.#target.savesMemory ? SMALL_ROUND_BYTES : ROUND_BYTES;
     const round: Batch[] = [];
-    for (let sizeBytes = 0; round.length < this.#roundSize && sizeBytes < roundBytes; ) {
+    for (let sizeBytes = 0; round.length < this.#roundSize && sizeBytes < roundBytes;) {
       const batch = this.#retries.shift() ?? this.#nextBatch();
       if (batch.changes.length === 0) break;
 

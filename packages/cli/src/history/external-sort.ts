@@ -244,7 +244,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
   /** Reads one run from the file. The rows point into block buffers that are never reused, so callers may keep them. */
   *#read(file: SpillFile, { start, end }: Run): Generator<Row<Tag>> {
     let neededBytes = HEAD_BYTES;
-    for (let position = start; position < end; ) {
+    for (let position = start; position < end;) {
       const block = Buffer.allocUnsafe(Math.min(end - position, Math.max(BLOCK_BYTES, neededBytes)));
       const readBytes = file.read(block, position);
       if (readBytes < neededBytes) throw new CommandError(EXIT.error, "a temporary file is truncated");

@@ -235,7 +235,7 @@ async function* versionsOf(
   const readsOf = ({ createRevision, modRevision }: Version) =>
     createRevision === 0 ? [] : [{ key, revision: Math.max(modRevision, bounds.compactRevision) }];
   try {
-    for (let revision = bounds.revision; ; ) {
+    for (let revision = bounds.revision; ;) {
       const page = await reader.versions(revision, Math.min(limit, Number.MAX_SAFE_INTEGER));
       if (page === null) return yield* watchedVersionsOf(reader, bounds, output);
       for await (const batch of reader.read(page.versions, readsOf))

@@ -56,7 +56,7 @@ export class SpillFile {
   #write(bytes: Uint8Array, position: number): void {
     try {
       this.#descriptor ??= openUnlinked(tmpdir());
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         at += writeSync(this.#descriptor, bytes, at, bytes.length - at, position + at);
       }
     } catch (error) {

@@ -13,11 +13,7 @@ const HELD_VALUES_MAX = 250_000;
 
 /** Each state is worded for the message that reports another token. */
 type Expected =
-  | "a value"
-  | "a name in double quotes"
-  | "a colon"
-  | "a comma or closing bracket"
-  | "the end of the file";
+  "a value" | "a name in double quotes" | "a colon" | "a comma or closing bracket" | "the end of the file";
 
 interface OpenCollection {
   readonly tree: Mapping | List;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { FORMATS, type Format, HEADER_START, KeyFileError, TRAILER } from "@quorate/key-files/key-file";
 import { refusalOf } from "@quorate/key-files/writer";
 import { parse as parseEnv } from "dotenv";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parse as parseYaml } from "yaml";
 import { type Pair, read, write } from "./testing/files.ts";
 import { parseSimpleSection } from "./yaml-reader.ts";

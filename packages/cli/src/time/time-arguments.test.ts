@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { after, beforeEach, test } from "node:test";
 import { localTimeText } from "@quorate/platform/formats";
 import { property } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CommandError } from "../command-line/command-tree.ts";
 import { pastSpanOf, pastTimeOf, unambiguousTimeText } from "./time-arguments.ts";
 

@@ -201,7 +201,7 @@ export class DoubleBarrier {
       return;
     }
 
-    for (let from = own.createRevision + 1; ; ) {
+    for (let from = own.createRevision + 1; ;) {
       if (await untilChanged(store, { key: this.#ready }, from, signal, "put")) return;
       const { revision, readRevision } = await withRetries(store, signal, () =>
         store.get(this.#ready, upToDate({ signal })),

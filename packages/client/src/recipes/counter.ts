@@ -128,7 +128,7 @@ export class Counter {
   async #addAll(additions: readonly Addition[]): Promise<(number | null)[]> {
     const id = `${this.#writer}-${++this.#writeCount}`;
     let isUnsure = false;
-    for (let losses = 0; ; ) {
+    for (let losses = 0; ;) {
       const seen = this.#seen ?? seenIn(await this.#number.get(upToDate({ timeout: this.#timeoutFor(additions) })));
       const sums = sumsFrom(seen.value, additions);
       const value = sums.findLast((sum) => sum !== null) ?? seen.value;

@@ -348,7 +348,7 @@ export class Queue<Value> {
     let position: QueuePosition | null = null;
     let turn: Promise<void> | null = null;
     try {
-      for (let losses = 0; ; ) {
+      for (let losses = 0; ;) {
         signal.throwIfAborted();
         // A backoff alone is not enough: failing items may take longer to fail than their pauses last.
         // In a FIFO queue they return to the end, and hold up nothing.

@@ -191,7 +191,7 @@ export class Registration<Value> {
   /** Writes the desired state of the key, and repeats until the store has the latest desired state. */
   async #reconcile(): Promise<void> {
     try {
-      for (let granted = 0; granted < this.#desiredVersion; ) {
+      for (let granted = 0; granted < this.#desiredVersion;) {
         const desiredVersion = this.#desiredVersion;
         await withRetries(this.#store, this.#closing.signal, () => this.#write());
         granted = desiredVersion;

@@ -274,7 +274,7 @@ export class QueuePosition {
   async #deleteKey(): Promise<number> {
     const key = this.#keyBytes;
     const { signal } = this.lease;
-    for (let createRevision = this.revision; ; ) {
+    for (let createRevision = this.revision; ;) {
       const request = {
         compare: [compare(key, CompareTarget.CREATE, { createRevision })],
         success: [{ requestDeleteRange: { key } }],

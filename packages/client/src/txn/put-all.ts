@@ -32,9 +32,7 @@ const BYTES_MAX = 512 * 1024;
 
 /** The input of `store.putAll`: values by key, as an object, a Map, or any iterable of pairs. */
 export type NamedValues<Value = string> =
-  | Readonly<Record<string, Value>>
-  | Iterable<readonly [KeyName, Value]>
-  | AsyncIterable<readonly [KeyName, Value]>;
+  Readonly<Record<string, Value>> | Iterable<readonly [KeyName, Value]> | AsyncIterable<readonly [KeyName, Value]>;
 
 export async function putAll<Value>(
   core: ClientCore,

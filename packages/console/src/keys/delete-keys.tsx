@@ -138,7 +138,7 @@ async function deleteInBatches(
   const batches: DeletedBatch[] = [];
   let doubtfulSince: number | null = null;
   try {
-    for (let hasMore = true; hasMore; ) {
+    for (let hasMore = true; hasMore;) {
       const page = await listKeys(member, { prefix, separator: "", after: null, limit: BATCH_SIZE }, signal);
       const last = page.entries.at(-1);
       hasMore = page.next !== null && last !== undefined;

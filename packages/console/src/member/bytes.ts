@@ -67,7 +67,7 @@ const ESCAPED = /\\(?:x([0-9a-f]{2})|\\)/gi;
  */
 export function textOfKey(key: Uint8Array): string {
   let text = "";
-  for (let at = 0; at < key.length; ) {
+  for (let at = 0; at < key.length;) {
     const character = characterAt(key, at);
     text += character === null ? escaped(key[at]!) : character.replace(HIDDEN, escapedCharacter);
     at += character === null ? 1 : sequenceLength(key[at]!);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { property, sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CloseCode, FrameReader, frameOf, Opcode } from "./frame-reader.ts";
 
 const MASK = [0x12, 0x34, 0x56, 0x78];
@@ -32,7 +32,7 @@ function told(chunks: readonly Buffer[]): string[] {
   };
   const reader = new FrameReader(sink);
   for (const chunk of chunks) {
-    for (let at = 0; at < chunk.length; ) at = reader.read(chunk, at, 1);
+    for (let at = 0; at < chunk.length;) at = reader.read(chunk, at, 1);
   }
   return said;
 }

@@ -58,7 +58,7 @@ export class FrameReader {
    */
   read(chunk: Buffer, start: number, framesMax: number): number {
     let at = start;
-    for (let frames = 0; frames < framesMax && at < chunk.length && !this.#isClosed; ) {
+    for (let frames = 0; frames < framesMax && at < chunk.length && !this.#isClosed;) {
       at = this.#payloadLeft < 0 ? this.#readHeader(chunk, at) : this.#readPayload(chunk, at);
       if (this.#payloadLeft !== 0) continue;
       this.#payloadLeft = -1;

@@ -208,7 +208,7 @@ export class SocketExchange implements HttpExchange, FrameSink {
   send(piece: string | Uint8Array): boolean {
     if (this.#hasResponded) return false;
     const bytes = typeof piece === "string" ? Buffer.from(piece) : piece;
-    for (let start = 0; start < bytes.length; ) {
+    for (let start = 0; start < bytes.length;) {
       const newline = bytes.indexOf(0x0a, start);
       const end = newline < 0 ? bytes.length : newline;
       this.#sendPart(bytes.subarray(start, end), newline >= 0);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { property } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { RECOVERY_LOCK_MS, RecoveryLock, takeRecoveryLocks } from "./recovery-lock.ts";
 
 test("the holder can reacquire a lock immediately, and another command can after it has expired", () => {

@@ -114,7 +114,7 @@ async function raiseRevision(storage: Storage, latest: number, amount: number, l
 /** Returns the latest revision in the storage, or 0. Uses binary search, because a scan would read every record. */
 function latestRevisionOf(storage: Storage): number {
   let latest = 0;
-  for (let end = Number.MAX_SAFE_INTEGER; latest < end; ) {
+  for (let end = Number.MAX_SAFE_INTEGER; latest < end;) {
     const middle = latest + Math.ceil((end - latest) / 2);
     let found = 0;
     storage.scanRecords(middle, 0, {

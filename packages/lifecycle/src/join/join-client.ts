@@ -99,7 +99,7 @@ export class JoinClient {
     let told = "";
     let isRedirected = false;
     let failureCount = 0;
-    for (let heardMs = clock.monotonicMs(); ; ) {
+    for (let heardMs = clock.monotonicMs(); ;) {
       const peers = new Set([...(this.#referred ?? []), ...choosePeers(this.#tokenPeers)]);
       const answer = await this.#answerOf({ ...question, nowMs: clock.wallMs() }, peers);
       if (this.#deps.isStopping?.() === true) throw new BootstrapError("the member has stopped");

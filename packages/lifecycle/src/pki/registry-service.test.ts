@@ -70,7 +70,7 @@ class Cluster {
 
   async pass(ms: number): Promise<void> {
     await setImmediate();
-    for (const untilMs = this.time.nowMs + ms; this.time.fireNext(untilMs); ) await setImmediate();
+    for (const untilMs = this.time.nowMs + ms; this.time.fireNext(untilMs);) await setImmediate();
   }
 
   /** Revokes a name at the voter "a", and lets time pass until that has ended. */
@@ -83,7 +83,7 @@ class Cluster {
     void Promise.allSettled([outcome]).then(() => {
       hasEnded = true;
     });
-    for (await setImmediate(); !hasEnded; ) await this.pass(250);
+    for (await setImmediate(); !hasEnded;) await this.pass(250);
     return outcome;
   }
 

@@ -27,11 +27,7 @@ export interface Validity {
 }
 
 export type RenewalReason =
-  | "missing"
-  | "new address or name"
-  | "CA rotation"
-  | "issued by an earlier release"
-  | "half of its lifetime";
+  "missing" | "new address or name" | "CA rotation" | "issued by an earlier release" | "half of its lifetime";
 
 /**
  * Returns true if an earlier Quorate release issued this CA or leaf certificate. Those releases made a certificate

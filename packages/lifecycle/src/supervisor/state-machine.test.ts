@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BootstrapError } from "@quorate/member";
 import { property } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Contents } from "../directory/inspect.ts";
 import type { Action, Interruption, Outcome } from "./actions.ts";
 import { type Admission, initialState, next, type State } from "./state-machine.ts";

@@ -23,9 +23,7 @@ import type { WitnessStoreAt } from "./store.ts";
 
 /** "unsupported" means that the member is etcd, or a release without witnesses. */
 export type ProbeOutcome =
-  | ProbeResult
-  | { readonly kind: "unsupported" }
-  | { readonly kind: "unreachable"; readonly message: string };
+  ProbeResult | { readonly kind: "unsupported" } | { readonly kind: "unreachable"; readonly message: string };
 
 export interface WitnessAdminDeps {
   readonly member: ProbedMember & Pick<MemberView, "isStopping" | "network" | "proposals" | "requestTimeoutMs">;

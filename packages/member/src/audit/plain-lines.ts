@@ -124,7 +124,7 @@ export class PlainLines {
     // A tail and the next head, from earlier in `bytes`. Between the keys of one subject, only two digits of it change.
     let tailAndHead: Uint8Array | null = null;
     let at = this.#writeHead(subject, this.#formattedBytes);
-    for (let i = first; i < end; ) {
+    for (let i = first; i < end;) {
       // The key is copied in whole words, and the tail overwrites the excess. No word is a NaN, whose bits could change,
       // because no byte of a plain key is above 0x7e.
       const slot = waiting[2 * i]! | 0;

@@ -9,7 +9,7 @@ import * as messages from "@quorate/api/messages";
 import { type Init, LeaseKeepAliveRequest, PutRequest, WatchRequest } from "@quorate/api/messages";
 import { Access } from "@quorate/auth";
 import { sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { AuthClient, callWith } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";

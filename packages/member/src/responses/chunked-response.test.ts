@@ -22,7 +22,7 @@ test("a response asks for a large burst only in a long time slice, and after its
 
     const [totalBytes, body] = mock.calls[0]!.arguments;
     let largestBytes = 0;
-    for (let readBytes = 0; readBytes < totalBytes!; ) {
+    for (let readBytes = 0; readBytes < totalBytes!;) {
       assert.ok(body!.burstBytes! <= readBytes / 8);
       largestBytes = Math.max(largestBytes, body!.burstBytes!);
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { FairQueue } from "./fair-queue.ts";
 
 /** A fake random source that always picks the last index. */

@@ -197,7 +197,7 @@ class MeasureStep extends ResponseStep {
 
   protected override work(): boolean {
     const { lists } = this.#response;
-    for (let left = SLICE_KEYS; left > 0 && this.#nextList < lists.length; ) {
+    for (let left = SLICE_KEYS; left > 0 && this.#nextList < lists.length;) {
       const records = lists[this.#nextList]!;
       const isMore = records.measure(left);
       const sizeBytes = this.#sizeBytes + records.measuredBytes;

@@ -92,7 +92,7 @@ export class ScatteredRecords {
     const offsets = this.#offsets;
     const first = this.#copiedCount;
     // The tags and lengths are written in a loop of their own. Its cache misses overlap, and the copying then has none.
-    for (let left = budget * SMALL_RECORD_BYTES; left > 0 && this.#copiedCount < this.#count; ) {
+    for (let left = budget * SMALL_RECORD_BYTES; left > 0 && this.#copiedCount < this.#count;) {
       const record = order[this.#copiedCount++]!;
       const at = offsets[record - this.#from]!;
       const sizeBytes = records.sizeBytes(record);

@@ -77,7 +77,7 @@ export function throttled(deliver: Deliver, bytesPerSecond: number, timers: Time
   const waiting: { readonly arrive: () => void; leftBytes: number }[] = [];
   const step = (): void => {
     arriving();
-    for (let bytes = (bytesPerSecond * STEP_MS) / 1000; bytes > 0 && waiting.length > 0; ) {
+    for (let bytes = (bytesPerSecond * STEP_MS) / 1000; bytes > 0 && waiting.length > 0;) {
       const first = waiting[0]!;
       first.leftBytes -= bytes;
       bytes = -first.leftBytes;

@@ -94,6 +94,6 @@ export function dropsFrom(main: number, drops: ArrayLike<number>): CompactedRevi
 /** Returns the size of a batch's kept records, with `overheadBytes` added for each. */
 export function keptBytesOf(batch: RecordBatch, overheadBytes = 0): number {
   let total = 0;
-  for (const records = new KeptRecords(batch); records.next(); ) total += records.sizeBytes + overheadBytes;
+  for (const records = new KeptRecords(batch); records.next();) total += records.sizeBytes + overheadBytes;
   return total;
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BboltSink, BboltSource } from "@quorate/bbolt";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeRow, MetadataRowWriter, rowOf } from "./revision-metadata-row.ts";
 import { readDatabase, writeDatabase } from "./snapshot-file.ts";
 import {

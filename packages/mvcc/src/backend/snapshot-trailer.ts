@@ -97,7 +97,7 @@ export function encodeMetadataRows(scan: (visit: RowVisitor) => void): Buffer {
  */
 export function visitMetadataRows(path: string, payload: Buffer, visit: RowVisitor): void {
   let lastRevision = 0;
-  for (let at = 0; at < payload.length; ) {
+  for (let at = 0; at < payload.length;) {
     const valueAt = at + ROW_HEADER_BYTES;
     const end = valueAt > payload.length ? valueAt : valueAt + payload.readUInt32BE(at + ROW_KEY_BYTES);
     const first = end > payload.length ? 0 : Number(payload.readBigUInt64BE(at));

@@ -33,7 +33,7 @@ export class TombstoneParts {
   *of(batch: StorageBatch): Generator<Uint8Array, undefined> {
     let end = 0;
     let count = 0;
-    for (const records = new KeptRecords(batch); records.next(); ) {
+    for (const records = new KeptRecords(batch); records.next();) {
       if (!records.isInRun) continue;
 
       const isFull = end + records.sizeBytes > this.#memory.length || count === PART_TOMBSTONES_MAX;
@@ -66,7 +66,7 @@ export function withoutRuns(batch: StorageBatch): StorageBatch {
   const frames = new FrameView(shared);
   let at = 0;
   let recordCount = 0;
-  for (const records = new KeptRecords(batch); records.next(); ) {
+  for (const records = new KeptRecords(batch); records.next();) {
     const { main, sub, isTombstone, sizeBytes, bytes, start } = records;
     const to = at + FRAME_HEADER_BYTES;
     frames.writeHeader(at, main, sub, isTombstone, sizeBytes);

@@ -26,7 +26,7 @@ function plainWalk(index: KeyIndex, slot: number, revision: number): number {
 /** Searches with a budget of `left` per attempt until it finishes. Returns the node and the total cost. */
 function look(index: KeyIndex, slot: number, revision: number, left: number): { node: number; cost: number } {
   const walk: ChainWalk = { left, reached: NONE };
-  for (let cost = 0; ; ) {
+  for (let cost = 0; ;) {
     walk.left = left;
     const node = index.visibleAt(slot, revision, walk);
     cost += left - walk.left;

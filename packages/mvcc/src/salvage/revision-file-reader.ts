@@ -113,7 +113,7 @@ export class RevisionFileReader {
       }
       return -1;
     };
-    for (let offset = start; offset < bytes.length; ) {
+    for (let offset = start; offset < bytes.length;) {
       const end = bytes[offset] === 0 ? -1 : endOfBlockAt(offset);
       if (end >= 0) blocks.push([offset, end]);
       offset = end >= 0 ? end : offset + 1;

@@ -215,7 +215,7 @@ export class Compressor {
      */
     let shift = DICTIONARY_BYTES_MAX;
     let misses = 0;
-    for (let at = literalStart; at + HASHED_BYTES <= end; ) {
+    for (let at = literalStart; at + HASHED_BYTES <= end;) {
       let source = at - shift;
       let length = matchLength(view, source, at, Math.min(dictionaryEnd - source, end - at));
       if (length < GOOD_BYTES) {

@@ -139,7 +139,7 @@ function writeInto(
 function scanWithBatch(reader: RecordReader, batch: StorageBatch, visitor: RecordVisitor): void {
   const dropped = dropsFrom(0, batch.drops);
   reader.scan(0, 0, { visit: (...record) => dropped.has(record[0], record[1], record[2]) || visitor.visit(...record) });
-  for (const records = new KeptRecords(batch); records.next(); ) {
+  for (const records = new KeptRecords(batch); records.next();) {
     const { main, sub, isTombstone, bytes, start, sizeBytes } = records;
     visitor.visit(main, sub, isTombstone, bytes, start, start + sizeBytes);
   }

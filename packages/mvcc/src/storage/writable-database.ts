@@ -319,7 +319,7 @@ export class WritableDatabase {
   #reclaim(): Change {
     // Deleting a file takes time proportional to its size, so each call deletes only about as many bytes as one full
     // revision file holds.
-    for (let leftBytes = this.#fileBytes; this.#obsolete.length > 0; ) {
+    for (let leftBytes = this.#fileBytes; this.#obsolete.length > 0;) {
       if (leftBytes <= 0) return {};
       const file = this.#obsolete.pop()!;
       this.#delete(file);

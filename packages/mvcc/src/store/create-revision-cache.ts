@@ -372,7 +372,7 @@ class CreationOrder {
     const nearest = this.#nearest;
     let found = entry;
     while (found >= 0 && nearest[found] !== found) found = nearest[found]!;
-    for (let at = entry; at > found; ) {
+    for (let at = entry; at > found;) {
       const next = nearest[at]!;
       nearest[at] = found;
       at = next;

@@ -351,7 +351,7 @@ export function versionsOf(state: StoreState, { key, revision, limit }: Versions
   const newest = readRevision(state, state.revision, revision);
   const slot = index.find(key, 0, key.length);
   const versions: KeyVersion[] = [];
-  for (let node = slot === NONE ? NONE : index.newestAtOrBefore(slot, newest); node !== NONE; ) {
+  for (let node = slot === NONE ? NONE : index.newestAtOrBefore(slot, newest); node !== NONE;) {
     const modRevision = index.main(node);
     // The index may still contain revisions that a pending compaction is about to remove.
     const isCompacted = modRevision <= compactRevision;

@@ -269,7 +269,7 @@ function run(seed: number, steps: number): void {
       it.flush();
       const budget = new WorkBudget(0);
       const work = begin(it.store, budget);
-      for (let isCrashed = false; !isCrashed; ) {
+      for (let isCrashed = false; !isCrashed;) {
         budget.left = 1 + chance.below(4);
         const step = work.next();
         if (step.done === true) return step.value;

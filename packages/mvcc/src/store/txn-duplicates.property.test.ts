@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { OpInput } from "./requests.ts";
 import { deleteRange, op, put, txn } from "./testing/harness.ts";
 import { writesTwice } from "./txn-check.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { IntervalTree } from "./interval-tree.ts";
 
 const key = fc.uint8Array({ minLength: 1, maxLength: 3, max: 3 });
@@ -39,7 +39,7 @@ test("a stabbing query finds the same ranges as a linear search, after any chang
             .map(({ start, end }) => text(start, end));
           assert.deepEqual([...found].sort(), expected.sort());
           const inPieces: string[] = [];
-          for (let piece = [...found.slice(0, 2)]; piece.length > 0; ) {
+          for (let piece = [...found.slice(0, 2)]; piece.length > 0;) {
             inPieces.push(...piece);
             const last = naive.get(piece.at(-1)!)!;
             piece = [];

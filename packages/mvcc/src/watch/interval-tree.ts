@@ -91,7 +91,7 @@ export class IntervalTree<Value> {
     // The ranges that sort after (start, end) are, in ascending order: each ancestor node at which the search for
     // (start, end) goes left, deepest first, followed by that ancestor's right subtree.
     const parents: Node<Value>[] = [];
-    for (let node = this.#root; node !== null; ) {
+    for (let node = this.#root; node !== null;) {
       const isAfter = compareRanges(start, end, node) < 0;
       if (isAfter) parents.push(node);
       node = isAfter ? node.left : node.right;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Writer } from "@quorate/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fragmentEnds, NO_WATCH_ID, writeControl, writeEventsHead } from "./response.ts";
 import { SharedEvents } from "./shared-events.ts";
 
@@ -33,7 +33,7 @@ test("fragment boundaries match etcd's algorithm", () => {
     const total = sizes.reduce((sum, size) => sum + size, head);
     if (total < limit || sizes.length < 2) return [sizes.length];
     const ends: number[] = [];
-    for (let index = 0; index < sizes.length; ) {
+    for (let index = 0; index < sizes.length;) {
       const current: number[] = [];
       for (const size of sizes.slice(index)) {
         current.push(size);

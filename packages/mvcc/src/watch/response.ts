@@ -95,11 +95,11 @@ export function fragmentEnds(headSizeBytes: number, events: SharedEvents, limitB
   // etcd counts the fragment flag in the last fragment's size too, although that fragment is sent without it.
   const markedHeadSizeBytes = headSizeBytes + FRAGMENT_FIELD_SIZE_BYTES;
   let startBytes = 0;
-  for (let from = 0; ; ) {
+  for (let from = 0; ;) {
     // Binary-search for the end of this fragment: the first event that would bring the response to the size limit. A
     // fragment always gets at least one event.
     let to = from + 1;
-    for (let high = count; to < high; ) {
+    for (let high = count; to < high;) {
       const middle = (to + high) >>> 1;
       if (markedHeadSizeBytes + eventEnds[middle]! - startBytes < limitBytes) to = middle + 1;
       else high = middle;

@@ -123,7 +123,7 @@ export class UnsyncedReplay implements MatchListener {
     let lookedAt = 0;
     let first = 0;
     let last = 0;
-    for (let stream = registry.ready.first; stream !== null && lookedAt < watcherCount; ) {
+    for (let stream = registry.ready.first; stream !== null && lookedAt < watcherCount;) {
       const nextStream = stream.after;
       for (let watcher = stream.unsynced.first; watcher !== null && lookedAt < watcherCount; lookedAt++) {
         const nextWatcher = watcher.after;

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type NaiveChange, NaiveStore } from "./testing/naive-store.ts";
 import { RecordingSink } from "./testing/recording-sink.ts";
 import { WatchHub } from "./watch-hub.ts";

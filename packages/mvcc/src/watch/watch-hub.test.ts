@@ -668,7 +668,7 @@ test("a commit with many watchers is delivered over several turns, once to each,
   assert.equal(fixture.hub.streamProgress(fixture.stream), 0);
   assert.equal(fixture.hub.watcherProgress(watchers[0]!), 0);
   assert.equal(fixture.hub.turnEnded(), true);
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const before = fixture.sink.deliveries.length;
     more = fixture.hub.step();
     slices.push(fixture.sink.deliveries.length - before);
@@ -703,7 +703,7 @@ test("a turn reads fewer changes when their values are large", () => {
   const writes = Array.from({ length: 100 }, (_, i) => ({ key: `key${i}`, value: "v".repeat(100_000) }));
   fixture.store.commit(writes, fixture.hub);
   let most = 0;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const before = fixture.store.visitedCount;
     more = fixture.hub.step();
     most = Math.max(most, fixture.store.visitedCount - before);
@@ -721,7 +721,7 @@ test("a revision with many changes is read incrementally and delivered whole, to
   const lagging = fixture.watch("a", { end: "z", startRevision: 1 });
   assert.deepEqual(fixture.sink.deliveries, []);
   let most = 0;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const before = fixture.store.visitedCount;
     more = fixture.hub.step();
     most = Math.max(most, fixture.store.visitedCount - before);
@@ -753,7 +753,7 @@ test("the events of one revision are encoded incrementally and delivered whole, 
   );
   const lagging = fixture.watch("a", { end: "z", prevKv: true, startRevision: 3 });
   let most = 0;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const before = fixture.store.previousCount;
     more = fixture.hub.step();
     most = Math.max(most, fixture.store.previousCount - before);

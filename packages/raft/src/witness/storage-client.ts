@@ -27,13 +27,7 @@ export interface WitnessStorage {
  * that the member has started from an old copy of its disk (old-copy-check.ts).
  */
 export type WitnessProblem =
-  | "unchecked"
-  | "unreachable"
-  | "missing"
-  | "foreign"
-  | "corrupt"
-  | "rolled back"
-  | "old data";
+  "unchecked" | "unreachable" | "missing" | "foreign" | "corrupt" | "rolled back" | "old data";
 
 export interface StorageClientOptions extends WitnessIdentity {
   readonly storage: WitnessStorage;

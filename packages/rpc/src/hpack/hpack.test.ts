@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 import { property, sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { HpackDecoder, HpackError } from "./decoder.ts";
 import { type EncodableField, HpackEncoder, literalBlock, writeInteger } from "./encoder.ts";
 import type { HeaderField } from "./header-field.ts";

@@ -8,7 +8,7 @@ function read(text: string, partBytes = text.length, body = new ChunkedBody()): 
   let data = "";
   for (let start = 0; start < bytes.length; start += partBytes) {
     const part = bytes.subarray(start, start + partBytes);
-    for (let at = 0; at < part.length && !body.isDone; ) {
+    for (let at = 0; at < part.length && !body.isDone;) {
       at = body.read(part, at);
       if (at < 0) return null;
       data += part.toString("latin1", body.pieceStart, body.pieceEnd);

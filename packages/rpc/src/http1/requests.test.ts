@@ -189,7 +189,7 @@ property("any row of requests is read alike, however its bytes are cut", async (
     const seen = `/${i} ${body}`;
     if (random.below(2) === 0) return { wire: `${start}Content-Length: ${body.length}\r\n\r\n${body}`, seen };
     let chunks = "";
-    for (let at = 0; at < body.length; ) {
+    for (let at = 0; at < body.length;) {
       const size = 1 + random.below(body.length - at);
       chunks += `${size.toString(16)}\r\n${body.slice(at, at + size)}\r\n`;
       at += size;

@@ -280,7 +280,7 @@ export abstract class Transport implements SchedulerOwner {
     output.reserve(FRAME_HEADER_BYTES);
     output.used = writeFrameHeader(output.slab, output.used, first, FrameType.Headers, flags, streamId);
     output.append(block, 0, first);
-    for (let at = first; at < block.length; ) {
+    for (let at = first; at < block.length;) {
       const end = Math.min(at + FRAME_BYTES_MAX, block.length);
       output.reserve(FRAME_HEADER_BYTES);
       const more = end === block.length ? FrameFlag.EndHeaders : 0;

@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { property, sweep } from "@quorate/platform/testing";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { HpackEncoder } from "../hpack/encoder.ts";
 import { FRAME_BYTES_MAX, FrameFlag, FrameType } from "../http2/frames.ts";
 import { frame, message, requestFields, WirePeer } from "../testing/raw-client.ts";

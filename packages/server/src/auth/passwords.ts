@@ -299,8 +299,7 @@ export type PasswordRequest =
   | { readonly kind: "verify"; readonly password: string; readonly hash: BcryptHash };
 
 export type PasswordResponse =
-  | { readonly kind: "hashed"; readonly hash: string }
-  | { readonly kind: "verified"; readonly isRight: boolean };
+  { readonly kind: "hashed"; readonly hash: string } | { readonly kind: "verified"; readonly isRight: boolean };
 
 /** The parts of a well-formed bcrypt hash. */
 export interface BcryptHash {

@@ -232,7 +232,7 @@ export class DestinationFiles implements BackupFiles {
   #readSpool(position: number, length: number): Buffer {
     assert(this.#spool !== null, "an increment is read before its files are closed");
     const body = Buffer.allocUnsafeSlow(length);
-    for (let at = 0; at < length; ) at += readSync(this.#spool, body, at, length - at, position + at);
+    for (let at = 0; at < length;) at += readSync(this.#spool, body, at, length - at, position + at);
     return body;
   }
 

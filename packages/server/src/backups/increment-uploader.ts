@@ -56,7 +56,7 @@ export class IncrementUploader implements Uploader {
         await mkdir(scratch, { recursive: true, mode: 0o700 });
       }
       this.#descriptor ??= openUnlinked(scratch);
-      for (let at = 0; at < slice.length; )
+      for (let at = 0; at < slice.length;)
         at += (await promisify(write)(this.#descriptor, slice, at, slice.length - at, position + at)).bytesWritten;
     });
   }

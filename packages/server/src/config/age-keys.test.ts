@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { backupFlags, backupSettingsIn } from "@quorate/health";
 import { silentLog } from "@quorate/platform";
 import { generateHybridIdentity, generateX25519Identity, identityToRecipient } from "age-encryption";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isIdentity, parseRecipients } from "./age-keys.ts";
 import { configOf } from "./config.ts";
 import { findSettings, parseArguments, parseEnvironment } from "./read-config.ts";

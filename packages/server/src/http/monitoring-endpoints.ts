@@ -12,12 +12,7 @@ import type { DebugRoutes } from "./debug-routes.ts";
 import { Compression, type HttpResponse, json, type Respond, text } from "./responses.ts";
 
 type CheckName =
-  | "data_corruption"
-  | "serializable_read"
-  | "linearizable_read"
-  | "non_learner"
-  | "rollout"
-  | "certificate_registry";
+  "data_corruption" | "serializable_read" | "linearizable_read" | "non_learner" | "rollout" | "certificate_registry";
 /** Resolves with the reason why this pod must pause its StatefulSet's rollout, or with null. */
 type RolloutCheck = () => Promise<string | null>;
 

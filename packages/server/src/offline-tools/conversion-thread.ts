@@ -14,8 +14,7 @@ export interface ImportSettings extends MemberPaths {
 
 /** "import" converts etcd's files; "finish" completes or rolls back an interrupted conversion. */
 export type ConversionRequest =
-  | ({ readonly kind: "import" } & ImportSettings)
-  | ({ readonly kind: "finish" } & MemberPaths);
+  ({ readonly kind: "import" } & ImportSettings) | ({ readonly kind: "finish" } & MemberPaths);
 
 export type ConversionReport =
   | {

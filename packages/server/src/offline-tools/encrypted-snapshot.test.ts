@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { armor, Encrypter, generateHybridIdentity, generateX25519Identity, identityToRecipient } from "age-encryption";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { identitiesIn, readIdentities } from "./age-identities.ts";
 import { decryptCa, decryptToUnlinked, encryptCa, encryptFile } from "./encrypted-snapshot.ts";

@@ -144,7 +144,7 @@ export class IncomingBody {
   /** Reads the chunks of one write. Their number is limited too, because each has a memory overhead, however small it is. */
   async #nextPiece(): Promise<Buffer[]> {
     const piece: Buffer[] = [];
-    for (let sizeBytes = 0; sizeBytes < SNAPSHOT_PIECE_BYTES && piece.length < SNAPSHOT_PIECE_CHUNKS; ) {
+    for (let sizeBytes = 0; sizeBytes < SNAPSHOT_PIECE_BYTES && piece.length < SNAPSHOT_PIECE_CHUNKS;) {
       const chunk = await this.next();
       if (chunk === null) break;
       piece.push(chunk);

@@ -11,7 +11,7 @@ import {
   MessageType,
   type Term,
 } from "@quorate/raft";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   AppendDecoder,
   AppendEncoder,

@@ -48,8 +48,7 @@ import { decodeRejection, HASH_REJECTIONS } from "./rejections.ts";
 import { ROUTES } from "./routes.ts";
 
 export type MembersOutcome =
-  | { readonly kind: "answered"; readonly clusterId: bigint; readonly members: readonly Member[] }
-  | Unreachable;
+  { readonly kind: "answered"; readonly clusterId: bigint; readonly members: readonly Member[] } | Unreachable;
 
 export type VersionOutcome =
   | {

@@ -21,13 +21,7 @@ import { FORMAT } from "@quorate/mvcc";
  * - own key: a certificate for this member's own key, which only commands that can read its data directory have
  */
 export type Credential =
-  | "none"
-  | "join token"
-  | "join secret"
-  | "peer certificate"
-  | "member certificate"
-  | "voter certificate"
-  | "own key";
+  "none" | "join token" | "join secret" | "peer certificate" | "member certificate" | "voter certificate" | "own key";
 
 /**
  * The request headers that must match this member's values. The cluster ID is not a secret; the check only prevents

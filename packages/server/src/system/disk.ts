@@ -224,7 +224,7 @@ class NodeDiskFile implements DiskFile {
 
   write(from: Uint8Array, start: number, end: number, position: number): void {
     try {
-      for (let at = start; at < end; ) {
+      for (let at = start; at < end;) {
         at += fs.writeSync(this.#descriptor, from, at, end - at, position + at - start);
       }
     } catch (error) {

@@ -35,22 +35,22 @@ const MALLOC_VARIABLES = ["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_", "G
 const BUFFER_LIMIT_FLAG = "external-memory-accounted-in-global-limit";
 
 function setBufferLimit(isSet: boolean): void {
-  if (process.version.startsWith("v24.")) setFlagsFromString(`--${isSet ? "" : "no-"}${BUFFER_LIMIT_FLAG}`);
+  setFlagsFromString(`--${isSet ? "" : "no-"}${BUFFER_LIMIT_FLAG}`);
 }
 
 /** Lets the heap triple between two full collections, or leaves its growth to V8. Measured on Node 24 only. */
 function setFixedGrowth(isSet: boolean): void {
-  if (process.version.startsWith("v24.")) setFlagsFromString(`--heap-growing-percent=${isSet ? 200 : 0}`);
+  setFlagsFromString(`--heap-growing-percent=${isSet ? 200 : 0}`);
 }
 
 /** Makes the full collections of all threads' heaps earlier, and lets them return pages. Measured on Node 24 only. */
 function setShrinking(isSet: boolean): void {
-  if (process.version.startsWith("v24.")) setFlagsFromString(`--${isSet ? "" : "no-"}optimize-for-size`);
+  setFlagsFromString(`--${isSet ? "" : "no-"}optimize-for-size`);
 }
 
 /** Keeps the young generations of all threads' heaps from growing, or lets them double. Measured on Node 24 only. */
 function setFixedYoungSize(isSet: boolean): void {
-  if (process.version.startsWith("v24.")) setFlagsFromString(`--semi-space-growth-factor=${isSet ? 1 : 2}`);
+  setFlagsFromString(`--semi-space-growth-factor=${isSet ? 1 : 2}`);
 }
 
 const FLAG_SETTERS = [setBufferLimit, setFixedGrowth, setShrinking, setFixedYoungSize];

@@ -247,7 +247,7 @@ test("a light load keeps a few megabytes of garbage, with at most three full col
 
 /** Allocates at these rates, in bytes per millisecond, and returns the policy at the end. */
 function policyAfter(heap: FakeHeap, pacer: GarbagePacer, durationMs: number, young: number, old: number): HeapPolicy {
-  for (let ms = 0; ms < durationMs; ) {
+  for (let ms = 0; ms < durationMs;) {
     const delayMs = pacer.check();
     heap.youngBytes += young * delayMs;
     heap.oldGarbageBytes += old * delayMs;
@@ -388,7 +388,7 @@ test("a process whose checks run late neither shrinks nor trims, until they are 
   assert.ok(heap.youngCollections > 0);
   assert.equal(heap.trims, 0);
 
-  for (let ms = 0; ms < 6000; ) ms += pacer.check(10);
+  for (let ms = 0; ms < 6000;) ms += pacer.check(10);
   assert.equal(heap.policy, "shrinking");
 });
 
@@ -398,7 +398,7 @@ test("a nearly full heap is trimmed even while its checks run late", () => {
 
   for (let period = 0; period < 12; period++) {
     heap.trims = 0;
-    for (let ms = 0; ms < 5000; ) {
+    for (let ms = 0; ms < 5000;) {
       const delayMs = pacer.check(80);
       heap.youngBytes += 400 * delayMs;
       ms += delayMs;

@@ -78,7 +78,7 @@ export function issuingCasOf(
     const candidates = [...chain.slice(1), ...trusted].sort(
       (a, b) => waits(a) - waits(b) || untilMsOf(b) - untilMsOf(a),
     );
-    for (let each = chain[0]; each !== undefined && !isSignedBy(each, each); ) {
+    for (let each = chain[0]; each !== undefined && !isSignedBy(each, each);) {
       const signed: X509Certificate = each;
       each = candidates.find((ca) => isSignedBy(signed, ca));
       if (each === undefined || found.has(each.fingerprint256)) break;

@@ -20,7 +20,7 @@ import { bodyMemoryOf, KeyUrls } from "@quorate/gateway";
 import { FakeExchange, type FakeRequest } from "@quorate/gateway/testing";
 import { property } from "@quorate/platform/testing";
 import { MessageType } from "@quorate/raft";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
 import { AuthClient } from "../../../member/src/testing/auth-client.ts";

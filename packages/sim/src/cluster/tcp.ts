@@ -50,7 +50,7 @@ export class TcpFlow {
 
   /** Calls `deliver` when the whole message, and every earlier one, has arrived. `sizeBytes` must be positive. */
   send(sizeBytes: number, deliver: () => void): void {
-    for (let leftBytes = sizeBytes; leftBytes > 0; ) {
+    for (let leftBytes = sizeBytes; leftBytes > 0;) {
       const segment = this.#segmentWithRoom();
       const takenBytes = Math.min(leftBytes, SEGMENT_BYTES - segment.sizeBytes);
       segment.sizeBytes += takenBytes;

@@ -179,7 +179,7 @@ export class Scenario {
     const responded = (isAccepted: boolean): void => {
       hasServed ||= isAccepted;
     };
-    for (let leftMs = limitMs; leftMs > 0 && !hasServed; ) {
+    for (let leftMs = limitMs; leftMs > 0 && !hasServed;) {
       for (const node of nodes) probe(this.cluster, node, responded);
       // Frequent writes can overload a cluster with tiny limits, so a long wait lets their backlog drain.
       const intervalMs = limitMs - leftMs < PREPARES_WITHIN_TIMEOUTS * electionMs ? heartbeatMs : 2 * electionMs;

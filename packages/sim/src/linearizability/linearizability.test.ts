@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { checkKv } from "./kv-model.ts";
 import type { Compare, Found, KvInput, KvOutput, Operation } from "./operation.ts";
 import { isLinearizable } from "./testing/exhaustive-checker.ts";

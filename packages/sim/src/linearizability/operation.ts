@@ -31,8 +31,7 @@ export type KvInput =
 
 /** An equality comparison with etcd's semantics: an absent key has mod revision 0 and equals no value. */
 export type Compare =
-  | { readonly target: "mod"; readonly modRevision: number }
-  | { readonly target: "value"; readonly value: string };
+  { readonly target: "mod"; readonly modRevision: number } | { readonly target: "value"; readonly value: string };
 
 /** A response. `revision` is always the revision in the response header. */
 export type KvOutput =

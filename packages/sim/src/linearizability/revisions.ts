@@ -165,8 +165,7 @@ export interface WatchSession {
 }
 
 export type WatchVerdict =
-  | { readonly kind: "ok" }
-  | { readonly kind: "illegal"; readonly watcher: string; readonly explanation: string };
+  { readonly kind: "ok" } | { readonly kind: "illegal"; readonly watcher: string; readonly explanation: string };
 
 /**
  * Checks that each watcher received all of `history`, from the start revision of its first session.

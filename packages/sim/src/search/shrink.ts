@@ -26,7 +26,7 @@ export async function shrink(failure: Outcome, hasTime: () => boolean): Promise<
   };
   const attemptWith = (steps: readonly Step[]): Promise<boolean> => attempt(withOnly(best, steps));
 
-  for (let before = Number.POSITIVE_INFINITY; best.steps.length < before; ) {
+  for (let before = Number.POSITIVE_INFINITY; best.steps.length < before;) {
     before = best.steps.length;
     for (const share of [0.125, 0.25, 0.5, 0.75, 0.9]) {
       const seconds = Math.floor(Math.min(best.spec.seconds, best.simulatedMs / 1000) * share * 10) / 10;

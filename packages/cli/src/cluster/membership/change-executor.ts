@@ -214,7 +214,7 @@ export class ChangeExecutor {
     let change = wanted;
     let haveClientsFollowed = false;
     let currentStep = { text: "", sinceMs: performance.now(), limitMs: STEP_TIMEOUT_MS };
-    for (let problem = ""; ; ) {
+    for (let problem = ""; ;) {
       const report = await this.fetchStatus().catch((error: CommandFailure) => error);
       const step = report instanceof Error ? null : nextStep(memberStatesIn(report), change);
       if (step?.kind === "done") return report as StatusReport;

@@ -180,7 +180,7 @@ async function roll(
 ): Promise<CommandFailure | null> {
   let left = members;
   // Fetch the status again: the leader and the unreachable members may have changed since the plan was printed.
-  for (let seen = await fetchStatus(connection); left.length > 0; ) {
+  for (let seen = await fetchStatus(connection); left.length > 0;) {
     const [member, ...rest] = rollOrder(left, seen.report) as [MemberStatus, ...MemberStatus[]];
     // If no endpoint responds, only the first member of a rollback is treated as down, which skips the health check.
     // That member is the one whose restart failed.
@@ -310,7 +310,7 @@ async function untilHealthy(
   waitMs: number,
 ): Promise<CollectedStatus> {
   const deadlineMs = performance.now() + waitMs;
-  for (let healthyCount = 0; ; ) {
+  for (let healthyCount = 0; ;) {
     await sleep(POLL_INTERVAL_MS);
     const seen = await fetchStatus(connection);
     healthyCount = problemsOf(seen, excused, blocking).length === 0 ? healthyCount + 1 : 0;

@@ -34,7 +34,7 @@ export async function watchStatus<MemberResult extends RenderedStatus>(
   process.once("SIGINT", end).once("SIGTERM", end);
   stdout.on("error", end);
   if (isScreen) stdout.write(CLEAR_SCREEN);
-  for (let fingerprint: string | null = null; ; ) {
+  for (let fingerprint: string | null = null; ;) {
     const shown = await render();
     const now = new Date();
     if (isScreen) stdout.write(`${HOME}${CLEAR_BELOW}${now.toTimeString().slice(0, 8)}; Ctrl-C quits.\n${shown.text}`);

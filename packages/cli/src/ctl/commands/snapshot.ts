@@ -264,7 +264,7 @@ export class SnapshotFile {
 
   write(bytes: Uint8Array): void {
     try {
-      for (let at = 0; at < bytes.length; ) at += writeSync(this.#descriptor, bytes, at);
+      for (let at = 0; at < bytes.length;) at += writeSync(this.#descriptor, bytes, at);
     } catch (error) {
       const message = `could not write snapshot: write ${this.#part}: ${reasonOf(error as NodeJS.ErrnoException)}`;
       throw new CommandError(EXIT.interrupted, message, { cause: error });

@@ -118,7 +118,7 @@ export function foldSame(pairs: readonly LinePair[]): readonly (LinePair | numbe
     if (!isSame) shown.fill(1, Math.max(0, i - AROUND), i + AROUND + 1);
   });
   const folded: (LinePair | number)[] = [];
-  for (let i = 0; i < pairs.length; ) {
+  for (let i = 0; i < pairs.length;) {
     const next = shown.indexOf(1, i);
     const hidden = (next < 0 ? pairs.length : next) - i;
     // Do not collapse a single line, because the placeholder takes a line too.

@@ -25,7 +25,7 @@ const EVENT_BYTES = 10_000;
 function heldBytes(streamCount: number): number[] {
   const backlog = new WatchBacklog();
   const held: number[] = Array(streamCount).fill(0);
-  for (let before = -1; before < backlog.waitingBytes; ) {
+  for (let before = -1; before < backlog.waitingBytes;) {
     before = backlog.waitingBytes;
     for (let i = 0; i < streamCount; i++) {
       if (held[i]! + EVENT_BYTES > backlog.shareBytes) continue;
