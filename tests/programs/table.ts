@@ -130,9 +130,9 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [TESTS_AND_KUBERNETES, conda("minio-server", "minio")],
   [TESTS, conda("seaweedfs", "weed")],
 
-  // The runtimes besides the repository's own Node.
-  [TESTS, npm("node-20", `node-linux-${arch}@20.20.2`, "bin/node")],
-  [TESTS, npm("node-26", `node-linux-${arch}@26.15.1`, "bin/node")],
+  // A Node that is too old: Quorate must refuse it, and open the data that earlier releases wrote on it.
+  [TESTS, npm("node-24", `node-linux-${arch}@24.21.0`, "bin/node")],
+  // The client also runs on Bun.
   [BOTH, npm("bun", `@oven/bun-linux-${arch.replace("arm64", "aarch64")}@1.5.0`, "bin/bun")],
 
   [["platforms", "release"], go("nfpm", "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0")],
