@@ -73,7 +73,7 @@ test("invalid JSON is rejected with the same messages as in etcd", {
   try {
     const endpoint = `http://127.0.0.1:${etcd.ports.client}`;
     const paths = fc.constantFrom(...(Object.keys(ROUTES) as Path[]));
-    for (const [path, text] of fc.sample(fc.tuple(paths, someText), { seed: 13, numRuns: 400 })) {
+    for (const [path, text] of await fc.sample(fc.tuple(paths, someText), { seed: 13, numRuns: 400 })) {
       assert.equal(refusalOfOurs(path, text), await refusalOfEtcd(endpoint, path, text), `${path} ${text}`);
     }
   } finally {

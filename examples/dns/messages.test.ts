@@ -89,14 +89,14 @@ describe("a packet that is not a query", () => {
     it(`gets no response: ${name}`, () => assert.equal(respond(packet, resolveTo(1)), undefined));
   }
 
-  it("never crashes the server", () => {
+  it("never crashes the server", async () => {
     const noise = fc.uint8Array({ maxLength: 80 }).map((bytes) => Buffer.from(bytes));
     const damaged = fc
       .tuple(fc.constantFrom(query, encode({ questions: [QUESTION], additionals: [edns(1232)] })), fc.nat(60), noise)
       .map(([packet, offset, bytes]) =>
         Buffer.concat([packet.subarray(0, offset), bytes, packet.subarray(offset + bytes.length)]),
       );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(noise, damaged), (packet) => {
         const response = respond(packet, resolveTo(1));
         if (response === undefined) return;

@@ -48,7 +48,7 @@ it("CNAME loops and long chains terminate", () => {
   assert(answers!.some((record) => record.type === "A"));
 });
 
-it("any stored value yields a valid response", () => {
+it("any stored value yields a valid response", async () => {
   const host = fc.oneof(
     fc.string(),
     fc.ipV4(),
@@ -79,7 +79,7 @@ it("any stored value yields a valid response", () => {
     name: fc.constantFrom("a.example.local", "*.example.local", "example.local"),
     type: fc.constantFrom(...types),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(names, question, (names, question) => {
       const resolver = resolverOf(names);
       const response = respond(

@@ -64,7 +64,7 @@ const someStep = fc.oneof(
 );
 
 // covers: AU-05 (etcd#6404), AU-10 (etcd#14227)
-test("a request is allowed exactly if every key it names is granted, whatever overlaps, touches or repeats", () => {
+test("a request is allowed exactly if every key it names is granted, whatever overlaps, touches or repeats", async () => {
   const property = fc.property(
     fc.array(someStep, { maxLength: 8 }),
     fc.array(someRange.filter(holdsKeys), { minLength: 1, maxLength: 6 }),
@@ -105,7 +105,7 @@ test("a request is allowed exactly if every key it names is granted, whatever ov
       }
     },
   );
-  fc.assert(property, sweep({ quick: { numRuns: 200, seed: 1 }, thorough: { numRuns: 400 } }));
+  await fc.assert(property, sweep({ quick: { numRuns: 200, seed: 1 }, thorough: { numRuns: 400 } }));
 });
 
 /** Asks the store with key and range end as they are in a request: within a larger buffer. */

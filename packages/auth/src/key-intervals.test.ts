@@ -54,7 +54,7 @@ function rangeOfSpan({ begin, end }: Span): KeyRange {
   return { key: begin!, rangeEnd: end ?? Buffer.of(0) };
 }
 
-test("for ordinary ranges the tree and the merged intervals agree, however grants overlap and repeat", () => {
+test("for ordinary ranges the tree and the merged intervals agree, however grants overlap and repeat", async () => {
   const property = fc.property(
     fc.array(someSpan, { maxLength: 40 }),
     fc.array(someSpan, { maxLength: 8 }),
@@ -64,5 +64,5 @@ test("for ordinary ranges the tree and the merged intervals agree, however grant
       for (const each of asked) assert.equal(tree.covers(each), covers(intervals, rangeOfSpan(each)));
     },
   );
-  fc.assert(property, { numRuns: 500, seed: 37 });
+  await fc.assert(property, { numRuns: 500, seed: 37 });
 });

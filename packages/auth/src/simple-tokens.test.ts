@@ -281,7 +281,7 @@ test("expired, revoked and evicted tokens do not count against their user's limi
   }
 });
 
-test("for any history, a token is valid exactly as long as in a plain list of logins", () => {
+test("for any history, a token is valid exactly as long as in a plain list of logins", async () => {
   const step = fc.oneof(
     fc.record({ kind: fc.constant("login" as const), user: fc.constantFrom("a", "b", "c") }),
     fc.record({ kind: fc.constant("use" as const), which: fc.nat(20) }),
@@ -290,7 +290,7 @@ test("for any history, a token is valid exactly as long as in a plain list of lo
     fc.record({ kind: fc.constant("dropAll" as const) }),
     fc.record({ kind: fc.constant("expire" as const) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const { clock, tokens } = setUp();
       let list: { token: string; user: string; isInUse: boolean; usedAtMs: number }[] = [];

@@ -175,7 +175,7 @@ const someStep: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-test("after any changes the rows equal a full re-encoding, even if the store was reopened in between", () => {
+test("after any changes the rows equal a full re-encoding, even if the store was reopened in between", async () => {
   const steps = fc.array(someStep, { minLength: 1, maxLength: 160, size: "max" });
   const property = fc.property(steps, steps, (before, after) => {
     const tables = new FakeTables();
@@ -195,5 +195,5 @@ test("after any changes the rows equal a full re-encoding, even if the store was
     for (const step of after) step(store, model);
     assert.deepEqual(tables.hex, model.rows);
   });
-  fc.assert(property, sweep({ quick: { numRuns: 50, seed: 1 }, thorough: { numRuns: 100 } }));
+  await fc.assert(property, sweep({ quick: { numRuns: 50, seed: 1 }, thorough: { numRuns: 100 } }));
 });

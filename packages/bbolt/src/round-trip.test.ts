@@ -9,7 +9,7 @@ import { BboltWriter } from "./writer.ts";
 
 const bytes = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text));
 
-property("what is written is read, whatever the buckets, pairs and page size are", (round) => {
+property("what is written is read, whatever the buckets, pairs and page size are", async (round) => {
   const key = fc.oneof(
     fc.uint8Array({ minLength: 1, maxLength: 20 }),
     fc.uint8Array({ minLength: 1, maxLength: 3 }),
@@ -30,7 +30,7 @@ property("what is written is read, whatever the buckets, pairs and page size are
     pageBytes: fc.constantFrom(2048, 4096, 16_384, 65_536),
     fill: fc.constantFrom(0.3, 0.9, 1),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(contents, options, (written, chosen) => {
       const file = fileOf(written, chosen);
       const reader = new BboltReader(file);

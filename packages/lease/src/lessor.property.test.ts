@@ -74,8 +74,8 @@ const step = fc.oneof(
   fc.record({ do: fc.constant("pass" as const), ms: fc.integer({ min: 0, max: 6000 }) }),
 );
 
-test("after any history the lessor and the model agree", () => {
-  fc.assert(
+test("after any history the lessor and the model agree", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
       const rows = new Map<string, Uint8Array>();
       const clock = { nowMs: 0, monotonicMs: () => clock.nowMs, wallMs: () => 0 };

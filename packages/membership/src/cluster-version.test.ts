@@ -72,9 +72,9 @@ test("a downgrade's target is given with or without its patch", () => {
   for (const text of ["", "3", "v3.6", "3.6.", "3.6.x", "next"]) assert.equal(parseDowngradeTarget(text), null, text);
 });
 
-test("a cluster version is not lowered unless a downgrade is in progress", () => {
+test("a cluster version is not lowered unless a downgrade is in progress", async () => {
   const version = fc.tuple(fc.integer({ min: 2, max: 4 }), fc.nat({ max: 12 })).map(([a, b]) => `${a}.${b}.0`);
-  fc.assert(
+  await fc.assert(
     fc.property(version, fc.array(fc.option(version), { maxLength: 5 }), (current, servers) => {
       const decided = decideClusterVersion(current, servers, null);
       if (decided === null) return;

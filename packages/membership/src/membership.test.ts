@@ -187,7 +187,7 @@ test("loading forgets what the tables do not hold any more", () => {
 });
 
 // covers: AP-11, MB-06, MB-10 (etcd#19563)
-test("after any changes memory holds what a new load reads, and the invariants hold", () => {
+test("after any changes memory holds what a new load reads, and the invariants hold", async () => {
   const id = fc.bigInt({ min: 1n, max: 6n });
   const peerUrls = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d", "e", "f", "g"), { minLength: 1, maxLength: 2 });
   const change: fc.Arbitrary<MembershipChange> = fc.oneof(
@@ -198,7 +198,7 @@ test("after any changes memory holds what a new load reads, and the invariants h
     fc.record({ kind: fc.constant("updatePeerUrls" as const), id, peerUrls }),
   );
   const announcement = fc.record({ kind: fc.constant("announce" as const), id, name: fc.string() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof({ weight: 4, arbitrary: change }, announcement), { maxLength: 40 }), (steps) => {
       const tables = new FakeTables();
       const membership = new Membership(7n, tables);

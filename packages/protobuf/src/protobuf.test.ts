@@ -47,7 +47,7 @@ function readerOf(hex: string | Uint8Array): Reader {
 
 const room = Buffer.alloc(32);
 
-property("varints are written in every dress as the twin writes them", (round) => {
+property("varints are written in every dress as the twin writes them", async (round) => {
   const check = (value: bigint): void => {
     const expected = naiveVarint(value);
     assert.deepEqual(room.subarray(0, writeVarintBig(room, 0, value)), expected);
@@ -65,10 +65,10 @@ property("varints are written in every dress as the twin writes them", (round) =
     }
   };
   for (const edge of edges) check(edge);
-  fc.assert(fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }), check), round.runs(300));
+  await fc.assert(fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }), check), round.runs(300));
 });
 
-property("varints are read in every dress as they were written", (round) => {
+property("varints are read in every dress as they were written", async (round) => {
   const check = (value: bigint): void => {
     const bytes = naiveVarint(value);
     const signed = BigInt.asIntN(64, value);
@@ -88,11 +88,11 @@ property("varints are read in every dress as they were written", (round) => {
     assert.equal(BigInt(halves.lowerHalf()) + (BigInt(halves.upperHalf()) << 32n), unsigned);
   };
   for (const edge of edges) check(edge);
-  fc.assert(fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }), check), round.runs(300));
+  await fc.assert(fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }), check), round.runs(300));
 });
 
-property("a bound goes out as it came, its ends as the ends of int64", (round) => {
-  fc.assert(
+property("a bound goes out as it came, its ends as the ends of int64", async (round) => {
+  await fc.assert(
     fc.property(fc.maxSafeInteger(), (value) => {
       const end = writeBound(room, 0, value);
       assert.equal(readerOf(room.subarray(0, end)).bound(), value);

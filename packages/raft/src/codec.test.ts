@@ -91,9 +91,9 @@ function plain(value: unknown): unknown {
   return value;
 }
 
-property("every message survives the wire, at the size announced", (round) => {
+property("every message survives the wire, at the size announced", async (round) => {
   const nested = message(fc.array(message(fc.constant([])), { maxLength: 2 }));
-  fc.assert(
+  await fc.assert(
     fc.property(nested, (sent) => {
       const encoded = encodeMessage(sent);
       assert.equal(encoded.length, messageSizeBytes(sent));
@@ -103,8 +103,8 @@ property("every message survives the wire, at the size announced", (round) => {
   );
 });
 
-property("every entry, hard state, snapshot and configuration survives the wire", (round) => {
-  fc.assert(
+property("every entry, hard state, snapshot and configuration survives the wire", async (round) => {
+  await fc.assert(
     fc.property(entry, snapshot, confState, exact, id, (one, snap, config, term, vote) => {
       const into = new Uint8Array(entrySizeBytes(one) + 2);
       assert.equal(writeEntry(one, into, 1), into.length - 1);
@@ -118,9 +118,9 @@ property("every entry, hard state, snapshot and configuration survives the wire"
   );
 });
 
-property("every configuration change survives the log, in both forms", (round) => {
+property("every configuration change survives the log, in both forms", async (round) => {
   const single = fc.record({ type: fc.constantFrom(...Object.values(ConfChangeType)), nodeId: id });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(single, { maxLength: 4 }), single, id, bytes, (changes, only, request, context) => {
       for (const transition of Object.values(ConfChangeTransition)) {
         const change = { transition, changes, context };
@@ -206,8 +206,8 @@ test("malformed bytes are rejected", () => {
   }
 });
 
-property("random bytes are read or refused, but never break the reader", (round) => {
-  fc.assert(
+property("random bytes are read or refused, but never break the reader", async (round) => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
       for (const decode of [
         decodeMessage,
@@ -240,8 +240,8 @@ test("an empty ConfChangeV2 encodes to zero bytes", () => {
   assert.deepEqual(decodeConfState(new Uint8Array()), EMPTY_CONF_STATE);
 });
 
-property("a damaged message is refused, or is one that survives the wire", (round) => {
-  const samples = fc.sample(message(fc.array(message(fc.constant([])), { maxLength: 1 })), {
+property("a damaged message is refused, or is one that survives the wire", async (round) => {
+  const samples = await fc.sample(message(fc.array(message(fc.constant([])), { maxLength: 1 })), {
     seed: round.seed,
     numRuns: 30,
   });

@@ -18,8 +18,8 @@ function slowly(voters: readonly bigint[], acked: readonly (number | undefined)[
   return 0;
 }
 
-test("the committed index is the highest one a majority of each half has reached", () => {
-  fc.assert(
+test("the committed index is the highest one a majority of each half has reached", async () => {
+  await fc.assert(
     fc.property(ids, ids, acks, (incoming, outgoing, acked) => {
       const lookup = { ackedIndex: (id: bigint) => acked[Number(id)] };
       assert.equal(majorityCommittedIndex(incoming, lookup), slowly(incoming, acked));
@@ -30,11 +30,11 @@ test("the committed index is the highest one a majority of each half has reached
   );
 });
 
-test("a vote is won, lost or pending depending on what the missing votes can still change", () => {
+test("a vote is won, lost or pending depending on what the missing votes can still change", async () => {
   const votes = fc.array(fc.option(fc.boolean(), { nil: undefined }), { minLength: 8, maxLength: 8 });
   const wins = (voters: readonly bigint[], given: ReadonlyMap<bigint, boolean>): boolean =>
     voters.length === 0 || voters.filter((id) => given.get(id) === true).length * 2 > voters.length;
-  fc.assert(
+  await fc.assert(
     fc.property(ids, ids, votes, (incoming, outgoing, cast) => {
       const given = new Map<bigint, boolean>();
       cast.forEach((vote, id) => {

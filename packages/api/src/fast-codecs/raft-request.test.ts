@@ -45,8 +45,8 @@ test("RaftOp names the operations of InternalRaftRequest, and no others", () => 
   assert.deepEqual(Object.fromEntries(ours), Object.fromEntries(inProto));
 });
 
-property("entries are written as the reference writes them, and read back", (round) => {
-  fc.assert(
+property("entries are written as the reference writes them, and read back", async (round) => {
+  await fc.assert(
     fc.property(
       someIdHigh,
       someIdLow,
@@ -85,13 +85,13 @@ property("entries are written as the reference writes them, and read back", (rou
   );
 });
 
-property("damaged entries are refused or read as the reference reads them", (round) => {
+property("damaged entries are refused or read as the reference reads them", async (round) => {
   const bytes = fc.tuple(someIdHigh, someIdLow, someString, someBytes).map(([idHigh, idLow, username, key]) => {
     const operation = typeOf("etcdserverpb.PutRequest").encode({ key });
     return encodeRaftRequest(idHigh, idLow, Buffer.from(username), 3, RaftOp.Put, operation, 0, operation.length);
   });
   let read = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(mutated(bytes), (damaged) => {
       const ours = attempt(() => view.decode(damaged, 0, damaged.length));
       // The view checks neither the operation's bytes nor whether the username is UTF-8.

@@ -130,8 +130,8 @@ for (const subject of subjects) {
   const message = someMessage(type, 4);
   const bytes = message.map((made) => referenceEncode(type, made));
 
-  property(`${subject.name}: read as the reference reads it, wherever it lies in the buffer`, (round) => {
-    fc.assert(
+  property(`${subject.name}: read as the reference reads it, wherever it lies in the buffer`, async (round) => {
+    await fc.assert(
       fc.property(bytes, fc.nat({ max: 9 }), (encoded, offset) => {
         const padded = Buffer.concat([Buffer.alloc(offset, 0xff), encoded, Buffer.alloc(3, 0xff)]);
         const ours = subject.decode(padded, offset, offset + encoded.length);
@@ -145,11 +145,11 @@ for (const subject of subjects) {
 
   property(
     `${subject.name}: damaged, refused or read as the reference reads it; canonical exactly when the reference would write it so`,
-    (round) => {
+    async (round) => {
       const doubled = fc.tuple(bytes, bytes).map(([first, second]) => Buffer.concat([first, second]));
       const runs = sweep({ quick: 200, thorough: 600 });
       let read = 0;
-      fc.assert(
+      await fc.assert(
         fc.property(fc.oneof(mutated(bytes), doubled, mutated(doubled)), (damaged) => {
           const ours = attempt(() => subject.decode(damaged, 0, damaged.length));
           const table = attempt(() => type.decode(damaged));
@@ -176,8 +176,8 @@ for (const subject of subjects) {
     },
   );
 
-  property(`${subject.name}: cut at any byte, refused or a shorter message`, (round) => {
-    fc.assert(
+  property(`${subject.name}: cut at any byte, refused or a shorter message`, async (round) => {
+    await fc.assert(
       fc.property(bytes, (encoded) => {
         for (let end = 0; end < encoded.length; end++) {
           const ours = attempt(() => subject.decode(encoded, 0, end));

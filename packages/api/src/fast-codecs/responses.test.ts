@@ -53,8 +53,8 @@ function stored(kv: object): { buffer: Buffer; start: number; end: number } {
   return { buffer: Buffer.concat([Buffer.from("<<<"), bytes, Buffer.from(">>")]), start: 3, end: 3 + bytes.length };
 }
 
-test("PutResponse, with and without prev_kv", () => {
-  fc.assert(
+test("PutResponse, with and without prev_kv", async () => {
+  await fc.assert(
     fc.property(someHeader, fc.option(someKv, { nil: undefined }), (header, prevKv) => {
       const encoder = new HeaderEncoder(header);
       writer.reset();
@@ -70,8 +70,8 @@ test("PutResponse, with and without prev_kv", () => {
   );
 });
 
-test("DeleteRangeResponse", () => {
-  fc.assert(
+test("DeleteRangeResponse", async () => {
+  await fc.assert(
     fc.property(someHeader, someNumber, fc.array(someKv, { maxLength: 4 }), (header, deleted, prevKvs) => {
       writer.reset();
       new HeaderEncoder(header).write(writer, header.revision, header.raftTerm);
@@ -86,8 +86,8 @@ test("DeleteRangeResponse", () => {
   );
 });
 
-test("RangeResponse", () => {
-  fc.assert(
+test("RangeResponse", async () => {
+  await fc.assert(
     fc.property(
       someHeader,
       fc.array(someKv, { maxLength: 5 }),
@@ -108,8 +108,8 @@ test("RangeResponse", () => {
   );
 });
 
-test("TxnResponse: responses of every kind, including a nested transaction", () => {
-  fc.assert(
+test("TxnResponse: responses of every kind, including a nested transaction", async () => {
+  await fc.assert(
     fc.property(someHeader, someKv, fc.boolean(), someNumber, (header, kv, succeeded, revision) => {
       const { buffer, start, end } = stored(kv);
       const responses = new Writer(16);
@@ -160,8 +160,8 @@ test("TxnResponse: responses of every kind, including a nested transaction", () 
   );
 });
 
-test("LeaseKeepAliveResponse, including TTL 0 for a missing lease", () => {
-  fc.assert(
+test("LeaseKeepAliveResponse, including TTL 0 for a missing lease", async () => {
+  await fc.assert(
     fc.property(someHeader, someId, someNumber, (header, ID, TTL) => {
       writer.reset();
       writeLeaseKeepAliveResponse(writer, new HeaderEncoder(header), header.revision, header.raftTerm, ID, TTL);

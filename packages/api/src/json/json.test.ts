@@ -35,10 +35,10 @@ import { someMessage } from "../testing/message-generators.ts";
 import { descriptorOf, referenceDecode, referenceEncode, registry } from "../testing/reference-codec.ts";
 import { JsonScanner, MalformedJson } from "./json-scanner.ts";
 
-property("JSON says what the reference's JSON says, and is read back", (round) => {
+property("JSON says what the reference's JSON says, and is read back", async (round) => {
   for (const type of MESSAGE_TYPES.values()) {
     if (hasMaps(type)) continue;
-    fc.assert(
+    await fc.assert(
       fc.property(someMessage(type), (message) => {
         const desc = descriptorOf(type.name);
         const bytes = referenceEncode(type, message);
@@ -52,11 +52,11 @@ property("JSON says what the reference's JSON says, and is read back", (round) =
   }
 });
 
-property("JSON of either naming and spacing is read as the reference reads it", (round) => {
+property("JSON of either naming and spacing is read as the reference reads it", async (round) => {
   for (const name of ["etcdserverpb.TxnRequest", "etcdserverpb.StatusResponse", "etcdserverpb.WatchResponse"]) {
     const type = MESSAGE_TYPES.get(name)!;
     const desc = descriptorOf(name);
-    fc.assert(
+    await fc.assert(
       fc.property(someMessage(type), fc.boolean(), fc.nat({ max: 3 }), (message, useProtoFieldName, indent) => {
         const made = reference.fromBinary(desc, referenceEncode(type, message));
         const text = JSON.stringify(reference.toJson(desc, made, { useProtoFieldName, registry }), null, indent);
@@ -190,8 +190,8 @@ test("JSON may be nested as deeply as in Go, and no deeper", () => {
   assert.equal(scan(`${"[".repeat(10_000)}${"]".repeat(10_000)} `), 20_000);
 });
 
-property("the scanner agrees with JSON.parse on what is JSON", (round) => {
-  fc.assert(
+property("the scanner agrees with JSON.parse on what is JSON", async (round) => {
+  await fc.assert(
     fc.property(
       fc.json(),
       fc.nat(),
@@ -326,9 +326,9 @@ test("strings are escaped as in etcd's unary responses, and with HTML escaping i
   );
 });
 
-property("64-bit integers keep all their digits", (round) => {
+property("64-bit integers keep all their digits", async (round) => {
   const someInteger = fc.oneof(fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), fc.constantFrom(-(2n ** 63n), 2n ** 32n, -1n));
-  fc.assert(
+  await fc.assert(
     fc.property(someInteger, (lease) => {
       assert.equal(toJson(KeyValue, { lease }), lease === 0n ? "{}" : `{"lease":"${lease}"}`);
     }),
@@ -356,10 +356,10 @@ test("unordered, duplicate and zero fields produce the JSON of the canonical enc
   assert.equal(jsonOf(RangeResponse, answer), '{"header":{"revision":"7"},"kvs":[{"key":"YQ==","version":"3"},{}]}');
 });
 
-property("a message in pieces, wherever they are cut, becomes the same JSON as the whole message", (round) => {
+property("a message in pieces, wherever they are cut, becomes the same JSON as the whole message", async (round) => {
   for (const name of ["RangeResponse", "TxnResponse", "WatchResponse", "StatusResponse", "MemberListResponse"]) {
     const type = MESSAGE_TYPES.get(`etcdserverpb.${name}`)!;
-    fc.assert(
+    await fc.assert(
       fc.property(someMessage(type), fc.array(fc.nat({ max: 40 }), { minLength: 1 }), (message, sizes) => {
         const bytes = type.encode(message);
         assert.equal(inPieces(type, bytes, [...sizes, 1]), jsonOf(type, bytes));
@@ -419,10 +419,11 @@ function inPieces(type: MessageType<object>, bytes: Uint8Array, sizes: readonly 
   return Buffer.concat(json).toString();
 }
 
-property("damaged JSON is refused, or becomes a message that can be written and read again", (round) => {
+property("damaged JSON is refused, or becomes a message that can be written and read again", async (round) => {
   const words = ["true", "[]", "{}", '"key":', "\\u0041", "1.0", "1e2", "==", '"EQUAL"'];
   for (const type of [TxnRequest, WatchCreateRequest, LeaseGrantRequest] as unknown as MessageType<object>[]) {
-    const texts = fc.sample(someMessage(type, 2), { seed: round.seed, numRuns: 10 }).map((each) => toJson(type, each));
+    const samples = await fc.sample(someMessage(type, 2), { seed: round.seed, numRuns: 10 });
+    const texts = samples.map((each) => toJson(type, each));
     for (const chance of round.cases(300)) {
       const text = chance.mutatedText(chance.pick(texts), words);
       const read = round.attempt(() => fromJson(type, text), MalformedJson, InexactInteger);

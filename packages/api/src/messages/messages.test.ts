@@ -53,10 +53,10 @@ test("every table has the field numbers, names, types and oneofs of proto/", () 
   }
 });
 
-property("encoding gives the reference's bytes, and decoding gives back what was encoded", (round) => {
+property("encoding gives the reference's bytes, and decoding gives back what was encoded", async (round) => {
   for (const type of ALL_MESSAGE_TYPES.values()) {
     if (type.name.endsWith("Entry")) continue;
-    fc.assert(
+    await fc.assert(
       fc.property(someMessage(type), (message) => {
         const bytes = type.encode(message);
         assert.deepEqual(Buffer.from(bytes), Buffer.from(referenceEncode(type, message)), type.name);
@@ -68,13 +68,13 @@ property("encoding gives the reference's bytes, and decoding gives back what was
   }
 });
 
-property("mutated messages are refused, or read as the reference reads them", (round) => {
+property("mutated messages are refused, or read as the reference reads them", async (round) => {
   const names = ["RangeRequest", "TxnRequest", "WatchCreateRequest", "StatusResponse", "AuthRoleGetResponse"];
   for (const name of [...names.map((short) => `etcdserverpb.${short}`), "grpc.health.v1.HealthListResponse"]) {
     const type = typeOf(name);
     const bytes = someMessage(type, 2).map((message) => type.encode(message));
     let read = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(mutated(bytes), (damaged) => {
         let ours: object;
         try {
@@ -94,9 +94,9 @@ property("mutated messages are refused, or read as the reference reads them", (r
   }
 });
 
-property("a message cut anywhere is refused or is a shorter message", (round) => {
+property("a message cut anywhere is refused or is a shorter message", async (round) => {
   const type = typeOf("etcdserverpb.TxnRequest");
-  fc.assert(
+  await fc.assert(
     fc.property(someMessage(type, 4), (message) => {
       const bytes = type.encode(message);
       for (let end = 0; end < bytes.length; end++) {

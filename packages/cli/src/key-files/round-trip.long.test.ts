@@ -50,7 +50,7 @@ for (const format of FORMATS) {
   test(`${format} keeps every byte, however the file is saved, named and split`, async () => {
     const name = fc.constantFrom("", "a.json", "a.yaml", ".env");
     const options = fc.record({ name, chunkBytes: fc.integer({ min: 1, max: 200 }) });
-    const property = fc.asyncProperty(pairsFor(format), bytes, saving, options, async (pairs, prefix, save, how) => {
+    const property = fc.property(pairsFor(format), bytes, saving, options, async (pairs, prefix, save, how) => {
       const result = await read(save(write(format, pairs, prefix)), how);
       assert.deepEqual(result.pairs, pairs);
       assert.deepEqual(result.exportedPrefix, format === "json" ? null : prefix);
@@ -60,7 +60,7 @@ for (const format of FORMATS) {
 
   test(`${format} that is cut at any byte never gives only some keys, also next to another export`, async () => {
     const smallPairs = pairsFor(format).filter((pairs) => write(format, pairs).length < 250);
-    const property = fc.asyncProperty(smallPairs, async (pairs) => {
+    const property = fc.property(smallPairs, async (pairs) => {
       const whole = Buffer.from(write(format, pairs));
       for (let length = 1; length < whole.length - 1; length++) {
         const cut = whole.subarray(0, length);
@@ -72,7 +72,7 @@ for (const format of FORMATS) {
     await fc.assert(property, { seed: SEED, numRuns: 10 });
   });
 
-  test(`another parser of ${format} reads an export alike`, () => {
+  test(`another parser of ${format} reads an export alike`, async () => {
     const parsers: Record<Format, (file: string) => unknown[][]> = {
       yaml: (file) => [...(parseYaml(file, { version: "1.1", mapAsMap: true }) ?? [])],
       // Node 24's JSON.parse confuses an escaped name with a backslash that an earlier object had in its place.
@@ -83,11 +83,11 @@ for (const format of FORMATS) {
     const property = fc.property(pairsFor(format), (pairs) => {
       assert.deepEqual(normalized(parsers[format](write(format, pairs))), normalized(pairs));
     });
-    fc.assert(property, { seed: SEED, numRuns: 500 });
+    await fc.assert(property, { seed: SEED, numRuns: 500 });
   });
 }
 
-test("the fast path reads a section as the library does", () => {
+test("the fast path reads a section as the library does", async () => {
   const inline = fc.tuple(fc.constantFrom("", "", "'", '"'), text).map(([quote, inner]) => quote + inner + quote);
   const block = fc.tuple(fc.constantFrom("|\n  a", "|-\n  ", "|\n  a\n  "), text).map((parts) => parts.join(""));
   const name = fc.oneof(
@@ -101,7 +101,7 @@ test("the fast path reads a section as the library does", () => {
     const field = isHandledEarlier ? null : parseSimpleSection(section, 1);
     if (field !== null) assert.deepEqual([field], new SectionParser().parse(section, 1));
   });
-  fc.assert(property, { seed: SEED, numRuns: 10_000 });
+  await fc.assert(property, { seed: SEED, numRuns: 10_000 });
 });
 
 test("a value of 1.5 MiB is kept in each style", async () => {

@@ -113,7 +113,7 @@ const CHANGES = [
 
 property(
   "a time that is shown, cut off behind any field, names a span around it that begins and ends with that text",
-  (round) => {
+  async (round) => {
     const distances = fc.oneof(fc.integer({ min: -7_200_000, max: 7_200_000 }), fc.integer({ min: -3e8, max: 3e8 }));
     for (const [timeZone, change] of CHANGES) {
       process.env.TZ = timeZone;
@@ -132,17 +132,17 @@ property(
         const exact = pastSpanOf("until", unambiguousTimeText(timeMs), NOW);
         assert.deepEqual(exact, { firstMs: secondMs, lastMs: secondMs + 999 });
       });
-      fc.assert(check, round.runs(100));
+      await fc.assert(check, round.runs(100));
     }
   },
 );
 
-property("any text is a time that has begun, or is refused", (round) => {
+property("any text is a time that has begun, or is refused", async (round) => {
   const words =
     "1 9 23 2026 1774717200 99999999999999999999 : - / + . , @ h d M t z am pm now ago utc noon yesterday monday";
   const check = fc.property(fc.array(fc.constantFrom(" ", ...words.split(" "))), (pieces) => {
     const span = round.attempt(() => pastSpanOf("since", pieces.join(""), NOW), CommandError);
     if (span !== undefined) assert.ok(span.firstMs >= 1 && span.firstMs <= NOW && span.lastMs >= span.firstMs - 1);
   });
-  fc.assert(check, round.runs(2000));
+  await fc.assert(check, round.runs(2000));
 });

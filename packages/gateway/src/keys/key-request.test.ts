@@ -11,8 +11,8 @@ const part = fc.constantFrom(..."./%?#\\ a~\0\xff".split(""));
 
 const key = fc.oneof(fc.string({ unit: part }), fc.string({ unit: codePoint }));
 
-test("every key except . and .. survives a round trip through its path, also via a URL parser", () => {
-  fc.assert(
+test("every key except . and .. survives a round trip through its path, also via a URL parser", async () => {
+  await fc.assert(
     fc.property(key, (text) => {
       fc.pre(text !== "." && text !== "..");
       const key = Buffer.from(text, "latin1");

@@ -76,7 +76,7 @@ for (const [what, bytes, code] of [
   });
 }
 
-property("messages arrive whole, however their bytes are cut", (round) => {
+property("messages arrive whole, however their bytes are cut", async (round) => {
   const sizes = fc.array(fc.integer({ min: 0, max: 70_000 }), { maxLength: 4 });
   const cuts = fc.array(fc.integer({ min: 1, max: 40_000 }), { minLength: 1, maxLength: 20 });
   const arrives = fc.property(sizes, cuts, (messageSizes, cutSizes) => {
@@ -93,7 +93,7 @@ property("messages arrive whole, however their bytes are cut", (round) => {
       messages.map((message) => `message ${message}`),
     );
   });
-  fc.assert(arrives, round.runs(sweep({ quick: 25, thorough: 100 })));
+  await fc.assert(arrives, round.runs(sweep({ quick: 25, thorough: 100 })));
 });
 
 property("damaged frames tell the same however their bytes are cut, and nothing after the end", (round) => {

@@ -43,7 +43,7 @@ test("with files alone the revision has at most 14 digits, whatever the clock sh
   }
 });
 
-test("a restore of any backup is ahead of a cluster that was restored before and has written 100,000 times a second since", () => {
+test("a restore of any backup is ahead of a cluster that was restored before and has written 100,000 times a second since", async () => {
   const backup = fc.record({
     revision: fc.nat({ max: 1e9 }),
     writtenMs: fc.oneof(fc.constant(0), fc.double({ min: NOW - YEAR / 2, max: NOW + YEAR, noNaN: true })),
@@ -51,7 +51,7 @@ test("a restore of any backup is ahead of a cluster that was restored before and
   const check = fc.property(backup, backup, fc.integer({ min: 1, max: 20 * YEAR }), (first, second, laterMs) => {
     assert.ok(restored(NOW + laterMs, second) >= restored(NOW, first) + laterMs * 100);
   });
-  fc.assert(check, { seed: 1 });
+  await fc.assert(check, { seed: 1 });
 });
 
 test("two restores of one backup differ, also if its revision was raised far by hand", () => {

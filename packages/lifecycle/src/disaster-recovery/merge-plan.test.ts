@@ -60,7 +60,7 @@ const writes = fc.array(fc.tuple(fc.constantFrom(...KEYS), fc.boolean()), { maxL
 const NOTHING = { overwrites: false, createsMissing: false };
 const EVERYTHING = { overwrites: true, createsMissing: true };
 
-property("a merge applies or lists every change of the copy, and undoes none of the cluster", (round) => {
+property("a merge applies or lists every change of the copy, and undoes none of the cluster", async (round) => {
   const scenario = fc.record({
     history: fc.tuple(writes, writes, writes, writes),
     by: fc.constantFrom("revert", "rescue", "rescue of a committed tail"),
@@ -99,7 +99,7 @@ property("a merge applies or lists every change of the copy, and undoes none of 
         assert.ok(step === null || isApplied, "only changes of both sides have obstacles");
     }
   });
-  fc.assert(holds, round.runs(5000));
+  await fc.assert(holds, round.runs(5000));
 });
 
 /** `records`: "revision=value", with "@lease" behind it, or "revision-" for a deletion. */

@@ -26,18 +26,21 @@ test("a command aborts at a member that is in a new cluster or is unreachable", 
   assert.equal(await takeRecoveryLocks(members, async () => unreachable), "m1 no longer answers (refused)");
 });
 
-property("of commands that see the same members exactly one goes on, however their requests interleave", (round) => {
-  const order = fc.shuffledSubarray([1n, 2n, 3n], { minLength: 3 });
-  const holds = fc.asyncProperty(fc.scheduler(), fc.tuple(order, order, order), async (scheduler, orders) => {
-    const locks = new Map([1n, 2n, 3n].map((id) => [id, new RecoveryLock(0)]));
-    const commands = orders.map((ids, i) =>
-      takeRecoveryLocks(
-        ids.map((id) => ({ id, name: `m${id}` })),
-        ({ id }) => scheduler.schedule(Promise.resolve()).then(() => locks.get(id)!.take(`holder ${i}`, 0, false)),
-      ),
-    );
-    const problems = await scheduler.waitFor(Promise.all(commands));
-    assert.equal(problems.filter((problem) => problem === null).length, 1);
-  });
-  return fc.assert(holds, round.runs(100));
-});
+property(
+  "of commands that see the same members exactly one goes on, however their requests interleave",
+  async (round) => {
+    const order = fc.shuffledSubarray([1n, 2n, 3n], { minLength: 3 });
+    const holds = fc.property(fc.scheduler(), fc.tuple(order, order, order), async (scheduler, orders) => {
+      const locks = new Map([1n, 2n, 3n].map((id) => [id, new RecoveryLock(0)]));
+      const commands = orders.map((ids, i) =>
+        takeRecoveryLocks(
+          ids.map((id) => ({ id, name: `m${id}` })),
+          ({ id }) => scheduler.schedule(Promise.resolve()).then(() => locks.get(id)!.take(`holder ${i}`, 0, false)),
+        ),
+      );
+      const problems = await scheduler.waitFor(Promise.all(commands));
+      assert.equal(problems.filter((problem) => problem === null).length, 1);
+    });
+    await fc.assert(holds, round.runs(100));
+  },
+);

@@ -225,7 +225,7 @@ test("a directory that the disk fails to read is not opened, and one without per
   assert.equal(running.on(DONE), "exit failed");
 });
 
-property("no sequence of outcomes breaks an invariant, or has a start try a remedy twice", (round) => {
+property("no sequence of outcomes breaks an invariant, or has a start try a remedy twice", async (round) => {
   const contents = fc.constantFrom<Contents>(
     ...(["absent", "empty", "member", "removed", "databaseWithoutWal", "repairUnfinished"] as const).map((kind) => ({
       kind,
@@ -265,7 +265,7 @@ property("no sequence of outcomes breaks an invariant, or has a start try a reme
       tried.push(action);
     }
   });
-  fc.assert(holds, round.runs(2000));
+  await fc.assert(holds, round.runs(2000));
 });
 
 test("a member switches clusters only while it is closed, and keeps serving if the other cluster rejects it", () => {

@@ -274,7 +274,7 @@ test("a watch is allowed exactly where a range of the same key and end is", asyn
     // An empty range cannot be watched, and is rejected for that reason.
     assert.ok(watched === read || watched === "mvcc: watcher range is empty", `${watched} is not ${read}`);
   });
-  fc.assert(property, sweep({ quick: { numRuns: 100, seed: 1 }, thorough: { numRuns: 100 } }));
+  await fc.assert(property, sweep({ quick: { numRuns: 100, seed: 1 }, thorough: { numRuns: 100 } }));
 });
 
 const PUT = "/etcdserverpb.KV/Put";

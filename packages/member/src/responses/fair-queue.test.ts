@@ -84,14 +84,14 @@ test("without a random source, the newest item of the heaviest client is evicted
   assert.deepEqual([queue.add("a", "a4"), queue.add("c", "c1"), queue.add("b", "b2")], ["a4", "a3", "b2"]);
 });
 
-test("for any history, each added item is served, evicted, removed or still queued, exactly once and within the limits", () => {
+test("for any history, each added item is served, evicted, removed or still queued, exactly once and within the limits", async () => {
   const owner = fc.constantFrom("a", "b", "c", null);
   const step = fc.oneof(
     { weight: 4, arbitrary: fc.record({ kind: fc.constant("add" as const), owner }) },
     { weight: 2, arbitrary: fc.record({ kind: fc.constant("next" as const) }) },
     { weight: 1, arbitrary: fc.record({ kind: fc.constant("remove" as const), owner }) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), fc.nat(), (steps, seed) => {
       type Item = { readonly owner: string | null };
       const queue = new FairQueue<Item>({

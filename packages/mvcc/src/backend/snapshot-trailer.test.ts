@@ -86,7 +86,7 @@ test("a truncated section is corruption", () => {
   assert.throws(() => readTrailerSection("f", file, "stamps"), SnapshotCorruptError);
 });
 
-test("modified revision metadata is rejected as corrupt, or is still decodable", () => {
+test("modified revision metadata is rejected as corrupt, or is still decodable", async () => {
   const check = (at: number, byte: number, cutBytes: number): void => {
     const payload = Buffer.from(ROWS)
       .fill(byte, at, at + 1)
@@ -97,8 +97,11 @@ test("modified revision metadata is rejected as corrupt, or is still decodable",
       assert.ok(error instanceof SnapshotCorruptError, error as Error);
     }
   };
-  fc.assert(fc.property(fc.nat(ROWS.length - 1), fc.nat(255), fc.oneof(fc.constant(0), fc.nat(ROWS.length)), check), {
-    seed: 1,
-    numRuns: 2000,
-  });
+  await fc.assert(
+    fc.property(fc.nat(ROWS.length - 1), fc.nat(255), fc.oneof(fc.constant(0), fc.nat(ROWS.length)), check),
+    {
+      seed: 1,
+      numRuns: 2000,
+    },
+  );
 });

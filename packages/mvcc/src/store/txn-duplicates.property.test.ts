@@ -65,13 +65,13 @@ const { branch } = fc.letrec<{ branch: OpInput[]; operation: OpInput }>((tie) =>
   ),
 }));
 
-test("the duplicate-key check agrees with etcd's algorithm", () => {
+test("the duplicate-key check agrees with etcd's algorithm", async () => {
   const seen = new Map<boolean, number>();
   const property = fc.property(branch, (operations) => {
     const isTwice = writtenBy(operations) === null;
     seen.set(isTwice, (seen.get(isTwice) ?? 0) + 1);
     assert.equal(writesTwice(operations), isTwice);
   });
-  fc.assert(property, sweep({ quick: { numRuns: 2000, seed: 1 }, thorough: { numRuns: 5000 } }));
+  await fc.assert(property, sweep({ quick: { numRuns: 2000, seed: 1 }, thorough: { numRuns: 5000 } }));
   assert.ok(Math.min(seen.get(true)!, seen.get(false)!) > 500, "both are tried");
 });

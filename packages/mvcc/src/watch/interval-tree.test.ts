@@ -15,8 +15,8 @@ const step = fc.oneof(
 const text = (start: Uint8Array, end: Uint8Array | null): string =>
   `${Buffer.from(start).toString("hex")}-${end === null ? "~" : Buffer.from(end).toString("hex")}`;
 
-test("a stabbing query finds the same ranges as a linear search, after any changes", () => {
-  fc.assert(
+test("a stabbing query finds the same ranges as a linear search, after any changes", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: "max" }), (steps) => {
       const tree = new IntervalTree<string>();
       const naive = new Map<string, { start: Uint8Array; end: Uint8Array | null }>();

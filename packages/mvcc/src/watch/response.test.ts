@@ -26,7 +26,7 @@ test("fragments are packed greedily, and the fragment flag counts towards the si
   assert.deepEqual(fragmentEnds(10, eventsOf(20, 20, 20, 20, 20, 20), 72), [2, 4, 6]);
 });
 
-test("fragment boundaries match etcd's algorithm", () => {
+test("fragment boundaries match etcd's algorithm", async () => {
   // etcd's algorithm: append the next event; if the response then has two or more and reaches the limit, remove it and
   // send.
   const etcd = (head: number, sizes: number[], limit: number): number[] => {
@@ -47,7 +47,7 @@ test("fragment boundaries match etcd's algorithm", () => {
     }
     return ends;
   };
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.integer({ min: 0, max: 30 }),
       fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1, maxLength: 20 }),

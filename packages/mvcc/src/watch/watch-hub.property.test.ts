@@ -92,9 +92,9 @@ const limits = fc.record({
   turnWork: fc.constantFrom(1, 7, 20, 1000),
 });
 
-test("every watcher receives exactly its events, in order and without splitting a revision, under any interleaving", () => {
+test("every watcher receives exactly its events, in order and without splitting a revision, under any interleaving", async () => {
   // covers: WT-01, WT-02, WT-03, WT-05, WT-07, WT-08, WT-09 (etcd#9281), WT-19
-  fc.assert(
+  await fc.assert(
     fc.property(limits, fc.array(command, { minLength: 20, maxLength: 200, size: "max" }), (options, commands) => {
       let store = new NaiveStore();
       const hub = new WatchHub({ source: store, ...options });

@@ -11,8 +11,8 @@ const watched = fc.record({
   stays: fc.boolean(),
 });
 
-test("the filter has no false negatives, for any key length and any sequence of additions and removals", () => {
-  fc.assert(
+test("the filter has no false negatives, for any key length and any sequence of additions and removals", async () => {
+  await fc.assert(
     fc.property(fc.array(watched), fc.array(bytes), fc.constantFrom(0, 126, 300), (all, changed, frontBytes) => {
       const long = (rest: number[]): Buffer => Buffer.from([...Buffer.alloc(frontBytes, "/"), ...rest]);
       const groups = all

@@ -39,8 +39,8 @@ test("timeouts are parsed strictly, with grpc-go's error messages", () => {
   assert.equal(parseTimeout("250u"), 0.25);
 });
 
-property("a timeout written is never shorter than meant, nor much longer", (round) => {
-  fc.assert(
+property("a timeout written is never shorter than meant, nor much longer", async (round) => {
+  await fc.assert(
     fc.property(fc.double({ min: 0.000_01, max: 1e13, noNaN: true }), (timeoutMs) => {
       const value = formatTimeout(timeoutMs);
       assert.ok(value.length <= 9, value);
@@ -56,8 +56,8 @@ property("a timeout written is never shorter than meant, nor much longer", (roun
   assert.equal(formatTimeout(5000), "5000000u");
 });
 
-property("any status message survives the wire, which carries printable ASCII only", (round) => {
-  fc.assert(
+property("any status message survives the wire, which carries printable ASCII only", async (round) => {
+  await fc.assert(
     fc.property(fc.string({ unit: codePoint, maxLength: 100 }), (message) => {
       const encoded = encodeStatusMessage(message);
       assert.match(encoded, /^[ -~]*$/);
@@ -70,9 +70,9 @@ property("any status message survives the wire, which carries printable ASCII on
   assert.equal(encodeStatusMessage("etcdserver: key not found"), "etcdserver: key not found");
 });
 
-property("binary metadata is base64 with or without padding, and nothing else", (round) => {
+property("binary metadata is base64 with or without padding, and nothing else", async (round) => {
   // covers: GR-03
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 50 }), (bytes) => {
       const padded = Buffer.from(bytes).toString("base64");
       assert.deepEqual(Buffer.from(decodeBinaryValue(padded)!), Buffer.from(bytes));

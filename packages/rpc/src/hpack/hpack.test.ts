@@ -144,8 +144,8 @@ for (const [name, blocks] of [
   });
 }
 
-property("every byte survives the Huffman code", (round) => {
-  fc.assert(
+property("every byte survives the Huffman code", async (round) => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       const text = Buffer.from(bytes).toString("latin1");
       const encoded = Buffer.alloc(huffmanLength(text));
@@ -170,12 +170,12 @@ test("invalid Huffman codes are rejected: EOS, long padding, padding of zeros", 
   assert.equal(huffmanDecode(into, 0, 0, into), 0);
 });
 
-property("the decoder understands the encoder through every change of the table's size", (round) => {
+property("the decoder understands the encoder through every change of the table's size", async (round) => {
   const name = fc.constantFrom(":path", "x", "content-type", "token", "a-rather-long-name", "grpc-timeout");
   const field = fc.record({ name, value: fc.string({ maxLength: 400 }), sensitive: fc.boolean() });
   const latin1 = (text: string) => Buffer.from(text, "utf8").toString("latin1");
   const step = fc.oneof(fc.array(field, { maxLength: 8 }), fc.integer({ min: 0, max: 4096 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
       const encoder = new HpackEncoder();
       const decoder = new HpackDecoder();

@@ -43,9 +43,9 @@ const request = fc.record({
   cuts: fc.array(fc.integer({ min: 0, max: 1000 }), { maxLength: 5 }),
 });
 
-property("a request is served, refused or the end of its connection by the size of its header list", (round) => {
+property("a request is served, refused or the end of its connection by the size of its header list", async (round) => {
   const seen = new Set<string>();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(request, { maxLength: 12 }), (requests) => {
       const platform = new ManualPlatform();
       const server = new RpcServer({

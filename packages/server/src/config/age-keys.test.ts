@@ -79,13 +79,13 @@ test("a malformed recipient is rejected with its cause", () => {
   for (const [text, cause] of Object.entries(causes)) assert.throws(() => parseRecipients(text), cause);
 });
 
-test("every mistyped character of a recipient is detected", () => {
+test("every mistyped character of a recipient is detected", async () => {
   const typo = fc.tuple(fc.nat(A.length - 1), fc.constantFrom(..."abcdefghijklmnopqrstuvwxyzAQ0123456789"));
   const detects = ([at, character]: [number, string]): void => {
     if (A[at] !== character)
       assert.throws(() => parseRecipients(A.slice(0, at) + character + A.slice(at + 1)), { kind: "Config" });
   };
-  fc.assert(fc.property(typo, detects), { seed: 1, numRuns: 500 });
+  await fc.assert(fc.property(typo, detects), { seed: 1, numRuns: 500 });
 });
 
 test("a private key is rejected, and appears in no message and no log line", () => {

@@ -84,7 +84,7 @@ test("a changed or added byte is rejected with a sentence", async () => {
   };
   await isRejected(ciphertext.length, 1);
   const places = fc.integer({ min: 20, max: ciphertext.length - 1 });
-  await fc.assert(fc.asyncProperty(places, fc.integer({ min: 1, max: 255 }), isRejected), { seed: 1, numRuns: 40 });
+  await fc.assert(fc.property(places, fc.integer({ min: 1, max: 255 }), isRejected), { seed: 1, numRuns: 40 });
 });
 
 test("a file with a passphrase or armor gets the advice to use age -d", async () => {
@@ -112,7 +112,7 @@ test("identity files may have comments, CRLF, a byte order mark, UTF-16 and seve
   assert.deepEqual(readIdentities(paths), [KEY, HYBRID_KEY, KEY, HYBRID_KEY]);
 });
 
-test("an unusable identity file is rejected with its cause, and without its contents", () => {
+test("an unusable identity file is rejected with its cause, and without its contents", async () => {
   const causes: readonly (readonly [string, RegExp])[] = [
     [join(root, "missing"), /^cannot read the identity file \S+: no such file or directory$/],
     [root, /^cannot read the identity file/],
@@ -132,5 +132,5 @@ test("an unusable identity file is rejected with its cause, and without its cont
   }
   const isRefused = (text: string): void =>
     assert.throws(() => identitiesIn("f", text), /^\w*Error: the identity file f /);
-  fc.assert(fc.property(fc.string({ unit: codePoint }), isRefused), { seed: 1 });
+  await fc.assert(fc.property(fc.string({ unit: codePoint }), isRefused), { seed: 1 });
 });

@@ -116,8 +116,8 @@ const someAppends = fc
     });
   });
 
-property("a msgapp stream cut anywhere gives back the messages that were put in", (round) => {
-  fc.assert(
+property("a msgapp stream cut anywhere gives back the messages that were put in", async (round) => {
+  await fc.assert(
     fc.property(someAppends, fc.array(fc.nat(), { maxLength: 6 }), (messages, points) => {
       const bytes = encodeAll(new AppendEncoder(new EncodedEntries()), messages);
       const cuts = points.map((each) => each % (bytes.length + 1)).sort((a, b) => a - b);

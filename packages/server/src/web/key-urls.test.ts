@@ -373,7 +373,7 @@ property("whatever a client sends, it gets an answer", async (round) => {
   const headers = fc.dictionary(fc.constantFrom(...names, "content-encoding", "content-length"), text);
   const target = fc.tuple(fc.constantFrom("a", "", "a%", "%00"), fc.constantFrom("", "?ttl=", "?revision=", "?"), text);
   const method = fc.constantFrom("GET", "HEAD", "PUT", "DELETE", "POST", "get", "");
-  fc.assert(
+  await fc.assert(
     fc.property(method, target, headers, (name, parts, fields) => {
       const exchange = client.begin(name, `/kv/${parts.join("")}`, fields, "x");
       client.cluster.settle();

@@ -120,11 +120,11 @@ describe("linearizability of one key", () => {
     for (const history of Object.values(illegal)) assert.equal(isLinearizable(history), false);
   });
 
-  it("agrees with the brute-force checker on small random histories, both correct and mutated", () => {
+  it("agrees with the brute-force checker on small random histories, both correct and mutated", async () => {
     let rejected = 0;
     let count = 0;
     const seeds = fc.record({ seed: fc.integer({ min: 1, max: 2 ** 30 }), bends: fc.integer({ min: 0, max: 2 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(seeds, ({ seed, bends }) => {
         const random = seeded(seed);
         const options = { operationCount: 6, keyCount: 1, clientCount: 3, unknownShare: 0.3, valueCount: 2 };
