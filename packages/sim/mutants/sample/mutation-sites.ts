@@ -1,9 +1,9 @@
 /** Finds the sites where code can be mutated mechanically, using TypeScript's parser, and samples them by a seed. */
 import { createHash } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import * as ast from "typescript/unstable/ast";
-import { API } from "typescript/unstable/sync";
+import * as ast from "typescript/ast";
+import { API } from "typescript/sync";
 
 export type Kind = "guard removed" | "comparison flipped" | "call dropped";
 
@@ -37,18 +37,16 @@ const OPPOSITES: Readonly<Record<string, string>> = {
 /** Correct code never fails an assertion, so no test could detect the removal of one. */
 const ASSERTION = /^(assert\w*|unreachable)$/;
 
-/** Lists the sites of `files`, which are paths below `root`/packages. Writes a project file into `root`. */
+/** Lists the sites of `files`, which are paths below `root`/packages. */
 export function sitesOf(root: string, files: readonly string[]): Site[] {
-  const project = join(root, "sites.tsconfig.json");
-  const pathOf = (file: string): string => join(root, "packages", file);
-  const compilerOptions = { noResolve: true, noLib: true, types: [] };
-  writeFileSync(project, JSON.stringify({ compilerOptions, files: files.map(pathOf) }));
   const api = new API({ cwd: root });
   try {
-    const { program } = api.updateSnapshot({ openProject: project }).getProject(project)!;
-    return files.flatMap((file) =>
-      sitesIn(file, program.getSourceFile(pathOf(file))!, readFileSync(pathOf(file), "utf8")),
-    );
+    return files.flatMap((file) => {
+      const path = join(root, "packages", file);
+      const code = readFileSync(path, "utf8");
+      using parsed = api.createSourceFile(path, code);
+      return sitesIn(file, parsed.sourceFile, code);
+    });
   } finally {
     api.close();
   }
