@@ -157,7 +157,7 @@ describe("malformed input on the client port", () => {
         resolve({ answer: Buffer.concat(chunks), isClosed });
       };
       socket.setTimeout(WAIT_TIMEOUT_MS, () => finish(false));
-      socket.on("data", (chunk) => chunks.push(chunk));
+      socket.on("data", (chunk: Buffer) => chunks.push(chunk));
       socket.on("error", () => {});
       socket.on("close", () => finish(true));
       socket.write(bytes);

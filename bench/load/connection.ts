@@ -72,7 +72,7 @@ export class LoadConnection {
     this.#sink = sink;
     this.#scheme = isTls ? 0x87 : 0x86;
     socket.setNoDelay(true);
-    if (isTls) socket.on("data", (chunk) => this.#receive(chunk, chunk.length));
+    if (isTls) socket.on("data", (chunk: Buffer) => this.#receive(chunk, chunk.length));
     socket.on("error", (error) => this.#lost(error));
     socket.on("close", () => this.#lost(null));
     this.#write(Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"));

@@ -413,7 +413,7 @@ test("the WAL recovers from a power failure at any point in writing a large entr
       disk.onCall = null;
       disk.crash();
       const { replay } = openWal(disk);
-      const isExpected = replay.lastIndex === 2 || (replay.lastIndex === 1 && !isDone);
+      const isExpected: boolean = replay.lastIndex === 2 || (replay.lastIndex === 1 && !isDone);
       assert.ok(isExpected, `seed ${seed}: ${replay.lastIndex} after ${writes} writes`);
     }
   }

@@ -360,7 +360,7 @@ test("concurrent rotations, amid restarts and stale registries, converge on one 
     for (const { store, admin } of cluster.voters) {
       assert.deepEqual(admin.status(), { ...latest, phase: Phase.Retired, waitingMembers: [] }, `seed ${seed}`);
       assert.deepEqual([store.keys, store.ownSigner()], [[latest.ca], latest.ca], `seed ${seed}`);
-      const trusted = [latest.ca, ...store.trust.trusted.map(({ fingerprint }) => fingerprint)];
+      const trusted: string[] = [latest.ca, ...store.trust.trusted.map(({ fingerprint }) => fingerprint)];
       for (const ca of issuers) {
         assert.ok(trusted.includes(ca), `seed ${seed}: clients of ${ca} are accepted`);
         assert.ok(

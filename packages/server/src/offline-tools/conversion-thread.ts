@@ -50,7 +50,7 @@ export function convertInThread(request: ConversionRequest, log: Log): Promise<v
     if (report.kind === "logged") log[report.level](report.message, report.fields);
     else failure = Object.assign(new Error(report.message), report.fields);
   });
-  worker.on("error", (error) => {
+  worker.on("error", (error: Error) => {
     // An error from a worker thread is a clone without its class, so compare the name.
     if (error.name === "BrokenInvariant") throw error;
     failure = new Error(`the conversion's thread has crashed: ${error.message}`, { cause: error });

@@ -59,7 +59,7 @@ export class MemberThread {
       else listener.serving(report.addresses);
     });
     // Handles failures that the thread cannot report itself: it ran out of memory, or its code failed to load.
-    this.#worker.on("error", (error) => {
+    this.#worker.on("error", (error: Error) => {
       this.#failure ??= failureOf(`the member's thread failed: ${error.message.split("\n")[0]}`, error);
     });
     if (MemberThread.#running.size === 0) process.on("exit", MemberThread.#onProcessExit);

@@ -151,7 +151,7 @@ export function startThread(
     return null;
   }
   let crash = "";
-  thread.on("error", (error) => {
+  thread.on("error", (error: Error) => {
     // An error from a worker thread is a clone without its class, so compare the name.
     if (error.name === "BrokenInvariant") throw error;
     crash = `the thread crashed: ${error.message}`;
