@@ -1,7 +1,7 @@
 /** V8's setting for the commands that stream many keys through a small live heap. */
 import { setFlagsFromString } from "node:v8";
 
-/** By default, the garbage grows to several times the live heap. Measured on Node 24 only (bench/export-import.ts). */
+/** By default, the garbage grows to several times the live heap (bench/export-import.ts). */
 export function limitHeapGrowth(): void {
   setFlagsFromString("--heap-growing-percent=25");
 }

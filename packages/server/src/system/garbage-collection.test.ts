@@ -8,8 +8,6 @@ import { ManualPlatform } from "@quorate/platform/simulated";
 import { paceGarbageCollection, V8Heap, withStartupFlags } from "./garbage-collection.ts";
 import { GarbagePacer } from "./garbage-pacer.ts";
 
-const skip = !process.version.startsWith("v24.") && "the policies apply only on Node 24";
-
 test("releasing memory collects garbage, and leaves no gc function behind", async () => {
   let garbage: number[][] | null = Array.from({ length: 200 }, () => new Array<number>(10_000).fill(1.5));
   const before = process.memoryUsage().heapUsed;
@@ -50,7 +48,7 @@ test("code that a member caches under load is valid for the next start", () => {
   }
 });
 
-test("each policy sets other V8 flags", { skip }, () => {
+test("each policy sets other V8 flags", () => {
   const heap = new V8Heap();
   const tags = (["shrinking", "small", "large", "default"] as const).map((policy) => {
     heap.setPolicy(policy);
@@ -70,7 +68,7 @@ async function youngBytesAfterSurvivors(): Promise<number> {
   return youngBytes;
 }
 
-test("young generations grow under the default policy, but not under the small one", { skip }, async () => {
+test("young generations grow under the default policy, but not under the small one", async () => {
   const heap = new V8Heap();
   heap.setPolicy("small");
   const smallBytes = await youngBytesAfterSurvivors();

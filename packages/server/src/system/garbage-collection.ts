@@ -27,7 +27,7 @@ const MALLOC_VARIABLES = ["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_", "G
 /**
  * By default, V8 compares the growth of buffers with the limit of its own small heap, and so runs a full collection
  * after as little as 8 MB. With 200 MB of writes a second, that uses a quarter of the CPU time (bench/pods.ts). This
- * flag gives buffers a limit that grows with them. It has been measured on Node 24 only.
+ * flag gives buffers a limit that grows with them.
  *
  * Like most V8 flags, it makes V8 reject compiled code that was cached without it, including the code of Node's own
  * modules. That would double the CPU time of a start, so the flag is set only when the member comes under load.
@@ -38,17 +38,17 @@ function setBufferLimit(isSet: boolean): void {
   setFlagsFromString(`--${isSet ? "" : "no-"}${BUFFER_LIMIT_FLAG}`);
 }
 
-/** Lets the heap triple between two full collections, or leaves its growth to V8. Measured on Node 24 only. */
+/** Lets the heap triple between two full collections, or leaves its growth to V8. */
 function setFixedGrowth(isSet: boolean): void {
   setFlagsFromString(`--heap-growing-percent=${isSet ? 200 : 0}`);
 }
 
-/** Makes the full collections of all threads' heaps earlier, and lets them return pages. Measured on Node 24 only. */
+/** Makes the full collections of all threads' heaps earlier, and lets them return pages. */
 function setShrinking(isSet: boolean): void {
   setFlagsFromString(`--${isSet ? "" : "no-"}optimize-for-size`);
 }
 
-/** Keeps the young generations of all threads' heaps from growing, or lets them double. Measured on Node 24 only. */
+/** Keeps the young generations of all threads' heaps from growing, or lets them double. */
 function setFixedYoungSize(isSet: boolean): void {
   setFlagsFromString(`--semi-space-growth-factor=${isSet ? 1 : 2}`);
 }
@@ -168,9 +168,7 @@ export class V8Heap implements PacedHeap {
   }
 
   #collectEverything(): void {
-    // If options are passed, Node 20 collects only the young generation.
-    if (process.version.startsWith("v20.")) this.#collector()();
-    else this.#collector()({ type: "major", execution: "sync", flavor: "last-resort" });
+    this.#collector()({ type: "major", execution: "sync", flavor: "last-resort" });
   }
 
   #collector(): Collect {
