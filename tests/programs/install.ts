@@ -119,8 +119,7 @@ function inCache(title: string, links: Links, fill: (directory: string) => void)
 
 /** A module of our own is needed: etcd's go.mod replaces modules, which `go install` of a version refuses. */
 function buildGoProgram(directory: string, source: Extract<Source, { kind: "go" }>): void {
-  const variables = source.toolchain === undefined ? [] : [`GOTOOLCHAIN=${source.toolchain}`];
-  const go = (...args: readonly string[]): string => run(directory, "env", ...variables, "go", ...args);
+  const go = (...args: readonly string[]): string => run(directory, "go", ...args);
 
   go("mod", "init", "program");
   go("get", source.package);

@@ -19,8 +19,8 @@ export type Source =
   | { readonly kind: "guest-kernel" }
   /** A package of conda-forge, with a version constraint. */
   | { readonly kind: "conda"; readonly package: string; readonly links: Links }
-  /** A Go package, with its version. One that needs a newer Go than the tests do names a toolchain, which Go downloads. */
-  | { readonly kind: "go"; readonly package: string; readonly name: string; readonly toolchain?: string }
+  /** A Go package, with its version. */
+  | { readonly kind: "go"; readonly package: string; readonly name: string }
   /** The source of a Go module, with its version. */
   | { readonly kind: "go-source"; readonly package: string }
   /** Kubernetes' end-to-end tests and their runner Ginkgo, built from its Go module at this version. */
@@ -143,7 +143,7 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [PLATFORMS, npm("yarn-4", "@yarnpkg/cli-dist@4.19.0", "bin/yarn.js")],
   [PLATFORMS, debian("wget busybox debootstrap systemd-container lintian rpm")],
   // The arm64 archive, under emulation.
-  [PLATFORMS, debian("qemu-user-static libc6-arm64-cross libstdc++6-arm64-cross")],
+  [PLATFORMS, debian("qemu-user-static libc6-arm64-cross libatomic1-arm64-cross libstdc++6-arm64-cross")],
   // The witness on NFS.
   [PLATFORMS, debian("qemu-system-x86 nfs-kernel-server nfs-common rpcbind xz-utils")],
   [PLATFORMS, { kind: "guest-kernel" }],
@@ -155,15 +155,7 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   // Podman resolves the names of Compose services only with these.
   [PLATFORMS, debian("netavark aardvark-dns")],
   // Kubernetes 1.37 lists by RangeStream. conda-forge does not have it, but its server of custom resources builds as a Go module.
-  [
-    PLATFORMS,
-    {
-      kind: "go",
-      name: "apiextensions-apiserver",
-      package: "k8s.io/apiextensions-apiserver@v0.38.0",
-      toolchain: "go1.27.3",
-    },
-  ],
+  [PLATFORMS, go("apiextensions-apiserver", "k8s.io/apiextensions-apiserver@v0.38.0")],
 
   // Only the nodes run these, so none is put on PATH.
   [KUBERNETES, { kind: "overlay", packages: NODE_PACKAGES }],

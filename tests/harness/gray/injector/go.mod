@@ -1,5 +1,5 @@
 module quorate.test/injector
 
-go 1.26.8
+go 1.27
 
-require golang.org/x/sys v0.49.0
+require golang.org/x/sys v0.51.0
