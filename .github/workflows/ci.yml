@@ -24,14 +24,13 @@ jobs:
           - npm run test:all -- --shard 2/4
           - npm run test:all -- --shard 3/4
           - npm run test:all -- --shard 4/4
-          - npm test -- --chief --node node-26
     runs-on: ubuntu-latest
     timeout-minutes: 45
     env:
       QUORATE_REQUIRE_GO: "1"
     # Debian's packages are installed as root. The fault tests create network namespaces, and mount file systems on loop devices.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       volumes: ["/dev:/dev"]
       options: --init --privileged
     steps:
