@@ -2,7 +2,7 @@
 #
 # A drop-in replacement for etcd's image. packaging/image/root-file-system.ts defines its files, and the last stage its settings.
 # `npm run release` builds the same image from both, without Docker (packaging/image.ts).
-FROM --platform=$BUILDPLATFORM docker.io/library/node:24-slim AS build
+FROM --platform=$BUILDPLATFORM docker.io/library/node:26-slim AS build
 ARG TARGETARCH
 WORKDIR /quorate
 COPY . .

@@ -126,13 +126,18 @@ EOF
     fail "$from/SHA256SUMS does not list $name.tar.gz; is that the directory of Quorate $version?"
   }
 
+  # Fails unless the build in the directory $1 runs. Its command names a library that is missing, and the package to install.
+  try_out() {
+    "$1/bin/quorate" version >/dev/null || fail "the program does not run here; nothing was installed"
+  }
+
   unpack() {
     echo "Downloading $from/$name.tar.gz"
     download "$name.tar.gz"
     [ "$(sha256sum <"$scratch/$name.tar.gz")" = "$checksum  -" ] ||
       fail "$name.tar.gz does not match its checksum in SHA256SUMS; nothing was installed"
     tar -xzf "$scratch/$name.tar.gz" -C "$scratch" || fail "cannot unpack into $parent; nothing was installed"
-    "$scratch/$name/bin/quorate" version >/dev/null || fail "the program does not run here; nothing was installed"
+    try_out "$scratch/$name"
     # A later run takes the directory for complete, even after a power failure.
     sync -f "$scratch" 2>/dev/null || sync
     # The rename fails if a concurrent run was first.
@@ -168,7 +173,7 @@ EOF
   trap 'exit 1' HUP INT TERM PIPE
   read_checksum
   build=quorate-$version-$(printf %.8s "$checksum")
-  [ -d "$parent/$build" ] || unpack
+  if [ -d "$parent/$build" ]; then try_out "$parent/$build"; else unpack; fi
   previous=$(readlink "$current" || true)
   link "$build" "$current"
   link "$current/bin/quorate" "$bin/quorate"

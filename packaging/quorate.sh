@@ -8,6 +8,16 @@ if ! [ -e @LOADER@ ]; then
     "With a Node of its own (on Alpine: apk add nodejs npm), it can install the npm package instead." >&2
   exit 1
 fi
+# Minimal systems lack libatomic. A trial run of Node decides, but costs time, so it is skipped if the file is in a usual place.
+if ! [ -e /usr/lib/@MULTIARCH@/libatomic.so.1 ] && ! [ -e /usr/lib64/libatomic.so.1 ]; then
+  case $("$lib/node" --version 2>&1) in
+    *libatomic.so.1*)
+      echo "quorate: the bundled Node needs libatomic.so.1, and this machine lacks it." \
+        "Install the package libatomic1 (Debian, Ubuntu, SUSE) or libatomic (RHEL, Fedora, Amazon Linux)." >&2
+      exit 1
+      ;;
+  esac
+fi
 name=${0##*/}
 case $name in
   etcd) set -- serve "$@" ;;

@@ -115,10 +115,17 @@ function nfpmConfig(arch: Arch, directory: string, version: string, saved: (text
       postremove: join(FILES, "after-remove.sh"),
     },
     overrides: {
-      deb: { depends: [`libc6 (>= ${GLIBC_MIN})`, "libgcc-s1 | libgcc1", "libstdc++6 (>= 8)"] },
+      deb: { depends: ["libatomic1", `libc6 (>= ${GLIBC_MIN})`, "libgcc-s1 | libgcc1", "libstdc++6 (>= 8)"] },
       // Libraries are named instead of packages, whose names differ between distributions.
       rpm: {
-        depends: ["/bin/sh", "coreutils", "grep", `libc.so.6(GLIBC_${GLIBC_MIN})(64bit)`, "libstdc++.so.6()(64bit)"],
+        depends: [
+          "/bin/sh",
+          "coreutils",
+          "grep",
+          "libatomic.so.1()(64bit)",
+          `libc.so.6(GLIBC_${GLIBC_MIN})(64bit)`,
+          "libstdc++.so.6()(64bit)",
+        ],
       },
     },
     // The default build host is this machine's name.

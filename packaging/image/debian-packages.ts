@@ -15,7 +15,7 @@ export const ARCHITECTURES = { x64: "amd64", arm64: "arm64" } as const;
 
 const SUITE = "trixie";
 /** base-files names the distribution for scanners, and it and gcc-14-base hold the licenses of the others. */
-const NAMES = ["base-files", "busybox", "gcc-14-base", "libc6", "libgcc-s1", "libstdc++6"];
+const NAMES = ["base-files", "busybox", "gcc-14-base", "libatomic1", "libc6", "libgcc-s1", "libstdc++6"];
 const PINS = join(import.meta.dirname, "debian-packages.json");
 const DOWNLOADS = join(CACHE, "image-packages");
 

@@ -38,10 +38,10 @@ const DEBIAN_FILES = [
   "usr/bin/busybox",
   "usr/lib/os-release",
   "usr/{lib,lib64,lib/*-linux-gnu}/ld-linux-*",
-  "usr/lib/*-linux-gnu/lib{c,dl,gcc_s,m,pthread,resolv,rt,stdc++}.so.*",
+  "usr/lib/*-linux-gnu/lib{atomic,c,dl,gcc_s,m,pthread,resolv,rt,stdc++}.so.*",
   "usr/share/common-licenses",
   "usr/share/doc/*/copyright",
-  "usr/share/doc/{libgcc-s1,libstdc++6}",
+  "usr/share/doc/{libatomic1,libgcc-s1,libstdc++6}",
 ];
 
 const COMMANDS = [

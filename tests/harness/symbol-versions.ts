@@ -4,8 +4,11 @@ import { execFileSync } from "node:child_process";
 import { globSync } from "node:fs";
 import { GLIBC_MIN } from "../../packaging/standalone.ts";
 
-/** The newest versions in libstdc++ and libgcc of GCC 8, which RHEL 8 has and the .deb asks for. */
-const GCC_8: Readonly<Record<string, string>> = { GLIBCXX: "3.4.25", CXXABI: "1.3.11", GCC: "7.0.0" };
+/** The newest versions in libstdc++, libgcc and libatomic of GCC 8, which RHEL 8 has and the .deb asks for. */
+const GCC_8: Readonly<Record<string, string>> = { GLIBCXX: "3.4.25", CXXABI: "1.3.11", GCC: "7.0.0", LIBATOMIC: "1.2" };
+
+/** The libraries that the image contains, and that the packages depend on. */
+const PROVIDED = /^(ld-linux-[\w-]+|lib(atomic|c|dl|gcc_s|m|pthread|resolv|rt|stdc\+\+))\.so\.\d$/;
 
 const compare = new Intl.Collator("en", { numeric: true }).compare;
 
@@ -14,6 +17,11 @@ export function assertSymbolVersions(directory: string): void {
   const programs = globSync(["lib/node", "lib/**/*.node"], { cwd: directory });
   assert.ok(programs.length > 1, "there is an addon");
   const headers = execFileSync("objdump", ["--private-headers", ...programs], { cwd: directory, encoding: "utf8" });
+
+  for (const [, library] of headers.matchAll(/^ +NEEDED +(\S+)$/gm)) {
+    assert.match(library!, PROVIDED, `the image and the packages do not provide ${library}`);
+  }
+
   const newest = (family: string): string =>
     headers
       .match(new RegExp(`(?<= ${family}_)[\\d.]+$`, "gm"))!

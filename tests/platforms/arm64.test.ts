@@ -27,6 +27,7 @@ const skip =
   (process.arch !== "x64" && "it compares with the x64 archive") ||
   withoutTools("qemu-aarch64-static", "unshare") ||
   (!existsSync(`${LIBRARIES}/libstdc++.so.6`) && "libstdc++6-arm64-cross is not installed") ||
+  (!existsSync(`${LIBRARIES}/libatomic.so.1`) && "libatomic1-arm64-cross is not installed") ||
   unless(
     () => execFileSync("unshare", ["-Urm", "sh", "-c", MOUNT_BINFMT], { stdio: "pipe" }),
     "a user namespace cannot have its own binfmt_misc, which needs Linux 6.7",

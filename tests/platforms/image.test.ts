@@ -336,7 +336,7 @@ describe("the image", { skip: withoutRunc(), timeout: 1_200_000 }, () => {
       .filter(([name]) => /^(PATH|HOME|XDG_CACHE_HOME|NODE_EXTRA_CA_CERTS|\w+_PROXY|npm_config_registry)$/i.test(name))
       .map(([name, value]) => `--env=${name}=${value}`);
     buildah("config", ...variables, standIn);
-    buildah("commit", "--rm", standIn, "docker.io/library/node:24-slim");
+    buildah("commit", "--rm", standIn, "docker.io/library/node:26-slim");
     const shared = ["/usr", "/etc", join(homedir(), ".npmrc")].filter(existsSync).map((path) => `${path}:${path}:ro`);
     const caches = [CACHE, join(homedir(), ".npm")].map((path) => `${path}:${path}`);
     const volumes = [...shared, ...caches, `${dirname(process.execPath)}:/node:ro`].map((each) => `--volume=${each}`);

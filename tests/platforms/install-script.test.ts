@@ -7,6 +7,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import {
   appendFileSync,
   chmodSync,
+  copyFileSync,
   cpSync,
   existsSync,
   mkdirSync,
@@ -36,6 +37,12 @@ const NOBODY = 65534;
 const COMMANDS = "sh cat getconf gzip id ln mkdir mktemp mv readlink rm sha256sum sync tar uname".split(" ");
 
 const skip = withoutRoot() || withoutOwnMachines() || withoutTools("curl", "wget", "python3", "setpriv");
+
+/** Returns each libatomic in the dynamic loader's cache. */
+function libatomicPaths(): string[] {
+  const cache = execFileSync("/sbin/ldconfig", ["--print-cache"], { encoding: "utf8" });
+  return cache.match(/(?<==> ).*\/libatomic\.so\.1$/gm)!;
+}
 
 describe("install.sh", { skip }, () => {
   const scratch = mkdtempSync(join(tmpdir(), "quorate-install-"));
@@ -120,6 +127,21 @@ describe("install.sh", { skip }, () => {
     writeFileSync(join(cwd, NAME, "bin/quorate"), `#!/bin/sh\n${program}\n`, { mode: 0o755 });
     execFileSync("sh", ["-ec", `tar czf ${NAME}.tar.gz ${NAME}; sha256sum *.gz >SHA256SUMS`], { cwd });
     change(join(cwd, `${NAME}.tar.gz`));
+  }
+
+  /** Returns a command line that runs `command` in a mount namespace where the system has no libatomic. */
+  function withLibatomicHidden(command: string): string {
+    const layers = mkdtempSync(join(scratch, "layers-"));
+    const script = `mount -t tmpfs tmpfs "${layers}"
+      for library in ${libatomicPaths().join(" ")}; do
+        [ -e $library ] || continue
+        directory=$(dirname $library) layer=$(mktemp -d -p "${layers}")
+        mkdir $layer/upper $layer/work
+        mount -t overlay overlay -o lowerdir=$directory,upperdir=$layer/upper,workdir=$layer/work $directory
+        rm $library
+      done
+      exec "$@"`;
+    return `unshare --mount sh -ec '${script}' sh ${command}`;
   }
 
   describe("as the deploy guide uses it", () => {
@@ -231,6 +253,40 @@ describe("install.sh", { skip }, () => {
     serveSmall("interrupted", "kill -TERM $PPID");
     await user.isRefused("interrupted", "Downloading");
     await user.run(".local/bin/quorate", "good");
+  });
+
+  it("names the package of a missing libatomic, and keeps the installed version", async () => {
+    const user = new User();
+    const install = `sh ${site}/release/install.sh --from ${SERVER}/release`;
+    const isRefused = async (command: string): Promise<void> => {
+      const held = user.installed();
+      await assert.rejects(
+        terminal.run(withLibatomicHidden(user.typing(command)), [], "machine-4"),
+        /ended with 1:.*Install the package libatomic1 \(Debian.*\) or libatomic \(RHEL/s,
+      );
+      assert.deepEqual(user.installed(), held);
+    };
+
+    serveSmall("earlier", "echo earlier");
+    await user.install("earlier", "Installed");
+    await isRefused(install);
+    await user.run(".local/bin/quorate", "earlier");
+
+    await user.install("release", "Installed");
+    await isRefused(".local/bin/quorate version");
+
+    // After a rollback, the release is unpacked already.
+    await user.install("earlier", "Installed");
+    await isRefused(install);
+    await user.run(".local/bin/quorate", "earlier");
+  });
+
+  it("accepts a libatomic that the loader finds in an unusual place", async () => {
+    const user = new User();
+    copyFileSync(libatomicPaths()[0]!, join(user.home, "libatomic.so.1"));
+    user.profile = 'export LD_LIBRARY_PATH="$HOME"';
+    const command = user.typing(`sh ${site}/release/install.sh --from ${SERVER}/release; .local/bin/quorate version`);
+    await terminal.run(withLibatomicHidden(command), [`Installed...quorate ${VERSION}`], "machine-4");
   });
 
   it("replaces no file that it did not install, and says where it cannot write", async () => {

@@ -71,6 +71,11 @@ for (const [arch, debArch, rpmArch] of [
       assert.ok(run("rpm", "--query", "--requires", "--package", rpm).includes(`(GLIBC_${GLIBC_MIN})`));
     });
 
+    it("depend on libatomic, which minimal systems lack", () => {
+      assert.match(run("dpkg-deb", "--field", deb, "Depends"), /\blibatomic1\b/);
+      assert.match(run("rpm", "--query", "--requires", "--package", rpm), /^libatomic\.so\.1\(\)\(64bit\)$/m);
+    });
+
     it("pass lintian without an error or a warning, and rpm's checks of a transaction", () => {
       const { status, stdout, stderr } = spawnSync("lintian", ["--fail-on=error,warning", deb], { encoding: "utf8" });
       assert.equal(status, 0, stdout + stderr);

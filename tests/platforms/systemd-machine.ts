@@ -22,12 +22,15 @@ import { until } from "../harness/processes.ts";
 import { CACHE, withoutRoot, withoutTools } from "./harness.ts";
 
 const SUITE = process.env.QUORATE_DEBIAN_SUITE ?? "bookworm";
-/** Makes a minimal Debian into a server. etcd's packages are only downloaded. needrestart restarts services, as on Ubuntu. */
+/**
+ * Makes a minimal Debian into a server. etcd's packages are only downloaded. needrestart restarts services, as on Ubuntu.
+ * Quorate depends on libatomic1, which a machine cannot download later.
+ */
 const SET_UP = `
   printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d && chmod +x /usr/sbin/policy-rc.d
   apt-get update
   apt-get install -y --no-install-recommends \\
-    systemd systemd-sysv dbus libnss-systemd sudo curl logrotate iproute2 procps needrestart rpm
+    systemd systemd-sysv dbus libnss-systemd sudo curl logrotate iproute2 procps needrestart rpm libatomic1
   apt-get clean
   apt-get install -y --no-install-recommends --download-only etcd-server etcd-client
   rm /usr/sbin/policy-rc.d
