@@ -3,7 +3,7 @@
  * step begins with `exec`, so that a signal to npm reaches the member, and cmd.exe would not understand that.
  */
 if (process.platform === "win32") {
-  // As in packages/platform/src/supported-platforms.ts, which not every supported Node can import.
+  // As in packages/platform/src/supported-platforms.ts, which an older Node cannot import.
   process.stderr.write(
     "quorate: a member does not run on Windows: run it on Linux, in WSL 2 or in a container. The client and quorate ctl work here\n",
   );

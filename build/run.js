@@ -3,6 +3,7 @@
  * necessary. The command runs in this process, so that a signal to npm reaches the member, which then shuts down
  * gracefully.
  */
+import "./node-version.js";
 import { spawnSync } from "node:child_process";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { isCompiled } from "./compiled-from.js";

@@ -11,6 +11,13 @@ import type { Terminal } from "@quorate/server";
 import { ignoresHangup, restoreDroppedEnvironment } from "./launcher-environment.ts";
 import { ADMIN_COMMANDS, type AdminCommand, COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "./subcommands.ts";
 
+// An older Node must get this far, so this file and its static imports use no syntax that Node 20 lacks
+// (tests/unsupported-platforms.test.ts). Importing `outdatedNodeReason` would load all of @quorate/platform.
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  process.stderr.write(`quorate: needs Node 26 or newer; this is ${process.version}\n`);
+  process.exit(1);
+}
+
 // The signals that this process ignores, because etcd survives them too. By default, Node opens its debugger on SIGUSR1
 // and exits on the others, such as a `kill -USR2` that is meant to rotate a log file. They are ignored this early
 // because they may arrive while the program is loading. SIGPROF is not listed, because Node's profiler needs it.
@@ -19,11 +26,6 @@ for (const signal of IGNORED_SIGNALS) process.on(signal, () => {});
 if (ignoresHangup) process.on("SIGHUP", () => {});
 restoreDroppedEnvironment();
 
-// This function was added in Node 20.16 and 22.3, and many modules call it at load time.
-if (process.getBuiltinModule === undefined) {
-  process.stderr.write(`quorate: needs Node 20.16, 22.3 or newer; this is ${process.version}\n`);
-  process.exit(1);
-}
 // Importing node:fs would load all of its lazy exports, such as promises, streams and node:readline, which takes 6 ms.
 const { existsSync, writeFileSync } = process.getBuiltinModule("node:fs");
 
@@ -48,8 +50,7 @@ if (process.pid === 1) {
 
 // This file is either dist/quorate.js or packages/cli/src/main.ts.
 const installation = join(import.meta.dirname, import.meta.filename.endsWith(".ts") ? "../../.." : "..");
-// Node 20 does not have `enableCompileCache`.
-process.getBuiltinModule("node:module").enableCompileCache?.(join(installation, "node_modules/.cache/quorate"));
+process.getBuiltinModule("node:module").enableCompileCache(join(installation, "node_modules/.cache/quorate"));
 
 const USAGE = `Quorate is a strongly consistent, replicated key-value store that speaks the API of etcd.
 

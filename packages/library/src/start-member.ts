@@ -2,7 +2,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { NOT_ON_WINDOWS } from "@quorate/platform";
+import { NOT_ON_WINDOWS, outdatedNodeReason } from "@quorate/platform";
 import { type Failure, MemberThread, settingsOfFields, withFieldNames } from "@quorate/server/embedding";
 import type { MemberFlags } from "./member-flags.ts";
 
@@ -81,8 +81,8 @@ export interface Member extends AsyncDisposable {
  * multi-member cluster serves clients only once there is a quorum, so start the members concurrently. With `join`, the
  * call resolves when the member is a voter.
  *
- * Rejects with a one-sentence Error if an option is invalid, a port is in use, the data directory is unusable, or the
- * system is Windows. Its `cause` is the system error, if any. Nothing is left open then.
+ * Rejects with a one-sentence Error if an option is invalid, a port is in use, the data directory is unusable, Node is
+ * older than 26, or the system is Windows. Its `cause` is the system error, if any. Nothing is left open then.
  *
  * ```js
  * const member = await startMember({ dataDir: "data" });
@@ -95,6 +95,9 @@ export async function startMember(options: MemberOptions = {}): Promise<Member> 
   // Capture the caller's stack trace for any startup error. It is more useful than a stack trace inside this package.
   Error.captureStackTrace(callSite, startMember);
   if (process.platform === "win32") throw errorAt(callSite, NOT_ON_WINDOWS);
+  const outdated = outdatedNodeReason(process.versions.node);
+  if (outdated !== null) throw errorAt(callSite, outdated);
+
   const { settings, isTemporary, log, signal } = checked(options, callSite);
   signal?.throwIfAborted();
   const dataDir = isTemporary ? await temporaryDirectory(callSite) : settings.get("data-dir");

@@ -11,7 +11,7 @@
  */
 
 import { type MemberAddress, SupervisorClient } from "@quorate/local-cluster/supervisor-client";
-import { NOT_ON_WINDOWS } from "@quorate/platform";
+import { NOT_ON_WINDOWS, outdatedNodeReason } from "@quorate/platform";
 
 const MEMBERS_DEFAULT = 3;
 const MEMBERS_MAX = 7;
@@ -85,6 +85,9 @@ export class TestCluster implements AsyncDisposable {
       throw new TypeError('flags are a list of strings, such as ["--max-txn-ops=1000"]');
     }
     if (process.platform === "win32") throw new Error(NOT_ON_WINDOWS);
+    const outdated = outdatedNodeReason(process.versions.node);
+    if (outdated !== null) throw new Error(outdated);
+
     const supervisor = new SupervisorClient();
     try {
       const started = await supervisor.request("start", { memberCount, observerCount, flags, startLimitMs });

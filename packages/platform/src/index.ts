@@ -43,6 +43,6 @@ export { MEMORY_MARGIN_BYTES, MemoryMeter } from "./memory-meter.ts";
 export { ShardedMap } from "./sharded-map.ts";
 export { readSmallFile, withFile, writeFileDurably } from "./small-files.ts";
 export { type Ascending, SortedStringSet } from "./sorted-string-set.ts";
-export { NOT_ON_WINDOWS } from "./supported-platforms.ts";
+export { NOT_ON_WINDOWS, outdatedNodeReason } from "./supported-platforms.ts";
 export { type Warning, warningOnce } from "./warning-once.ts";
 export { runToCompletion, SlicedTask, type SlicedWork, unlimitedBudget, WorkBudget } from "./work-budget.ts";

@@ -1,6 +1,6 @@
 /**
- * Rejects running a member on Windows. A member relies on fsync of directories, on signals and on renaming open files.
- * Node supports none of these on Windows.
+ * Rejects running a member on an outdated Node, or on Windows. A member relies on fsync of directories, on signals and
+ * on renaming open files. Node supports none of these on Windows.
  */
 
 /**
@@ -9,3 +9,11 @@
  */
 export const NOT_ON_WINDOWS =
   "a member does not run on Windows: run it on Linux, in WSL 2 or in a container. The client and quorate ctl work here";
+
+/**
+ * Returns the error message for starting a member on this version of Node, such as "24.21.0", or null if it is new
+ * enough. cli/src/main.ts and build/node-version.js have the same rule.
+ */
+export function outdatedNodeReason(version: string): string | null {
+  return Number.parseInt(version, 10) < 26 ? `a member needs Node 26 or newer; this is v${version}` : null;
+}
