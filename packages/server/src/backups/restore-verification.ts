@@ -59,7 +59,7 @@ export async function verifyByRestore(snapshotPath: string, expected: KeysHash):
         bumpRevision: 0,
         segmentBytes: SEGMENT_BYTES,
         isSynced: false,
-        // Skip the directory lock: on Node 20, locking needs the koffi package, which an upgrade may have removed.
+        // No other process knows this directory, so it needs no lock.
         isPrivate: true,
       },
       silentLog,

@@ -21,10 +21,7 @@ test("two listeners can share a port if both set SO_REUSEPORT", async (context) 
   }
 });
 
-test("on an old Node, the reason why ports cannot be shared names the required version", () => {
-  assert.equal(reusePortProblem("linux", "20.20.2"), "Node 20.20.2 cannot share ports; use 22.12 or newer");
-  assert.deepEqual(
-    ["22.11.0", "22.12.0", "24.0.0"].map((version) => reusePortProblem("linux", version) === null),
-    [false, true, true],
-  );
+test("the reason why ports cannot be shared names the platform", () => {
+  assert.equal(reusePortProblem("darwin"), "darwin does not share ports among processes");
+  assert.equal(reusePortProblem("linux"), null);
 });

@@ -204,13 +204,7 @@ export function interfaceTowards(table: string, address: string): string | null 
 /** The platforms that support SO_REUSEPORT. On other platforms Node rejects the option. */
 const PLATFORMS: ReadonlySet<string> = new Set(["linux", "freebsd", "dragonfly", "sunos", "aix"]);
 
-/**
- * Returns the reason why SO_REUSEPORT is unavailable on `platform` with this Node version, or null if it is available.
- */
-export function reusePortProblem(platform: string, nodeVersion: string = process.versions.node): string | null {
-  if (!PLATFORMS.has(platform)) return `${platform} does not share ports among processes`;
-  const [major = 0, minor = 0] = nodeVersion.split(".").map(Number);
-  return major > 22 || (major === 22 && minor >= 12)
-    ? null
-    : `Node ${nodeVersion} cannot share ports; use 22.12 or newer`;
+/** Returns the reason why SO_REUSEPORT is unavailable on `platform`, or null if it is available. */
+export function reusePortProblem(platform: string): string | null {
+  return PLATFORMS.has(platform) ? null : `${platform} does not share ports among processes`;
 }

@@ -279,8 +279,8 @@ class ProcessLifecycle implements ServerListener {
 
 /**
  * Writes Node's compile cache. Node does so only at a normal exit, but a member exits by a signal. Has no effect if
- * nothing new was compiled, if the cache is disabled, or on Node 20, which has none.
+ * nothing new was compiled, or if the cache is disabled.
  */
 function flushCompileCache(): void {
-  process.getBuiltinModule("node:module").flushCompileCache?.();
+  process.getBuiltinModule("node:module").flushCompileCache();
 }

@@ -23,6 +23,6 @@ test("a thread without enough address space fails with a hint, because V8 would 
   checkThreadSpace(GIB);
   assert.throws(() => checkThreadSpace(GIB / 16), {
     code: "ENOMEM",
-    message: /^no address space left: a thread needs (96|384) MiB, free are 64 MiB; see "ulimit -v"$/,
+    message: /^no address space left: a thread needs 384 MiB, free are 64 MiB; see "ulimit -v"$/,
   });
 });

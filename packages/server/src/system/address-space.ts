@@ -11,7 +11,10 @@ import { THREAD_EXTRA_BYTES, virtualMemoryLimitBytes } from "./process-stats.ts"
  */
 const SHORT_BYTES = 16 * 1024 ** 3;
 const CODE_RANGE_MB = 32;
-/** The address space that a thread needs with that cap. Measured: 46 MiB once it has started, and 57 in a snapshot. */
+/**
+ * The address space that a thread needs with that cap. Measured, without THREAD_EXTRA_BYTES: 46 MiB once it has started,
+ * and 57 in a snapshot.
+ */
 const THREAD_LEAST_BYTES = 96 * 1024 ** 2 + THREAD_EXTRA_BYTES;
 /** Below this `ulimit -v`, {@link conserveAddressSpace} takes effect. */
 const FRUGAL_BYTES = 6 * 1024 ** 3;

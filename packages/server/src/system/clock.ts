@@ -13,9 +13,8 @@ export class MachineClock implements Clock {
   }
 
   cpuTimeMs(): number {
-    // Node 20 and early releases of Node 22 cannot report a thread's CPU time.
-    const usage = process.threadCpuUsage?.();
-    return usage === undefined ? this.monotonicMs() : (usage.user + usage.system) / 1000;
+    const { user, system } = process.threadCpuUsage();
+    return (user + system) / 1000;
   }
 }
 

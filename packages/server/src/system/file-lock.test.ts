@@ -29,7 +29,7 @@ async function kill(child: ChildProcess): Promise<void> {
   await once(child, "exit");
 }
 
-test("old and new versions of Node exclude each other from a file, until the holder is killed", async () => {
+test("SQLite and the system call exclude each other from a file, until the holder is killed", async () => {
   const path = emptyFile("both");
   for (const [first, second] of [
     ["sqlite", "description"],
@@ -46,7 +46,7 @@ test("old and new versions of Node exclude each other from a file, until the hol
   }
 });
 
-test("without SQLite a file is locked once per process, whatever else opens and closes it", async () => {
+test("by the system call a file is locked once per process, whatever else opens and closes it", async () => {
   const path = emptyFile("one-process");
   const lockFile = await descriptionLocker();
   const release = lockFile(path);

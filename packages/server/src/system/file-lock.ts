@@ -2,9 +2,9 @@
  * An exclusive file lock, held until it is released or the process exits or is killed. It is an fcntl lock, which
  * nearly every file system supports and which also excludes processes in other containers.
  *
- * Node has no API for such locks. They are taken through Node's built-in SQLite or, where that is missing, through a
- * system call. The two kinds exclude each other. An embedded member prefers the system call, because the host program
- * might copy the directory, which would drop SQLite's lock.
+ * Node has no API for such locks. They are taken through Node's built-in SQLite, or through a system call. The two kinds
+ * exclude each other. An embedded member prefers the system call, because the host program might copy the directory,
+ * which would drop SQLite's lock.
  */
 import {
   accessSync,
@@ -21,11 +21,10 @@ import { dirname, resolve } from "node:path";
 import type { DatabaseSync } from "node:sqlite";
 import { pathToFileURL } from "node:url";
 import { isMainThread } from "node:worker_threads";
-import { withoutWarnings } from "./node-warnings.ts";
 
 /**
  * The maximum length of a lock file's path. The limit comes from SQLite, through which the lock is usually taken. The
- * limit is enforced without SQLite too, so that a directory works with every Node version.
+ * limit is enforced for the system call too, so that the commands can open the directory of an embedded member.
  */
 const PATH_BYTES_MAX = 511;
 /**
@@ -99,11 +98,9 @@ export class FileLock {
 }
 
 async function locker(): Promise<LockFile> {
-  const sqlite = sqliteLocker();
-  if (sqlite === null) return descriptionLocker();
   // The main thread locks through SQLite. A worker thread, which means an embedded member, prefers a direct system
   // call. That call needs the koffi package; if it is missing, fall back to SQLite.
-  return isMainThread ? sqlite : descriptionLocker().catch(() => sqlite);
+  return isMainThread ? sqliteLocker() : descriptionLocker().catch(sqliteLocker);
 }
 
 function statusOf(path: string): BigIntStats | undefined {
@@ -169,18 +166,16 @@ type LockFile = (path: string) => (() => void) | null;
  *
  * Caution: the kernel drops such a lock when the process closes *any* file descriptor of the file. SQLite manages its
  * own descriptors, but no other code in this process may open the file, not even to read or copy it.
- *
- * Returns null if Node has no SQLite (before 22.13), or one that cannot open URLs (before 22.16, which added
- * `location`).
  */
-export function sqliteLocker(): LockFile | null {
-  const Database = loadSqlite()?.DatabaseSync;
-  if (Database?.prototype.location === undefined) return null;
+export function sqliteLocker(): LockFile {
+  const sqlite = process.getBuiltinModule("node:sqlite");
+  if (sqlite === undefined) throw new Error("this Node was built or started without node:sqlite, which takes the lock");
+
   return (path) => {
     const url = pathToFileURL(path);
     // SQLite must not create the file, because it would set different permissions.
     url.search = "?mode=rw";
-    const connection = new Database(url, { timeout: 0 });
+    const connection = new sqlite.DatabaseSync(url, { timeout: 0 });
     if (!isLockedBy(connection)) return null;
     heldConnections.add(connection);
     return () => {
@@ -210,11 +205,6 @@ function isLockedBy(connection: DatabaseSync): boolean {
   }
 }
 
-function loadSqlite(): typeof import("node:sqlite") | undefined {
-  // Node 22 and early Node 24 warn that the module is experimental.
-  return withoutWarnings(() => process.getBuiltinModule("node:sqlite"));
-}
-
 function sqliteCode(error: unknown): number {
   const { errcode } = error as { errcode?: unknown };
   return typeof errcode === "number" ? errcode & 0xff : 0;
@@ -225,8 +215,8 @@ const { O_NONBLOCK, O_RDWR } = constants;
 const O_EXLOCK = 0x20;
 
 /**
- * Returns a locker that does not need SQLite. It locks the whole file, including the bytes that SQLite locks, so
- * processes on old and new Node versions exclude each other.
+ * Returns a locker that does not need SQLite. It locks the whole file, including the bytes that SQLite locks, so the
+ * two kinds exclude each other.
  *
  * The lock belongs to the open file description, not to the process as SQLite's does. It therefore also excludes a
  * second member in the same process, and survives when other code opens and closes the file.
@@ -234,17 +224,13 @@ const O_EXLOCK = 0x20;
  *   Linux    fcntl(F_OFD_SETLK), called through the package koffi
  *   macOS    open(O_EXLOCK), whose locks also exclude fcntl locks there
  *
- * Rejects with an Error that names what is missing.
+ * Rejects on other systems, and without koffi.
  */
 export async function descriptionLocker(): Promise<LockFile> {
   if (process.platform === "darwin") return lockByOpening;
-  const problem = `Node ${process.versions.node} cannot lock files`;
-  const advice = "use Node 22.16 or newer";
-  if (process.platform !== "linux") throw new Error(`${problem} on this system; ${advice}`);
-  const { lockDescriptor } = await import("./libc.ts").catch((cause: unknown) => {
-    const install = "install quorate with its optional dependencies";
-    throw new Error(`${problem} without koffi's native module; ${install}, or ${advice}`, { cause });
-  });
+  if (process.platform !== "linux") throw new Error(`${process.platform} has no locks of open file descriptions`);
+
+  const { lockDescriptor } = await import("./libc.ts");
   return (path) => {
     const descriptor = openSync(path, O_RDWR);
     let isLocked = false;

@@ -5,7 +5,7 @@
  *   debugger ........ SIGUSR1 opens it on port 9229, where anyone can run code in the process. The signal is ignored, as in etcd.
  *                     A debugger opened by --inspect stays open on loopback, and is closed on any other address.
  *   core dumps ...... would contain all data and private keys in memory; they are written without memory contents
- *   reports ......... would contain the environment with passwords; they are written without it, or not at all
+ *   reports ......... would contain the environment with passwords; they are written without it
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import type { Log } from "@quorate/platform";
@@ -26,7 +26,7 @@ export function hardenProcess(log: Log): void {
   if (process.listenerCount("SIGUSR1") === 0) process.on("SIGUSR1", () => {});
   limitDebugger(log);
   leaveMemoryOutOfCoreDumps();
-  leaveEnvironmentOutOfReports();
+  process.report.excludeEnv = true;
 }
 
 /** Applies only the debugger restriction, for long-running commands that hold no keys. */
@@ -88,16 +88,4 @@ function leaveMemoryOutOfCoreDumps(): void {
   } catch {
     // The core dump filter cannot be set, because the system is not Linux or /proc is read-only.
   }
-}
-
-function leaveEnvironmentOutOfReports(): void {
-  const { report } = process;
-  const canExclude = Reflect.has(report, "excludeEnv");
-  report.excludeEnv = true;
-  if (canExclude) return;
-  // Node 20 cannot omit the environment variables from diagnostic reports, so disable the reports even if the operator
-  // enabled them.
-  report.reportOnFatalError = false;
-  report.reportOnSignal = false;
-  report.reportOnUncaughtException = false;
 }

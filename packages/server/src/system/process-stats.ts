@@ -58,8 +58,8 @@ export function memoryLimit(): { readonly limit: number; readonly limitedBy: "ma
     : { limit: total, limitedBy: "machine" };
 }
 
-/** The address space that each thread takes on Node 26 beyond that on Node 20 to 25, for V8's tables and code. */
-export const THREAD_EXTRA_BYTES: number = Number.parseInt(process.versions.node, 10) >= 26 ? 288 * 1024 ** 2 : 0;
+/** The address space that V8 reserves for each thread's tables and code, beyond its heap and stack. */
+export const THREAD_EXTRA_BYTES: number = 288 * 1024 ** 2;
 /**
  * The address space that Node reserves for a member before any request: for compiled code, thread stacks and the C
  * library's arenas. Little of it is ever resident, but all of it counts against `ulimit -v`. Three threads may run at once:

@@ -16,15 +16,9 @@ export function disableV8HelperThreads(): void {
   setFlagsFromString("--no-parallel-scavenge");
   setFlagsFromString("--no-concurrent-sparkplug");
 
-  const major = Number.parseInt(process.versions.node, 10);
-  const hasMaglev = major > 20;
-  if (!hasMaglev) return;
-
-  // Before Node 24, the flags of `stopBackgroundCodeBuilds` would make Node recompile its own modules, which takes as
-  // long as starting Node. Beside other threads, they could abort V8. Maglev is then turned off, as Node 22.9 does itself.
-  const canKeepMaglev = major >= 24 && !mayHaveOtherThreads();
-  if (canKeepMaglev) stopBackgroundCodeBuilds();
-  else setFlagsFromString("--no-maglev");
+  // Beside other threads, the flags of `stopBackgroundCodeBuilds` could abort V8.
+  if (mayHaveOtherThreads()) setFlagsFromString("--no-maglev");
+  else stopBackgroundCodeBuilds();
 }
 
 /** A module that Node loads before the program may have started a thread, as the loader of Yarn's Plug'n'Play does. */

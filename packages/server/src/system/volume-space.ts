@@ -3,7 +3,7 @@ import { type StatsFs, stat, statfs, statfsSync, statSync } from "node:fs";
 import { createRequire } from "node:module";
 import { UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/platform";
 
-/** The statfs fields in use. `frsize` exists only in Node versions with libuv 1.52 or later. */
+/** The statfs fields in use. `frsize` needs libuv 1.52, and Node 26.0 lacks it. */
 export type Counts = Pick<StatsFs, "bavail" | "bfree" | "blocks" | "bsize" | "ffree" | "files" | "type"> & {
   readonly frsize?: number;
 };

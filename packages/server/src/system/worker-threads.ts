@@ -1,6 +1,6 @@
 /** Starts the threads that help a member: those of the storage engine, and the one that hashes passwords. */
 import { realpathSync } from "node:fs";
-import * as nodeModule from "node:module";
+import { getCompileCacheDir } from "node:module";
 import { dirname } from "node:path";
 import { isMainThread, Worker } from "node:worker_threads";
 import { nullOnError } from "@quorate/platform";
@@ -13,8 +13,7 @@ export function startHelperThread(name: string, script: URL, workerData?: unknow
   // Node starts no thread in a deleted working directory. In the new one, relative paths go on leading nowhere.
   if (isMainThread && nullOnError(() => realpathSync.native(".")) === null)
     process.chdir(process.platform === "linux" ? "/proc" : "/");
-  // Node 20 has no compile cache.
-  const cache = nodeModule.getCompileCacheDir?.();
+  const cache = getCompileCacheDir();
   return new Worker(script, {
     name,
     workerData,

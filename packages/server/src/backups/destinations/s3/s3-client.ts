@@ -75,8 +75,6 @@ function prepareProcessVariables(): void {
   for (const [name, value = ""] of Object.entries(process.env)) {
     if (name.startsWith("AWS_")) process.env[name] = cleanValue(value);
   }
-  // Silence the SDK's warning about the Node version, which concerns only later SDK versions than the bundled one.
-  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = "true";
 }
 
 /**
