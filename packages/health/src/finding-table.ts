@@ -124,10 +124,10 @@ export const FINDINGS = {
     ["degraded"],
     "Memory grows with keys, their history, watchers and large reads: find the cause, or add memory.",
   ],
-  /** Node has leaked about 50 MB by reading chains that were refused, out of order or cross-signed, or any chain on Node 24.0 to 24.11. */
+  /** Node has leaked about 50 MB by reading chains that were refused, out of order or cross-signed. */
   "leaked-certificates": [
     ["degraded"],
-    'Upgrade a Node 24 that is older than 24.12. Fix the clients that its log reports as "rejected connection", and put each chain in order. A restart frees the memory.',
+    'Upgrade Node to 26.15 or newer. Fix the clients that its log reports as "rejected connection", and put each chain in order. A restart frees the memory.',
   ],
   /** A member uses 80 % of its file descriptors. */
   descriptors: [

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { get } from "node:http";
-import { type AddressInfo, connect, type LookupFunction, Socket } from "node:net";
+import { type AddressInfo, connect, type LookupFunction } from "node:net";
 import { describe, test } from "node:test";
 import { createServer, type TLSSocket } from "node:tls";
 import { CaPool } from "../ca-pool.ts";
@@ -99,9 +99,9 @@ test("TLS reaches the second address of a name when the first refuses, and verif
   assert.equal((await inspectCertificates(connect(to), "a.test")).length, 1);
 });
 
-test("TLS to a name turns Nagle's algorithm off by itself, because Node 20 does not", (t) => {
-  const setNoDelay = t.mock.method(Socket.prototype, "setNoDelay");
+test("TLS to a name passes on the option that turns Nagle's algorithm off", (t) => {
+  const tlsConnect = t.mock.method(process.getBuiltinModule("node:tls"), "connect");
   const socket = transportTo({ host: "a.test", port: 1, noDelay: true, lookup: () => {} });
-  const secure = connectAsClient({ socket, context, host: "a.test" }, trust).destroy();
-  assert.ok(setNoDelay.mock.calls.some((call) => call.this === secure));
+  connectAsClient({ socket, context, host: "a.test" }, trust).destroy();
+  assert.partialDeepStrictEqual(tlsConnect.mock.calls[0]!.arguments, [{ noDelay: true }]);
 });

@@ -120,8 +120,6 @@ export function connectVerified(
     checkServerIdentity: () => undefined,
     minDHSize: MIN_DH_BITS,
   });
-  // On Node 20, `tls.connect` ignores this option.
-  if (!(socket instanceof Socket) && socket.noDelay === true) secure.setNoDelay();
   // Buffer writes until verification, and discard them if it fails.
   secure.cork();
   // Verify the certificate in the first "secureConnect" listener, which runs synchronously at the end of the handshake.

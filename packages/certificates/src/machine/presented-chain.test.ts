@@ -71,17 +71,6 @@ for (const sender of ["client", "server"] as const) {
       assert.equal(leaking.mock.callCount(), 0);
     });
 
-    test("counts as leaking its names on Node 24 before 24.12 alone", async (t) => {
-      const { version } = process;
-      t.after(() => Object.defineProperty(process, "version", { value: version }));
-      for (const each of ["v22.11.0", "v24.0.0", "v24.11.1", "v24.12.0", "v24.100.0"]) {
-        Object.defineProperty(process, "version", { value: each });
-        const before = leakedCertificateBytes();
-        await accepts(sender, [leaf(root), root]);
-        assert.equal(leakedCertificateBytes() > before, ["v24.0.0", "v24.11.1"].includes(each), each);
-      }
-    });
-
     test("is accepted with a second issuer or out of order, and leaks at most once", async (t) => {
       let nowMs = 0;
       t.mock.method(performance, "now", () => nowMs);

@@ -2,17 +2,17 @@
  * Reads the certificates that the other side of a TLS connection presented. Nothing else may call Node's methods for
  * that, because each of them has a defect:
  *
- * - `getPeerX509Certificate` returns all certificates. But Node 20 and 24, unlike 26.15, remove those after the leaf
+ * - `getPeerX509Certificate` returns all certificates. But Node before 26.15 may remove those after the leaf
  *   from the connection, and never free them (nodejs/node#65579).
  * - `getPeerCertificate(true)` frees them. But it follows one issuer from each certificate, so it can miss part of a
  *   chain that is out of order or cross-signed. It continues with the CAs of the TLS context, and hangs if those have
- *   signed each other. Node 24 before 24.12 never frees the names that it returns (CVE-2025-59464).
+ *   signed each other.
  *
  * So the linked certificates are verified first, and the complete list is read only if they are refused.
  */
 import type { X509Certificate } from "node:crypto";
 import type { Duplex } from "node:stream";
-import type { DetailedPeerCertificate, PeerCertificate, TLSSocket } from "node:tls";
+import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { nullOnError } from "../certificate.ts";
 import { certificateBlocks, certificateOf } from "../pem.ts";
 
@@ -20,8 +20,8 @@ import { certificateBlocks, certificateOf } from "../pem.ts";
 const LISTS_MAX = 1024;
 /** A remembered list that is refused is read again after a backoff, which doubles within these bounds. */
 const [REREAD_MS_MIN, REREAD_MS_MAX] = [1000, 600_000];
-/** The memory of a typical parsed certificate, and the least that malloc takes for a part of a name. */
-const [CERTIFICATE_BYTES, NAME_BYTES_MIN] = [5000, 32];
+/** The memory of a typical parsed certificate. */
+const CERTIFICATE_BYTES = 5000;
 
 /** The complete lists that Node has leaked, as DER, by the fingerprints of their linked certificates. */
 class LeakedLists extends Map<string, { certificates: readonly Buffer[]; readMs: number; rereadMs: number }> {
@@ -79,7 +79,7 @@ export function linkedCertificates(secure: TLSSocket): X509Certificate[] {
   let each: DetailedPeerCertificate | undefined = secure.getPeerCertificate(true);
   // A root is its own issuer.
   for (; each?.raw !== undefined && !linked.some(({ raw }) => raw.equals(each!.raw)); each = each.issuerCertificate) {
-    linked.push(parsedFrom(each));
+    linked.push(certificateOf(each.raw));
   }
   return linked;
 }
@@ -87,16 +87,7 @@ export function linkedCertificates(secure: TLSSocket): X509Certificate[] {
 /** Returns the other side's own certificate. Returns null if it presented none, or the socket is plaintext or closed. */
 export function peerCertificateOf(socket: Duplex): X509Certificate | null {
   const own = (socket as Partial<TLSSocket>).getPeerCertificate?.();
-  return own?.raw === undefined ? null : parsedFrom(own);
-}
-
-/** Parses a result of `getPeerCertificate`, and counts what that call has leaked. */
-function parsedFrom({ raw, subject, issuer }: PeerCertificate): X509Certificate {
-  if (/^v24\.(\d|1[01])\./.test(process.version)) {
-    const parts = [subject, issuer].flatMap((name) => Object.values(name ?? {}).flat());
-    for (const part of parts) lists.leakedBytes += Math.max(NAME_BYTES_MIN, String(part).length);
-  }
-  return certificateOf(raw);
+  return own?.raw === undefined ? null : certificateOf(own.raw);
 }
 
 /**

@@ -1,7 +1,7 @@
 /**
  * Loads the system's trusted CAs from the same locations as Go, for configurations that specify no CA. SSL_CERT_FILE
  * and SSL_CERT_DIR replace the default locations; NODE_EXTRA_CA_CERTS adds to them, as in any Node program. On macOS
- * and Windows the CAs come from the system store, if this Node version supports it.
+ * and Windows the CAs come from the system store.
  */
 import { type Dirent, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
@@ -73,8 +73,7 @@ export function bundledCas(): readonly string[] {
 }
 
 function storeCertificates(): readonly string[] {
-  const tls: { getCACertificates?: (type: "system") => string[] } = process.getBuiltinModule("node:tls");
-  return tls.getCACertificates?.("system") ?? [];
+  return process.getBuiltinModule("node:tls").getCACertificates("system");
 }
 
 /**

@@ -31,7 +31,7 @@ function leakFindings({ id: memberId, name, leakedCertificateBytes = 0 }: NamedR
   const title = `${name} has leaked about ${Math.round(leakedCertificateBytes / 1e6)} MB, through a bug in how Node reads certificates.`;
   const effect = "Its memory keeps growing with its TLS connections.";
   const advice =
-    'Upgrade a Node 24 that is older than 24.12, fix the clients that its log reports as "rejected connection", and put each chain in order. A restart frees the memory.';
+    'Upgrade Node to 26.15 or newer, fix the clients that its log reports as "rejected connection", and put each chain in order. A restart frees the memory.';
   return [finding("leaked-certificates", title, { effect, brief: { advice }, memberId })];
 }
 
