@@ -7,9 +7,6 @@
  * Nothing is compiled if nothing has changed (compiled-from.js). With `--to-run`, which `npm start` uses, the client
  * and the type declarations are skipped, and files of earlier builds are kept, because a member that runs from them
  * loads some lazily.
- *
- * This file is JavaScript because every supported Node version must run it: `npm install` of a git URL and `npm start`
- * both build.
  */
 import { createHash } from "node:crypto";
 import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -289,7 +286,7 @@ function place(files) {
 
 function removeOthers(files) {
   for (const entry of readdirSync(DIST, { recursive: true, withFileTypes: true })) {
-    const path = join(entry.parentPath ?? entry.path, entry.name);
+    const path = join(entry.parentPath, entry.name);
     if (entry.isFile() && !files.has(relative(DIST, path))) rmSync(path, { force: true });
   }
 }

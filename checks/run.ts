@@ -12,7 +12,6 @@ import { references } from "./failure-catalog-ids.ts";
 import { invariants } from "./invariants.ts";
 import { layers } from "./layers.ts";
 import { npmNames } from "./npm-names.ts";
-import { oldestNode } from "./oldest-node.ts";
 import { packageImports } from "./package-imports.ts";
 import { names } from "./path-references.ts";
 import { realTime } from "./real-time.ts";
@@ -24,7 +23,6 @@ const RULES: Readonly<Record<string, Rule>> = {
   constants,
   packageImports,
   layers,
-  oldestNode,
   dependencies,
   invariants,
   npmNames,

@@ -1,7 +1,7 @@
 /**
  * Runs one of this program's JavaScript bundles, and caches the code that V8 compiles from it for the next run. Node's
  * built-in compile cache is not enough. It holds only the code that is compiled before a file runs, which excludes
- * almost all functions. Node 20 does not have it at all.
+ * almost all functions.
  *
  * The cache is stored in the installation directory, or else in NODE_COMPILE_CACHE. A shared directory is not used,
  * because other users could write to it.

@@ -13,8 +13,8 @@ const SHOWN_MAX = 8;
  * each such cluster form one "series". `backups` must be sorted oldest first.
  */
 export function seriesWarnings(backups: readonly Backup[]): string[] {
-  return [...groupedBy(backups, "clusterId")].flatMap(([clusterId, withId]) => {
-    const all = [...groupedBy(withId, "series").values()];
+  return [...Map.groupBy(backups, (backup) => backup.clusterId)].flatMap(([clusterId, withId]) => {
+    const all = [...Map.groupBy(withId, (backup) => backup.series).values()];
     if (all.length < 2) return [];
     const overlaps = all.some((series, i) => i > 0 && series[0]!.timeMs <= all[i - 1]!.at(-1)!.timeMs);
     const cause = overlaps
@@ -28,13 +28,4 @@ export function seriesWarnings(backups: readonly Backup[]): string[] {
     });
     return [`The backups with the cluster id ${clusterId} are of ${all.length} series. ${cause}`, ...lines];
   });
-}
-
-function groupedBy(backups: readonly Backup[], field: "clusterId" | "series"): Map<string, Backup[]> {
-  const groups = new Map<string, Backup[]>();
-  for (const backup of backups) {
-    if (!groups.has(backup[field])) groups.set(backup[field], []);
-    groups.get(backup[field])!.push(backup);
-  }
-  return groups;
 }

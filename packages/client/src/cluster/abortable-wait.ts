@@ -4,8 +4,7 @@ import { TimeoutError } from "../errors.ts";
 
 /**
  * A call, watch or wait that reacts to an AbortSignal. A program may pass the same signal to ten thousand calls. Adding
- * a listener to a signal scans all its existing listeners, and Node 20 warns of a leak above ten listeners. So this
- * module registers only one listener per signal.
+ * a listener to a signal scans all its existing listeners, so this module registers only one listener per signal.
  */
 export interface Abortable {
   aborted(reason: unknown): void;

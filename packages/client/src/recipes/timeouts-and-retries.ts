@@ -51,7 +51,7 @@ export async function withWaitLimits<Result>(
     timeoutMs === Number.POSITIVE_INFINITY ? null : store.core.cluster.platform.timers.after(timeoutMs, late);
   const { closing } = store.core.cluster;
   const sources = signal === undefined ? others : [signal, ...others];
-  // Avoids AbortSignal.any, which leaks memory in some versions of Node 20.
+  // Unlike AbortSignal.any, this lets go of a long-lived source as soon as the wait ends, without a garbage collection.
   const passOn = { aborted: (reason: unknown): void => own.abort(reason) };
   for (const source of sources) {
     if (source.aborted) own.abort(source.reason);

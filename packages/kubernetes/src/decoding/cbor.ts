@@ -134,7 +134,7 @@ function floatOf({ buffer, byteOffset, length }: Uint8Array): number {
   return float16(view.getUint16(0));
 }
 
-/** Converts the bits of a half-precision float, which DataView reads only from Node 24 on. */
+/** Converts the bits of a half-precision float, which DataView cannot read in the console's oldest browsers. */
 function float16(bits: number): number {
   const isNegative = bits >> 15 === 1;
   const exponent = (bits >> 10) & 31;

@@ -11,7 +11,8 @@ export function parseJson(text: string, depth = 0): unknown {
   const rounded = parseRounded(text);
   if (!MANY_DIGITS.test(text)) return withNumbers(rounded, depth, finite);
 
-  // Node 20 does not tell a reviver a number's digits, so each number is replaced by its index in a list of the digits.
+  // The console's oldest browsers do not tell a reviver a number's digits, so each number is replaced by its index in a
+  // list of the digits.
   const numbers: string[] = [];
   const indexed = text.replace(STRING_OR_NUMBER, (token, number?: string) => {
     if (number === undefined) return token;

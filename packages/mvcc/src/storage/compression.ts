@@ -452,7 +452,7 @@ function varintValue(word: number, width: number): number {
 function copyWords(bytes: Buffer, view: DataView, source: number, at: number, length: number): void {
   if (length < NATIVE_BYTES_MIN) {
     for (let i = 0; ; i = (i + 16) | 0) {
-      // Floats are the only words of 64 bits that Node 20 does not allocate. Every float but a NaN keeps its bits.
+      // Floats serve as words of 64 bits, because V8 may allocate a bigint. Every float but a NaN keeps its bits.
       const first = view.getFloat64((source + i) | 0, true);
       const second = view.getFloat64((source + i + 8) | 0, true);
       if (Number.isNaN(first) || Number.isNaN(second)) break;

@@ -36,7 +36,7 @@ const BAD_CODING: Refusal = refusal(501, "the only Transfer-Encoding known here 
 const OLD_CODING: Refusal = refusal(400, "HTTP/1.0 has no Transfer-Encoding");
 const BAD_EXPECTATION: Refusal = refusal(417, "the only expectation known here is 100-continue");
 
-/** node:http of Node 20.16 also accepts other line endings, and spaces in the names of headers. */
+/** Refuses other line endings, and spaces in the names of headers, however lenient node:http may be. */
 const STRICT_HEAD = /^.+(?:\r\n[^\s:]+:.*)*\r\n\r\n$/;
 const NOT_ASCII = /[\x80-\xff]/g;
 const HOST = /^[\w\-.~%!$&'()*+,;=:[\]]*$/;
