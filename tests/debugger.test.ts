@@ -56,8 +56,7 @@ test("quorate cluster up: SIGUSR1 opens no port, of a member or of the command",
 });
 
 function start(args: readonly string[]): ChildProcess {
-  // Only this version of Node can import the sources.
-  const child = spawn(args[0] === MAIN ? NODE : process.execPath, args, { stdio: "ignore" });
+  const child = spawn(NODE, args, { stdio: "ignore" });
   started.push(child);
   return child;
 }

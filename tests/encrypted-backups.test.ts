@@ -33,7 +33,7 @@ import {
   until,
   WAIT_TIMEOUT_MS,
 } from "./harness/processes.ts";
-import { otherNodes, pathOf, without } from "./harness/programs.ts";
+import { pathOf, without } from "./harness/programs.ts";
 
 /** Has no repetitions, so that the database's compression leaves it as it is. */
 const PLANTED = "Zq8xW3vK7mJ2hY9pL4nB6tR1cF5dG0sA";
@@ -211,9 +211,7 @@ describe("an encrypted backup", () => {
     assert.deepEqual(filesWith(ca.keyPem.split("\n")[2]!, "new"), ["new/authority/authority.key"]);
   });
 
-  it("is decrypted by other versions of Node without a warning", {
-    skip: (MAIN.endsWith(".ts") || otherNodes().length === 0) && "it needs the compiled command and another Node",
-  }, () => {
+  it("is decrypted without a warning from Node", () => {
     const words = [
       "cluster",
       "restore",
@@ -223,11 +221,9 @@ describe("an encrypted backup", () => {
       "--data-dir=dry",
       `--peer-url=${peerUrlOf("old")}`,
     ];
-    for (const node of otherNodes()) {
-      const { stdout, stderr } = spawnSync(node, [MAIN, ...words], { cwd: root, encoding: "utf8" });
-      assert.equal(stderr, "");
-      assert.match(stdout, /up to revision 4/);
-    }
+    const { stdout, stderr } = spawnSync(NODE, [MAIN, ...words], { cwd: root, encoding: "utf8" });
+    assert.equal(stderr, "");
+    assert.match(stdout, /up to revision 4/);
     assert.ok(!existsSync(join(root, "dry")));
   });
 

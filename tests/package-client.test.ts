@@ -1,7 +1,6 @@
 /**
- * Tests the client package as users get it: installed alone in an empty directory outside this checkout. It must run on
- * every supported Node version, with `import` and `require()`, and its types must compile under every TypeScript
- * setting.
+ * Tests the client package as users get it: installed alone in an empty directory outside this checkout. It must run with
+ * `import` and `require()`, and its types must compile under every TypeScript setting.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -11,7 +10,6 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { buildSync } from "esbuild";
 import { ServerProcess } from "./harness/processes.ts";
-import { otherNodes, withoutOtherNodes } from "./harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 /** The size limit of the tarball. Exceeding it suggests that unneeded files were packed. */
@@ -42,14 +40,11 @@ describe("the client's package", { timeout: 300_000 }, () => {
     assert.deepEqual(installed, ["@quorate"]);
   });
 
-  it("gives the same classes to import and require(), on every version of Node", async (t) => {
+  it("gives the same classes to import and require()", async () => {
     writeFileSync(join(project, "program.mjs"), PROGRAM);
     const server = await ServerProcess.quorate();
     try {
-      const hello = (node: string): void =>
-        assert.equal(run(node, ["program.mjs", server.endpoint], project), "hello\n", node);
-      hello(process.execPath);
-      await t.test("other ones too", { skip: withoutOtherNodes() }, () => otherNodes().forEach(hello));
+      assert.equal(run(process.execPath, ["program.mjs", server.endpoint], project), "hello\n");
     } finally {
       await server.dispose();
     }

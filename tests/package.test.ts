@@ -12,7 +12,7 @@ import { after, describe, it } from "node:test";
 import { Etcd3 } from "etcd3";
 import { copyCheckout, gitUrlOfCopy } from "./harness/checkout-copy.ts";
 import { ServerProcess } from "./harness/processes.ts";
-import { otherNodes, without, withoutOtherNodes } from "./harness/programs.ts";
+import { without } from "./harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
@@ -61,13 +61,6 @@ describe("the package", { timeout: 300_000 }, () => {
     const { scripts } = JSON.parse(readFileSync(join(folder, "node_modules/quorate/package.json"), "utf8"));
     assert.ok(!("prepare" in scripts), "npm warns of a tarball with this script");
     await tryCommand(folder);
-    await t.test(
-      "which shares data directories with other versions of Node",
-      { skip: withoutOtherNodes() },
-      async () => {
-        for (const node of otherNodes()) await shareDirectory(node, join(folder, "node_modules/.bin/quorate"));
-      },
-    );
     tryModule(folder);
     await t.test("and runs members without any native code or script", async () => {
       const plain = installed("plain", join(scratch, packed.filename), ["--omit=optional", "--ignore-scripts"]);
@@ -225,33 +218,4 @@ const TYPE_FLAGS = [
 /** Runs a program and returns its output. Throws with its error output on failure. */
 function run(program: string, args: readonly string[], cwd: string): string {
   return execFileSync(program, args, { cwd, encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });
-}
-
-/**
- * Asserts that `node` and this Node version lock each other out of a data directory, and that this version opens what
- * `node` wrote before being killed. `main` is the compiled command.
- */
-async function shareDirectory(node: string, main: string): Promise<void> {
-  const older = await ServerProcess.quorate({ main, node });
-  const { directory, ports } = older;
-  const client = new Etcd3({ hosts: older.endpoint });
-  let newer: ServerProcess | null = null;
-  try {
-    await client.put("written by").value(node);
-    await isRefused({ main, directory });
-    await older.kill("SIGKILL");
-    newer = await ServerProcess.quorate({ main, directory, ports });
-    assert.equal(await client.get("written by").string(), node);
-    await isRefused({ main, node, directory });
-  } finally {
-    client.close();
-    await newer?.dispose();
-    await older.dispose();
-  }
-}
-
-async function isRefused(options: { main: string; node?: string; directory: string }): Promise<void> {
-  const second = await ServerProcess.quorate({ ...options, waitUntilReady: false });
-  assert.equal((await second.ended()).code, 1, second.log);
-  assert.match(second.log, /cannot lock directory .*: it is in use by process \d+/);
 }

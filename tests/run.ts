@@ -15,7 +15,7 @@
  *   --shard 2/4   only the second of four parts
  *   --thorough    runs sweeps in full and draws new seeds, as --all and --rest do
  *   --seed N      the seed of the tests that kill members at random; default: 1, or a new one with --thorough
- *   --node NODE   runs the members and commands on this Node, such as node-26
+ *   --node NODE   runs the members and commands on this Node, by name or path; 26 or newer
  *   --bare        hides every program but Node, and runs only the files that could notice
  *   --verbose     lists every test, as is done for a single file
  *   --times       lists the tests that take more than half a second

@@ -20,7 +20,7 @@ import {
   ServerProcess,
   until,
 } from "./harness/processes.ts";
-import { otherNodes, without, withoutOtherNodes } from "./harness/programs.ts";
+import { without } from "./harness/programs.ts";
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -177,12 +177,10 @@ test("the compiled command bundles the SDK in one file with its license, and lis
   assert.ok((await listOf("s3://vault")).stderr.includes(file!));
 });
 
-test("other versions of Node use S3 without a warning", { skip: withoutBuild || withoutOtherNodes() }, async (t) => {
+test("the bundled SDK prints no warning about the version of Node", { skip: withoutBuild }, async (t) => {
   const env = { ...process.env, ...MINIO_KEYS, AWS_ENDPOINT_URL: (await FakeS3.start(t)).endpoint };
-  for (const node of otherNodes()) {
-    const end = await new RunningCommand(node, [MAIN, "backup", "list", "s3://vault"], { env }).end();
-    assert.deepEqual(end, { code: 0, stdout: "No backups in s3://vault.\n", stderr: "" });
-  }
+  const end = await new RunningCommand(NODE, [MAIN, "backup", "list", "s3://vault"], { env }).end();
+  assert.deepEqual(end, { code: 0, stdout: "No backups in s3://vault.\n", stderr: "" });
 });
 
 test("MinIO locks and encrypts a multipart backup uploaded with an STS role and a virtual-hosted bucket name", {

@@ -1,15 +1,17 @@
 /**
- * On Windows, every way of starting a member fails with an explanation and writes nothing. The tests simulate Windows
- * with a Node that reports the platform "win32".
+ * On Windows, and on a Node that is too old, every way of starting a member fails with an explanation and writes nothing.
+ * The tests simulate Windows with a Node that reports the platform "win32".
  */
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { connect } from "@quorate/client";
 import { NOT_ON_WINDOWS } from "@quorate/platform";
 import { type CommandResult, libraryModule, MAIN, NODE, RunningCommand, ServerProcess } from "./harness/processes.ts";
+import { olderNodes, withoutOlderNodes } from "./harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 const AS_WINDOWS = "--import=data:text/javascript,Object.defineProperty(process,'platform',{value:'win32'})";
@@ -65,4 +67,48 @@ describe("on Windows", () => {
     await store.delete((await store.getAll("job/"))[0]!.key);
     assert.notEqual((await exec.end()).code, 0);
   });
+});
+
+const withoutBuild = MAIN.endsWith(".ts") && "it needs the compiled command, which tests/run.ts names";
+
+describe("on a Node older than 26", { skip: withoutBuild || withoutOlderNodes() }, () => {
+  const folder = mkdtempSync(join(tmpdir(), "quorate-old-node-"));
+  after(() => rmSync(folder, { recursive: true }));
+
+  for (const node of olderNodes()) {
+    const version = execFileSync(node, ["--version"], { encoding: "utf8" }).trim();
+    const reason = `needs Node 26 or newer; this is ${version}\n`;
+    const refusal = { code: 1, stdout: "", stderr: `quorate: ${reason}` };
+
+    async function run(...args: string[]): Promise<CommandResult> {
+      const cwd = mkdtempSync(join(folder, "work-"));
+      const end = await new RunningCommand(node, args, { cwd, env: { ...process.env, TMPDIR: cwd } }).end();
+      assert.deepEqual(readdirSync(cwd), []);
+      return end;
+    }
+
+    it(`${version}: every command is refused with one line`, async () => {
+      for (const words of ["serve", "cluster up", "utl snapshot restore s.db", "version"]) {
+        assert.deepEqual(await run(MAIN, ...words.split(" ")), refusal, words);
+      }
+    });
+
+    it(`${version}: npm start is refused before it installs or compiles anything`, async () => {
+      const checkout = mkdtempSync(join(folder, "checkout-"));
+      for (const name of ["build", "package.json"]) cpSync(join(ROOT, name), join(checkout, name), { recursive: true });
+
+      assert.deepEqual(await run(join(checkout, "build/platform.js")), { code: 0, stdout: "", stderr: "" });
+      assert.deepEqual(await run(join(checkout, "build/run.js"), "serve"), refusal);
+      assert.deepEqual(readdirSync(checkout), ["build", "package.json"]);
+    });
+
+    it(`${version}: startMember and TestCluster reject`, async () => {
+      const program = `
+        const { startMember } = await import(${JSON.stringify(libraryModule("index"))});
+        const { TestCluster } = await import(${JSON.stringify(libraryModule("testing"))});
+        for (const start of [startMember, TestCluster.start]) await start().catch(({ message }) => console.log(message));
+        process.exit();`;
+      assert.equal((await run("--input-type=module", "--eval", program)).stdout, `a member ${reason}`.repeat(2));
+    });
+  }
 });

@@ -10,14 +10,18 @@ import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { DefragmentRequest, DefragmentResponse, RangeRequest } from "@quorate/api/messages";
 import { CTL_TIMEOUTS, freePorts, MAIN, runQuorate, ServerProcess, until } from "./harness/processes.ts";
-import { otherNodes } from "./harness/programs.ts";
 import { Calls, enableUsers } from "./harness/rpc.ts";
+
+/** What V8 reserves for a member's three threads: THREAD_EXTRA_BYTES each. */
+const THREADS_KIB = 864 * 1024;
+/** The smallest `ulimit -v` in docs/reference/resource-limits.md. */
+const SMALL_KIB = 2_000_000 + THREADS_KIB;
 
 const hasIpv6 = Object.values(networkInterfaces()).some((each) => each?.some(({ address }) => address === "::1"));
 
-test("a member serves and is defragmented with four gigabytes of address space", async (context) => {
+test("a member serves and is defragmented with five gigabytes of address space", async (context) => {
   if (process.platform !== "linux") return context.skip("other systems do not limit it");
-  const server = await ServerProcess.quorate({ addressSpaceKiB: 4 * 1024 ** 2 });
+  const server = await ServerProcess.quorate({ addressSpaceKiB: 4 * 1024 ** 2 + THREADS_KIB });
   const calls = new Calls(server.ports.client);
   try {
     await calls.put("a", "a");
@@ -29,9 +33,9 @@ test("a member serves and is defragmented with four gigabytes of address space",
   }
 });
 
-test("with two gigabytes of address space, a member accepts or rejects each of a burst of large writes", async (context) => {
+test("with three gigabytes of address space, a member accepts or rejects each of a burst of large writes", async (context) => {
   if (process.platform !== "linux") return context.skip("other systems do not limit it");
-  const server = await ServerProcess.quorate({ addressSpaceKiB: 2_000_000 });
+  const server = await ServerProcess.quorate({ addressSpaceKiB: SMALL_KIB });
   const connections = Array.from({ length: 100 }, () => new Calls(server.ports.client));
   const value = randomBytes(Math.floor(1.4 * 1024 ** 2));
   const json = Buffer.from(JSON.stringify({ key: btoa("json"), value: value.toString("base64") }));
@@ -62,9 +66,9 @@ test("with two gigabytes of address space, a member accepts or rejects each of a
   }
 });
 
-test("with two gigabytes of address space, a member outlives clients that do not read their large responses", async (context) => {
+test("with three gigabytes of address space, a member outlives clients that do not read their large responses", async (context) => {
   if (process.platform !== "linux") return context.skip("other systems do not limit it");
-  const server = await ServerProcess.quorate({ addressSpaceKiB: 2_000_000 });
+  const server = await ServerProcess.quorate({ addressSpaceKiB: SMALL_KIB });
   const calls = new Calls(server.ports.client);
   const sessions = Array.from({ length: 10 }, () => connect(`http://${server.endpoint}`).on("error", () => {}));
   const range = RangeRequest.encode({ key: Buffer.from("k0"), rangeEnd: Buffer.from("k9") });
@@ -86,9 +90,9 @@ test("with two gigabytes of address space, a member outlives clients that do not
 });
 
 for (const path of ["/kv/?list&values", "/kv/?watch&revision=1", "/etcdserverpb.KV/RangeStream"]) {
-  test(`with two gigabytes of address space, a member outlives clients that do not read ${path}`, async (context) => {
+  test(`with three gigabytes of address space, a member outlives clients that do not read ${path}`, async (context) => {
     if (process.platform !== "linux") return context.skip("other systems do not limit it");
-    const server = await ServerProcess.quorate({ addressSpaceKiB: 2_000_000 });
+    const server = await ServerProcess.quorate({ addressSpaceKiB: SMALL_KIB });
     const calls = new Calls(server.ports.client);
     const sessions: ClientHttp2Session[] = [];
     const open = (target: string): ClientHttp2Stream => {
@@ -141,9 +145,9 @@ async function fillMemoryAndSaveSnapshot(member: ServerProcess): Promise<void> {
   assert.equal(saved.code, 0, saved.stderr);
 }
 
-test("with two gigabytes of address space, a member rejects keys that would not fit, saves a snapshot, restarts, and can be emptied", async (context) => {
+test("with three gigabytes of address space, a member rejects keys that would not fit, saves a snapshot, restarts, and can be emptied", async (context) => {
   if (process.platform !== "linux") return context.skip("other systems do not limit it");
-  const options = { addressSpaceKiB: 2_000_000 };
+  const options = { addressSpaceKiB: SMALL_KIB };
   const first = await ServerProcess.quorate(options);
   context.after(() => first.dispose());
   await fillMemoryAndSaveSnapshot(first);
@@ -167,7 +171,7 @@ test("with two gigabytes of address space, a member rejects keys that would not 
   }
 });
 
-/** Starts a cluster of a member with plenty of memory and one with two gigabytes of address space. */
+/** Starts a cluster of a member with plenty of memory and one with three gigabytes of address space. */
 async function roomyAndSmall(context: TestContext) {
   const cluster = [
     { name: "roomy", ports: await freePorts() },
@@ -175,7 +179,7 @@ async function roomyAndSmall(context: TestContext) {
   ];
   const [roomy, small] = await Promise.all([
     ServerProcess.quorate({ ...cluster[0]!, cluster }),
-    ServerProcess.quorate({ ...cluster[1]!, cluster, addressSpaceKiB: 2_000_000 }),
+    ServerProcess.quorate({ ...cluster[1]!, cluster, addressSpaceKiB: SMALL_KIB }),
   ]);
   context.after(() => Promise.all([roomy.dispose(), small.dispose()]));
   const calls = new Calls(roomy.ports.client);
@@ -208,28 +212,15 @@ test("a delete needs no memory for the names of its keys, although they fill mos
   assert.doesNotMatch(output, /in parts/);
 });
 
-const node26 = otherNodes().find((path) => path.endsWith("node-26"));
-const onNode26 = {
-  skip:
-    (process.platform !== "linux" || MAIN.endsWith(".ts") || !node26) &&
-    "it needs Linux, the compiled command and node-26",
+const compiledOnLinux = {
+  skip: (process.platform !== "linux" || MAIN.endsWith(".ts")) && "it needs Linux and the compiled command",
 };
 
 test(
-  "on Node 26, whose threads take more, a member fills 2.9 GB of address space and saves a snapshot",
-  onNode26,
-  async (context) => {
-    const member = await ServerProcess.quorate({ node: node26!, addressSpaceKiB: 2_900_000 });
-    context.after(() => member.dispose());
-    await fillMemoryAndSaveSnapshot(member);
-  },
-);
-
-test(
   "a member without address space to hash a password fails that call, and goes on serving",
-  onNode26,
+  compiledOnLinux,
   async (context) => {
-    const member = await ServerProcess.quorate({ node: node26!, addressSpaceKiB: 2_000_000 });
+    const member = await ServerProcess.quorate({ addressSpaceKiB: 2_000_000 });
     context.after(() => member.dispose());
     const calls = new Calls(member.ports.client);
     context.after(() => calls.close());

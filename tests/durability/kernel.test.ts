@@ -5,8 +5,8 @@ import { mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { ServerProcess, until } from "../harness/processes.ts";
-import { otherNodes, unless, without } from "../harness/programs.ts";
+import { NODE, ServerProcess, until } from "../harness/processes.ts";
+import { unless, without } from "../harness/programs.ts";
 
 const skip =
   without("strace") ||
@@ -35,7 +35,7 @@ const SYNCS: readonly (readonly [code: string, call: RegExp])[] = [
   ["fs.openSync(path, fs.constants.O_CREAT | fs.constants.O_DSYNC)", /"PATH", [\w|]*O_DSYNC/],
 ];
 
-test("every Node makes the system call for each way of syncing", { skip }, () => {
+test("Node makes the system call for each way of syncing", { skip }, () => {
   const script = `
     import fs from "node:fs";
     import { pipeline } from "node:stream/promises";
@@ -43,7 +43,7 @@ test("every Node makes the system call for each way of syncing", { skip }, () =>
     const handles = [];
     const open = async (path) => handles[handles.push(await fs.promises.open(path, "w")) - 1];
     ${SYNCS.map(([code], at) => `{ const path = ${JSON.stringify(`${root}/${at}`)}; ${code}; }`).join("\n")}`;
-  for (const node of [process.execPath, ...otherNodes()]) {
+  for (const node of new Set([process.execPath, NODE])) {
     const flags = [...STRACE_FLAGS, "-o", `${root}/calls`, "-e", "trace=openat,write,fsync,fdatasync"];
     execFileSync("strace", [...flags, node, "--input-type=module", "-e", script]);
     const trace = readFileSync(`${root}/calls`, "utf8");

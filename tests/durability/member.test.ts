@@ -22,8 +22,7 @@ interface Subject {
 async function started(t: TestContext, options: StartOptions): Promise<Subject> {
   let member: ServerProcess | undefined;
   const disk = new RecordedDisk(t, async () => member?.dispose());
-  // The hooks are TypeScript, which an older Node cannot load.
-  member = await ServerProcess.quorate({ directory: disk.root, node: process.execPath, ...options });
+  member = await ServerProcess.quorate({ directory: disk.root, ...options });
   return { disk, member };
 }
 

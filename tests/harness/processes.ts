@@ -16,7 +16,7 @@ import { pathOf, unless } from "./programs.ts";
 
 /**
  * The Node binary that runs `quorate`. By default it is the current one, running the sources. If QUORATE_TEST_NODE is
- * set, that binary runs the output of `npm run build`, so it may be an older version. `npm test` sets it, because the
+ * set, that binary runs the output of `npm run build`, and may be another release of Node. `npm test` sets it, because the
  * build starts in half the CPU time.
  */
 export const NODE: string = process.env.QUORATE_TEST_NODE ?? process.execPath;

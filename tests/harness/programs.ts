@@ -168,20 +168,20 @@ export const SNAPSHOT_TOOL: ProgramName =
     ? "etcdctl"
     : "etcdutl";
 
-/** The programs of Node's other major versions, one for each: `node`, `node-20` and `node-26` on PATH, and QUORATE_TEST_NODE. */
-export function otherNodes(): string[] {
+/** The programs of the Node versions that Quorate refuses, one for each major version: `node` and `node-24` on PATH. */
+export function olderNodes(): string[] {
   const places = (process.env.PATH ?? "")
     .split(delimiter)
-    .flatMap((directory) => ["node", "node-20", "node-26"].map((name) => join(directory, name)));
+    .flatMap((directory) => ["node", "node-24"].map((name) => join(directory, name)));
   const programs = new Map<number, string>();
-  for (const program of [process.env.QUORATE_TEST_NODE ?? "", ...places].filter(existsSync)) {
+  for (const program of places.filter(existsSync)) {
     const major = Number.parseInt(execFileSync(program, ["--version"], { encoding: "utf8" }).slice(1), 10);
-    if (major !== Number.parseInt(process.versions.node, 10) && !programs.has(major)) programs.set(major, program);
+    if (major >= 20 && major < 26 && !programs.has(major)) programs.set(major, program);
   }
   return [...programs.values()];
 }
 
 /** For the option `skip`: false if there are such versions, else that there are none. */
-export function withoutOtherNodes(): string | false {
-  return otherNodes().length === 0 && "no other version of Node is installed";
+export function withoutOlderNodes(): string | false {
+  return olderNodes().length === 0 && "no older version of Node is installed";
 }

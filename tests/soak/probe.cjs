@@ -6,7 +6,8 @@
  *   skip MS    moves both clocks forward, and fires the long timers that are then due, as after a suspension
  *   leak N     makes each TLS connection from now on leak N bytes of native memory, to show that the soak notices
  *
- * It is plain JavaScript, because the members may run on Node 20. It needs --expose-gc, and glibc 2.33 or newer.
+ * It is plain JavaScript, because stripping types would add to the memory that it measures. It needs
+ * --expose-gc, and glibc 2.33 or newer.
  */
 const { createServer } = require("node:net");
 const v8 = require("node:v8");

@@ -8,7 +8,7 @@
  *
  *   --scale N     a batch has N times the `count` of its activity, and the year has smaller steps; default: 1
  *   --leaf-alone  the clients of --connections send no chain
- *   --node NODE   runs the members on this Node, such as node-26
+ *   --node NODE   runs the members on this Node, by name or path; 26 or newer
  *   --main FILE   runs this dist/quorate.js, such as that of another release
  */
 import { join, resolve } from "node:path";
