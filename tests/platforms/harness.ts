@@ -20,7 +20,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { firstMissing, HOW_TO_INSTALL, usePinnedTools } from "../../packaging/tools.ts";
-import { linkModules } from "../upgrades/release-builder.ts";
 
 export { VERSION } from "../../packaging/publication.ts";
 export { CACHE } from "../../packaging/tools.ts";
@@ -70,7 +69,7 @@ export function artifact(part: string): string {
 
 /** Like {@link artifact}, for these parts of the earlier release with this commit. */
 export function earlierArtifacts(commit: string, ...parts: readonly string[]): string {
-  const directory = join(BUILT, [commit, ...parts].join("_"));
+  const directory = join(BUILT, ["locked", commit, ...parts].join("_"));
   if (existsSync(join(directory, "SHA256SUMS"))) return directory;
   rmSync(directory, { recursive: true, force: true });
   const checkout = mkdtempSync(join(tmpdir(), "quorate-earlier-"));
@@ -78,7 +77,8 @@ export function earlierArtifacts(commit: string, ...parts: readonly string[]): s
   try {
     execFileSync("git", ["clone", "--shared", "--no-checkout", ROOT, "."], options);
     execFileSync("git", ["checkout", commit], options);
-    linkModules(checkout);
+    // The release bundles koffi's JavaScript, which loads only the native module of the same version: that of its lock file.
+    execFileSync("npm", ["ci", "--prefer-offline", "--no-audit", "--no-fund"], options);
     execFileSync(process.execPath, ["packaging/release.ts", ...parts, "--out", directory], options);
   } finally {
     rmSync(checkout, { recursive: true, force: true });
