@@ -17,7 +17,7 @@ export function withoutGoProgram(name: string, sources: string): string | false 
   // This does not compile, because a compile error has to fail the tests.
   const download = (): unknown =>
     execFileSync("go", ["list", "-deps", "."], { cwd: sources, stdio: "pipe", timeout: DOWNLOAD_TIMEOUT_MS });
-  return without("go 1.26") || unless(download, `the Go modules of ${name} cannot be downloaded`);
+  return without("go 1.27") || unless(download, `the Go modules of ${name} cannot be downloaded`);
 }
 
 /** Returns the cache path of the program whose Go module is the directory `sources`. */

@@ -123,7 +123,9 @@ function buildGoProgram(directory: string, source: Extract<Source, { kind: "go" 
 
   go("mod", "init", "program");
   go("get", source.package);
-  go("build", "-o", source.name, withoutVersion(source.package));
+
+  const experiment = `GOEXPERIMENT=${source.experiment ?? ""}`;
+  run(directory, "env", experiment, "go", "build", "-o", source.name, withoutVersion(source.package));
 }
 
 /** Kubernetes' module takes its staging modules from directories that it lacks. Each is published, as v0.X.Y for v1.X.Y. */
@@ -170,6 +172,7 @@ function run(cwd: string, program: string, ...args: readonly string[]): string {
 
 function titleOf(source: Source): string {
   if (source.kind === "go-source") return `the source of ${source.package}`;
+  if ("experiment" in source) return `${source.package} with ${source.experiment}`;
   if ("package" in source) return source.package;
   if ("packages" in source) return source.packages.join(" ");
   return "name" in source ? source.name : source.kind;

@@ -19,8 +19,8 @@ export type Source =
   | { readonly kind: "guest-kernel" }
   /** A package of conda-forge, with a version constraint. */
   | { readonly kind: "conda"; readonly package: string; readonly links: Links }
-  /** A Go package, with its version. */
-  | { readonly kind: "go"; readonly package: string; readonly name: string }
+  /** A Go package, with its version. `experiment` is the GOEXPERIMENT that it is built with. */
+  | { readonly kind: "go"; readonly package: string; readonly name: string; readonly experiment?: string }
   /** The source of a Go module, with its version. */
   | { readonly kind: "go-source"; readonly package: string }
   /** Kubernetes' end-to-end tests and their runner Ginkgo, built from its Go module at this version. */
@@ -37,6 +37,8 @@ const conda = (constraint: string, ...names: string[]): Source => ({
   links: Object.fromEntries(names.map((name) => [name, `bin/${name}`])),
 });
 const go = (name: string, path: string): Source => ({ kind: "go", package: path, name });
+/** etcd's releases are built with Go 1.26 or older. Since Go 1.27, encoding/json words its errors differently, and etcd sends them to clients. */
+const etcd = (name: string, path: string): Source => ({ kind: "go", package: path, name, experiment: "nojsonv2" });
 const ownGo = (name: string, path: string): Source => ({
   kind: "own-go",
   name,
@@ -103,13 +105,13 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [TESTS, { kind: "unpacked", package: "prometheus", links: { promtool: "usr/bin/promtool" } }],
 
   // Comparisons are with the version of etcd whose API we implement.
-  [TESTS, go("etcd", "go.etcd.io/etcd/server/v3@v3.7.4")],
-  [TESTS, go("etcdctl", "go.etcd.io/etcd/etcdctl/v3@v3.7.4")],
-  [TESTS, go("etcdutl", "go.etcd.io/etcd/etcdutl/v3@v3.7.4")],
+  [TESTS, etcd("etcd", "go.etcd.io/etcd/server/v3@v3.7.4")],
+  [TESTS, etcd("etcdctl", "go.etcd.io/etcd/etcdctl/v3@v3.7.4")],
+  [TESTS, etcd("etcdutl", "go.etcd.io/etcd/etcdutl/v3@v3.7.4")],
   // Migrations are tried from every supported version. 3.5.16 stores no promotion in its members table, and 3.5.36 does.
-  [TESTS_AND_KUBERNETES, go("etcd-3.6.17", "go.etcd.io/etcd/server/v3@v3.6.17")],
-  [TESTS, go("etcd-3.5.36", "go.etcd.io/etcd/server/v3@v3.5.36")],
-  [TESTS, go("etcd-3.5.16", "go.etcd.io/etcd/server/v3@v3.5.16")],
+  [TESTS_AND_KUBERNETES, etcd("etcd-3.6.17", "go.etcd.io/etcd/server/v3@v3.6.17")],
+  [TESTS, etcd("etcd-3.5.36", "go.etcd.io/etcd/server/v3@v3.5.36")],
+  [TESTS, etcd("etcd-3.5.16", "go.etcd.io/etcd/server/v3@v3.5.16")],
   // Debian 12 has etcd 3.4. The tests skip what needs that version if these are of another.
   [TESTS, { kind: "unpacked", package: "etcd-server", links: { "etcd-3.4": "usr/bin/etcd" } }],
   [TESTS, { kind: "unpacked", package: "etcd-client", links: { "etcdctl-3.4": "usr/bin/etcdctl" } }],
