@@ -230,8 +230,9 @@ describe("an undo, compared with an untouched twin", { skip }, () => {
   it("lets deployments go on after an undelete in one run, from a saved history", async () => {
     await deleteShop();
     await shell.type(shown("snapshot save"));
-    const { header } = JSON.parse((await shell.type("quorate get none -w json")).stdout);
-    await shell.type(`quorate ctl compaction ${header.revision}`);
+    // The API server keeps writing, and a compaction beyond the snapshot would leave a gap in the history.
+    const { revision } = JSON.parse((await shell.type("quorate utl snapshot status history.db -w json")).stdout);
+    await shell.type(`quorate ctl compaction ${revision}`);
 
     await shell.type(`${shown("--namespace shop --since")} --from history.db --yes`);
     await assertDeploymentsGoOn("3");
