@@ -25,8 +25,8 @@ interface Starter {
   line(): Promise<string>;
 }
 
-function start(directory: string): Starter {
-  const child = spawn(process.execPath, [HOLDER, directory], { stdio: ["pipe", "pipe", "inherit"] });
+function start(directory: string, nodeFlags: readonly string[] = []): Starter {
+  const child = spawn(process.execPath, [...nodeFlags, HOLDER, directory], { stdio: ["pipe", "pipe", "inherit"] });
   const lines: string[] = [];
   const waiting: ((line: string) => void)[] = [];
   let rest = "";
@@ -69,6 +69,19 @@ test("a directory is locked once; after release it can be locked again", async (
   assert.equal(fs.existsSync(`${directory}/lock.999999999999999`), true, "a second release lets nobody in");
   again.release();
   assert.deepEqual(fs.readdirSync(directory), [".in-use", "lock"]);
+});
+
+test("a Node without SQLite locks a directory, and excludes a Node that has it", async () => {
+  const directory = newDirectory();
+  const holder = start(directory, ["--no-experimental-sqlite"]);
+  try {
+    await holder.line();
+    holder.child.stdin!.write("go\n");
+    assert.equal(await holder.line(), "held");
+    await assert.rejects(DirectoryLock.acquire(directory), /in use by process/);
+  } finally {
+    await kill(holder.child);
+  }
 });
 
 test("a directory with a long path can be locked", async () => {

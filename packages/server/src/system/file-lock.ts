@@ -99,8 +99,9 @@ export class FileLock {
 
 async function locker(): Promise<LockFile> {
   // The main thread locks through SQLite. A worker thread, which means an embedded member, prefers a direct system
-  // call. That call needs the koffi package; if it is missing, fall back to SQLite.
-  return isMainThread ? sqliteLocker() : descriptionLocker().catch(sqliteLocker);
+  // call, as does a Node without SQLite. That call needs the koffi package; if it is missing, fall back to SQLite.
+  const prefersSqlite = isMainThread && process.getBuiltinModule("node:sqlite") !== undefined;
+  return prefersSqlite ? sqliteLocker() : descriptionLocker().catch(sqliteLocker);
 }
 
 function statusOf(path: string): BigIntStats | undefined {
