@@ -35,7 +35,8 @@ const MALLOC_VARIABLES = ["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_", "G
 const BUFFER_LIMIT_FLAG = "external-memory-accounted-in-global-limit";
 
 function setBufferLimit(isSet: boolean): void {
-  setFlagsFromString(`--${isSet ? "" : "no-"}${BUFFER_LIMIT_FLAG}`);
+  // The flag is transitional, and a V8 without it would complain on stderr.
+  if (process.version.startsWith("v26.")) setFlagsFromString(`--${isSet ? "" : "no-"}${BUFFER_LIMIT_FLAG}`);
 }
 
 /** Lets the heap triple between two full collections, or leaves its growth to V8. */
