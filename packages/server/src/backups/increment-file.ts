@@ -4,7 +4,7 @@
  *
  *     "quorate increment 1\n" │ the file's name │ "\n" │ the body, compressed with Brotli │ SHA-256 of all that (32)
  *
- * Brotli at a low level is the fastest compression that every supported Node has.
+ * Brotli runs at a low level, for speed. Earlier releases share the backups, and read no other compression.
  */
 import { createHash } from "node:crypto";
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
