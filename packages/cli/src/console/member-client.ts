@@ -159,7 +159,7 @@ function isCertificateRejection({ statusCode, headers }: IncomingMessage): boole
 /** Rejects with {@link RequestFailure} if `response` is an unfit member's refusal. Otherwise its body stays unread. */
 async function unlessUnfit(response: IncomingMessage): Promise<IncomingMessage> {
   await new Promise((resolve) => response.once("readable", resolve).once("close", resolve));
-  const start: Buffer | null = response.read();
+  const start: Buffer | null = response.read(response.readableLength);
   if (start === null) return response;
 
   // The JSON API passes the refusal on, and /kv/ explains it.

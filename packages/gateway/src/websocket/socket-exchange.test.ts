@@ -76,7 +76,7 @@ class Fixture {
   /** Returns the bytes that the client has received since the last call. */
   async heard(): Promise<Buffer> {
     await this.settle();
-    return (this.client.read() as Buffer | null) ?? Buffer.alloc(0);
+    return (this.client.read(this.client.readableLength) as Buffer | null) ?? Buffer.alloc(0);
   }
 }
 

@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
-import { createPublicKey } from "node:crypto";
+import { createPublicKey, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { PassThrough } from "node:stream";
 import { after, type TestContext, test } from "node:test";
-import { type ConnectionOptions, connect } from "node:tls";
+import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { ManualTime, until } from "@quorate/platform/testing";
@@ -106,4 +107,19 @@ test("on the peer port members never wait, and an observer is rejected if syncin
   await until("the observer waits", () => timers.timerCount === 1);
   timers.pass(10_000);
   assert.equal(await observer.said, "this member cannot check certificates for revocation: not synced");
+});
+
+test("all chunks that a waiting observer has sent are seen, and stay unread", async (t) => {
+  const { state, gate } = await openPort(t, "all");
+  state.isSynced = false;
+  const socket = new PassThrough();
+  for (const chunk of ["GET / HTTP/1.1\r\n", "Host: a\r\n\r\n"]) socket.write(chunk);
+
+  const leaf = new X509Certificate(OBSERVER.cert);
+  gate.checkAccepted(socket as unknown as TLSSocket, leaf, ca.fingerprint.toString("hex"), "all", () => {});
+  await until("the head is seen", () => gate.waitingHeads.size === 1);
+
+  const head = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+  assert.deepEqual([...gate.waitingHeads.values()], [head]);
+  assert.equal(socket.readableLength, head.length);
 });

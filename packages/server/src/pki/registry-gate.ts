@@ -79,7 +79,7 @@ export class RegistryGate implements CertificateGate {
   ): void {
     const presented = presentedOf(leaf, issuer);
     const peek = (): void => {
-      const head: Buffer | null = secure.read();
+      const head: Buffer | null = secure.read(secure.readableLength);
       if (head === null) return;
       secure.unshift(head);
       this.waitingHeads.set(secure, head.toString("latin1"));
