@@ -326,7 +326,8 @@ test("a read beyond the end of the file allocates no more memory than the file's
   fixture.saveAndClose();
   const bytes = fixture.place.reader()!(0x0200_0000);
   assert.equal(bytes.length, fixture.disk.contents(PATH).length);
-  assert.ok(bytes.buffer.byteLength <= Buffer.poolSize);
+  const poolBytes = Buffer.allocUnsafe(1).buffer.byteLength;
+  assert.ok(bytes.buffer.byteLength <= poolBytes);
 });
 
 property("a damaged file is refused, or gives all keys", (round) => {
