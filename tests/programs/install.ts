@@ -119,13 +119,12 @@ function inCache(title: string, links: Links, fill: (directory: string) => void)
 
 /** A module of our own is needed: etcd's go.mod replaces modules, which `go install` of a version refuses. */
 function buildGoProgram(directory: string, source: Extract<Source, { kind: "go" }>): void {
-  const go = (...args: readonly string[]): string => run(directory, "go", ...args);
+  const variables = source.toolchain === undefined ? [] : [`GOTOOLCHAIN=${source.toolchain}`];
+  const go = (...args: readonly string[]): string => run(directory, "env", ...variables, "go", ...args);
 
   go("mod", "init", "program");
   go("get", source.package);
-
-  const experiment = `GOEXPERIMENT=${source.experiment ?? ""}`;
-  run(directory, "env", experiment, "go", "build", "-o", source.name, withoutVersion(source.package));
+  go("build", "-o", source.name, withoutVersion(source.package));
 }
 
 /** Kubernetes' module takes its staging modules from directories that it lacks. Each is published, as v0.X.Y for v1.X.Y. */
@@ -172,7 +171,7 @@ function run(cwd: string, program: string, ...args: readonly string[]): string {
 
 function titleOf(source: Source): string {
   if (source.kind === "go-source") return `the source of ${source.package}`;
-  if ("experiment" in source) return `${source.package} with ${source.experiment}`;
+  if ("toolchain" in source) return `${source.package} with ${source.toolchain}`;
   if ("package" in source) return source.package;
   if ("packages" in source) return source.packages.join(" ");
   return "name" in source ? source.name : source.kind;

@@ -19,8 +19,8 @@ export type Source =
   | { readonly kind: "guest-kernel" }
   /** A package of conda-forge, with a version constraint. */
   | { readonly kind: "conda"; readonly package: string; readonly links: Links }
-  /** A Go package, with its version. `experiment` is the GOEXPERIMENT that it is built with. */
-  | { readonly kind: "go"; readonly package: string; readonly name: string; readonly experiment?: string }
+  /** A Go package, with its version. One that another Go must build names a toolchain, which Go downloads. */
+  | { readonly kind: "go"; readonly package: string; readonly name: string; readonly toolchain?: string }
   /** The source of a Go module, with its version. */
   | { readonly kind: "go-source"; readonly package: string }
   /** Kubernetes' end-to-end tests and their runner Ginkgo, built from its Go module at this version. */
@@ -37,8 +37,8 @@ const conda = (constraint: string, ...names: string[]): Source => ({
   links: Object.fromEntries(names.map((name) => [name, `bin/${name}`])),
 });
 const go = (name: string, path: string): Source => ({ kind: "go", package: path, name });
-/** etcd's releases are built with Go 1.26 or older. Since Go 1.27, encoding/json words its errors differently, and etcd sends them to clients. */
-const etcd = (name: string, path: string): Source => ({ kind: "go", package: path, name, experiment: "nojsonv2" });
+/** etcd is built with the Go of its releases. With Go 1.27, it would send clients other JSON errors, and refuse more certificates. */
+const etcd = (name: string, path: string): Source => ({ kind: "go", package: path, name, toolchain: "go1.26.11" });
 const ownGo = (name: string, path: string): Source => ({
   kind: "own-go",
   name,
