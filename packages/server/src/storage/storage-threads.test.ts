@@ -82,12 +82,15 @@ test("no deleted file stays open, and none at all after closing", ON_LINUX, asyn
   assert.deepEqual(openFiles(), []);
 });
 
+/** Node strips types with WebAssembly, which would reserve most of the free address space. The compiled program has no types. */
+const SMALL_TYPE_STRIPPER = "--wasm-max-mem-pages=1024";
+
 /** Runs a program from testing/ under a shell `ulimit`. */
 function runLimited(limit: string, name: string, directory: string): string {
   const program = join(import.meta.dirname, "testing", name);
   const { status, stdout, stderr } = spawnSync(
     "sh",
-    ["-c", `ulimit ${limit}; exec "$0" "$@"`, process.execPath, program, directory],
+    ["-c", `ulimit ${limit}; exec "$0" "$@"`, process.execPath, SMALL_TYPE_STRIPPER, program, directory],
     { encoding: "utf8" },
   );
   assert.deepEqual({ status, stderr }, { status: 0, stderr: "" });

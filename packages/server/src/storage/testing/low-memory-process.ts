@@ -14,7 +14,11 @@ import {
   startSnapshotRead,
   writeSnapshot,
 } from "@quorate/mvcc/testing";
+import { conserveAddressSpace } from "../../system/address-space.ts";
 import { storageMachine } from "../storage-threads.ts";
+
+// As in a member, because the C library would otherwise reserve most of the free address space.
+await conserveAddressSpace();
 
 const machine = storageMachine();
 const path = join(process.argv[2]!, "snapshot.db");
