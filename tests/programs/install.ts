@@ -119,7 +119,9 @@ function inCache(title: string, links: Links, fill: (directory: string) => void)
 
 /** A module of our own is needed: etcd's go.mod replaces modules, which `go install` of a version refuses. */
 function buildGoProgram(directory: string, source: Extract<Source, { kind: "go" }>): void {
-  const variables = source.toolchain === undefined ? [] : [`GOTOOLCHAIN=${source.toolchain}`];
+  // A static program runs in any image, whichever libraries this machine's C compiler would link.
+  const variables = ["CGO_ENABLED=0"];
+  if (source.toolchain !== undefined) variables.push(`GOTOOLCHAIN=${source.toolchain}`);
   const go = (...args: readonly string[]): string => run(directory, "env", ...variables, "go", ...args);
 
   go("mod", "init", "program");
