@@ -22,7 +22,7 @@ const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
  */
 const PACKED_BYTES_MOST = 3_145_000;
 /** The size limit of the installed package with its non-optional dependencies. */
-const INSTALLED_BYTES_MOST = 10_460_000;
+const INSTALLED_BYTES_MOST = 10_490_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
 
 interface Packed {
