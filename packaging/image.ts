@@ -3,7 +3,7 @@
  * engine or root. Its files come from image/root-file-system.ts, and its settings from the Dockerfile's last stage.
  *
  *   REPOSITORY:1.3.0                       both architectures
- *   REPOSITORY/etcd:3.7.4-quorate.1.3.0    the same, for kubeadm, which reads the tag as etcd's version
+ *   REPOSITORY/etcd:3.7.5-quorate.1.3.0    the same, for kubeadm, which reads the tag as etcd's version
  *   REPOSITORY:1.3.0-amd64, -arm64         one architecture, for programs that cannot load an index of several
  */
 import { execFileSync } from "node:child_process";

@@ -529,7 +529,7 @@ describe("etcdctl", { skip: without("etcdctl") }, () => {
       const [{ Status }] = (await ctl.json<{ Status: Record<string, number | string> }[]>(["endpoint", "status"])) as [
         { Status: Record<string, number | string> },
       ];
-      if (!isEtcd) assert.equal(Status.version, "3.7.4");
+      if (!isEtcd) assert.equal(Status.version, "3.7.5");
       assert.equal(Status.leader, (Status.header as unknown as { member_id: number }).member_id);
       assert.equal(Status.raftIndex, Status.raftAppliedIndex);
       assert.equal(Status.raftTerm, 2);

@@ -41,7 +41,7 @@ describe("HTTP/1.1 on the client port", () => {
     assert.equal(status, 200);
     assert.equal(headers.get("content-type"), "application/json");
     const { quorate, ...etcds } = JSON.parse(body) as Record<string, string>;
-    assert.deepEqual(etcds, { etcdserver: "3.7.4", etcdcluster: "3.7.0", storage: "3.7.0" });
+    assert.deepEqual(etcds, { etcdserver: "3.7.5", etcdcluster: "3.7.0", storage: "3.7.0" });
     assert.match(quorate!, /^\d+\.\d+\.\d+$/);
   });
 
@@ -419,7 +419,7 @@ describe("TLS", { skip: without("openssl") }, () => {
       );
       request.on("error", reject).end();
     });
-    assert.match(body, /"etcdserver":"3\.7\.4"/);
+    assert.match(body, /"etcdserver":"3\.7\.5"/);
   });
 
   it("curl reaches it by either protocol", { skip: without("curl") }, async () => {

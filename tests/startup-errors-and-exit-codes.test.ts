@@ -207,7 +207,7 @@ describe("the process", () => {
       const { code, stdout } = await serve(["--version"]);
       assert.equal(code, 0);
       const lines = stdout.trimEnd().split("\n");
-      assert.equal(lines[0], "etcd Version: 3.7.4");
+      assert.equal(lines[0], "etcd Version: 3.7.5");
       assert.deepEqual(
         lines.map((line) => line.split(": ")[0]),
         ["etcd Version", "Git SHA", "Go Version", "Go OS/Arch", "Quorate Version"],

@@ -38,7 +38,7 @@ const conda = (constraint: string, ...names: string[]): Source => ({
 });
 const go = (name: string, path: string): Source => ({ kind: "go", package: path, name });
 /** etcd is built with the Go of its releases. With Go 1.27, it would send clients other JSON errors, and refuse more certificates. */
-const etcd = (name: string, path: string): Source => ({ kind: "go", package: path, name, toolchain: "go1.26.11" });
+const etcd = (name: string, path: string): Source => ({ kind: "go", package: path, name, toolchain: "go1.26.12" });
 const ownGo = (name: string, path: string): Source => ({
   kind: "own-go",
   name,
@@ -105,9 +105,9 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [TESTS, { kind: "unpacked", package: "prometheus", links: { promtool: "usr/bin/promtool" } }],
 
   // Comparisons are with the version of etcd whose API we implement.
-  [TESTS, etcd("etcd", "go.etcd.io/etcd/server/v3@v3.7.4")],
-  [TESTS, etcd("etcdctl", "go.etcd.io/etcd/etcdctl/v3@v3.7.4")],
-  [TESTS, etcd("etcdutl", "go.etcd.io/etcd/etcdutl/v3@v3.7.4")],
+  [TESTS, etcd("etcd", "go.etcd.io/etcd/server/v3@v3.7.5")],
+  [TESTS, etcd("etcdctl", "go.etcd.io/etcd/etcdctl/v3@v3.7.5")],
+  [TESTS, etcd("etcdutl", "go.etcd.io/etcd/etcdutl/v3@v3.7.5")],
   // Migrations are tried from every supported version. 3.5.16 stores no promotion in its members table, and 3.5.36 does.
   [TESTS_AND_KUBERNETES, etcd("etcd-3.6.17", "go.etcd.io/etcd/server/v3@v3.6.17")],
   [TESTS, etcd("etcd-3.5.36", "go.etcd.io/etcd/server/v3@v3.5.36")],

@@ -28,6 +28,7 @@ import {
   CampaignRequest,
   CompactionRequest,
   DeleteRangeRequest,
+  DeleteRangeResponse,
   type Init,
   LeaderRequest,
   LeaseGrantRequest,
@@ -42,8 +43,10 @@ import {
   PutRequest,
   PutResponse,
   RangeRequest,
+  RangeResponse,
   ResignRequest,
   TxnRequest,
+  TxnResponse,
   UnlockRequest,
   WatchRequest,
   WatchResponse,
@@ -354,6 +357,37 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
         );
       }
     }
+  });
+
+  // covers: AU-12
+  it("a range end that is sent although it is empty selects only the permitted key", async () => {
+    // Our encoders omit an empty field, so these requests are put together from its tag and length.
+    const EMPTY_RANGE_END = Uint8Array.of(0x12, 0);
+    const SUCCESS = 2;
+    const REQUEST_RANGE = 1;
+    const REQUEST_DELETE_RANGE = 3;
+    const withEmptyEnd = (key: string) => Buffer.concat([RangeRequest.encode({ key: bytes(key) }), EMPTY_RANGE_END]);
+    const field = (number: number, body: Uint8Array) => Buffer.from([(number << 3) | 2, body.length, ...body]);
+    const send = <R extends object>(user: User, method: string, request: Uint8Array, type: MessageType<R>) =>
+      new Promise<R>((resolve, reject) => {
+        calls.client.unary(`/etcdserverpb.KV/${method}`, request, as(user), (error, response) => {
+          if (error !== null) reject(error);
+          else resolve(type.decode(response!, 0, response!.length));
+        });
+      });
+    const keysOf = ({ kvs }: RangeResponse) => kvs.map(({ key }) => Buffer.from(key).toString());
+
+    // "s" and "secret" follow "r/1", and all keys follow "b/absent".
+    const read = withEmptyEnd("r/1");
+    const deletion = withEmptyEnd("b/absent");
+    assert.deepEqual(keysOf(await send("reader", "Range", read, RangeResponse)), ["r/1"]);
+    assert.equal((await send("writer", "DeleteRange", deletion, DeleteRangeResponse)).deleted, 0);
+
+    const readTxn = await send("reader", "Txn", field(SUCCESS, field(REQUEST_RANGE, read)), TxnResponse);
+    assert.deepEqual(keysOf(readTxn.responses[0]!.responseRange!), ["r/1"]);
+
+    const deleteTxn = await send("writer", "Txn", field(SUCCESS, field(REQUEST_DELETE_RANGE, deletion)), TxnResponse);
+    assert.equal(deleteTxn.responses[0]!.responseDeleteRange!.deleted, 0);
   });
 
   // covers: SA-08

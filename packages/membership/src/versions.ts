@@ -6,7 +6,7 @@ import manifest from "../../../package.json" with { type: "json" };
  */
 export const VERSIONS = {
   /** The etcd version whose API this server implements. */
-  etcd: "3.7.4",
+  etcd: "3.7.5",
   /** Quorate's own version. Its only source is package.json. */
   own: manifest.version as string,
   /** The highest cluster version that this server supports, and the storage version that it writes. */

@@ -20,7 +20,7 @@ function addedFlags(...words: readonly string[]): [string, string] {
 test("kubeadm's manifest has the endpoint, the certificates, the data directory and the backup settings", () => {
   const tls = { caFile: `${PKI}/ca.crt`, certFile: `${PKI}/peer.crt`, keyFile: `${PKI}/peer.key` };
   assert.deepEqual(podWith(), {
-    image: "registry.example.com/quorate/etcd:3.7.4-quorate.1.3.0",
+    image: "registry.example.com/quorate/etcd:3.7.5-quorate.1.3.0",
     name: "cp1",
     dataDirectory: "/var/lib/etcd",
     walDirectory: undefined,

@@ -112,7 +112,7 @@ test("members and versions come from local state; reporting that no downgrade is
   const [follower] = cluster.followers as [ClusterMachine];
   assert.equal(follower.requests!.members().length, 3);
   const { etcdserver, etcdcluster, storage } = JSON.parse(follower.requests!.versionBody()) as Record<string, string>;
-  assert.deepEqual([etcdserver, etcdcluster, storage], ["3.7.4", "3.7.0", "3.7.0"]);
+  assert.deepEqual([etcdserver, etcdcluster, storage], ["3.7.5", "3.7.0", "3.7.0"]);
   const denied = asked<DowngradeOutcome>(cluster, (done) => follower.requests!.downgradeEnabled(done));
   assert.deepEqual(denied, { kind: "answered", isEnabled: false });
   cluster.partition(follower);
