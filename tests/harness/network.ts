@@ -84,7 +84,7 @@ export class RelayedNetwork implements Network {
   /** Breaks all current peer connections. Peers may reconnect. */
   breakConnections(): void {
     for (const socket of this.#connections) {
-      // In Node 24, resetting a socket that is already ending never completes, and keeps the process alive.
+      // Resetting a socket that is already ending never completes, and keeps the process alive.
       if (socket.writableEnded) socket.destroy();
       else socket.resetAndDestroy();
     }

@@ -75,8 +75,7 @@ for (const format of FORMATS) {
   test(`another parser of ${format} reads an export alike`, async () => {
     const parsers: Record<Format, (file: string) => unknown[][]> = {
       yaml: (file) => [...(parseYaml(file, { version: "1.1", mapAsMap: true }) ?? [])],
-      // Node 24's JSON.parse confuses an escaped name with a backslash that an earlier object had in its place.
-      json: (file) => JSON.parse(file) && [...parseYaml(file, { schema: "json", mapAsMap: true })],
+      json: (file) => Object.entries(JSON.parse(file)),
       env: (file) => Object.entries(parseEnv(file)),
     };
     const normalized = (pairs: unknown[][]) => pairs.map((pair) => JSON.stringify(pair.map(String))).sort();
