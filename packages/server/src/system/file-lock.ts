@@ -170,7 +170,9 @@ type LockFile = (path: string) => (() => void) | null;
  */
 export function sqliteLocker(): LockFile {
   const sqlite = process.getBuiltinModule("node:sqlite");
-  if (sqlite === undefined) throw new Error("this Node was built or started without node:sqlite, which takes the lock");
+  if (sqlite === undefined) {
+    throw new Error("the lock needs node:sqlite, which this Node lacks, or npm's optional dependencies");
+  }
 
   return (path) => {
     const url = pathToFileURL(path);
