@@ -69,7 +69,7 @@ export class MemoryGuard {
   /**
    * Runs `work`, which must stop promptly when its signal is aborted. The signal is aborted when memory runs low or
    * `stopping` is aborted. Rejects with a user-facing Error that begins with "not enough memory", or with the error of
-   * `work`.
+   * `work`. After a shortage, that Error is also the signal's reason.
    */
   async run<Result>(
     neededBytes: number,
@@ -91,7 +91,7 @@ export class MemoryGuard {
       if (aborting.signal.aborted) return;
       if (free !== null && spareBytes(free) < 0) {
         shortage = new Error(`not enough memory: it was stopped to spare the member, because only ${freeText(free)}`);
-        return stop();
+        return aborting.abort(shortage);
       }
       const safeMs = spareBytes(free ?? before) / GROWTH_BYTES_PER_MS;
       const delayMs = Math.min(Math.max(safeMs, CHECK_MS_MIN), CHECK_MS_MAX);

@@ -5,7 +5,8 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Timers } from "@quorate/platform";
 import { FakeS3 } from "../testing/fake-s3.ts";
-import { BackupWorkers, type WorkerRequest } from "./worker-process.ts";
+import { MemoryGuard } from "./memory-guard.ts";
+import { BackupWorkers, type CallWorker, type WorkerRequest } from "./worker-process.ts";
 
 test("a worker that times out is killed, and the next worker succeeds", async () => {
   let timeIsUp = (): void => {};
@@ -26,6 +27,27 @@ test("a worker that times out is killed, and the next worker succeeds", async ()
   const interrupted = list(import.meta.dirname);
   workers.stop();
   await assert.rejects(interrupted, { message: "the member is stopping" });
+});
+
+test("the calls of a worker that is stopped to spare the member name the shortage of memory", async () => {
+  const checks: (() => void)[] = [];
+  const timers: Timers = {
+    after: (_delayMs, fire) => {
+      checks.push(fire);
+      return { cancel: () => {} };
+    },
+    nextTurn: () => {},
+  };
+  const memory = { freeBytes: 2 ** 29, limitBytes: 2 ** 30, limitedBy: "cgroup" as const };
+  const guard = new MemoryGuard(timers, async () => ({ ...memory }));
+
+  // The uploader of increments reports its calls' errors itself, so they never reach the guard.
+  const work = async (callWorker: CallWorker): Promise<void> => {
+    memory.freeBytes = 0;
+    checks[0]!();
+    await assert.rejects(callWorker(60_000, "list", import.meta.dirname), { message: /^not enough memory: / });
+  };
+  await guard.run(0, new AbortController().signal, (signal) => new BackupWorkers(timers).with(work, signal));
 });
 
 test("a member of an earlier release, whose installation was upgraded while it ran, gets no message before its backup is stored", async (t) => {

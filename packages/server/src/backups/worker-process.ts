@@ -110,8 +110,9 @@ export class BackupWorkers {
   }
 
   /**
-   * Runs `work` with a new worker process, which is killed afterwards or when `signal` is aborted. The worker inherits
-   * the file descriptor `shared`, which stays the caller's.
+   * Runs `work` with a new worker process, which is killed afterwards or when `signal` is aborted. Its calls then fail
+   * with the message of the signal's reason, an Error. The worker inherits the file descriptor `shared`, which stays the
+   * caller's.
    */
   async with<Result>(
     work: (callWorker: CallWorker) => Promise<Result>,
@@ -135,7 +136,7 @@ export class BackupWorkers {
       onExit: () => this.#alive.delete(worker),
     });
     this.#alive.add(worker);
-    const abort = (): void => worker.kill("the work was aborted");
+    const abort = (): void => worker.kill((signal!.reason as Error).message);
     signal?.addEventListener("abort", abort);
 
     const callWorker = async (timeoutMs: number, kind: WorkerRequest["kind"], ...args: unknown[]): Promise<unknown> => {
