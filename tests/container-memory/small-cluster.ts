@@ -102,8 +102,8 @@ export async function smallCluster(
 
   // `runQuorate` would replace the long timeout that `space free` has for a large compaction.
   const execute = (program: string, args: readonly string[]) => {
-    const namesDirectory = args.some((arg) => arg.startsWith("--data-dir="));
-    const endpoints = namesDirectory ? [] : [`--endpoints=${processes.at(-1)!.endpoint}`];
+    const worksOnFiles = args.some((arg) => arg === "utl" || arg.startsWith("--data-dir="));
+    const endpoints = worksOnFiles ? [] : [`--endpoints=${processes.at(-1)!.endpoint}`];
     return promisify(execFile)(program, [...args, ...endpoints], { signal: t.signal });
   };
   const run: SmallCluster["run"] = (...words) => execute(NODE, [MAIN, ...words]);

@@ -10,6 +10,7 @@ import { ipsOf } from "@quorate/client/machine";
 import { syncDirectory } from "@quorate/server/directory-sync";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { reasonOf } from "../../command-line/go-formatting.ts";
+import type { MemoryWatch } from "../../memory/memory-watch.ts";
 import { type CtlGroup, DEADLINE_EXCEEDED, onlyOperand, streamText } from "../command.ts";
 import type { Session } from "../session.ts";
 
@@ -31,6 +32,9 @@ quorate ctl --endpoints=https://127.0.0.1:2379 --dial-timeout=20s snapshot save 
 # Save snapshot with desirable time format
 quorate ctl snapshot save /mnt/backup/etcd/backup_$(date +%Y%m%d_%H%M%S).db`;
 
+/** The memory of the thread in which a member writes the snapshot. Exiting would not free it in time. */
+const MEMBER_THREAD_BYTES = 16 * 1024 * 1024;
+
 export const snapshot: CtlGroup = {
   name: "snapshot",
   summary: "Manages etcd node snapshots",
@@ -41,8 +45,11 @@ export const snapshot: CtlGroup = {
       operands: "<filename>",
       summary: "Stores an etcd node backend snapshot to a given file",
       examples: EXAMPLES,
+      watchesMemory: true,
       async run(session, operands) {
         const path = onlyOperand(operands, "snapshot save expects one argument <filename>");
+        await session.io.memory?.require(MEMBER_THREAD_BYTES);
+
         const version = await saveFromAny(session, path);
         const server = version === "" ? "" : `Server version ${version}\n`;
         session.io.out(Buffer.from(`Snapshot saved at ${path}\n${server}`));
@@ -59,11 +66,14 @@ async function saveFromAny(session: Session, path: string): Promise<string> {
   const cluster = await session.connect();
   const limitMs = session.values.isSet("command-timeout") ? cluster.timeoutMs : Number.POSITIVE_INFINITY;
   const deadlineMs = performance.now() + limitMs;
+  const saveFrom = (source: Cluster): Promise<string> =>
+    saveSnapshot(source, path, deadlineMs - performance.now(), session.io.memory);
+
   const left = session.values.text("endpoints").split(",");
   if (left.length === 1) {
     // The snapshot's own attempt reports a failure, after a longer wait.
     if (await hasSeveralAddresses(left[0]!)) await statusOfBest(cluster, Math.min(limitMs, POLL_MS)).catch(() => {});
-    return saveSnapshot(cluster, path, deadlineMs - performance.now());
+    return saveFrom(cluster);
   }
   let failure: unknown = null;
   while (left.length > 0 && performance.now() < deadlineMs) {
@@ -73,7 +83,7 @@ async function saveFromAny(session: Session, path: string): Promise<string> {
     left.splice(left.indexOf(endpoint), 1);
     if (!hasLeader) session.io.err(`${endpoint} has no leader or is not a voter, so its data may be stale\n`);
     try {
-      return await saveSnapshot(connection, path, deadlineMs - performance.now());
+      return await saveFrom(connection);
     } catch (error) {
       if (!(error instanceof MemberFailure)) throw error;
       failure = error;
@@ -85,7 +95,7 @@ async function saveFromAny(session: Session, path: string): Promise<string> {
   if (failure !== null) throw failure;
   // No endpoint was reachable, so make one last attempt over all endpoints. A restarting member may be back in time;
   // otherwise the attempt reports each endpoint's error.
-  return saveSnapshot(cluster, path, deadlineMs - performance.now());
+  return saveFrom(cluster);
 }
 
 async function hasSeveralAddresses(endpoint: string): Promise<boolean> {
@@ -158,20 +168,33 @@ const IDLE_TIMEOUT_MS = 600_000;
  * no member is reachable, if the member stops responding, or if it sends nothing for {@link IDLE_TIMEOUT_MS}.
  *
  * Resolves with the cluster version, or "" if the member does not report it. Rejects with CommandError, and then leaves
- * no file behind. `timeoutMs` covers the whole snapshot; Infinity means no limit.
+ * no file behind. `timeoutMs` covers the whole snapshot; Infinity means no limit. `memory` is checked until the
+ * whole snapshot has arrived, and then ended.
  */
-export async function saveSnapshot(cluster: Cluster, path: string, timeoutMs: number): Promise<string> {
+export async function saveSnapshot(
+  cluster: Cluster,
+  path: string,
+  timeoutMs: number,
+  memory?: MemoryWatch,
+): Promise<string> {
   const file = new SnapshotFile(path);
+
+  // A shortage of memory exits the process, which skips `finally`.
+  const close = (): void => file.close();
+  process.once("exit", close);
+
   try {
-    const version = await receive(cluster, file, timeoutMs);
+    const version = await receive(cluster, file, timeoutMs, memory);
+    memory?.end();
     await file.finish();
     return version;
   } finally {
-    file.close();
+    process.off("exit", close);
+    close();
   }
 }
 
-function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promise<string> {
+function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number, memory?: MemoryWatch): Promise<string> {
   return new Promise((resolve, reject) => {
     const checksum = new SnapshotChecksum();
     let version = "";
@@ -192,6 +215,9 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promi
     };
     const stream = cluster.stream(methods.snapshot, {
       message(buffer, start, stop) {
+        // The chunks become garbage faster than the watch's own timer would collect it.
+        memory?.check();
+
         const chunk = SnapshotResponse.decode(buffer, start, stop);
         version = chunk.version || version;
         hasBegun = true;
