@@ -33,15 +33,19 @@ const MALLOC_VARIABLES = ["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_", "G
  * modules. That would double the CPU time of a start, so the flag is set only when the member comes under load.
  */
 const BUFFER_LIMIT_FLAG = "external-memory-accounted-in-global-limit";
+/** The flags for buffers are transitional, and a V8 without them would complain on stderr. */
+const HAS_BUFFER_FLAGS = process.version.startsWith("v26.");
 
 function setBufferLimit(isSet: boolean): void {
-  // The flag is transitional, and a V8 without it would complain on stderr.
-  if (process.version.startsWith("v26.")) setFlagsFromString(`--${isSet ? "" : "no-"}${BUFFER_LIMIT_FLAG}`);
+  if (HAS_BUFFER_FLAGS) setFlagsFromString(`--${isSet ? "" : "no-"}${BUFFER_LIMIT_FLAG}`);
 }
 
 /** Lets the heap triple between two full collections, or leaves its growth to V8. */
 function setFixedGrowth(isSet: boolean): void {
   setFlagsFromString(`--heap-growing-percent=${isSet ? 200 : 0}`);
+
+  // V8 would still let the buffers grow by only 30 %, which doubles its full collections (bench/pods.ts).
+  if (HAS_BUFFER_FLAGS) setFlagsFromString(`--external-memory-max-growing-factor=${isSet ? 3 : 1.3}`);
 }
 
 /** Makes the full collections of all threads' heaps earlier, and lets them return pages. */
