@@ -30,7 +30,16 @@ import {
 } from "./object-fields.ts";
 import { NOT_SERVED, Plan } from "./plan.ts";
 import { PodOrdinals } from "./pod-ordinals.ts";
-import { addressesOf, byRank, type Context, claimOf, MADE_AGAIN, ruleOf } from "./resource-rules.ts";
+import {
+  addressesOf,
+  byRank,
+  type Context,
+  claimOf,
+  MADE_AGAIN,
+  retainAdvice,
+  ruleOf,
+  volumeOf,
+} from "./resource-rules.ts";
 import type { Selection } from "./selection.ts";
 import { containersOf, definitionOf, type Place, placeOf, SERVICES, statefulSetOf, VOLUMES } from "./storage-keys.ts";
 
@@ -177,6 +186,9 @@ class Planner {
       this.#resume(candidate, context);
     } else if (deletion.key.now === "being-deleted") {
       this.#plan.miss(place, "they are still being deleted");
+
+      const advice = retainAdvice(place, this.#present.get(volumeOf(before)));
+      if (advice !== undefined) this.#plan.note(place, advice);
     } else if (missing !== undefined) {
       this.#plan.miss(place, `${missing} must be back first`);
     } else if (servedVersionOf(before, this.#definitionFor(place)) === null) {

@@ -306,6 +306,20 @@ describe("an object that exists at both moments", () => {
   });
 });
 
+describe("a claim that is still being deleted", () => {
+  it("makes both commands advise the policy Retain, if its volume has Delete", () => {
+    const claim = { spec: { volumeName: "disk" } };
+    for (const policy of ["Delete", "Retain"]) {
+      const store = new Store().put(NAMESPACE).put(CLAIM, claim).put(VOLUME, volume(policy, "Bound"));
+      const { revision } = store;
+      store.put(CLAIM, claim, MARK);
+
+      for (const { said } of [store.revert(revision), store.plan("", "shop")])
+        assert.equal(/its volume disk .* Set that policy to Retain at once/.test(said), policy === "Delete");
+    }
+  });
+});
+
 describe("an object that has vanished", () => {
   it("comes back with its namespace, and binds to its volume", () => {
     const plan = reverted(
@@ -313,6 +327,27 @@ describe("an object that has vanished", () => {
       (store) => store.remove(CLAIM, NAMESPACE).put(VOLUME, volume("Retain", "Released")),
     );
     assert.deepEqual(plan.actions, [`create ${NAMESPACE}`, `update ${VOLUME}`, `create ${CLAIM}`]);
+  });
+
+  it("makes the plan incomplete if it is a claim whose volume has vanished too, until undelete has brought it back", () => {
+    for (const [then, last] of [
+      ["Delete", "Retain"],
+      ["Retain", "Delete"],
+    ] as const) {
+      const store = new Store().put(NAMESPACE).put(CLAIM, { spec: { volumeName: "disk" } });
+      const { revision } = store.put(VOLUME, volume(then, "Bound"));
+      store.remove(CLAIM).put(VOLUME, volume(last, "Released")).remove(VOLUME);
+
+      for (const plan of [store.revert(revision), store.revert(revision, CLAIM), store.revert(revision, VOLUME)]) {
+        assert.equal(plan.isComplete, false);
+        assert.match(plan.said, /persistentvolumes\/disk: .*"quorate undelete" reads the last policy/);
+      }
+
+      const undeleted = store.plan(CLAIM);
+      assert.deepEqual(undeleted.paths, last === "Retain" ? [VOLUME, CLAIM] : [CLAIM]);
+      for (const path of undeleted.paths) store.put(path, { spec: undeleted.at(path).spec }, { uid: "new" });
+      assert.equal(store.revert(revision).isComplete, true);
+    }
   });
 
   it("stays deleted if it may have finished, was being deleted, or has a controller", () => {

@@ -16,7 +16,7 @@ import { type ApiObject, contentOf, isBeingDeleted, isEphemeral, objectOf } from
 import { type DeleteStep, obstacleTo, Plan, type Step } from "./plan.ts";
 import { PodOrdinals } from "./pod-ordinals.ts";
 import { planRecovery } from "./recovery-plan.ts";
-import { byRank, claimsOf, missingClaimText } from "./resource-rules.ts";
+import { byRank, claimOf, claimsOf, missingClaimText, retainAdvice, volumeOf } from "./resource-rules.ts";
 import {
   deletesClaims,
   isMaintained,
@@ -72,6 +72,8 @@ interface Dependent {
 const OWN_DATA = "they are newer, but own data or older objects. Delete them yourself";
 const DELETE_CLAIMS =
   "with fewer or other replicas they would delete claims. Scale them down yourself, and wait until the surplus Pods are gone";
+const UNKNOWN_POLICY =
+  'its reclaim policy may have changed before it was deleted, so the plan can only guess whether its data is left. "quorate undelete" reads the last policy: run that first, for the claim if that is deleted too';
 /** Deleting the key instead would bypass the finalizers, and Kubernetes would then delete the object's volume or Pods. */
 const CORRUPT_VALUE_ADVICE =
   "If the API server cannot read them either, repair them (docs/guides/undelete-kubernetes.md)";
@@ -95,12 +97,14 @@ class RevertPlanner {
   readonly #selection: Selection;
   readonly #versions: Iterable<StateVersion>;
   readonly #decode: Decode;
-  /** The present versions of all definitions and Services, by path. */
+  /** The present versions of all definitions, Services and volumes, by path. */
   readonly #referred = new Map<string, StateVersion>();
   /** The replica numbers of the Pods that exist now. */
   readonly #podOrdinals = new PodOrdinals();
   /** The paths of the claims that have vanished since the moment, and are not selected. */
   readonly #unselectedLostClaims = new Set<string>();
+  /** The volumes that have vanished since the moment, with the paths of their claims. */
+  readonly #lostVolumes: { readonly place: Place; readonly claim: string | undefined }[] = [];
   /** By the UID of their owner. Read when it is first needed. */
   #dependents: Map<string | undefined, Dependent[]> | undefined;
   /** The objects that were written since the moment, and whose owners cannot be read. Found with `#dependents`. */
@@ -125,10 +129,21 @@ class RevertPlanner {
 
     planRecovery(this.#selection, { [Symbol.iterator]: () => this.#asDeletions() }, this.#decode, plan);
     for (const step of plan.steps) noteDefinition(step, plan);
+    this.#requireLastPolicies(plan);
     if (this.#isNamedObjectLeftOut(plan)) plan.isComplete = false;
 
     plan.steps = this.#orderedSteps(plan);
     return plan;
+  }
+
+  /** The policy that a volume had when it was deleted has decided about its data, and the two moments do not show that. */
+  #requireLastPolicies(plan: Plan): void {
+    const creations = plan.steps.filter(({ action }) => action === "create");
+    const created = new Set<string | undefined>(creations.map(({ place }) => place.path));
+
+    for (const { place, claim } of this.#lostVolumes) {
+      if (this.#selection.has(place) || created.has(claim)) plan.lack(place, UNKNOWN_POLICY);
+    }
   }
 
   /** A namespace's revert does its job without some objects. That of one object does not. */
@@ -174,13 +189,17 @@ class RevertPlanner {
     const selectedNamespaces = new Set<string>();
 
     for (const { place, past, present } of this.#pairs()) {
-      const isReferred = place.resource === DEFINITIONS || place.resource === SERVICES;
+      const isReferred = [DEFINITIONS, SERVICES, VOLUMES].includes(place.resource);
       if (isReferred && present !== undefined) this.#referred.set(place.path, present);
       if (present !== undefined) this.#podOrdinals.add(place);
       if (past !== undefined) hasPast = true;
 
       const isLostClaim = place.resource === CLAIMS && present === undefined;
       if (isLostClaim && !this.#selection.has(place)) this.#unselectedLostClaims.add(place.path);
+
+      const lostVolume = place.resource === VOLUMES && present === undefined ? this.#objectOf(past!) : undefined;
+      const wasInUse = lostVolume !== undefined && !isBeingDeleted(lostVolume);
+      if (wasInUse) this.#lostVolumes.push({ place, claim: claimOf(lostVolume) });
 
       const isNamespace = place.resource === NAMESPACES;
       if (isNamespace && (past === undefined || isBeingDeleted(this.#objectOf(past)))) youngNamespaces.add(place.name);
@@ -266,6 +285,9 @@ class RevertPlanner {
     if (isBeingDeleted(now)) {
       if (isLeftToController || isBeingDeleted(then)) plan.leaveOut(place, "they are being deleted");
       else plan.miss(place, "they are still being deleted");
+
+      const advice = retainAdvice(place, this.#referredObject(volumeOf(now)));
+      if (advice !== undefined) plan.note(place, advice);
       return;
     }
 
