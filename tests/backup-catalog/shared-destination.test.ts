@@ -90,6 +90,31 @@ testInDirectoryAndBucket("after two wipes, status gives a dry run that lists bot
   assert.deepEqual(await machine.data(), { a: "precious" });
 });
 
+testInDirectoryAndBucket("after a wipe and a restore, the time before the wipe can be reached", async (t, storage) => {
+  const machine = await Machine.backingUp(t, storage);
+  await machine.put("deleted", "precious");
+  const revision = await machine.store("a", "good");
+  await machine.deleteAndCompact("deleted");
+  const [lostBackup] = await namesIn(storage, "quorate-");
+  await wipe(machine);
+  await machine.untilStatus(BEGAN_EMPTY);
+
+  await machine.stop();
+  await machine.restore(`${lostBackup} --to latest`);
+  await machine.start();
+  await machine.untilBackup();
+
+  await machine.type(`quorate backup export before.db --to ${revision} ${machine.connection}`);
+  assert.equal(await machine.type("quorate get deleted --raw --from before.db"), "precious");
+
+  const undelete = `quorate undelete deleted --since 2h --yes ${machine.connection}`;
+  assert.match(await machine.type(undelete, { code: 1 }), /--from takes the name of an earlier backup/);
+  assert.ok((await machine.type(`quorate backup list ${machine.connection}`)).includes(lostBackup!));
+
+  await machine.type(`${undelete} --from ${lostBackup} || true`);
+  assert.equal((await machine.data()).deleted, "precious");
+});
+
 testInDirectoryAndBucket("a wipe is no longer reported once the old backups are gone", async (t, storage) => {
   const machine = await Machine.backingUp(t, storage);
   await machine.store("a", "unwanted");

@@ -355,6 +355,22 @@ test("a time after a restore never means the replaced cluster, even if the first
   assert.equal(chosen(catalog([PRODUCTION], stopped(SUCCESSOR))), "absent");
 });
 
+test("after a restore over an empty start, an earlier moment means the lost cluster, and one in the outage needs a name", () => {
+  const empty = at(4, C, { revision: 1, origin: originOf(C, { [EMPTY_STORE.id]: 1 }) });
+  const cluster = running(SUCCESSOR, { earlierSeries: [C] });
+  const all = catalog([PRODUCTION, empty, SUCCESSOR], cluster);
+  assert.equal(chosen(all, { timeMs: timeOf(3) }), "2 replaced");
+  assert.equal(chosen(all, { revision: 2 }), "2 replaced");
+  assert.equal(chosen(all, { timeMs: timeOf(4) }), "ambiguous");
+});
+
+test("a copy does not pass for a lost cluster once the replaced cluster's first backups have expired", () => {
+  const replaced = at(4, A, { origin: originOf(A, { [EMPTY_STORE.id]: 1 }) });
+  const copy = at(3, C, { origin: originOf(C, { [A]: 2, [EMPTY_STORE.id]: 1 }) });
+  const all = catalog([copy, replaced, SUCCESSOR], running(SUCCESSOR, { earlierSeries: [A] }));
+  for (const hour of [3, 4]) assert.equal(chosen(all, { timeMs: timeOf(hour) }), "4 replaced");
+});
+
 test("a second restore takes neither a copy of the replaced cluster, nor one machine's part for all of it", () => {
   const moment = { timeMs: timeOf(4) };
   const copy = at(3, C, { origin: originOf(C, { [A]: 2 }) });

@@ -8,6 +8,7 @@
  * Anything else is refused with the choices. A newer date never makes a history win over one that it does not continue.
  */
 
+import { EMPTY_STORE } from "../format/backup-names.ts";
 import { isAfter, type Moment, type StoredBackup, TIME_SLACK_MS } from "./archive.ts";
 import type { Catalog } from "./catalog.ts";
 import { isStillAbandoned } from "./empty-start.ts";
@@ -161,7 +162,36 @@ function replacedHistories(catalog: Catalog, cluster: OwnCluster, clusterId: str
   const { archive } = catalog;
   const remembered = new Set(recordsOf(cluster).flatMap(({ earlierSeries = [] }) => earlierSeries));
   const written = archive.backups.filter((backup) => backup.clusterId === clusterId && remembered.has(backup.series));
-  return written.length > 0 ? historiesIn(archive, written) : historiesOf(catalog, clusterId);
+  if (written.length === 0) return historiesOf(catalog, clusterId);
+
+  const histories = historiesIn(archive, written);
+  const lost = histories.flatMap((history) => lostBefore(history, catalog));
+  return [...new Set([...histories, ...lost])];
+}
+
+/**
+ * A sole member that has lost its disk begins empty under its old cluster ID, and a restore replaces that empty cluster.
+ * Returns the histories that had ended by such an empty start, because a moment before the restore may mean those.
+ */
+function lostBefore(history: History, catalog: Catalog): History[] {
+  const timelines = timelineIdsOf(history);
+  if (!timelines.has(EMPTY_STORE.id)) return [];
+
+  timelines.delete(EMPTY_STORE.id);
+  const beganMs = history.backups[0]!.timeMs;
+
+  return historiesOf(catalog, history.clusterId).filter((other) => {
+    const hasWrites = other.end.revision > 1;
+    const hadEnded = other.end.timeMs <= beganMs + TIME_SLACK_MS;
+    const isUnrelated = timelineIdsOf(other).isDisjointFrom(timelines);
+    return hasWrites && hadEnded && isUnrelated;
+  });
+}
+
+/** Returns the IDs of the timelines that a history's markers name, ancestors included. */
+function timelineIdsOf({ backups }: History): Set<string> {
+  const origins = backups.flatMap(({ origin }) => origin ?? []);
+  return new Set(origins.flatMap(({ timeline, ancestors }) => [timeline, ...ancestors.map(({ id }) => id)]));
 }
 
 /** Refuses the cluster's own history where the user may well mean another. */

@@ -21,6 +21,8 @@ export type StoredFile = Pick<Backup, "name" | "timeMs" | "revision">;
 export const INCREMENTS = "increments";
 
 export const FROM_ADVICE = "--from names a snapshot file, or a directory or s3:// URL with backups";
+const REPLACED_ADVICE =
+  'for changes before its restore or rescue, --from takes the name of an earlier backup, as "quorate backup list" shows it';
 
 /** Reads the files of --identity. Call it once, because a file may be a pipe. Rejects with CommandError. */
 export async function identitiesOf(values: FlagValues): Promise<string[]> {
@@ -111,10 +113,13 @@ export function gapText({ after, until, why }: Gap): string {
 
 /** Says why nothing before the first backup is known. */
 export function beginningText({ backups, isNamed }: ReadingPlan): string {
-  const { name } = backups[0]!;
+  const { name, origin } = backups[0]!;
   if (isNamed) return `${name} is compacted`;
 
-  return `this cluster has no backup before ${name}, which is too new; ${FROM_ADVICE}`;
+  // Naming the destination would select this cluster's history again.
+  const wasRecovered = origin !== undefined && origin.replaces.length > 0;
+  const advice = wasRecovered ? REPLACED_ADVICE : FROM_ADVICE;
+  return `this cluster has no backup before ${name}, which is too new; ${advice}`;
 }
 
 /** Says why a reading has gone no further. */
