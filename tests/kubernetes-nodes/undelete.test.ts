@@ -91,18 +91,18 @@ scenario("an application on a kubeadm node", { skip: withoutNodes() }, (step) =>
   });
 
   step("comes back with its namespace and its data after a compaction, without its finished Job", async () => {
-    // The finalizer stands for a Pod that takes long to stop.
+    // The finalizer makes the Pod take long to stop.
     await node.type(`
       volume=$(kubectl -n shop get pvc -o jsonpath='{.items[0].spec.volumeName}')
       kubectl patch pv $volume -p '{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}'
-      kubectl -n shop patch $(kubectl -n shop get pvc -o name) -p '{"metadata":{"finalizers":["example.com/slow"]}}'
+      kubectl -n shop patch $(kubectl -n shop get pods -o name | grep web) -p '{"metadata":{"finalizers":["example.com/slow"]}}'
       kubectl delete namespace shop --wait=false`);
-    await node.typeUntil("kubectl -n shop get pvc", /Terminating/);
+    await node.typeUntil("kubectl -n shop get pods -o jsonpath={..deletionTimestamp} | grep .");
     assert.match(await node.type(`${UNDELETE_SHOP} --yes`, 1), /Set that policy to Retain at once/);
 
     await node.type(GUIDE.block("kubectl patch pv"));
     await node.type(`
-      kubectl -n shop patch $(kubectl -n shop get pvc -o name) -p '{"metadata":{"$deleteFromPrimitiveList/finalizers":["example.com/slow"]}}'
+      kubectl -n shop patch $(kubectl -n shop get pods -o name | grep web) -p '{"metadata":{"finalizers":null}}'
       kubectl wait namespace/shop --for delete --timeout 4m`);
     assert.doesNotMatch(await node.type("kubectl get pv"), /Delete/);
     await untilCompacted();

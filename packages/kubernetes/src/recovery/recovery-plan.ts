@@ -28,20 +28,21 @@ import {
   remove,
   servedVersionOf,
 } from "./object-fields.ts";
-import { NOT_SERVED, Plan } from "./plan.ts";
+import { NOT_SERVED, Plan, STILL_BEING_DELETED } from "./plan.ts";
 import { PodOrdinals } from "./pod-ordinals.ts";
-import {
-  addressesOf,
-  byRank,
-  type Context,
-  claimOf,
-  MADE_AGAIN,
-  retainAdvice,
-  ruleOf,
-  volumeOf,
-} from "./resource-rules.ts";
+import { addressesOf, byRank, type Context, claimOf, MADE_AGAIN, ruleOf } from "./resource-rules.ts";
 import type { Selection } from "./selection.ts";
-import { containersOf, definitionOf, type Place, placeOf, SERVICES, statefulSetOf, VOLUMES } from "./storage-keys.ts";
+import {
+  CLAIMS,
+  containersOf,
+  definitionOf,
+  NAMESPACES,
+  type Place,
+  placeOf,
+  SERVICES,
+  statefulSetOf,
+  VOLUMES,
+} from "./storage-keys.ts";
 
 interface Candidate {
   readonly place: Place;
@@ -56,7 +57,7 @@ const EXIST_AGAIN = "they exist again";
 
 /**
  * `versions` are those that the selection's filter accepts, from before the period until now. They are sorted by key
- * and age, and are iterated four times. The result is added to `plan`.
+ * and age, and are iterated up to five times. The result is added to `plan`.
  */
 export function planRecovery(
   selection: Selection,
@@ -104,8 +105,31 @@ class Planner {
       if (!returns) this.#candidates.delete(candidate.place.path);
     }
 
+    if (this.#plan.leftOut.has(STILL_BEING_DELETED)) this.#noteEndangeredVolumes();
+
     this.#plan.steps.sort(byRank);
     return this.#plan;
+  }
+
+  /**
+   * Names the volumes that can still be saved. A namespace's deletion does not touch its claims until its Pods have
+   * stopped, and then removes them at once.
+   */
+  #noteEndangeredVolumes(): void {
+    const present = this.#history.present(({ resource }) => [NAMESPACES, CLAIMS, VOLUMES].includes(resource));
+
+    for (const [path, claim] of present) {
+      const place = placeOf(path);
+      if (place.resource !== CLAIMS || !this.#selection.has(place)) continue;
+
+      const isGoing = [path, ...containersOf(place)].some((each) => isBeingDeleted(present.get(each)));
+      const name = claim.spec?.volumeName;
+      const policy = present.get(`${VOLUMES}/${name}`)?.spec?.persistentVolumeReclaimPolicy;
+      if (!isGoing || policy !== "Delete") continue;
+
+      const danger = `its volume ${name} has the reclaim policy Delete, so its data goes when the claim is gone`;
+      this.#plan.note(place, `${danger}. Set that policy to Retain at once (docs/guides/undelete-kubernetes.md)`);
+    }
   }
 
   /** Keeps the object only if no controller owns it, because a busy cluster deletes very many that one does. */
@@ -185,10 +209,7 @@ class Planner {
     } else if (deletion.key.now === "present") {
       this.#resume(candidate, context);
     } else if (deletion.key.now === "being-deleted") {
-      this.#plan.miss(place, "they are still being deleted");
-
-      const advice = retainAdvice(place, this.#present.get(volumeOf(before)));
-      if (advice !== undefined) this.#plan.note(place, advice);
+      this.#plan.miss(place, STILL_BEING_DELETED);
     } else if (missing !== undefined) {
       this.#plan.miss(place, `${missing} must be back first`);
     } else if (servedVersionOf(before, this.#definitionFor(place)) === null) {

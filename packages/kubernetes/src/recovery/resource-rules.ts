@@ -226,20 +226,6 @@ function rebind(claim: ApiObject, context: Context): void {
   }
 }
 
-/** Returns how to save the data of a claim that is still being deleted, if its volume would go with it. */
-export function retainAdvice({ resource, path }: Place, volume: ApiObject | undefined): string | undefined {
-  const isItsVolume = resource === CLAIMS && volume !== undefined && claimOf(volume) === path;
-  if (!isItsVolume || volume.spec?.persistentVolumeReclaimPolicy !== "Delete") return undefined;
-
-  const danger = `its volume ${volume.metadata.name} has the reclaim policy Delete, so its data goes when the claim is gone`;
-  return `${danger}. Set that policy to Retain at once (docs/guides/undelete-kubernetes.md)`;
-}
-
-/** Returns the path of the volume that a claim names. No object has the result if it names none. */
-export function volumeOf({ spec }: ApiObject): string {
-  return `${VOLUMES}/${spec?.volumeName ?? ""}`;
-}
-
 export function isRootCertificate({ resource, name }: Place): boolean {
   return resource === "configmaps" && name === "kube-root-ca.crt";
 }

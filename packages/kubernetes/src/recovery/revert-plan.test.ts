@@ -306,16 +306,24 @@ describe("an object that exists at both moments", () => {
   });
 });
 
-describe("a claim that is still being deleted", () => {
+describe("a claim that is still being deleted, or whose namespace is,", () => {
   it("makes both commands advise the policy Retain, if its volume has Delete", () => {
     const claim = { spec: { volumeName: "disk" } };
-    for (const policy of ["Delete", "Retain"]) {
-      const store = new Store().put(NAMESPACE).put(CLAIM, claim).put(VOLUME, volume(policy, "Bound"));
+    const cases = [
+      ["Delete", CLAIM],
+      ["Delete", NAMESPACE],
+      ["Delete", SETTINGS],
+      ["Retain", CLAIM],
+    ] as const;
+
+    for (const [policy, deleted] of cases) {
+      const store = new Store().put(NAMESPACE).put(SETTINGS).put(CLAIM, claim).put(VOLUME, volume(policy, "Bound"));
       const { revision } = store;
-      store.put(CLAIM, claim, MARK);
+      store.put(deleted, deleted === CLAIM ? claim : {}, MARK);
+      const isEndangered = policy === "Delete" && deleted !== SETTINGS;
 
       for (const { said } of [store.revert(revision), store.plan("", "shop")])
-        assert.equal(/its volume disk .* Set that policy to Retain at once/.test(said), policy === "Delete");
+        assert.equal(/its volume disk .* Set that policy to Retain at once/.test(said), isEndangered);
     }
   });
 });

@@ -13,10 +13,10 @@ import { inlineOf } from "../decoding/yaml.ts";
 import type { Decode, Version } from "./deletion-history.ts";
 import { awaitsManagers, haveSameManagers } from "./managed-fields.ts";
 import { type ApiObject, contentOf, isBeingDeleted, isEphemeral, objectOf } from "./object-fields.ts";
-import { type DeleteStep, obstacleTo, Plan, type Step } from "./plan.ts";
+import { type DeleteStep, obstacleTo, Plan, STILL_BEING_DELETED, type Step } from "./plan.ts";
 import { PodOrdinals } from "./pod-ordinals.ts";
 import { planRecovery } from "./recovery-plan.ts";
-import { byRank, claimOf, claimsOf, missingClaimText, retainAdvice, volumeOf } from "./resource-rules.ts";
+import { byRank, claimOf, claimsOf, missingClaimText } from "./resource-rules.ts";
 import {
   deletesClaims,
   isMaintained,
@@ -73,7 +73,7 @@ const OWN_DATA = "they are newer, but own data or older objects. Delete them you
 const DELETE_CLAIMS =
   "with fewer or other replicas they would delete claims. Scale them down yourself, and wait until the surplus Pods are gone";
 const UNKNOWN_POLICY =
-  'its reclaim policy may have changed before it was deleted, so the plan can only guess whether its data is left. "quorate undelete" reads the last policy: run that first, for the claim if that is deleted too';
+  'its reclaim policy may have changed before it was deleted, so the plan can only guess whether its data is left. "quorate undelete" reads the last policy: run that first, for the claim if that is deleted too. If it leaves the volume out, the data is gone';
 /** Deleting the key instead would bypass the finalizers, and Kubernetes would then delete the object's volume or Pods. */
 const CORRUPT_VALUE_ADVICE =
   "If the API server cannot read them either, repair them (docs/guides/undelete-kubernetes.md)";
@@ -97,7 +97,7 @@ class RevertPlanner {
   readonly #selection: Selection;
   readonly #versions: Iterable<StateVersion>;
   readonly #decode: Decode;
-  /** The present versions of all definitions, Services and volumes, by path. */
+  /** The present versions of all definitions and Services, by path. */
   readonly #referred = new Map<string, StateVersion>();
   /** The replica numbers of the Pods that exist now. */
   readonly #podOrdinals = new PodOrdinals();
@@ -189,7 +189,7 @@ class RevertPlanner {
     const selectedNamespaces = new Set<string>();
 
     for (const { place, past, present } of this.#pairs()) {
-      const isReferred = [DEFINITIONS, SERVICES, VOLUMES].includes(place.resource);
+      const isReferred = place.resource === DEFINITIONS || place.resource === SERVICES;
       if (isReferred && present !== undefined) this.#referred.set(place.path, present);
       if (present !== undefined) this.#podOrdinals.add(place);
       if (past !== undefined) hasPast = true;
@@ -284,10 +284,7 @@ class RevertPlanner {
     const isLeftToController = this.#isMaintained(place, now) || isMaintained(place, then);
     if (isBeingDeleted(now)) {
       if (isLeftToController || isBeingDeleted(then)) plan.leaveOut(place, "they are being deleted");
-      else plan.miss(place, "they are still being deleted");
-
-      const advice = retainAdvice(place, this.#referredObject(volumeOf(now)));
-      if (advice !== undefined) plan.note(place, advice);
+      else plan.miss(place, STILL_BEING_DELETED);
       return;
     }
 
