@@ -90,10 +90,11 @@ testInDirectoryAndBucket("after two wipes, status gives a dry run that lists bot
   assert.deepEqual(await machine.data(), { a: "precious" });
 });
 
-testInDirectoryAndBucket("after a wipe and a restore, the time before the wipe can be reached", async (t, storage) => {
+testInDirectoryAndBucket("after a wipe and a restore, a name reaches the time before the wipe", async (t, storage) => {
   const machine = await Machine.backingUp(t, storage);
   await machine.put("deleted", "precious");
   const revision = await machine.store("a", "good");
+  const beforeDeletion = new Date().toISOString();
   await machine.deleteAndCompact("deleted");
   const [lostBackup] = await namesIn(storage, "quorate-");
   await wipe(machine);
@@ -104,7 +105,12 @@ testInDirectoryAndBucket("after a wipe and a restore, the time before the wipe c
   await machine.start();
   await machine.untilBackup();
 
-  await machine.type(`quorate backup export before.db --to ${revision} ${machine.connection}`);
+  const exportCommand = `quorate backup export before.db ${machine.connection}`;
+  const refusal = await machine.type(`${exportCommand} --to ${beforeDeletion}`, { code: 1 });
+  assert.match(refusal, /Name a backup of the one that you mean/);
+  assert.ok(refusal.includes(lostBackup!), refusal);
+
+  await machine.type(`${exportCommand} --to ${revision} --from ${lostBackup}`);
   assert.equal(await machine.type("quorate get deleted --raw --from before.db"), "precious");
 
   const undelete = `quorate undelete deleted --since 2h --yes ${machine.connection}`;

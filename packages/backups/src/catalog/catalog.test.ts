@@ -355,13 +355,17 @@ test("a time after a restore never means the replaced cluster, even if the first
   assert.equal(chosen(catalog([PRODUCTION], stopped(SUCCESSOR))), "absent");
 });
 
-test("after a restore over an empty start, an earlier moment means the lost cluster, and one in the outage needs a name", () => {
+test("after a restore over an empty start, an earlier moment needs a name, whatever the ID of the lost cluster", () => {
   const empty = at(4, C, { revision: 1, origin: originOf(C, { [EMPTY_STORE.id]: 1 }) });
   const cluster = running(SUCCESSOR, { earlierSeries: [C] });
-  const all = catalog([PRODUCTION, empty, SUCCESSOR], cluster);
-  assert.equal(chosen(all, { timeMs: timeOf(3) }), "2 replaced");
-  assert.equal(chosen(all, { revision: 2 }), "2 replaced");
-  assert.equal(chosen(all, { timeMs: timeOf(4) }), "ambiguous");
+  assert.equal(chosen(catalog([empty, SUCCESSOR], cluster), { timeMs: timeOf(4) }), "4 replaced");
+
+  for (const lost of [PRODUCTION, at(2, A, { clusterId: "c3", origin: originOf(A) })]) {
+    const all = catalog([lost, empty, SUCCESSOR], cluster);
+    for (const hour of [3, 4]) assert.equal(chosen(all, { timeMs: timeOf(hour) }), "ambiguous");
+    assert.equal(chosen(all, { timeMs: timeOf(3) }, lost), "2");
+    assert.equal(chosen(all), "9");
+  }
 });
 
 test("a copy does not pass for a lost cluster once the replaced cluster's first backups have expired", () => {

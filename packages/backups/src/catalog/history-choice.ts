@@ -33,7 +33,7 @@ export function chooseHistory(catalog: Catalog, moment: Moment, name?: string): 
   if (cluster === null) return chooseAmong(catalog, histories, moment);
 
   const predecessors = predecessorsAt(catalog, cluster, moment);
-  if (predecessors.length > 0) return withCaveat(chooseAmong(catalog, predecessors, moment), "replaced");
+  if (predecessors.length > 0) return chooseReplaced(catalog, predecessors, moment);
 
   const own = chooseOwn(catalog, cluster, moment);
   if (own.kind === "choice") return checkedAgainstRivals(catalog, cluster, own, moment);
@@ -162,25 +162,29 @@ function replacedHistories(catalog: Catalog, cluster: OwnCluster, clusterId: str
   const { archive } = catalog;
   const remembered = new Set(recordsOf(cluster).flatMap(({ earlierSeries = [] }) => earlierSeries));
   const written = archive.backups.filter((backup) => backup.clusterId === clusterId && remembered.has(backup.series));
-  if (written.length === 0) return historiesOf(catalog, clusterId);
-
-  const histories = historiesIn(archive, written);
-  const lost = histories.flatMap((history) => lostBefore(history, catalog));
-  return [...new Set([...histories, ...lost])];
+  return written.length > 0 ? historiesIn(archive, written) : historiesOf(catalog, clusterId);
 }
 
 /**
- * A sole member that has lost its disk begins empty under its old cluster ID, and a restore replaces that empty cluster.
- * Returns the histories that had ended by such an empty start, because a moment before the restore may mean those.
+ * A sole member that has lost its disk begins empty, and a restore replaces that empty cluster. A moment before the
+ * restore may then mean the lost cluster. The files tell neither which that was, nor whether the empty start was meant.
  */
-function lostBefore(history: History, catalog: Catalog): History[] {
+function chooseReplaced(catalog: Catalog, predecessors: readonly History[], moment: Moment): Choice | Refusal {
+  const lost = predecessors.flatMap((history) => endedBeforeEmptyStart(history, catalog));
+  if (lost.length > 0) return refusal({ kind: "ambiguous", histories: [...new Set([...lost, ...predecessors])] });
+
+  return withCaveat(chooseAmong(catalog, predecessors, moment), "replaced");
+}
+
+/** If `history` began empty, returns the unrelated histories with writes that had ended by its oldest backup. */
+function endedBeforeEmptyStart(history: History, { histories }: Catalog): History[] {
   const timelines = timelineIdsOf(history);
   if (!timelines.has(EMPTY_STORE.id)) return [];
 
   timelines.delete(EMPTY_STORE.id);
   const beganMs = history.backups[0]!.timeMs;
 
-  return historiesOf(catalog, history.clusterId).filter((other) => {
+  return histories.filter((other) => {
     const hasWrites = other.end.revision > 1;
     const hadEnded = other.end.timeMs <= beganMs + TIME_SLACK_MS;
     const isUnrelated = timelineIdsOf(other).isDisjointFrom(timelines);
