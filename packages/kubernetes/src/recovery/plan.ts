@@ -42,7 +42,6 @@ export interface FinishStep extends Pick<PresentStep, "place" | "present">, Pick
 
 export type Step = CreateStep | UpdateStep | DeleteStep | FinishStep;
 
-export const STILL_BEING_DELETED = "they are still being deleted";
 export const NOT_SERVED =
   "their definition does not serve the version in which they are stored, and they cannot be converted. Serve it again";
 

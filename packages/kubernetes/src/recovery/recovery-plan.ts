@@ -28,7 +28,7 @@ import {
   remove,
   servedVersionOf,
 } from "./object-fields.ts";
-import { NOT_SERVED, Plan, STILL_BEING_DELETED } from "./plan.ts";
+import { NOT_SERVED, Plan } from "./plan.ts";
 import { PodOrdinals } from "./pod-ordinals.ts";
 import { addressesOf, byRank, type Context, claimOf, MADE_AGAIN, ruleOf } from "./resource-rules.ts";
 import type { Selection } from "./selection.ts";
@@ -105,7 +105,7 @@ class Planner {
       if (!returns) this.#candidates.delete(candidate.place.path);
     }
 
-    if (this.#plan.leftOut.has(STILL_BEING_DELETED)) this.#noteEndangeredVolumes();
+    this.#noteEndangeredVolumes();
 
     this.#plan.steps.sort(byRank);
     return this.#plan;
@@ -116,20 +116,26 @@ class Planner {
    * stopped, and then removes them at once.
    */
   #noteEndangeredVolumes(): void {
-    const present = this.#history.present(({ resource }) => [NAMESPACES, CLAIMS, VOLUMES].includes(resource));
-
-    for (const [path, claim] of present) {
+    const claimsByVolume = new Map<string, Place>();
+    for (const [path, claim] of this.#present) {
       const place = placeOf(path);
-      if (place.resource !== CLAIMS || !this.#selection.has(place)) continue;
-
-      const isGoing = [path, ...containersOf(place)].some((each) => isBeingDeleted(present.get(each)));
-      const name = claim.spec?.volumeName;
-      const policy = present.get(`${VOLUMES}/${name}`)?.spec?.persistentVolumeReclaimPolicy;
-      if (!isGoing || policy !== "Delete") continue;
-
-      const danger = `its volume ${name} has the reclaim policy Delete, so its data goes when the claim is gone`;
-      this.#plan.note(place, `${danger}. Set that policy to Retain at once (docs/guides/undelete-kubernetes.md)`);
+      const isGoing = [path, ...containersOf(place)].some((each) => isBeingDeleted(this.#present.get(each)));
+      if (isGoing && this.#isSelectedClaim(place)) claimsByVolume.set(`${VOLUMES}/${claim.spec?.volumeName}`, place);
     }
+    if (claimsByVolume.size === 0) return;
+
+    for (const [path, { metadata, spec }] of this.#history.present((place) => claimsByVolume.has(place.path))) {
+      if (spec?.persistentVolumeReclaimPolicy !== "Delete") continue;
+
+      const danger = `its volume ${metadata.name} has the reclaim policy Delete, so its data goes when the claim is gone`;
+      const advice = "Set that policy to Retain at once (docs/guides/undelete-kubernetes.md)";
+      this.#plan.note(claimsByVolume.get(path)!, `${danger}. ${advice}`);
+    }
+  }
+
+  /** A namespace's key selects its claims too. */
+  #isSelectedClaim(place: Place): boolean {
+    return place.resource === CLAIMS && this.#selection.withContents().has(place);
   }
 
   /** Keeps the object only if no controller owns it, because a busy cluster deletes very many that one does. */
@@ -168,7 +174,10 @@ class Planner {
     return isGone ? "their controller is deleted too, and is not among the selected objects" : MADE_AGAIN;
   }
 
-  /** Reads all Services, the objects that have a name to which a candidate refers, and the Pods that it may adopt. */
+  /**
+   * Reads all Services and namespaces, the selected claims, the objects that have a name to which a candidate refers, and
+   * the Pods that it may adopt.
+   */
   #readPresent(): void {
     const names = new Set<string | undefined>();
     for (const { place, before } of this.#candidates.values()) {
@@ -181,7 +190,8 @@ class Planner {
     this.#present = this.#history.present((place) => {
       const set = statefulSetOf(place);
       const mayBeAdopted = set !== undefined && this.#candidates.has(set.path);
-      return place.resource === SERVICES || names.has(place.name) || mayBeAdopted;
+      const isAlwaysRead = place.resource === SERVICES || place.resource === NAMESPACES || this.#isSelectedClaim(place);
+      return isAlwaysRead || names.has(place.name) || mayBeAdopted;
     });
 
     for (const [path, object] of this.#present) {
@@ -209,7 +219,7 @@ class Planner {
     } else if (deletion.key.now === "present") {
       this.#resume(candidate, context);
     } else if (deletion.key.now === "being-deleted") {
-      this.#plan.miss(place, STILL_BEING_DELETED);
+      this.#plan.miss(place, "they are still being deleted");
     } else if (missing !== undefined) {
       this.#plan.miss(place, `${missing} must be back first`);
     } else if (servedVersionOf(before, this.#definitionFor(place)) === null) {

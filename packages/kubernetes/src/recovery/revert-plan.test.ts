@@ -319,10 +319,15 @@ describe("a claim that is still being deleted, or whose namespace is,", () => {
     for (const [policy, deleted] of cases) {
       const store = new Store().put(NAMESPACE).put(SETTINGS).put(CLAIM, claim).put(VOLUME, volume(policy, "Bound"));
       const { revision } = store;
-      store.put(deleted, deleted === CLAIM ? claim : {}, MARK);
+      store.put(deleted, deleted === CLAIM ? claim : {}, { ...MARK, ...ownedBy(DB) });
       const isEndangered = policy === "Delete" && deleted !== SETTINGS;
 
-      for (const { said } of [store.revert(revision), store.plan("", "shop")])
+      for (const { said } of [
+        store.revert(revision),
+        store.revert(revision, CLAIM),
+        store.plan("", "shop"),
+        store.plan(NAMESPACE),
+      ])
         assert.equal(/its volume disk .* Set that policy to Retain at once/.test(said), isEndangered);
     }
   });

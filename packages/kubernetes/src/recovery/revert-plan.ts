@@ -13,7 +13,7 @@ import { inlineOf } from "../decoding/yaml.ts";
 import type { Decode, Version } from "./deletion-history.ts";
 import { awaitsManagers, haveSameManagers } from "./managed-fields.ts";
 import { type ApiObject, contentOf, isBeingDeleted, isEphemeral, objectOf } from "./object-fields.ts";
-import { type DeleteStep, obstacleTo, Plan, STILL_BEING_DELETED, type Step } from "./plan.ts";
+import { type DeleteStep, obstacleTo, Plan, type Step } from "./plan.ts";
 import { PodOrdinals } from "./pod-ordinals.ts";
 import { planRecovery } from "./recovery-plan.ts";
 import { byRank, claimOf, claimsOf, missingClaimText } from "./resource-rules.ts";
@@ -284,7 +284,7 @@ class RevertPlanner {
     const isLeftToController = this.#isMaintained(place, now) || isMaintained(place, then);
     if (isBeingDeleted(now)) {
       if (isLeftToController || isBeingDeleted(then)) plan.leaveOut(place, "they are being deleted");
-      else plan.miss(place, STILL_BEING_DELETED);
+      else plan.miss(place, "they are still being deleted");
       return;
     }
 
