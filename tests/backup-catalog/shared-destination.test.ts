@@ -94,7 +94,6 @@ testInDirectoryAndBucket("after a wipe and a restore, a name reaches the time be
   const machine = await Machine.backingUp(t, storage);
   await machine.put("deleted", "precious");
   const revision = await machine.store("a", "good");
-  const beforeDeletion = new Date().toISOString();
   await machine.deleteAndCompact("deleted");
   const [lostBackup] = await namesIn(storage, "quorate-");
   await wipe(machine);
@@ -106,7 +105,7 @@ testInDirectoryAndBucket("after a wipe and a restore, a name reaches the time be
   await machine.untilBackup();
 
   const exportCommand = `quorate backup export before.db ${machine.connection}`;
-  const refusal = await machine.type(`${exportCommand} --to ${beforeDeletion}`, { code: 1 });
+  const refusal = await machine.type(`${exportCommand} --to ${revision}`, { code: 1 });
   assert.match(refusal, /Name a backup of the one that you mean/);
   assert.ok(refusal.includes(lostBackup!), refusal);
 

@@ -363,6 +363,7 @@ test("after a restore over an empty start, an earlier moment needs a name, whate
   for (const lost of [PRODUCTION, at(2, A, { clusterId: "c3", origin: originOf(A) })]) {
     const all = catalog([lost, empty, SUCCESSOR], cluster);
     for (const hour of [3, 4]) assert.equal(chosen(all, { timeMs: timeOf(hour) }), "ambiguous");
+    assert.equal(chosen(all, { revision: 2 }), "ambiguous");
     assert.equal(chosen(all, { timeMs: timeOf(3) }, lost), "2");
     assert.equal(chosen(all), "9");
   }

@@ -150,7 +150,8 @@ function predecessorsAt(catalog: Catalog, cluster: OwnCluster, moment: Moment): 
   for (const histories of replaced) {
     const hasMoment = (history: History): boolean =>
       hasBegunBy(history, moment) && history.end.revision >= (moment.revision ?? 0);
-    if (histories.some(hasMoment)) return histories;
+    const lost = histories.flatMap((history) => endedBeforeEmptyStart(history, catalog));
+    if ([...histories, ...lost].some(hasMoment)) return histories;
   }
 
   // The MVCC history in a first backup may reach back to an earlier moment.
