@@ -4,7 +4,7 @@
  */
 import type { ChildProcess } from "node:child_process";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { election } from "@quorate/client/recipes";
 import type { Stage } from "../stage.ts";
 import type { Payment } from "./ledger.ts";
@@ -22,6 +22,9 @@ export async function show(stage: Stage): Promise<void> {
       if (bank.exitCode !== null) throw new Error("the bank has closed");
       await sleep(50, undefined, { signal: stage.signal });
     }
+
+    // The bank has printed what it has done, but its response may have been read before its output.
+    await nextTurn();
   };
 
   // Hold the leadership until all workers are campaigning, so that they are elected in this order.

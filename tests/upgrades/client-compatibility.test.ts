@@ -83,7 +83,7 @@ describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) },
   describe("work as their READMEs describe", { skip: withoutOwnMachines(), concurrency: 3 }, () => {
     for (const { release, name, folder } of distinctExamples(project)) {
       const page = readFileSync(join(folder, "README.md"), "utf8");
-      const steps = stepsOf(page.replaceAll("npx node ", "node "));
+      const steps = stepsOf(withoutRacingNarration(page).replaceAll("npx node ", "node "));
       const skip = (name === "load-balancer" && without("haproxy")) || withoutProgramsOf(steps);
       it(`${name} of ${release.slice(0, 8)}`, { skip }, async () => {
         const terminal = new Terminal(checkout);
@@ -98,6 +98,14 @@ describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) },
     }
   });
 });
+
+/**
+ * The released run-once may announce a signal before it has passed on the bank's line that precedes it. That order is
+ * the example's own, whatever the store does.
+ */
+function withoutRacingNarration(page: string): string {
+  return page.replaceAll(/^(bank .*)\n +Worker 1 (?:is paused|goes on) .*$/gm, "...$1...");
+}
 
 /** Sets up `project` so that the package names resolve to the compiled files in `dist` instead of the sources. */
 function installBuild(project: string, dist: string): void {
