@@ -4,9 +4,10 @@
  * image's container.sh.
  */
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
+import { nullOnError } from "@quorate/platform";
 import type { Host } from "../harness/network.ts";
 import { NODE } from "../harness/processes.ts";
 import { unless } from "../harness/programs.ts";
@@ -134,6 +135,16 @@ export class Container {
       "-ec",
       command,
     ]);
+  }
+
+  /** Returns where in the kernel each thread of PID 1 waits, for the message of a failed test. */
+  threadStates(): string {
+    const states = nullOnError(() => {
+      const tasks = `/proc/${this.#firstPid()}/task`;
+      const read = (id: string, file: string): string => readFileSync(`${tasks}/${id}/${file}`, "latin1").trim();
+      return readdirSync(tasks).map((id) => `${read(id, "comm")} in ${read(id, "wchan")}`);
+    });
+    return states?.join(", ") ?? "its process is gone";
   }
 
   /** Returns the host PID of the container's PID 1. The direct child is unshare, which does not forward signals. */

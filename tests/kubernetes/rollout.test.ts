@@ -54,7 +54,11 @@ describe("a rollout", { skip: withoutKubernetes() || withoutReleases(UNGUARDED),
   }
 
   async function untilAllStopped(): Promise<void> {
-    await until("all pods have stopped", () => kubernetes.kubelet.pods.every(({ container }) => !container.isRunning));
+    const running = () => kubernetes.kubelet.pods.filter(({ container }) => container.isRunning);
+    await until("all pods have stopped", () => running().length === 0).catch((error: Error) => {
+      const states = running().map(({ pod, container }) => `${pod.metadata.name}: ${container.threadStates()}`);
+      throw new Error([error.message, ...states].join("\n"), { cause: error });
+    });
   }
 
   let hasFailed = false;
