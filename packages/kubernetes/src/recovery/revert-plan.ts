@@ -73,7 +73,7 @@ const OWN_DATA = "they are newer, but own data or older objects. Delete them you
 const DELETE_CLAIMS =
   "with fewer or other replicas they would delete claims. Scale them down yourself, and wait until the surplus Pods are gone";
 const UNKNOWN_POLICY =
-  'its reclaim policy may have changed before it was deleted, so the plan can only guess whether its data is left. "quorate undelete" reads the last policy: run that first, for the claim if that is deleted too. If it leaves the volume out, the data is gone';
+  'its reclaim policy may have changed before it was deleted, so the plan can only guess whether its data is left. "quorate undelete" reads the last policy: run that first, for the claim if that is deleted too. If it leaves the volume out, its plan says why';
 /** Deleting the key instead would bypass the finalizers, and Kubernetes would then delete the object's volume or Pods. */
 const CORRUPT_VALUE_ADVICE =
   "If the API server cannot read them either, repair them (docs/guides/undelete-kubernetes.md)";
