@@ -8,10 +8,7 @@ import { serve } from "@quorate/server";
 /** An orphaned member kills itself if its graceful shutdown takes longer than this. */
 const STOP_TIMEOUT_MS = 20_000;
 
-/**
- * Runs a member until the parent process exits. Resolves with the exit code; never resolves if a signal terminates the
- * process.
- */
+/** Runs a member until the parent process exits. Resolves as {@link serve} does. */
 export function serveWhileParentLives(flags: readonly string[]): Promise<number> {
   const { stdin } = process;
   let isOrphaned = false;

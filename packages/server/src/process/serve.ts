@@ -21,6 +21,7 @@ import { ZapLog } from "../log/zap-log.ts";
 import { conserveAddressSpace } from "../system/address-space.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { paceGarbageCollection, V8Heap } from "../system/garbage-collection.ts";
+import { exitProcess } from "../system/process-exit.ts";
 import { hardenProcess } from "../system/process-hardening.ts";
 import { usableMemoryBytes } from "../system/process-stats.ts";
 import { ServiceManager } from "../system/systemd-notify.ts";
@@ -41,8 +42,8 @@ function asksForLog(settingOf: (name: string) => string | undefined): boolean {
 }
 
 /**
- * Runs a member until the process should exit. Resolves with the exit code, or never if a signal terminates the
- * process. `isNamedEtcd` is true if the program was invoked as `etcd`, which enables --import-etcd by default.
+ * Runs a member, and then exits the process. Resolves with the exit code if no member is started, as for --help or an
+ * invalid flag. `isNamedEtcd` is true if the program was invoked as `etcd`, which enables --import-etcd by default.
  * `terminal` is standard error, if a person reads it.
  */
 export async function serve(
@@ -104,7 +105,7 @@ async function run(
   args: readonly string[],
   log: ZapLog,
   output: TerminalOutput | null,
-): Promise<number> {
+): Promise<never> {
   disableV8HelperThreads();
   await conserveAddressSpace();
   const heap = new V8Heap();
@@ -131,12 +132,11 @@ async function run(
   };
   const serverFor = (listener: ServerListener): SupervisedServer => new SupervisedServer(config, log, hooks, listener);
 
-  const pacing = paceGarbageCollection(heap, usableMemoryBytes(), timers);
-  try {
-    return await new Promise((exit) => new ProcessLifecycle(serverFor, { config, log, output, manager, exit }));
-  } finally {
-    pacing.cancel();
-  }
+  paceGarbageCollection(heap, usableMemoryBytes(), timers);
+  const code = await new Promise<number>(
+    (exit) => new ProcessLifecycle(serverFor, { config, log, output, manager, exit }),
+  );
+  exitProcess(code);
 }
 
 function rejectedArguments(error: unknown, log: ZapLog): number {
@@ -209,7 +209,7 @@ class ProcessLifecycle implements ServerListener {
 
   failed(error: Error): never {
     this.#options.log.fatal("server failed", { error });
-    process.exit(1);
+    exitProcess(1);
   }
 
   async #startFailed(error: unknown): Promise<void> {

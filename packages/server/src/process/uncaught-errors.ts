@@ -1,6 +1,7 @@
 /** Exits on the first uncaught error, because a member whose state may be inconsistent must not respond to requests. */
 import { BrokenInvariant } from "@quorate/platform";
 import type { ZapLog } from "../log/zap-log.ts";
+import { exitProcess } from "../system/process-exit.ts";
 import { fenceAround } from "../system/write-fence.ts";
 
 /**
@@ -17,7 +18,7 @@ export function exitOnUncaught(log: ZapLog, notify: (error: unknown) => void = (
       stacktrace: error instanceof Error ? error.stack : undefined,
     });
     notify(error);
-    process.exit(2);
+    exitProcess(2);
   };
   process.on("uncaughtException", end);
   process.on("unhandledRejection", end);
