@@ -369,6 +369,15 @@ test("after a restore over an empty start, an earlier moment needs a name, whate
   }
 });
 
+test("the restored cluster does not pass for the lost one, even if the empty one's clock was ahead", () => {
+  const empty = at(12, C, { revision: 1, origin: originOf(C, { [EMPTY_STORE.id]: 1 }) });
+  const cluster = running(SUCCESSOR, { earlierSeries: [C] });
+
+  const outcome = chooseHistory(catalog([PRODUCTION, empty, SUCCESSOR], cluster), { timeMs: timeOf(3) });
+  assert.ok(outcome.kind === "refusal" && outcome.cause.kind === "ambiguous");
+  assert.deepEqual(hoursOf(outcome.cause.histories.map(headOf)), [2, 12]);
+});
+
 test("a copy does not pass for a lost cluster once the replaced cluster's first backups have expired", () => {
   const replaced = at(4, A, { origin: originOf(A, { [EMPTY_STORE.id]: 1 }) });
   const copy = at(3, C, { origin: originOf(C, { [A]: 2, [EMPTY_STORE.id]: 1 }) });

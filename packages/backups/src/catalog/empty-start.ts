@@ -1,8 +1,16 @@
-/** Tells whether a cluster has begun empty where an earlier one has left backups, as after the loss of its disks. */
+/**
+ * Tells whether a cluster has begun empty where an earlier one has left backups, as after the loss of its disks.
+ *
+ *     at that start            `abandonedHistory` finds what the members record, and status reports
+ *     while that cluster runs  `wipedAmong` goes by that record
+ *     after a restore          `endedBeforeEmptyStart` goes by the files, because the restore has dropped the record
+ */
 import type { AbandonedHistory } from "@quorate/health";
-import type { Backup } from "../format/backup-names.ts";
+import { type Backup, EMPTY_STORE } from "../format/backup-names.ts";
+import { TIME_SLACK_MS } from "./archive.ts";
 import type { Catalog } from "./catalog.ts";
-import { headOf } from "./history.ts";
+import { type History, headOf } from "./history.ts";
+import { recordsOf } from "./own-cluster.ts";
 import { lastSuccessors } from "./stored-histories.ts";
 
 /** For a cluster that has just begun empty: returns the fullest history that it has not written, if any has a write. */
@@ -29,4 +37,41 @@ export function isStillAbandoned({ name }: AbandonedHistory, listed: readonly Ba
 
   const ofSeries = listed.filter(({ clusterId, series }) => clusterId === newest.clusterId && series === newest.series);
   return !ofSeries.some(({ timeMs, revision }) => timeMs > newest.timeMs && revision >= newest.revision);
+}
+
+/** Returns those of `others` that may have the data which the cluster has lost when it began empty. */
+export function wipedAmong(others: readonly History[], own: History, { archive, cluster }: Catalog): History[] {
+  const noted = recordsOf(cluster!).flatMap(({ abandoned }) => abandoned ?? []);
+  const hasRecord = noted.some((each) => !own.byName.has(each.name) && isStillAbandoned(each, archive.backups));
+  if (hasRecord) return lastSuccessors(others).filter(({ end }) => end.revision > 1);
+
+  // Earlier releases recorded no empty start.
+  const first = own.backups[0]!;
+  if (first.origin !== undefined) return [];
+
+  return others.filter(({ end }) => end.revision > own.end.revision && end.timeMs <= first.timeMs + TIME_SLACK_MS);
+}
+
+/** If `history` began empty, returns the unrelated histories with writes that had ended by its oldest backup. */
+export function endedBeforeEmptyStart(history: History, { histories, own }: Catalog): History[] {
+  const timelines = timelineIdsOf(history);
+  if (!timelines.has(EMPTY_STORE.id)) return [];
+
+  timelines.delete(EMPTY_STORE.id);
+  const beganMs = history.backups[0]!.timeMs;
+
+  return histories.filter((other) => {
+    const hasWrites = other.end.revision > 1;
+    const hadEnded = other.end.timeMs <= beganMs + TIME_SLACK_MS;
+    const isUnrelated = timelineIdsOf(other).isDisjointFrom(timelines);
+    // A clock that was set back makes the cluster's own backups look that old.
+    const isOwn = own?.byName.has(headOf(other).name) === true;
+    return hasWrites && hadEnded && isUnrelated && !isOwn;
+  });
+}
+
+/** Returns the IDs of the timelines that a history's markers name, ancestors included. */
+function timelineIdsOf({ backups }: History): Set<string> {
+  const origins = backups.flatMap(({ origin }) => origin ?? []);
+  return new Set(origins.flatMap(({ timeline, ancestors }) => [timeline, ...ancestors.map(({ id }) => id)]));
 }

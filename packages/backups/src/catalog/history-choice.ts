@@ -8,10 +8,9 @@
  * Anything else is refused with the choices. A newer date never makes a history win over one that it does not continue.
  */
 
-import { EMPTY_STORE } from "../format/backup-names.ts";
-import { isAfter, type Moment, type StoredBackup, TIME_SLACK_MS } from "./archive.ts";
+import { isAfter, type Moment, type StoredBackup } from "./archive.ts";
 import type { Catalog } from "./catalog.ts";
-import { isStillAbandoned } from "./empty-start.ts";
+import { endedBeforeEmptyStart, wipedAmong } from "./empty-start.ts";
 import { type History, type HistoryBackup, hasAllOf, headOf } from "./history.ts";
 import { type Caveat, type Refusal, refusal } from "./outcomes.ts";
 import { isCurrent, type OwnCluster, recordsOf, seriesOf } from "./own-cluster.ts";
@@ -26,14 +25,21 @@ export interface Choice {
   readonly caveats: readonly Caveat[];
 }
 
+/** A cluster that a restore has replaced. */
+interface Predecessor {
+  readonly histories: readonly History[];
+  /** If it began empty: the histories of the clusters that may have been lost before it. */
+  readonly lost: readonly History[];
+}
+
 /** `name` is any backup of the wanted history, if the user has given one. */
 export function chooseHistory(catalog: Catalog, moment: Moment, name?: string): Choice | Refusal {
   const { cluster, histories } = catalog;
   if (name !== undefined) return chooseNamed(catalog, moment, name);
   if (cluster === null) return chooseAmong(catalog, histories, moment);
 
-  const predecessors = predecessorsAt(catalog, cluster, moment);
-  if (predecessors.length > 0) return chooseReplaced(catalog, predecessors, moment);
+  const predecessor = predecessorAt(catalog, cluster, moment);
+  if (predecessor !== undefined) return chooseReplaced(catalog, predecessor, moment);
 
   const own = chooseOwn(catalog, cluster, moment);
   if (own.kind === "choice") return checkedAgainstRivals(catalog, cluster, own, moment);
@@ -137,25 +143,27 @@ function copyCaveats(history: History, histories: readonly History[], moment: Mo
   return isBeforeOnlyChange ? [] : [{ kind: "maybe-copy", first: backups[at + 1]!, previous }];
 }
 
-/** Returns the histories of the replaced cluster that ran at `moment`; none if the moment is the cluster's own. */
-function predecessorsAt(catalog: Catalog, cluster: OwnCluster, moment: Moment): History[] {
+/** Returns the replaced cluster that ran at `moment`; undefined if the moment is the cluster's own. */
+function predecessorAt(catalog: Catalog, cluster: OwnCluster, moment: Moment): Predecessor | undefined {
   const own = catalog.own === null ? historiesOf(catalog, cluster.clusterId) : [catalog.own];
-  if (own.some((history) => hasBegunBy(history, moment))) return [];
+  if (own.some((history) => hasBegunBy(history, moment))) return undefined;
 
   // The newest write is the cluster's own once it has made a backup, even if that cannot be found.
   const wantsNewest = moment.revision === undefined && moment.timeMs === undefined;
-  if (wantsNewest && seriesOf(cluster).length > 0) return [];
+  if (wantsNewest && seriesOf(cluster).length > 0) return undefined;
 
-  const replaced = cluster.replaces.map((clusterId) => replacedHistories(catalog, cluster, clusterId));
-  for (const histories of replaced) {
-    const hasMoment = (history: History): boolean =>
-      hasBegunBy(history, moment) && history.end.revision >= (moment.revision ?? 0);
-    const lost = histories.flatMap((history) => endedBeforeEmptyStart(history, catalog));
-    if ([...histories, ...lost].some(hasMoment)) return histories;
-  }
+  const predecessors = cluster.replaces.map((clusterId): Predecessor => {
+    const histories = replacedHistories(catalog, cluster, clusterId);
+    return { histories, lost: histories.flatMap((history) => endedBeforeEmptyStart(history, catalog)) };
+  });
+
+  const hasMoment = (history: History): boolean =>
+    hasBegunBy(history, moment) && history.end.revision >= (moment.revision ?? 0);
+  const running = predecessors.find(({ histories, lost }) => [...histories, ...lost].some(hasMoment));
+  if (running !== undefined) return running;
 
   // The MVCC history in a first backup may reach back to an earlier moment.
-  return replaced.findLast((histories) => histories.some(({ end }) => isAfter(end, moment))) ?? [];
+  return predecessors.findLast(({ histories }) => histories.some(({ end }) => isAfter(end, moment)));
 }
 
 /** A copy of a replaced cluster has its ID too, but none of the series that the members remember. */
@@ -170,33 +178,10 @@ function replacedHistories(catalog: Catalog, cluster: OwnCluster, clusterId: str
  * A sole member that has lost its disk begins empty, and a restore replaces that empty cluster. A moment before the
  * restore may then mean the lost cluster. The files tell neither which that was, nor whether the empty start was meant.
  */
-function chooseReplaced(catalog: Catalog, predecessors: readonly History[], moment: Moment): Choice | Refusal {
-  const lost = predecessors.flatMap((history) => endedBeforeEmptyStart(history, catalog));
-  if (lost.length > 0) return refusal({ kind: "ambiguous", histories: [...new Set([...lost, ...predecessors])] });
+function chooseReplaced(catalog: Catalog, { histories, lost }: Predecessor, moment: Moment): Choice | Refusal {
+  if (lost.length > 0) return refusal({ kind: "ambiguous", histories: [...new Set([...lost, ...histories])] });
 
-  return withCaveat(chooseAmong(catalog, predecessors, moment), "replaced");
-}
-
-/** If `history` began empty, returns the unrelated histories with writes that had ended by its oldest backup. */
-function endedBeforeEmptyStart(history: History, { histories }: Catalog): History[] {
-  const timelines = timelineIdsOf(history);
-  if (!timelines.has(EMPTY_STORE.id)) return [];
-
-  timelines.delete(EMPTY_STORE.id);
-  const beganMs = history.backups[0]!.timeMs;
-
-  return histories.filter((other) => {
-    const hasWrites = other.end.revision > 1;
-    const hadEnded = other.end.timeMs <= beganMs + TIME_SLACK_MS;
-    const isUnrelated = timelineIdsOf(other).isDisjointFrom(timelines);
-    return hasWrites && hadEnded && isUnrelated;
-  });
-}
-
-/** Returns the IDs of the timelines that a history's markers name, ancestors included. */
-function timelineIdsOf({ backups }: History): Set<string> {
-  const origins = backups.flatMap(({ origin }) => origin ?? []);
-  return new Set(origins.flatMap(({ timeline, ancestors }) => [timeline, ...ancestors.map(({ id }) => id)]));
+  return withCaveat(chooseAmong(catalog, histories, moment), "replaced");
 }
 
 /** Refuses the cluster's own history where the user may well mean another. */
@@ -218,19 +203,6 @@ function checkedAgainstRivals(catalog: Catalog, cluster: OwnCluster, own: Choice
   if (rivals.length === 1 && isSameInstallation) return choice(rival, "files");
 
   return refusal({ kind: "ambiguous", histories: [history, ...rivals] });
-}
-
-/** Returns those of `others` that may have the data which the cluster has lost when it began empty. */
-function wipedAmong(others: readonly History[], own: History, { archive, cluster }: Catalog): History[] {
-  const noted = recordsOf(cluster!).flatMap(({ abandoned }) => abandoned ?? []);
-  const hasRecord = noted.some((each) => !own.byName.has(each.name) && isStillAbandoned(each, archive.backups));
-  if (hasRecord) return lastSuccessors(others).filter(({ end }) => end.revision > 1);
-
-  // Earlier releases recorded no empty start.
-  const first = own.backups[0]!;
-  if (first.origin !== undefined) return [];
-
-  return others.filter(({ end }) => end.revision > own.end.revision && end.timeMs <= first.timeMs + TIME_SLACK_MS);
 }
 
 function goesOnFrom(later: History, own: History): boolean {
