@@ -71,6 +71,8 @@ export function planRecovery(
 class Planner {
   readonly #plan: Plan;
   readonly #selection: Selection;
+  /** For claims, a namespace's key selects its contents too. */
+  readonly #selectionWithContents: Selection;
   readonly #history: DeletionHistory;
   /** The deletions to undo, by path. */
   readonly #chosen: ReadonlyMap<string, Deletion>;
@@ -87,6 +89,7 @@ class Planner {
   constructor(selection: Selection, history: DeletionHistory, plan: Plan) {
     this.#plan = plan;
     this.#selection = selection;
+    this.#selectionWithContents = selection.withContents();
     this.#history = history;
 
     const choice = chooseDeletions(history, selection);
@@ -133,9 +136,8 @@ class Planner {
     }
   }
 
-  /** A namespace's key selects its claims too. */
   #isSelectedClaim(place: Place): boolean {
-    return place.resource === CLAIMS && this.#selection.withContents().has(place);
+    return place.resource === CLAIMS && this.#selectionWithContents.has(place);
   }
 
   /** Keeps the object only if no controller owns it, because a busy cluster deletes very many that one does. */
