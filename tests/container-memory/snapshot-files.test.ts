@@ -19,10 +19,10 @@ test("in 256 MiB, 700,000 keys are saved beside the member, and inspecting them 
   const cluster = await smallCluster(t, 256);
   const file = join(directory, "saved.db");
 
-  await cluster.fill(100_000);
+  await cluster.fill(300_000);
   await cluster.runInContainer("snapshot", "save", file);
   const status = await cluster.runInContainer("utl", "snapshot", "status", file, "-w", "json");
-  assert.equal(JSON.parse(status.stdout).totalKey, 100_000);
+  assert.equal(JSON.parse(status.stdout).totalKey, 300_000);
   await cluster.runInContainer("utl", "hashkv", file);
 
   await cluster.fill(700_000);
@@ -33,7 +33,7 @@ test("in 256 MiB, 700,000 keys are saved beside the member, and inspecting them 
   await assert.rejects(cluster.runInContainer("utl", "snapshot", "status", file), shortage);
   await assert.rejects(cluster.runInContainer("utl", "hashkv", file), shortage);
 
-  // So many keys leave about the memory that the command needs, so it may stop halfway.
+  // So many keys leave about the memory that the command needs. Whether or not it exits first, no member is killed.
   await cluster.fill(950_000);
   await cluster.runInContainer("snapshot", "save", file).catch(({ stderr }) => {
     assert.match(stderr, /not enough memory beside the member/);

@@ -32,7 +32,10 @@ quorate ctl --endpoints=https://127.0.0.1:2379 --dial-timeout=20s snapshot save 
 # Save snapshot with desirable time format
 quorate ctl snapshot save /mnt/backup/etcd/backup_$(date +%Y%m%d_%H%M%S).db`;
 
-/** The memory of the thread in which a member writes the snapshot. Exiting would not free it in time. */
+/**
+ * The memory of the thread in which a member writes the snapshot. Exiting would not free it in time. It is set aside
+ * for every endpoint, because a Service's name may lead to the member in this container.
+ */
 const MEMBER_THREAD_BYTES = 16 * 1024 * 1024;
 
 export const snapshot: CtlGroup = {
