@@ -2,10 +2,10 @@
 import { readSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import { printable } from "@quorate/platform/terminal-text";
+import { sleepBriefly, writeAll } from "../command-line/blocking-io.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { escaped, losslessText } from "../command-line/go-formatting.ts";
-import { MemoryWatch } from "../memory/memory-watch.ts";
-import { ownProcess } from "../memory/own-process.ts";
+import { ownMemoryWatch } from "../memory/own-process.ts";
 import type { CommandIo } from "./session.ts";
 
 interface TerminalOptions {
@@ -40,34 +40,11 @@ export function terminal(options: TerminalOptions = {}): CommandIo {
       // Not escaped: a progress bar needs the carriage return, which is escaped in all other output.
       write: (text) => writeAll(2, Buffer.from(text)),
     },
-    memory: new MemoryWatch(ownProcess((text) => writeAll(2, Buffer.from(text)))),
+    memory: ownMemoryWatch(),
     out: (bytes) => writeAll(1, isOutShown ? Buffer.from(escapeForTerminal(bytes)) : bytes, outlivesReader),
     err: (text) => writeAll(2, Buffer.from(isErrShown ? escapeForTerminal(text) : text)),
     askPassword: carriesKeyFile ? askPasswordWithoutStdout : askPassword,
   };
-}
-
-/**
- * Writes synchronously, because the process may exit right afterwards. If the reader of stdout has closed the pipe, the
- * process exits, unless it `outlivesReader`; write errors on stderr are ignored. Throws CommandError if stdout cannot be written, for example on a
- * full disk.
- */
-function writeAll(descriptor: number, bytes: Uint8Array, outlivesReader = false): void {
-  for (let at = 0; at < bytes.length;) {
-    try {
-      at += writeSync(descriptor, bytes, at);
-    } catch (error) {
-      const { code } = error as NodeJS.ErrnoException;
-      if (descriptor === 2 && code !== "EAGAIN") return;
-      if (code === "EPIPE" && outlivesReader) return;
-      if (code === "EPIPE") process.exit(0);
-      // EAGAIN means that the pipe is full because its reader is slow: wait and retry.
-      if (code !== "EAGAIN") {
-        throw new CommandError(EXIT.error, `the output cannot be written: ${(error as Error).message}`);
-      }
-      sleepBriefly();
-    }
-  }
 }
 
 /** The exit code of etcdctl after Ctrl-C. */
@@ -170,14 +147,4 @@ export type Lines = string | readonly string[];
 /** Makes each line {@link printable}, and joins them without a final newline. */
 export function printableLines(lines: Lines): string {
   return [lines].flat().map(printable).join("\n");
-}
-
-const CELL: Int32Array = new Int32Array(new SharedArrayBuffer(4));
-
-/**
- * Blocks the thread for one millisecond while a pipe is not ready. It does not yield to the event loop, because I/O
- * here is synchronous.
- */
-function sleepBriefly(): void {
-  Atomics.wait(CELL, 0, 0, 1);
 }

@@ -1,9 +1,15 @@
 /** The real process for memory-watch.ts. Modules are loaded on first use, because most commands never need them. */
+import { writeAll } from "../command-line/blocking-io.ts";
 import { EXIT } from "../command-line/command-tree.ts";
 import { residentBytes, sharesLimitWithMember } from "./container.ts";
-import type { WatchedProcess } from "./memory-watch.ts";
+import { MemoryWatch, type WatchedProcess } from "./memory-watch.ts";
 
-export function ownProcess(printError: (text: string) => void): WatchedProcess {
+/** Returns a watch of this process, which is not started yet. `advice` is as for {@link MemoryWatch}. */
+export function ownMemoryWatch(advice?: string): MemoryWatch {
+  return new MemoryWatch(ownProcess(), advice);
+}
+
+function ownProcess(): WatchedProcess {
   let collect: (() => void) | undefined;
 
   return {
@@ -24,7 +30,7 @@ export function ownProcess(printError: (text: string) => void): WatchedProcess {
     },
     monotonicMs: () => performance.now(),
     sleep: (delayMs) => new Promise((resolve) => setTimeout(resolve, delayMs).unref()),
-    printError,
+    printError: (text) => writeAll(2, Buffer.from(text)),
     exitWithError: () => process.exit(EXIT.error),
   };
 }

@@ -1,5 +1,4 @@
 /** The `quorate utl` commands that operate on snapshot files and on the data directories of stopped members. */
-import { writeSync } from "node:fs";
 import { sizeText } from "@quorate/platform/formats";
 import {
   consoleLog,
@@ -19,8 +18,7 @@ import {
 import { type Command, CommandError, EXIT, TERMINAL } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
 import { Printer, rowResult } from "../command-line/result-printer.ts";
-import { MemoryWatch } from "../memory/memory-watch.ts";
-import { ownProcess } from "../memory/own-process.ts";
+import { ownMemoryWatch } from "../memory/own-process.ts";
 
 const MEMORY_ADVICE = "This command loads all keys of the file. Run it outside the member's container.";
 
@@ -127,8 +125,7 @@ export const snapshotStatus: Command = {
 
 /** Resolves with a function that exits the process before it takes the memory of a member in the same container. */
 async function startMemoryCheck(): Promise<() => void> {
-  const watched = ownProcess((text) => writeSync(2, text));
-  const memory = new MemoryWatch(watched, MEMORY_ADVICE);
+  const memory = ownMemoryWatch(MEMORY_ADVICE);
   await memory.measure();
   return () => memory.check();
 }

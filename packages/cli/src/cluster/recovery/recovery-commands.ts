@@ -1,7 +1,6 @@
 import { writeSync } from "node:fs";
 import { lacksSpace, nullOnError } from "@quorate/platform";
-import { MemoryWatch } from "../../memory/memory-watch.ts";
-import { ownProcess } from "../../memory/own-process.ts";
+import { ownMemoryWatch } from "../../memory/own-process.ts";
 import { CONFIRMATION_OPTIONS, CommandFailure, throwAsFailure } from "../confirmation-prompt.ts";
 import { adviceAfterRefusal } from "../kubeadm/kubeadm-advice.ts";
 import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../option-parser.ts";
@@ -83,10 +82,7 @@ async function run(values: OptionValues, names: readonly string[], isRescue: boo
     throw new UsageError("name one backup");
   // Imported lazily, because shell completion imports this file.
   const { recover } = await import("./cluster-recovery.ts");
-  const memory = new MemoryWatch(
-    ownProcess((text) => writeSync(2, text)),
-    MEMORY_ADVICE,
-  );
+  const memory = ownMemoryWatch(MEMORY_ADVICE);
   const context = await openRecoveryContext(values, { memory }).catch(throwRecoveryFailure);
 
   // This command writes the recovered data into the running member's directory, for the member to pick up. If a signal
