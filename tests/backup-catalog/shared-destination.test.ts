@@ -116,7 +116,9 @@ testInDirectoryAndBucket("after a wipe and a restore, a name reaches the time be
   assert.match(await machine.type(undelete, { code: 1 }), /--from takes the name of an earlier backup/);
   assert.ok((await machine.type(`quorate backup list ${machine.connection}`)).includes(lostBackup!));
 
-  await machine.type(`${undelete} --from ${lostBackup} || true`);
+  // The lost cluster's backups cannot show what was deleted between their end and the restore.
+  const outcome = await machine.type(`${undelete} --from ${lostBackup}`, { code: 1 });
+  assert.match(outcome, /Put back 1 key\..*Error: keys that were deleted up to revision \d+, if any, are not back/s);
   assert.equal((await machine.data()).deleted, "precious");
 });
 

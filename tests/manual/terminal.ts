@@ -176,6 +176,11 @@ export class Terminal {
     this.#rememberJoinTokens(readFileSync(file, "utf8"));
   }
 
+  /** Returns what a command that was started has printed so far. */
+  printedBy(command: string): string {
+    return readFileSync(this.#started.get(command)!, "utf8");
+  }
+
   /** Throws if a command that was started has ended with an error by itself. */
   assertNoneFailed(): void {
     for (const [command, file] of this.#started) {

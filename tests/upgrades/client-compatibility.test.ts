@@ -10,7 +10,7 @@ import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
 import { ServerProcess } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
-import { stepsOf } from "../manual/page.ts";
+import { hasPrinted, stepsOf } from "../manual/page.ts";
 import { take, withoutProgramsOf } from "../manual/steps.ts";
 import { Checkout, Terminal, withoutOwnMachines } from "../manual/terminal.ts";
 import {
@@ -33,6 +33,12 @@ const RELEASES = [LAST_RELEASE, RELEASE_1_1_0, RELEASE_1_0_0, FIRST_OF_1_0, FIRS
 const TXN_TYPES = "packages/client/src/txn/txn.test.ts";
 const PACKAGE_TEST = "tests/package-client.test.ts";
 const ETCD3_PROGRAMS = "tests/client/etcd3/programs";
+
+/**
+ * The released run-once may announce a signal before it has passed on the bank's line that precedes it. That order is
+ * the example's own, whatever the store does.
+ */
+const RACING_LINES = /^(?<bank>bank .*)\n(?<narration> +Worker 1 (?:is paused|goes on) .*)$/gm;
 
 describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) }, async () => {
   if (withoutReleases(...RELEASES)) return;
@@ -83,7 +89,7 @@ describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) },
   describe("work as their READMEs describe", { skip: withoutOwnMachines(), concurrency: 3 }, () => {
     for (const { release, name, folder } of distinctExamples(project)) {
       const page = readFileSync(join(folder, "README.md"), "utf8");
-      const steps = stepsOf(withoutRacingNarration(page).replaceAll("npx node ", "node "));
+      const steps = stepsOf(page.replaceAll(RACING_LINES, "...$<bank>...").replaceAll("npx node ", "node "));
       const skip = (name === "load-balancer" && without("haproxy")) || withoutProgramsOf(steps);
       it(`${name} of ${release.slice(0, 8)}`, { skip }, async () => {
         const terminal = new Terminal(checkout);
@@ -91,6 +97,7 @@ describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) },
           await terminal.run(`cd earlier/${release}`, []);
           for (const step of steps) await take(step, terminal);
           terminal.assertNoneFailed();
+          if (name === "run-once") assertNarration(page, terminal);
         } finally {
           await terminal.dispose();
         }
@@ -99,12 +106,13 @@ describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) },
   });
 });
 
-/**
- * The released run-once may announce a signal before it has passed on the bank's line that precedes it. That order is
- * the example's own, whatever the store does.
- */
-function withoutRacingNarration(page: string): string {
-  return page.replaceAll(/^(bank .*)\n +Worker 1 (?:is paused|goes on) .*$/gm, "...$1...");
+/** Asserts that run-once has printed the other line of each pair of {@link RACING_LINES} in its place too. */
+function assertNarration(page: string, terminal: Terminal): void {
+  const [demo] = stepsOf(page.replaceAll(RACING_LINES, "...$<narration>..."));
+  assert.ok(demo?.kind === "command");
+
+  const printed = terminal.printedBy(demo.text);
+  assert.ok(hasPrinted(printed, demo.output), printed);
 }
 
 /** Sets up `project` so that the package names resolve to the compiled files in `dist` instead of the sources. */
