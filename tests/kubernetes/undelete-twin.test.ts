@@ -307,6 +307,17 @@ describe("an undo, compared with an untouched twin", { skip }, () => {
     await assertDeploymentsGoOn("6");
   });
 
+  it("advises revert after helm uninstall --keep-history, and that lets deployments go on", async () => {
+    const revision = await revisionNow();
+    await shell.type("helm uninstall web -n shop --keep-history");
+
+    const undelete = shown("--namespace shop --since").replace("2h", `${Number(revision) + 1}`);
+    assert.match((await shell.type(`${undelete} --yes`, 1)).stdout, /"quorate revert" undoes an uninstall/);
+
+    await shell.type(`${revert("revert /registry/ ", revision)} --yes`);
+    await assertDeploymentsGoOn("7");
+  });
+
   it("reverts an immutable field as the guide says, and keeps the claim that its StatefulSet owns", async () => {
     const claim = `${SHOP}/persistentvolumeclaims/data-db-0`;
     const setPath = "/apis/apps/v1/namespaces/shop/statefulsets";

@@ -530,5 +530,24 @@ describe("Helm's record of a release", () => {
       assert.equal(isCompleteWith({ owner: "helm", status: "deployed" }), true);
       assert.equal(isCompleteWith({ status: "uninstalling" }), true);
     });
+
+    it(`in ${resource} makes the plan incomplete if it was kept, is the last, and is uninstalled`, () => {
+      const object = "deployments/shop/web";
+      const planWith = (release: string, statuses: Record<number, string>) => {
+        const annotations = { "meta.helm.sh/release-name": release, "meta.helm.sh/release-namespace": "shop" };
+        const store = new Store().put(object, {}, { annotations }).remove(object);
+        for (const [version, status] of Object.entries(statuses)) {
+          store.put(`${resource}/shop/sh.helm.release.v1.web.v${version}`, {}, { labels: { owner: "helm", status } });
+        }
+        return store.plan();
+      };
+
+      const uninstalled = planWith("web", { 9: "superseded", 10: "uninstalled" });
+      assert.equal(uninstalled.isComplete, false);
+      assert.match(uninstalled.said, /Helm has uninstalled this release/);
+
+      assert.equal(planWith("web", { 9: "uninstalled", 10: "deployed" }).isComplete, true);
+      assert.equal(planWith("other", { 1: "uninstalled" }).isComplete, true);
+    });
   }
 });

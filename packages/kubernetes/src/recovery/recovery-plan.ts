@@ -16,6 +16,7 @@ import {
   isDuring,
   type Version,
 } from "./deletion-history.ts";
+import { checkKeptRecords } from "./helm-releases.ts";
 import { awaitsManagers } from "./managed-fields.ts";
 import {
   type ApiObject,
@@ -57,15 +58,19 @@ const EXIST_AGAIN = "they exist again";
 
 /**
  * `versions` are those that the selection's filter accepts, from before the period until now. They are sorted by key
- * and age, and are iterated up to five times. The result is added to `plan`.
+ * and age, and are iterated several times.
  */
-export function planRecovery(
-  selection: Selection,
-  versions: Iterable<Version>,
-  decode: Decode,
-  plan: Plan = new Plan(),
-): Plan {
-  return new Planner(selection, new DeletionHistory(selection.root, versions, decode), plan).run();
+export function planRecovery(selection: Selection, versions: Iterable<Version>, decode: Decode): Plan {
+  const plan = new Plan();
+  const history = new DeletionHistory(selection.root, versions, decode);
+  new Planner(selection, history, plan).run();
+  checkKeptRecords(plan, selection, history);
+  return plan;
+}
+
+/** Like {@link planRecovery}, but adds to the plan of a revert, which itself takes Helm's records back. */
+export function addRecovery(selection: Selection, versions: Iterable<Version>, decode: Decode, plan: Plan): void {
+  new Planner(selection, new DeletionHistory(selection.root, versions, decode), plan).run();
 }
 
 class Planner {
@@ -98,7 +103,7 @@ class Planner {
     for (const { key, reason } of choice.passedOver) this.#plan.leaveOut(key.place, reason);
   }
 
-  run(): Plan {
+  run(): void {
     for (const deleted of this.#history.objectsBefore(this.#chosen)) this.#consider(deleted);
     this.#readPresent();
 
@@ -111,7 +116,6 @@ class Planner {
     this.#noteEndangeredVolumes();
 
     this.#plan.steps.sort(byRank);
-    return this.#plan;
   }
 
   /**

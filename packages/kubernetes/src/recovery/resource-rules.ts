@@ -4,6 +4,7 @@
  */
 import { inlineOf } from "../decoding/yaml.ts";
 import type { Deletion } from "./deletion-history.ts";
+import { problemOfDeletedRecord } from "./helm-releases.ts";
 import { type ApiObject, isBeingDeleted, remove } from "./object-fields.ts";
 import {
   CLAIMS,
@@ -285,12 +286,9 @@ function prepareSecret(secret: ApiObject, context: Context): void {
   checkHelmRecord(secret, context);
 }
 
-/** Helm records a release in a Secret or ConfigMap. `helm uninstall` marks that record before it deletes anything. */
-function checkHelmRecord({ metadata: { labels } }: ApiObject, { lack }: Context): void {
-  const isUninstalledRelease = labels?.owner === "helm" && labels.status === "uninstalling";
-  if (!isUninstalledRelease) return;
-
-  lack('Helm had begun to uninstall this release, and will not upgrade it. "quorate revert" undoes an uninstall');
+function checkHelmRecord(object: ApiObject, { lack }: Context): void {
+  const problem = problemOfDeletedRecord(object);
+  if (problem !== null) lack(problem);
 }
 
 /** A token names the UIDs of its account and its Secret. The token controller fills an empty Secret with a new one. */

@@ -15,7 +15,7 @@ import { awaitsManagers, haveSameManagers } from "./managed-fields.ts";
 import { type ApiObject, contentOf, isBeingDeleted, isEphemeral, objectOf } from "./object-fields.ts";
 import { type DeleteStep, obstacleTo, Plan, type Step } from "./plan.ts";
 import { PodOrdinals } from "./pod-ordinals.ts";
-import { planRecovery } from "./recovery-plan.ts";
+import { addRecovery } from "./recovery-plan.ts";
 import { byRank, claimOf, claimsOf, missingClaimText } from "./resource-rules.ts";
 import {
   deletesClaims,
@@ -127,7 +127,7 @@ class RevertPlanner {
       if (this.#selection.has(pair.place)) this.#compare(pair, plan);
     }
 
-    planRecovery(this.#selection, { [Symbol.iterator]: () => this.#asDeletions() }, this.#decode, plan);
+    addRecovery(this.#selection, { [Symbol.iterator]: () => this.#asDeletions() }, this.#decode, plan);
     for (const step of plan.steps) noteDefinition(step, plan);
     this.#requireLastPolicies(plan);
     if (this.#isNamedObjectLeftOut(plan)) plan.isComplete = false;
