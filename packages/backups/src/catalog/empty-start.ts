@@ -2,8 +2,8 @@
  * Tells whether a cluster has begun empty where an earlier one has left backups, as after the loss of its disks.
  *
  *     at that start            `abandonedHistory` finds what the members record, and status reports
- *     while that cluster runs  `wipedAmong` goes by that record
- *     after a restore          `endedBeforeEmptyStart` goes by the files, because the restore has dropped the record
+ *     until a restore          `wipedAmong` goes by that record, or by the files if an earlier release has made none
+ *     after a restore          `endedBeforeEmptyStart` goes by the files, because the record is another cluster's
  */
 import type { AbandonedHistory } from "@quorate/health";
 import { type Backup, EMPTY_STORE } from "../format/backup-names.ts";

@@ -4,8 +4,8 @@ import { CommandError, EXIT } from "./command-tree.ts";
 
 /**
  * Writes synchronously, because the process may exit right afterwards. If the reader of stdout has closed the pipe, the
- * process exits, unless it `outlivesReader`; write errors on stderr are ignored. Throws CommandError if stdout cannot be written, for example on a
- * full disk.
+ * process exits, unless it `outlivesReader`; write errors on stderr are ignored. Throws CommandError if stdout cannot
+ * be written, for example on a full disk.
  */
 export function writeAll(descriptor: number, bytes: Uint8Array, outlivesReader = false): void {
   for (let at = 0; at < bytes.length;) {
