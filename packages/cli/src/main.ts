@@ -3,11 +3,12 @@
  *
  * Compiling the program takes longer than the rest of startup. So does stripping its types, when it runs from source.
  * With Node's compile cache, only the first start pays that cost. The cache is therefore enabled first: only Node's own
- * modules and the list of subcommands are imported earlier. The cache is stored in the installation directory, because
- * other users could write to a shared directory.
+ * modules and three small files are imported earlier. The cache is stored in the installation directory, because other
+ * users could write to a shared directory.
  */
 import { basename, join } from "node:path";
 import type { Terminal } from "@quorate/server";
+import { exitCommand, exitProcess } from "@quorate/server/process-exit";
 import { ignoresHangup, restoreDroppedEnvironment } from "./launcher-environment.ts";
 import { ADMIN_COMMANDS, type AdminCommand, COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "./subcommands.ts";
 
@@ -43,7 +44,7 @@ if (process.platform === "linux") {
 if (process.pid === 1) {
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
     process.on(signal, () => {
-      if (process.listenerCount(signal) === 1) process.exit(0);
+      if (process.listenerCount(signal) === 1) exitProcess(0);
     });
   }
 }
@@ -236,4 +237,4 @@ switch (command) {
   }
 }
 // Exit explicitly: a worker thread or a closing socket left by a stopped server must not keep the process alive.
-process.exit();
+exitCommand();

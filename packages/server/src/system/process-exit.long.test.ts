@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { constants, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -18,6 +18,7 @@ function exitAfter(statements: string, nodeOptions: readonly string[] = []) {
   return { status, stdout, stderr };
 }
 
+const withoutProc = process.platform !== "linux" && "it needs /proc";
 const EXITED = { status: 3, stdout: "listener of 3", stderr: "" };
 
 test("the process exits after its listeners, although a thread of Node's pool hangs", (t) => {
@@ -29,6 +30,19 @@ test("the process exits after its listeners, although a thread of Node's pool ha
   execFileSync("mkfifo", [fifo]);
 
   assert.deepEqual(exitAfter(`open(${JSON.stringify(fifo)}, "r", () => {});`), EXITED);
+});
+
+test("the next command of a script finds their shared pipe in blocking mode", { skip: withoutProc }, () => {
+  const program = `
+    import { exitProcess } from ${JSON.stringify(import.meta.resolve("./process-exit.ts"))};
+    process.stdout.write("");
+    exitProcess(0);
+  `;
+  const script = '{ "$0" --input-type=module -e "$1"; cat /proc/self/fdinfo/1; } | cat';
+  const printed = execFileSync("sh", ["-c", script, process.execPath, program], { encoding: "utf8" });
+
+  const flags = Number.parseInt(/^flags:\s+(\d+)/m.exec(printed)![1]!, 8);
+  assert.equal(flags & constants.O_NONBLOCK, 0);
 });
 
 test("the process also exits on a Node without node:ffi", () => {
