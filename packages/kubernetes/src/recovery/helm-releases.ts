@@ -10,6 +10,11 @@ import type { Plan } from "./plan.ts";
 import type { Selection } from "./selection.ts";
 import { type Place, placeOf } from "./storage-keys.ts";
 
+interface ReleaseRecord {
+  readonly place: Place;
+  readonly object: ApiObject;
+}
+
 const RECORD_NAME = /^sh\.helm\.release\.v1\.(?<name>.+)\.v(?<version>\d+)$/;
 const ADVICE = 'and will not upgrade it. "quorate revert" undoes an uninstall';
 
@@ -18,29 +23,41 @@ export function problemOfDeletedRecord(record: ApiObject): string | null {
   return statusOf(record) === "uninstalling" ? `Helm had begun to uninstall this release, ${ADVICE}` : null;
 }
 
-/** Makes the plan incomplete if it creates objects of a release whose selected last record exists, and is uninstalled. */
-export function checkKeptRecords(plan: Plan, selection: Selection, history: DeletionHistory): void {
-  const returning = new Set(plan.steps.flatMap((step) => (step.action === "create" ? releasesOf(step.object) : [])));
+/** Makes the plan incomplete if it creates objects of a release whose last selected record says that it is uninstalled. */
+export function checkReleases(plan: Plan, selection: Selection, history: DeletionHistory): void {
+  const creations = plan.steps.filter((step) => step.action === "create");
+  const returning = new Set(creations.flatMap(({ object }) => releaseOf(object) ?? []));
   if (returning.size === 0) return;
 
-  const records = history.present((place) => selection.has(place) && returning.has(parseRecord(place)?.release ?? ""));
+  const isOfReturning = (place: Place): boolean => returning.has(parseRecord(place)?.release ?? "");
+  const kept = history.present((place) => selection.has(place) && isOfReturning(place));
+  const records = [
+    ...[...kept].map(([path, object]) => ({ place: placeOf(path), object })),
+    ...creations.filter(({ place }) => isOfReturning(place)),
+  ];
 
-  const lastRecords = new Map<string, { version: number; place: Place; record: ApiObject }>();
-  for (const [path, record] of records) {
-    const place = placeOf(path);
-    const { release, version } = parseRecord(place)!;
-    if (version > (lastRecords.get(release)?.version ?? 0)) lastRecords.set(release, { version, place, record });
-  }
-
-  for (const { place, record } of lastRecords.values()) {
-    if (statusOf(record) === "uninstalled") plan.lack(place, `Helm has uninstalled this release, ${ADVICE}`);
+  for (const { place, object } of lastOfEachRelease(records)) {
+    const status = statusOf(object);
+    const wasInterrupted = status === "uninstalling" && kept.has(place.path);
+    if (status === "uninstalled" || wasInterrupted) plan.lack(place, `Helm has uninstalled this release, ${ADVICE}`);
   }
 }
 
-/** Returns the release that has deployed the object, if any, as NAMESPACE/NAME. */
-function releasesOf({ metadata: { annotations = {} } }: ApiObject): string[] {
-  const name = annotations["meta.helm.sh/release-name"];
-  return name === undefined ? [] : [`${annotations["meta.helm.sh/release-namespace"]}/${name}`];
+function lastOfEachRelease(records: readonly ReleaseRecord[]): ReleaseRecord[] {
+  const versionOf = ({ place }: ReleaseRecord): number => parseRecord(place)!.version;
+  const ascending = records.toSorted((a, b) => versionOf(a) - versionOf(b));
+
+  const lastRecords = new Map(ascending.map((record) => [parseRecord(record.place)!.release, record]));
+  return [...lastRecords.values()];
+}
+
+/** Returns the release whose uninstall deletes the object, as NAMESPACE/NAME, or null. */
+function releaseOf({ metadata: { annotations } }: ApiObject): string | null {
+  const name = annotations?.["meta.helm.sh/release-name"];
+  const outlivesRelease = annotations?.["helm.sh/resource-policy"] === "keep";
+  if (name === undefined || outlivesRelease) return null;
+
+  return `${annotations?.["meta.helm.sh/release-namespace"]}/${name}`;
 }
 
 /** Returns null unless the place is that of a record. */

@@ -531,23 +531,38 @@ describe("Helm's record of a release", () => {
       assert.equal(isCompleteWith({ status: "uninstalling" }), true);
     });
 
-    it(`in ${resource} makes the plan incomplete if it was kept, is the last, and is uninstalled`, () => {
-      const object = "deployments/shop/web";
-      const planWith = (release: string, statuses: Record<number, string>) => {
-        const annotations = { "meta.helm.sh/release-name": release, "meta.helm.sh/release-namespace": "shop" };
-        const store = new Store().put(object, {}, { annotations }).remove(object);
-        for (const [version, status] of Object.entries(statuses)) {
-          store.put(`${resource}/shop/sh.helm.release.v1.web.v${version}`, {}, { labels: { owner: "helm", status } });
-        }
-        return store.plan();
-      };
+    const recordOf = (version: number | string) => `${resource}/shop/sh.helm.release.v1.web.v${version}`;
+    const OF_WEB = { "meta.helm.sh/release-name": "web", "meta.helm.sh/release-namespace": "shop" };
 
-      const uninstalled = planWith("web", { 9: "superseded", 10: "uninstalled" });
-      assert.equal(uninstalled.isComplete, false);
-      assert.match(uninstalled.said, /Helm has uninstalled this release/);
+    /** Returns a store with a deleted Deployment, and the records of the release "web" by version. */
+    function storeWith(statuses: Record<number, string>, annotations: object | null = OF_WEB): Store {
+      const store = new Store().put("deployments/shop/web", {}, { annotations }).remove("deployments/shop/web");
+      for (const [version, status] of Object.entries(statuses)) {
+        store.put(recordOf(version), {}, { labels: { owner: "helm", status } });
+      }
+      return store;
+    }
 
-      assert.equal(planWith("web", { 9: "uninstalled", 10: "deployed" }).isComplete, true);
-      assert.equal(planWith("other", { 1: "uninstalled" }).isComplete, true);
+    it(`in ${resource} makes the plan incomplete if it is the last, and says that the release is uninstalled`, () => {
+      const kept = storeWith({ 9: "superseded", 10: "uninstalled" });
+      const purged = storeWith({ 1: "uninstalled" }).remove(recordOf(1));
+      const interrupted = storeWith({ 1: "uninstalling" });
+
+      for (const store of [kept, purged, interrupted]) {
+        assert.equal(store.plan().isComplete, false);
+        assert.match(store.plan().said, /Helm has uninstalled this release/);
+      }
+    });
+
+    it(`in ${resource} does not count after a reinstall, for other objects, or outside the selection`, () => {
+      assert.equal(storeWith({ 9: "uninstalled", 10: "deployed" }).plan().isComplete, true);
+      assert.equal(storeWith({ 1: "uninstalled" }).plan("deployments/").isComplete, true);
+
+      const ofOther = { ...OF_WEB, "meta.helm.sh/release-name": "other" };
+      const outliving = { ...OF_WEB, "helm.sh/resource-policy": "keep" };
+      for (const annotations of [ofOther, outliving, null]) {
+        assert.equal(storeWith({ 1: "uninstalled" }, annotations).plan().isComplete, true);
+      }
     });
   }
 });

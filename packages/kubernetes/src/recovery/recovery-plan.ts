@@ -16,7 +16,7 @@ import {
   isDuring,
   type Version,
 } from "./deletion-history.ts";
-import { checkKeptRecords } from "./helm-releases.ts";
+import { checkReleases } from "./helm-releases.ts";
 import { awaitsManagers } from "./managed-fields.ts";
 import {
   type ApiObject,
@@ -64,7 +64,7 @@ export function planRecovery(selection: Selection, versions: Iterable<Version>, 
   const plan = new Plan();
   const history = new DeletionHistory(selection.root, versions, decode);
   new Planner(selection, history, plan).run();
-  checkKeptRecords(plan, selection, history);
+  checkReleases(plan, selection, history);
   return plan;
 }
 
