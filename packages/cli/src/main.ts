@@ -237,4 +237,4 @@ switch (command) {
   }
 }
 // Exit explicitly: a worker thread or a closing socket left by a stopped server must not keep the process alive.
-exitCommand();
+exitCommand(Number(process.exitCode ?? 0));

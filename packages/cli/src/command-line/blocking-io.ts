@@ -1,5 +1,6 @@
 /** Synchronous I/O on the standard streams, which may be pipes in non-blocking mode. */
 import { writeSync } from "node:fs";
+import { exitCommand } from "@quorate/server/process-exit";
 import { CommandError, EXIT } from "./command-tree.ts";
 
 /**
@@ -15,7 +16,7 @@ export function writeAll(descriptor: number, bytes: Uint8Array, outlivesReader =
       const { code } = error as NodeJS.ErrnoException;
       if (descriptor === 2 && code !== "EAGAIN") return;
       if (code === "EPIPE" && outlivesReader) return;
-      if (code === "EPIPE") process.exit(0);
+      if (code === "EPIPE") exitCommand(0);
       // EAGAIN means that the pipe is full because its reader is slow: wait and retry.
       if (code !== "EAGAIN") {
         throw new CommandError(EXIT.error, `the output cannot be written: ${(error as Error).message}`);

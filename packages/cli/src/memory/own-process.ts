@@ -1,4 +1,5 @@
 /** The real process for memory-watch.ts. Modules are loaded on first use, because most commands never need them. */
+import { exitCommand } from "@quorate/server/process-exit";
 import { writeAll } from "../command-line/blocking-io.ts";
 import { EXIT } from "../command-line/command-tree.ts";
 import { residentBytes, sharesLimitWithMember } from "./container.ts";
@@ -31,7 +32,7 @@ function ownProcess(): WatchedProcess {
     monotonicMs: () => performance.now(),
     sleep: (delayMs) => new Promise((resolve) => setTimeout(resolve, delayMs).unref()),
     printError: (text) => writeAll(2, Buffer.from(text)),
-    exitWithError: () => process.exit(EXIT.error),
+    exitWithError: () => exitCommand(EXIT.error),
   };
 }
 

@@ -21,7 +21,7 @@ import { ZapLog } from "../log/zap-log.ts";
 import { conserveAddressSpace } from "../system/address-space.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { paceGarbageCollection, V8Heap } from "../system/garbage-collection.ts";
-import { exitProcess, restoreBlockingPipes } from "../system/process-exit.ts";
+import { exitProcess } from "../system/process-exit.ts";
 import { hardenProcess } from "../system/process-hardening.ts";
 import { usableMemoryBytes } from "../system/process-stats.ts";
 import { ServiceManager } from "../system/systemd-notify.ts";
@@ -272,7 +272,6 @@ class ProcessLifecycle implements ServerListener {
   #exitBySignal(signal: StopSignal): void {
     if (process.pid === 1) return this.#options.exit(0);
     removeUnpackedScripts();
-    restoreBlockingPipes();
     process.removeAllListeners(signal);
     process.kill(process.pid, signal);
   }

@@ -5,20 +5,24 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 
-function exitAfter(statements: string, nodeOptions: readonly string[] = []) {
-  const program = `
+function programThatExitsAfter(statements: string): string {
+  return `
     import { open, writeSync } from "node:fs";
     import { exitProcess } from ${JSON.stringify(import.meta.resolve("./process-exit.ts"))};
     process.on("exit", (code) => writeSync(1, "listener of " + code));
     ${statements}
     exitProcess(3);
   `;
-  const args = [...nodeOptions, "--input-type=module", "-e", program];
+}
+
+function exitAfter(statements: string, nodeOptions: readonly string[] = []) {
+  const args = [...nodeOptions, "--input-type=module", "-e", programThatExitsAfter(statements)];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8", timeout: 60_000 });
   return { status, stdout, stderr };
 }
 
 const withoutProc = process.platform !== "linux" && "it needs /proc";
+const withoutScript = () => spawnSync("script", ["--version"]).status !== 0 && "script is not installed";
 const EXITED = { status: 3, stdout: "listener of 3", stderr: "" };
 
 test("the process exits after its listeners, although a thread of Node's pool hangs", (t) => {
@@ -32,17 +36,22 @@ test("the process exits after its listeners, although a thread of Node's pool ha
   assert.deepEqual(exitAfter(`open(${JSON.stringify(fifo)}, "r", () => {});`), EXITED);
 });
 
-test("the next command of a script finds their shared pipe in blocking mode", { skip: withoutProc }, () => {
-  const program = `
-    import { exitProcess } from ${JSON.stringify(import.meta.resolve("./process-exit.ts"))};
-    process.stdout.write("");
-    exitProcess(0);
-  `;
-  const script = '{ "$0" --input-type=module -e "$1"; cat /proc/self/fdinfo/1; } | cat';
-  const printed = execFileSync("sh", ["-c", script, process.execPath, program], { encoding: "utf8" });
+test("the next command of a script finds their shared pipes in blocking mode", { skip: withoutProc }, () => {
+  const program = programThatExitsAfter("process.stdin; process.stdout; process.stderr;");
+  const script = '"$0" --input-type=module -e "$1"; cat /proc/self/fdinfo/[012]';
+  const printed = execFileSync("sh", ["-c", script, process.execPath, program], { encoding: "utf8", stdio: "pipe" });
 
-  const flags = Number.parseInt(/^flags:\s+(\d+)/m.exec(printed)![1]!, 8);
-  assert.equal(flags & constants.O_NONBLOCK, 0);
+  const flags = [...printed.matchAll(/^flags:\s+(\d+)/gm)].map(([, octal]) => Number.parseInt(octal!, 8));
+  const nonBlocking = flags.map((each) => each & constants.O_NONBLOCK);
+  assert.deepEqual(nonBlocking, [0, 0, 0]);
+});
+
+test("the next command finds their terminal out of raw mode", { skip: withoutProc || withoutScript() }, () => {
+  const env = { ...process.env, SHELL: "/bin/sh", PROGRAM: programThatExitsAfter("process.stdin.setRawMode(true);") };
+  const commands = `"${process.execPath}" --input-type=module -e "$PROGRAM"; stty -a`;
+  const printed = execFileSync("script", ["-qc", commands, "/dev/null"], { encoding: "utf8", env });
+
+  assert.match(printed, /^listener of 3.* icanon .* echo /s);
 });
 
 test("the process also exits on a Node without node:ffi", () => {

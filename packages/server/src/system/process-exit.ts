@@ -20,27 +20,12 @@ export function exitProcess(code: number): never {
   process.exit(code);
 }
 
-/** Exits with `process.exitCode`. A command needs Node's own exit for the compile cache, unless that would hang. */
-export function exitCommand(): never {
+/** Exits a command. It needs Node's own exit for the compile cache, unless that would wait for a lookup. */
+export function exitCommand(code: number): never {
   const isLookingUp = process.getActiveResourcesInfo().includes("GetAddrInfoReqWrap");
-  if (isLookingUp) exitProcess(Number(process.exitCode ?? 0));
+  if (isLookingUp) exitProcess(code);
 
-  process.exit();
-}
-
-/**
- * Node makes the pipes of its standard streams non-blocking, for all processes that share them, and undoes that only
- * in its own exit. The next command of a script would then fail on a full pipe. Call before any other exit.
- */
-export function restoreBlockingPipes(): void {
-  for (const name of ["stdin", "stdout", "stderr"] as const) {
-    try {
-      const { _handle: handle } = process[name] as { _handle?: { setBlocking?(isBlocking: boolean): void } };
-      handle?.setBlocking?.(true);
-    } catch {
-      // The descriptor is closed, or of a kind that Node cannot open.
-    }
-  }
+  process.exit(code);
 }
 
 /** Does not use libc.ts, which cannot be loaded synchronously. */
@@ -49,9 +34,25 @@ function callLibcExit(code: number): void {
     const { dlopen } = process.getBuiltinModule("node:ffi");
     const { functions } = dlopen(null, { _exit: { arguments: ["int32"], return: "void" } });
 
-    restoreBlockingPipes();
-    functions._exit(code);
+    try {
+      resetStandardStreams();
+    } finally {
+      functions._exit(code);
+    }
   } catch {
     // This build of Node lacks the module, or an option forbids it. Node then exits in its own way.
+  }
+}
+
+/**
+ * Does what Node's own exit would do for the processes that share a terminal or a pipe with this one. Node makes pipes
+ * non-blocking, so the next command of a script would fail on a full one. The earlier mode is taken to be blocking.
+ */
+function resetStandardStreams(): void {
+  if (process.stdin.isRaw) process.stdin.setRawMode(false);
+
+  for (const stream of [process.stdin, process.stdout, process.stderr]) {
+    const { _handle: handle } = stream as { _handle?: { setBlocking?(isBlocking: boolean): void } };
+    handle?.setBlocking?.(true);
   }
 }

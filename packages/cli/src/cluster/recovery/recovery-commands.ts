@@ -1,5 +1,6 @@
 import { writeSync } from "node:fs";
 import { lacksSpace, nullOnError } from "@quorate/platform";
+import { exitCommand } from "@quorate/server/process-exit";
 import { ownMemoryWatch } from "../../memory/own-process.ts";
 import { CONFIRMATION_OPTIONS, CommandFailure, throwAsFailure } from "../confirmation-prompt.ts";
 import { adviceAfterRefusal } from "../kubeadm/kubeadm-advice.ts";
@@ -88,7 +89,7 @@ async function run(values: OptionValues, names: readonly string[], isRescue: boo
   // This command writes the recovered data into the running member's directory, for the member to pick up. If a signal
   // interrupts the command, withdraw that data, so that the recovery cannot take effect unexpectedly later.
   process.once("exit", () => closeAtExit(context.recoveryTarget));
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.once(signal, () => process.exit(1));
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.once(signal, () => exitCommand(1));
 
   try {
     await memory.measure();
