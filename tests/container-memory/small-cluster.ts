@@ -11,6 +11,8 @@ import {
   type Init,
   MoveLeaderRequest,
   MoveLeaderResponse,
+  RangeRequest,
+  RangeResponse,
   StatusRequest,
   StatusResponse,
   TxnRequest,
@@ -20,7 +22,7 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import { MemoryCgroup } from "../harness/memory-cgroup.ts";
-import { freePorts, MAIN, NODE, ServerProcess } from "../harness/processes.ts";
+import { freePorts, MAIN, NODE, ServerProcess, until } from "../harness/processes.ts";
 import { Calls } from "../harness/rpc.ts";
 
 export const SHORT_RAFT_LOG = "--snapshot-catchup-entries=10";
@@ -171,7 +173,15 @@ export async function smallCluster(
     },
 
     async assertEmptyAndAlive() {
-      for (const { ports } of starts) assert.equal(await connect(ports.client).get(keyOf(writtenCount - 1)), undefined);
+      const members = starts.map(({ ports }) => connect(ports.client));
+      await untilAllHaveApplied(members);
+
+      // A member that has lagged may be unfit for a while, and then serves only serializable reads.
+      const request = { ...ALL_KEYS, countOnly: true, serializable: true };
+      for (const member of members) {
+        const { count } = await member.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request);
+        assert.equal(count, 0);
+      }
 
       assertNoneKilled();
     },
@@ -191,12 +201,23 @@ export function watchOutcome(calls: Calls, options: Init<WatchCreateRequest>): P
   });
 }
 
+function statusOf(calls: Calls): Promise<StatusResponse> {
+  return calls.unary("etcdserverpb.Maintenance/Status", StatusRequest, StatusResponse, {});
+}
+
+/** Waits until each member has applied what any of them has applied now. */
+async function untilAllHaveApplied(members: readonly Calls[]): Promise<void> {
+  const appliedIndexes = async () => (await Promise.all(members.map(statusOf))).map((each) => each.raftAppliedIndex);
+
+  const lastIndex = Math.max(...(await appliedIndexes()));
+  await until("all members have caught up", async () => Math.min(...(await appliedIndexes())) >= lastIndex);
+}
+
 /**
  * Makes the leader lack the entries so far, and compacts at `revision`. A leader keeps entries for a member that it has
  * heard lately, so its follower takes over.
  */
 async function discardEntries(members: readonly [Calls, Calls], revision: number): Promise<void> {
-  const statusOf = (calls: Calls) => calls.unary("etcdserverpb.Maintenance/Status", StatusRequest, StatusResponse, {});
   // Unlike a put, a delete also gets into a full store.
   const absent = { key: Buffer.from("absent") };
   for (let i = 0; i < 50; i++)
