@@ -1,5 +1,5 @@
 /**
- * Notices that a plan of `undelete` would bring back the objects of a release that Helm no longer upgrades.
+ * These checks make a plan incomplete if it brings back an uninstalled Helm release, which Helm refuses to upgrade.
  *
  * Helm records each version of a release in a Secret or ConfigMap. `helm uninstall` marks the last record, deletes the
  * objects, and then deletes the records, unless it has --keep-history.

@@ -20,7 +20,7 @@ export function exitProcess(code: number): never {
   process.exit(code);
 }
 
-/** Exits a command. It needs Node's own exit for the compile cache, unless that would wait for a lookup. */
+/** Exits a command by `process.exit`, which saves the compile cache, or by {@link exitProcess} during a DNS lookup. */
 export function exitCommand(code: number): never {
   const isLookingUp = process.getActiveResourcesInfo().includes("GetAddrInfoReqWrap");
   if (isLookingUp) exitProcess(code);
@@ -28,7 +28,7 @@ export function exitCommand(code: number): never {
   process.exit(code);
 }
 
-/** Does not use libc.ts, which cannot be loaded synchronously. */
+/** Calls `_exit` through node:ffi, because libc.ts cannot be loaded synchronously. Returns if Node has no FFI. */
 function callLibcExit(code: number): void {
   try {
     const { dlopen } = process.getBuiltinModule("node:ffi");
