@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import type { TestContext } from "node:test";
 import { promisify } from "node:util";
+import { UNFIT_REFUSAL } from "@quorate/api";
 import {
   CompactionRequest,
   CompactionResponse,
@@ -22,7 +23,7 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import { MemoryCgroup } from "../harness/memory-cgroup.ts";
-import { freePorts, MAIN, NODE, ServerProcess, until } from "../harness/processes.ts";
+import { freePorts, MAIN, NODE, repeatWhile, ServerProcess, until } from "../harness/processes.ts";
 import { Calls } from "../harness/rpc.ts";
 
 export const SHORT_RAFT_LOG = "--snapshot-catchup-entries=10";
@@ -57,7 +58,7 @@ export interface SmallCluster {
   /** Runs `quorate space free`, and asserts that writes work afterwards. */
   freeSpace(what: string): Promise<void>;
   assertNoneKilled(): void;
-  /** Asserts that each member has deleted the keys, and that the kernel has killed none. */
+  /** Asserts that each member has deleted the keys and serves linearizable reads, and that the kernel has killed none. */
   assertEmptyAndAlive(): Promise<void>;
 }
 
@@ -176,12 +177,7 @@ export async function smallCluster(
       const members = starts.map(({ ports }) => connect(ports.client));
       await untilAllHaveApplied(members);
 
-      // A member that has lagged may be unfit for a while, and then serves only serializable reads.
-      const request = { ...ALL_KEYS, countOnly: true, serializable: true };
-      for (const member of members) {
-        const { count } = await member.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request);
-        assert.equal(count, 0);
-      }
+      for (const member of members) assert.equal(await keyCountOnceFit(member), 0);
 
       assertNoneKilled();
     },
@@ -211,6 +207,16 @@ async function untilAllHaveApplied(members: readonly Calls[]): Promise<void> {
 
   const lastIndex = Math.max(...(await appliedIndexes()));
   await until("all members have caught up", async () => Math.min(...(await appliedIndexes())) >= lastIndex);
+}
+
+/** Counts the keys under big/ by a linearizable read. A member that has lagged may be unfit for a while. */
+async function keyCountOnceFit(member: Calls): Promise<number> {
+  const request = { ...ALL_KEYS, countOnly: true };
+  const read = () => member.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request);
+  const isUnfit = (error: Error): boolean => error.message.includes(UNFIT_REFUSAL);
+
+  const { count } = await repeatWhile(isUnfit, "the member is fit", read);
+  return count;
 }
 
 /**
