@@ -92,7 +92,7 @@ class Writer {
   }
 }
 
-describe("a witness on NFS", { skip, timeout: Number.POSITIVE_INFINITY }, () => {
+describe("a witness on NFS", { skip }, () => {
   let site: NfsSite;
   const writers = new Map<NfsMember, Writer>();
   const writerAt = (member: NfsMember): Writer => writers.get(member)!;
