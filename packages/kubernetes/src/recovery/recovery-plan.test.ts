@@ -548,10 +548,41 @@ describe("Helm's record of a release", () => {
       const purged = storeWith({ 1: "uninstalled" }).remove(recordOf(1));
       const interrupted = storeWith({ 1: "uninstalling" });
 
-      for (const store of [kept, purged, interrupted]) {
-        assert.equal(store.plan().isComplete, false);
-        assert.match(store.plan().said, /Helm has uninstalled this release/);
+      for (const store of [kept, purged, interrupted]) assert.equal(store.plan().isComplete, false);
+      for (const store of [kept, purged]) assert.match(store.plan().said, /Helm has uninstalled this release/);
+      assert.match(interrupted.plan().said, /Helm had begun to uninstall this release/);
+    });
+
+    it(`in ${resource} does not count if a rollback has repaired an interrupted uninstall`, () => {
+      const store = storeWith({ 1: "uninstalling", 2: "deployed" });
+      const beforeDeletion = store.revision;
+      store.remove(recordOf(1), recordOf(2));
+
+      for (const plan of [store.plan(), store.revert(beforeDeletion)]) {
+        assert.ok(plan.paths.includes(recordOf(1)));
+        assert.equal(plan.isComplete, true, plan.said);
       }
+    });
+
+    it(`in ${resource} makes the plan incomplete if it would hide a release that was installed again`, () => {
+      for (const [old, status] of [
+        ["uninstalling", "deployed"],
+        ["uninstalled", "deployed"],
+        ["uninstalled", "failed"],
+      ]) {
+        const store = storeWith({ 1: "superseded", 2: old! }, null).remove(recordOf(1), recordOf(2));
+        store.put(recordOf(1), {}, { uid: "new", labels: { owner: "helm", status } });
+
+        assert.equal(store.plan().isComplete, false);
+        assert.match(store.plan().said, /the release was installed again/);
+      }
+    });
+
+    it(`in ${resource} comes back without the objects, as --keep-history had left it`, () => {
+      const plan = storeWith({ 1: "uninstalled" }, null).remove(recordOf(1)).plan();
+
+      assert.ok(plan.paths.includes(recordOf(1)));
+      assert.equal(plan.isComplete, true);
     });
 
     it(`in ${resource} does not count after a reinstall, for other objects, or outside the selection`, () => {

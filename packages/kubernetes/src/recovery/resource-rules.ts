@@ -4,7 +4,6 @@
  */
 import { inlineOf } from "../decoding/yaml.ts";
 import type { Deletion } from "./deletion-history.ts";
-import { problemOfDeletedRecord } from "./helm-releases.ts";
 import { type ApiObject, isBeingDeleted, remove } from "./object-fields.ts";
 import {
   CLAIMS,
@@ -88,7 +87,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   [VOLUMES, { isPrerequisite: true, leaveOut: isReclaimed, prepare: prepareVolume }],
   // A claim precedes its StatefulSet, which would otherwise make an empty one of the same name.
   [CLAIMS, { holdsData: true, isPrerequisite: true, prepare: prepareClaim, resume: resumeClaim }],
-  ["configmaps", { leaveOut: (_, { place }) => isRootCertificate(place) && MADE_AGAIN, prepare: checkHelmRecord }],
+  ["configmaps", { leaveOut: (_, { place }) => isRootCertificate(place) && MADE_AGAIN }],
   [SERVICES, { prepare: prepareService }],
   [ENDPOINTS, { leaveOut: followsSelector }],
   [
@@ -96,7 +95,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
     { isPlaceholder: isPlainDefaultAccount, leaveOut: (account) => isPlainDefaultAccount(account) && MADE_AGAIN },
   ],
   // The token controller deletes a token whose account is missing.
-  ["secrets", { holdsData: true, isPrerequisite: true, prepare: prepareSecret, resume: noteOtherData }],
+  ["secrets", { holdsData: true, isPrerequisite: true, prepare: prepareToken, resume: noteOtherData }],
   // The API server lets only some users bind a role that does not exist.
   ["clusterroles", {}],
   ["roles", {}],
@@ -281,18 +280,11 @@ export function isToken({ type }: ApiObject): boolean {
   return type === "kubernetes.io/service-account-token";
 }
 
-function prepareSecret(secret: ApiObject, context: Context): void {
-  if (isToken(secret)) prepareToken(secret, context);
-  checkHelmRecord(secret, context);
-}
-
-function checkHelmRecord(object: ApiObject, { lack }: Context): void {
-  const problem = problemOfDeletedRecord(object);
-  if (problem !== null) lack(problem);
-}
-
 /** A token names the UIDs of its account and its Secret. The token controller fills an empty Secret with a new one. */
-function prepareToken({ metadata, data }: ApiObject, { note }: Context): void {
+function prepareToken(secret: ApiObject, { note }: Context): void {
+  if (!isToken(secret)) return;
+
+  const { metadata, data } = secret;
   remove(data, ...TOKEN_DATA);
   remove(metadata.annotations, TOKEN_ACCOUNT_UID);
   remove(metadata.labels, ...TOKEN_USE_LABELS);
