@@ -1,14 +1,15 @@
 /**
- * Makes a plan incomplete if it brings back an uninstalled Helm release, which Helm refuses to upgrade.
+ * Keeps a plan from leaving a Helm release that Helm refuses to upgrade, or takes for another than the one that runs.
  *
  * Helm records each version of a release in a Secret or ConfigMap. `helm uninstall` marks the last record, deletes the
  * objects, and then deletes the records, unless it has --keep-history. The last record gives the release's status.
  */
-import type { DeletionHistory } from "./deletion-history.ts";
 import type { ApiObject } from "./object-fields.ts";
 import type { Plan } from "./plan.ts";
-import type { Selection } from "./selection.ts";
 import { type Place, placeOf } from "./storage-keys.ts";
+
+/** Returns the wanted objects among the selected ones, by path. */
+type ReadObjects = (isWanted: (place: Place) => boolean) => ReadonlyMap<string, ApiObject>;
 
 interface ReleaseRecord {
   readonly place: Place;
@@ -16,49 +17,102 @@ interface ReleaseRecord {
   readonly release: string;
   readonly version: number;
   readonly status: string | undefined;
-  /** True if the plan creates the record, and false if it exists now. */
-  readonly isCreated: boolean;
+}
+
+/** A release of which a plan creates an object, or writes a record. */
+interface Release {
+  readonly doObjectsReturn: boolean;
+  /** The records that the plan writes. */
+  readonly written: readonly ReleaseRecord[];
+  /** The records that were read from the store. */
+  readonly stored: readonly ReleaseRecord[];
 }
 
 const RECORD_NAME = /^sh\.helm\.release\.v1\.(?<name>.+)\.v(?<version>\d+)$/;
 const PAST_STATUSES: ReadonlySet<string | undefined> = new Set(["superseded", "uninstalling", "uninstalled"]);
-const ADVICE = 'and will not upgrade it. "quorate revert" undoes an uninstall';
-const HIDES_REINSTALL =
-  "the release was installed again, and this old record would mark it as uninstalled. Select a later period, or fewer objects";
 
-/** Checks each release of which the plan creates an object or a record. Only the selected records count. */
-export function checkReleases(plan: Plan, selection: Selection, history: DeletionHistory): void {
-  const creations = plan.steps.filter((step) => step.action === "create");
-  const withReturningObjects = new Set(creations.flatMap(({ object }) => releaseOf(object) ?? []));
-  const created = creations.flatMap(({ place, object }) => recordOf(place, object, true) ?? []);
+const INSTALLED_AGAIN = "they are old records of a Helm release that was installed again";
+const REVERT_ADVICE = '"quorate revert" undoes an uninstall, with a --to before it began';
 
-  const releases = new Set([...withReturningObjects, ...created.map(({ release }) => release)]);
-  if (releases.size === 0) return;
-
-  const present = history.present((place) => selection.has(place) && releases.has(parseName(place)?.release ?? ""));
-  const kept = [...present].flatMap(([path, object]) => recordOf(placeOf(path), object, false) ?? []);
-
-  for (const [release, records] of Map.groupBy([...kept, ...created], (record) => record.release)) {
-    const last = records.reduce((a, b) => (b.version > a.version ? b : a));
-    const isInstalled = records.some(({ isCreated, status }) => !isCreated && !PAST_STATUSES.has(status));
-
-    const problem = problemOf(last, { isInstalled, doObjectsReturn: withReturningObjects.has(release) });
-    if (problem !== null) plan.lack(last.place, problem);
+/**
+ * For `undelete`. Leaves out the old records of a release that was installed again, and makes the plan incomplete if it
+ * brings back an uninstalled release.
+ */
+export function checkRecoveredReleases(plan: Plan, readPresent: ReadObjects): void {
+  for (const release of releasesOf(plan, readPresent)) {
+    if (isInstalledAgain(release)) leaveOut(plan, release.written);
+    else checkUninstall(plan, release);
   }
 }
 
-/** Returns what is wrong with a release that has this last record after the plan, or null. */
-function problemOf(last: ReleaseRecord, release: { isInstalled: boolean; doObjectsReturn: boolean }): string | null {
-  const isUninstalling = last.status === "uninstalling";
-  if (!isUninstalling && last.status !== "uninstalled") return null;
+/** For `revert`. Makes the plan incomplete if it goes back to a moment within an uninstall. */
+export function checkRevertedReleases(plan: Plan, readPast: ReadObjects): void {
+  for (const { stored } of releasesOf(plan, readPast)) {
+    const last = lastOf(stored);
+    if (last?.status !== "uninstalling") continue;
 
-  if (last.isCreated && release.isInstalled) return HIDES_REINSTALL;
+    plan.lack(
+      last.place,
+      "by then Helm had begun to uninstall this release, and will not upgrade it. Give an earlier --to",
+    );
+  }
+}
 
-  // A record without objects is what --keep-history leaves, so it may come back as it was.
-  const isHarmful = release.doObjectsReturn || (last.isCreated && isUninstalling);
-  if (!isHarmful) return null;
+/** True if the records of one installation exist, and those of an earlier one would take their place. */
+function isInstalledAgain({ written, stored }: Release): boolean {
+  const isDeployed = ({ status }: ReleaseRecord): boolean => status === "deployed";
+  if (written.some(isDeployed) && stored.some(isDeployed)) return true;
 
-  return `Helm ${isUninstalling ? "had begun to uninstall" : "has uninstalled"} this release, ${ADVICE}`;
+  const isInstalled = stored.some(({ status }) => !PAST_STATUSES.has(status));
+  return isInstalled && isUninstall(lastOf(written));
+}
+
+function leaveOut(plan: Plan, records: readonly ReleaseRecord[]): void {
+  const paths = new Set(records.map(({ place }) => place.path));
+  plan.steps = plan.steps.filter(({ place }) => !paths.has(place.path));
+
+  for (const { place } of records) plan.leaveOut(place, INSTALLED_AGAIN);
+}
+
+function checkUninstall(plan: Plan, { doObjectsReturn, written, stored }: Release): void {
+  const last = lastOf([...stored, ...written]);
+  if (last === undefined || !isUninstall(last)) return;
+
+  // A finished uninstall's record without the objects is what --keep-history leaves, so it may come back as it was.
+  const isUnfinished = last.status === "uninstalling";
+  const isHarmful = doObjectsReturn || (isUnfinished && written.includes(last));
+  if (!isHarmful) return;
+
+  const deed = isUnfinished ? "had begun to uninstall" : "has uninstalled";
+  plan.lack(last.place, `Helm ${deed} this release, and will not upgrade it. ${REVERT_ADVICE}`);
+}
+
+function releasesOf(plan: Plan, read: ReadObjects): Release[] {
+  const creations = plan.steps.filter((step) => step.action === "create");
+  const returning = new Set(creations.flatMap(({ object }) => releaseOf(object) ?? []));
+  const written = plan.steps.flatMap((step) => ("object" in step ? (recordOf(step.place, step.object) ?? []) : []));
+
+  const names = new Set([...returning, ...written.map(({ release }) => release)]);
+  if (names.size === 0) return [];
+
+  const objects = read((place) => names.has(parseName(place)?.release ?? ""));
+  const stored = [...objects].flatMap(([path, object]) => recordOf(placeOf(path), object) ?? []);
+
+  const writtenByName = Map.groupBy(written, ({ release }) => release);
+  const storedByName = Map.groupBy(stored, ({ release }) => release);
+  return [...names].map((name) => ({
+    doObjectsReturn: returning.has(name),
+    written: writtenByName.get(name) ?? [],
+    stored: storedByName.get(name) ?? [],
+  }));
+}
+
+function lastOf(records: readonly ReleaseRecord[]): ReleaseRecord | undefined {
+  return records.toSorted((a, b) => a.version - b.version).at(-1);
+}
+
+function isUninstall(record: ReleaseRecord | undefined): boolean {
+  return record?.status === "uninstalling" || record?.status === "uninstalled";
 }
 
 /** Returns the release whose uninstall deletes the object, as NAMESPACE/NAME, or null. */
@@ -71,11 +125,11 @@ function releaseOf({ metadata: { annotations } }: ApiObject): string | null {
 }
 
 /** Returns null unless the object is a record. */
-function recordOf(place: Place, { metadata: { labels } }: ApiObject, isCreated: boolean): ReleaseRecord | null {
+function recordOf(place: Place, { metadata: { labels } }: ApiObject): ReleaseRecord | null {
   const name = parseName(place);
   if (name === null || labels?.owner !== "helm") return null;
 
-  return { place, ...name, status: labels.status, isCreated };
+  return { place, ...name, status: labels.status };
 }
 
 /** Returns null unless the place is named like a record. */

@@ -564,17 +564,51 @@ describe("Helm's record of a release", () => {
       }
     });
 
-    it(`in ${resource} makes the plan incomplete if it would hide a release that was installed again`, () => {
+    it(`in ${resource} is left out if the release was installed again`, () => {
       for (const [old, status] of [
         ["uninstalling", "deployed"],
         ["uninstalled", "deployed"],
         ["uninstalled", "failed"],
+        ["deployed", "deployed"],
       ]) {
-        const store = storeWith({ 1: "superseded", 2: old! }, null).remove(recordOf(1), recordOf(2));
+        const store = storeWith({ 1: "superseded", 2: "superseded", 3: old! });
+        store.remove(recordOf(1), recordOf(2), recordOf(3));
         store.put(recordOf(1), {}, { uid: "new", labels: { owner: "helm", status } });
 
-        assert.equal(store.plan().isComplete, false);
-        assert.match(store.plan().said, /the release was installed again/);
+        const plan = store.plan();
+        assert.deepEqual(plan.paths, ["deployments/shop/web"]);
+        assert.match(plan.why(recordOf(3))!, /installed again/);
+        assert.equal(plan.isComplete, true);
+      }
+    });
+
+    it(`in ${resource} comes back beside the other records of its own installation`, () => {
+      for (const statuses of [
+        { 1: "superseded", 2: "deployed" },
+        { 1: "failed", 2: "deployed" },
+        { 1: "deployed", 2: "failed" },
+      ]) {
+        assert.ok(storeWith(statuses).remove(recordOf(2)).plan().paths.includes(recordOf(2)));
+      }
+    });
+
+    it(`in ${resource} makes a revert to a moment within an uninstall incomplete`, () => {
+      const labelled = (status: string) => ({ uid: "record", labels: { owner: "helm", status } });
+      const endings = [
+        (store: Store) => store,
+        (store: Store) => store.put(recordOf(1), {}, labelled("uninstalled")),
+        (store: Store) => store.remove(recordOf(1)),
+      ];
+
+      for (const end of endings) {
+        const store = new Store().put("deployments/shop/web", {}, { annotations: OF_WEB });
+        const before = store.put(recordOf(1), {}, labelled("deployed")).revision;
+        const within = store.put(recordOf(1), {}, labelled("uninstalling")).revision;
+        end(store.remove("deployments/shop/web"));
+
+        assert.equal(store.revert(before).isComplete, true);
+        assert.equal(store.revert(within).isComplete, false);
+        assert.match(store.revert(within).said, /Give an earlier --to/);
       }
     });
 

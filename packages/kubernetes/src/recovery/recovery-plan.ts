@@ -16,7 +16,7 @@ import {
   isDuring,
   type Version,
 } from "./deletion-history.ts";
-import { checkReleases } from "./helm-releases.ts";
+import { checkRecoveredReleases } from "./helm-releases.ts";
 import { awaitsManagers } from "./managed-fields.ts";
 import {
   type ApiObject,
@@ -64,11 +64,11 @@ export function planRecovery(selection: Selection, versions: Iterable<Version>, 
   const plan = new Plan();
   const history = new DeletionHistory(selection.root, versions, decode);
   new Planner(selection, history, plan).run();
-  checkReleases(plan, selection, history);
+  checkRecoveredReleases(plan, (isWanted) => history.present((place) => selection.has(place) && isWanted(place)));
   return plan;
 }
 
-/** Like {@link planRecovery}, but adds to the plan of a revert, which itself takes Helm's records back. */
+/** Like {@link planRecovery}, but adds to the plan of a revert, which has its own check of Helm's records. */
 export function addRecovery(selection: Selection, versions: Iterable<Version>, decode: Decode, plan: Plan): void {
   new Planner(selection, new DeletionHistory(selection.root, versions, decode), plan).run();
 }

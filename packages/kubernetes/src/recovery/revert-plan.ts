@@ -11,6 +11,7 @@
  */
 import { inlineOf } from "../decoding/yaml.ts";
 import type { Decode, Version } from "./deletion-history.ts";
+import { checkRevertedReleases } from "./helm-releases.ts";
 import { awaitsManagers, haveSameManagers } from "./managed-fields.ts";
 import { type ApiObject, contentOf, isBeingDeleted, isEphemeral, objectOf } from "./object-fields.ts";
 import { type DeleteStep, obstacleTo, Plan, type Step } from "./plan.ts";
@@ -130,6 +131,7 @@ class RevertPlanner {
     addRecovery(this.#selection, { [Symbol.iterator]: () => this.#asDeletions() }, this.#decode, plan);
     for (const step of plan.steps) noteDefinition(step, plan);
     this.#requireLastPolicies(plan);
+    checkRevertedReleases(plan, (isWanted) => this.#pastObjects(isWanted));
     if (this.#isNamedObjectLeftOut(plan)) plan.isComplete = false;
 
     plan.steps = this.#orderedSteps(plan);
@@ -144,6 +146,18 @@ class RevertPlanner {
     for (const { place, claim } of this.#lostVolumes) {
       if (this.#selection.has(place) || created.has(claim)) plan.lack(place, UNKNOWN_POLICY);
     }
+  }
+
+  /** Returns the wanted objects that are selected, as they were at the moment, by path. */
+  #pastObjects(isWanted: (place: Place) => boolean): Map<string, ApiObject> {
+    const objects = new Map<string, ApiObject>();
+    for (const { place, past } of this.#pairs()) {
+      if (past === undefined || !this.#selection.has(place) || !isWanted(place)) continue;
+
+      const object = this.#objectOf(past);
+      if (object !== undefined) objects.set(place.path, object);
+    }
+    return objects;
   }
 
   /** A namespace's revert does its job without some objects. That of one object does not. */
