@@ -29,19 +29,21 @@ interface Release {
 }
 
 const RECORD_NAME = /^sh\.helm\.release\.v1\.(?<name>.+)\.v(?<version>\d+)$/;
-const PAST_STATUSES: ReadonlySet<string | undefined> = new Set(["superseded", "uninstalling", "uninstalled"]);
 
-const INSTALLED_AGAIN = "they are old records of a Helm release that was installed again";
+const WOULD_HIDE = "they are Helm's records, and would hide the release that is deployed now";
 const REVERT_ADVICE = '"quorate revert" undoes an uninstall, with a --to before it began';
 
 /**
- * For `undelete`. Leaves out the old records of a release that was installed again, and makes the plan incomplete if it
- * brings back an uninstalled release.
+ * For `undelete`. Leaves out the records that would hide a deployed release, and makes the plan incomplete if it brings
+ * back an uninstalled one.
  */
 export function checkRecoveredReleases(plan: Plan, readPresent: ReadObjects): void {
   for (const release of releasesOf(plan, readPresent)) {
-    if (isInstalledAgain(release)) leaveOut(plan, release.written);
-    else checkUninstall(plan, release);
+    const hiding = hidingRecordsOf(release);
+    if (hiding.length > 0) leaveOut(plan, hiding);
+
+    const written = release.written.filter((record) => !hiding.includes(record));
+    checkUninstall(plan, { ...release, written });
   }
 }
 
@@ -58,25 +60,28 @@ export function checkRevertedReleases(plan: Plan, readPast: ReadObjects): void {
   }
 }
 
-/** True if the records of one installation exist, and those of an earlier one would take their place. */
-function isInstalledAgain({ written, stored }: Release): boolean {
-  const isDeployed = ({ status }: ReleaseRecord): boolean => status === "deployed";
-  if (written.some(isDeployed) && stored.some(isDeployed)) return true;
+/**
+ * Returns the written records that would follow those of a deployed release. They are of an earlier installation, or of
+ * an operation that never succeeded, so no rollback needs them.
+ */
+function hidingRecordsOf({ written, stored }: Release): ReleaseRecord[] {
+  const isDeployed = stored.some(({ status }) => status === "deployed");
+  if (!isDeployed) return [];
 
-  const isInstalled = stored.some(({ status }) => !PAST_STATUSES.has(status));
-  return isInstalled && isUninstall(lastOf(written));
+  const lastVersion = lastOf(stored)!.version;
+  return written.filter(({ version }) => version > lastVersion);
 }
 
 function leaveOut(plan: Plan, records: readonly ReleaseRecord[]): void {
   const paths = new Set(records.map(({ place }) => place.path));
   plan.steps = plan.steps.filter(({ place }) => !paths.has(place.path));
 
-  for (const { place } of records) plan.leaveOut(place, INSTALLED_AGAIN);
+  for (const { place } of records) plan.leaveOut(place, WOULD_HIDE);
 }
 
 function checkUninstall(plan: Plan, { doObjectsReturn, written, stored }: Release): void {
   const last = lastOf([...stored, ...written]);
-  if (last === undefined || !isUninstall(last)) return;
+  if (last?.status !== "uninstalling" && last?.status !== "uninstalled") return;
 
   // A finished uninstall's record without the objects is what --keep-history leaves, so it may come back as it was.
   const isUnfinished = last.status === "uninstalling";
@@ -109,10 +114,6 @@ function releasesOf(plan: Plan, read: ReadObjects): Release[] {
 
 function lastOf(records: readonly ReleaseRecord[]): ReleaseRecord | undefined {
   return records.toSorted((a, b) => a.version - b.version).at(-1);
-}
-
-function isUninstall(record: ReleaseRecord | undefined): boolean {
-  return record?.status === "uninstalling" || record?.status === "uninstalled";
 }
 
 /** Returns the release whose uninstall deletes the object, as NAMESPACE/NAME, or null. */

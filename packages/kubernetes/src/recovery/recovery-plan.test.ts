@@ -565,28 +565,29 @@ describe("Helm's record of a release", () => {
     });
 
     it(`in ${resource} is left out if the release was installed again`, () => {
-      for (const [old, status] of [
-        ["uninstalling", "deployed"],
-        ["uninstalled", "deployed"],
-        ["uninstalled", "failed"],
-        ["deployed", "deployed"],
+      for (const old of [
+        { 1: "superseded", 2: "superseded", 3: "uninstalling" },
+        { 1: "superseded", 2: "superseded", 3: "uninstalled" },
+        { 1: "superseded", 2: "superseded", 3: "deployed" },
+        { 1: "deployed", 2: "failed", 3: "pending-upgrade" },
       ]) {
-        const store = storeWith({ 1: "superseded", 2: "superseded", 3: old! });
-        store.remove(recordOf(1), recordOf(2), recordOf(3));
-        store.put(recordOf(1), {}, { uid: "new", labels: { owner: "helm", status } });
+        const store = storeWith(old).remove(recordOf(1), recordOf(2), recordOf(3));
+        store.put(recordOf(1), {}, { uid: "new", labels: { owner: "helm", status: "deployed" } });
 
         const plan = store.plan();
         assert.deepEqual(plan.paths, ["deployments/shop/web"]);
-        assert.match(plan.why(recordOf(3))!, /installed again/);
+        assert.match(plan.why(recordOf(3))!, /would hide the release that is deployed now/);
         assert.equal(plan.isComplete, true);
       }
     });
 
-    it(`in ${resource} comes back beside the other records of its own installation`, () => {
+    it(`in ${resource} comes back beside the other records of its installation, as after a stopped run`, () => {
       for (const statuses of [
         { 1: "superseded", 2: "deployed" },
         { 1: "failed", 2: "deployed" },
-        { 1: "deployed", 2: "failed" },
+        { 1: "failed", 2: "uninstalled" },
+        { 2: "uninstalled", 10: "deployed" },
+        { 2: "deployed", 3: "failed", 4: "deployed" },
       ]) {
         assert.ok(storeWith(statuses).remove(recordOf(2)).plan().paths.includes(recordOf(2)));
       }
