@@ -62,14 +62,15 @@ export function checkRevertedReleases(plan: Plan, readPast: ReadObjects): void {
 
 /**
  * Returns the written records that would follow those of a deployed release. They are of an earlier installation, or of
- * an operation that never succeeded, so no rollback needs them.
+ * an unfinished operation. Failed upgrades alone hide nothing, and `helm rollback` counts back from their records.
  */
 function hidingRecordsOf({ written, stored }: Release): ReleaseRecord[] {
   const isDeployed = stored.some(({ status }) => status === "deployed");
   if (!isDeployed) return [];
 
   const lastVersion = lastOf(stored)!.version;
-  return written.filter(({ version }) => version > lastVersion);
+  const following = written.filter(({ version }) => version > lastVersion);
+  return following.every(({ status }) => status === "failed") ? [] : following;
 }
 
 function leaveOut(plan: Plan, records: readonly ReleaseRecord[]): void {

@@ -585,6 +585,7 @@ describe("Helm's record of a release", () => {
       for (const statuses of [
         { 1: "superseded", 2: "deployed" },
         { 1: "failed", 2: "deployed" },
+        { 1: "deployed", 2: "failed" },
         { 1: "failed", 2: "uninstalled" },
         { 2: "uninstalled", 10: "deployed" },
         { 2: "deployed", 3: "failed", 4: "deployed" },
