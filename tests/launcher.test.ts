@@ -35,6 +35,9 @@ describe("through the launcher", () => {
   it("a member and a watch keep running when the terminal closes", async () => {
     const watch = ctl.start(["watch", "a", "--rev=1"]);
     await ctl.ok(["put", "a", "0"]);
+    // Node resets the ignored SIGHUP, so the signal ends a command that is still starting.
+    while ((await watch.line()) !== "0");
+
     for (const { pid } of [server, watch.child]) process.kill(pid!, "SIGHUP");
     await ctl.ok(["put", "a", "1"]);
     while ((await watch.line()) !== "1");
