@@ -1,5 +1,5 @@
 /**
- * Keeps a plan from leaving a Helm release that Helm refuses to upgrade, or takes for another than the one that runs.
+ * Checks that a plan brings back no release that Helm refuses to upgrade, and no old record that hides a deployed release.
  *
  * Helm records each version of a release in a Secret or ConfigMap. `helm uninstall` marks the last record, deletes the
  * objects, and then deletes the records, unless it has --keep-history. The last record gives the release's status.
