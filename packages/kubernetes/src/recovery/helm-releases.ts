@@ -35,11 +35,11 @@ const REVERT_ADVICE = '"quorate revert" undoes an uninstall, with a --to before 
 
 /**
  * For `undelete`. Leaves out the records that would hide a deployed release, and makes the plan incomplete if it brings
- * back an uninstalled one.
+ * back an uninstalled one. `restored` has the paths of the records that an earlier run has brought back.
  */
-export function checkRecoveredReleases(plan: Plan, readPresent: ReadObjects): void {
+export function checkRecoveredReleases(plan: Plan, readPresent: ReadObjects, restored: ReadonlySet<string>): void {
   for (const release of releasesOf(plan, readPresent)) {
-    const hiding = hidingRecordsOf(release);
+    const hiding = hidingRecordsOf(release, restored);
     if (hiding.length > 0) leaveOut(plan, hiding);
 
     const written = release.written.filter((record) => !hiding.includes(record));
@@ -64,8 +64,9 @@ export function checkRevertedReleases(plan: Plan, readPast: ReadObjects): void {
  * Returns the written records that would follow those of a deployed release. They are of an earlier installation, or of
  * an unfinished operation. Failed upgrades alone hide nothing, and `helm rollback` counts back from their records.
  */
-function hidingRecordsOf({ written, stored }: Release): ReleaseRecord[] {
-  const isDeployed = stored.some(({ status }) => status === "deployed");
+function hidingRecordsOf({ written, stored }: Release, restored: ReadonlySet<string>): ReleaseRecord[] {
+  // A restored record belongs to the same installation as the written ones.
+  const isDeployed = stored.some(({ place, status }) => status === "deployed" && !restored.has(place.path));
   if (!isDeployed) return [];
 
   const lastVersion = lastOf(stored)!.version;
@@ -132,6 +133,10 @@ function recordOf(place: Place, { metadata: { labels } }: ApiObject): ReleaseRec
   if (name === null || labels?.owner !== "helm") return null;
 
   return { place, ...name, status: labels.status };
+}
+
+export function isNamedLikeRecord(place: Place): boolean {
+  return parseName(place) !== null;
 }
 
 /** Returns null unless the place is named like a record. */

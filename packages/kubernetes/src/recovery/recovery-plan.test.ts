@@ -572,7 +572,11 @@ describe("Helm's record of a release", () => {
         { 1: "deployed", 2: "failed", 3: "pending-upgrade" },
       ]) {
         const store = storeWith(old).remove(recordOf(1), recordOf(2), recordOf(3));
-        store.put(recordOf(1), {}, { uid: "new", labels: { owner: "helm", status: "deployed" } });
+        store.put(
+          recordOf(1),
+          { data: { release: "new" } },
+          { uid: "new", labels: { owner: "helm", status: "deployed" } },
+        );
 
         const plan = store.plan();
         assert.deepEqual(plan.paths, ["deployments/shop/web"]);
@@ -591,6 +595,16 @@ describe("Helm's record of a release", () => {
         { 2: "deployed", 3: "failed", 4: "deployed" },
       ]) {
         assert.ok(storeWith(statuses).remove(recordOf(2)).plan().paths.includes(recordOf(2)));
+      }
+    });
+
+    it(`in ${resource} comes back above a deployed record that a stopped run has brought back`, () => {
+      for (const last of ["deployed", "pending-upgrade"]) {
+        const store = storeWith({ 1: "deployed", 2: "superseded", 3: last });
+        store.remove(recordOf(1), recordOf(2), recordOf(3));
+        store.put(recordOf(1), {}, { uid: "new", labels: { owner: "helm", status: "deployed" } });
+
+        assert.deepEqual(store.plan().paths.toSorted(), ["deployments/shop/web", recordOf(2), recordOf(3)].toSorted());
       }
     });
 

@@ -293,8 +293,12 @@ function prepareToken(secret: ApiObject, { note }: Context): void {
 
 /** A new installation may have generated another password than the one that a returning volume knows. */
 function noteOtherData(secret: ApiObject, { before, note }: Context): void {
-  const hasOtherData = inlineOf(secret.data) !== inlineOf(before.data);
-  if (hasOtherData && !isToken(secret)) note("it exists again with other data, and keeps that");
+  if (!haveSameData(secret, before) && !isToken(secret)) note("it exists again with other data, and keeps that");
+}
+
+/** Compares two Secrets or ConfigMaps. */
+export function haveSameData(a: ApiObject, b: ApiObject): boolean {
+  return inlineOf(a.data) === inlineOf(b.data);
 }
 
 export function deletesClaimsWhenScaled({ spec }: ApiObject): boolean {
