@@ -65,7 +65,7 @@ export function checkRevertedReleases(plan: Plan, readPast: ReadObjects): void {
  * an unfinished operation. Failed upgrades alone hide nothing, and `helm rollback` counts back from their records.
  */
 function hidingRecordsOf({ written, stored }: Release, restored: ReadonlySet<string>): ReleaseRecord[] {
-  // A restored record belongs to the same installation as the written ones.
+  // A restored record is taken to belong to the same installation as the written ones.
   const isDeployed = stored.some(({ place, status }) => status === "deployed" && !restored.has(place.path));
   if (!isDeployed) return [];
 
