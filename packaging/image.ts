@@ -2,9 +2,9 @@
  * Builds quorate-VERSION-image.oci.tar: the container image for amd64 and arm64 as an OCI archive, without a container
  * engine or root. Its files come from image/root-file-system.ts, and its settings from the Dockerfile's last stage.
  *
- *   REPOSITORY:1.3.0                       both architectures
- *   REPOSITORY/etcd:3.7.5-quorate.1.3.0    the same, for kubeadm, which reads the tag as etcd's version
- *   REPOSITORY:1.3.0-amd64, -arm64         one architecture, for programs that cannot load an index of several
+ *   REPOSITORY:2.0.0                       both architectures
+ *   REPOSITORY/etcd:3.7.5-quorate.2.0.0    the same, for kubeadm, which reads the tag as etcd's version
+ *   REPOSITORY:2.0.0-amd64, -arm64         one architecture, for programs that cannot load an index of several
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -45,5 +45,5 @@ const read = (path: string): string => readFileSync(join(import.meta.dirname, pa
 
 export const PUBLICATION: Publication = parsePublication(read("publication.json"));
 
-/** The version of this release, such as "1.3.0". Its git tag is `v` and the version. */
+/** The version of this release, such as "2.0.0". Its git tag is `v` and the version. */
 export const VERSION: string = JSON.parse(read("../package.json")).version;

@@ -156,7 +156,7 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
     assert.equal(await valueAt(node, "k"), "moved");
   });
 
-  for (const imageTag of ["1.3.0", "latest"]) {
+  for (const imageTag of ["2.0.0", "latest"]) {
     step(`a member starts with the flags that kubeadm passes for the tag ${imageTag}`, async () => {
       await stopMember();
       await node.type("rm -r /var/lib/etcd");

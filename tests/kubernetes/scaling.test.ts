@@ -135,7 +135,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     [0, 1, 2],
     async () => {
       await type(
-        `${shown(`helm install quorate ${CHART} --set image=registry.example.com/quorate:1.3.0`)} ${QUICK} ${CACHED}`,
+        `${shown(`helm install quorate ${CHART} --set image=registry.example.com/quorate:2.0.0`)} ${QUICK} ${CACHED}`,
       );
       await kubernetes.untilSettled("quorate");
       assert.match(await type(shown("kubectl exec quorate-0 -- quorate cluster status")), /3 voting members/);

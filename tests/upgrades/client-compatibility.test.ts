@@ -19,6 +19,7 @@ import {
   LAST_RELEASE,
   RELEASE_1_0_0,
   RELEASE_1_1_0,
+  RELEASE_1_2_0,
   withoutReleases,
 } from "./release-builder.ts";
 
@@ -27,7 +28,7 @@ const ROOT = join(import.meta.dirname, "../..");
 const FIRST_CLIENT = "3edacfa7";
 /** The earlier build of 1.0.0. */
 const FIRST_OF_1_0 = "f942494b";
-const RELEASES = [LAST_RELEASE, RELEASE_1_1_0, RELEASE_1_0_0, FIRST_OF_1_0, FIRST_RELEASE, FIRST_CLIENT];
+const RELEASES = [LAST_RELEASE, RELEASE_1_2_0, RELEASE_1_1_0, RELEASE_1_0_0, FIRST_OF_1_0, FIRST_RELEASE, FIRST_CLIENT];
 
 /** Type tests: a file of the client's own, and a program that a test has as a constant. */
 const TXN_TYPES = "packages/client/src/txn/txn.test.ts";

@@ -7,5 +7,5 @@ import { VERSIONS } from "@quorate/membership/versions";
 export type { Duration, MemberFlags } from "./member-flags.ts";
 export { type LogEntry, type Member, type MemberOptions, startMember } from "./start-member.ts";
 
-/** The version of this package, such as `"1.3.0"`. */
+/** The version of this package, such as `"2.0.0"`. */
 export const version: string = VERSIONS.own;

@@ -2,5 +2,5 @@ apiVersion: v2
 name: quorate
 description: A replicated key-value store with etcd's API, which grows, shrinks and heals with its StatefulSet
 type: application
-version: 1.3.0
-appVersion: 1.3.0
+version: 2.0.0
+appVersion: 2.0.0
