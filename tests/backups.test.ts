@@ -228,6 +228,11 @@ describe("members with --backup-to", () => {
     const [socket] = await called;
     const closed = once(socket, "close");
     await put(member, "written");
+
+    const status = await runQuorate(["cluster", "status", `--endpoints=${member.endpoint}`]);
+    assert.match(status.stdout, /Note: No backup to s3:\/\/vault is known to have succeeded/);
+    assert.doesNotMatch(status.stdout, /Everything is well/);
+
     assert.deepEqual(await member.kill("SIGTERM"), "SIGTERM");
     assert.equal(member.logged("closed etcd server").length, 1);
     await closed;

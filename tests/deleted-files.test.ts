@@ -5,7 +5,15 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { HashRequest, HashResponse, ReportRequest, ReportResponse } from "@quorate/api/messages";
+import { ServingStatus } from "@quorate/api";
+import {
+  HashRequest,
+  HashResponse,
+  HealthCheckRequest,
+  HealthCheckResponse,
+  ReportRequest,
+  ReportResponse,
+} from "@quorate/api/messages";
 import type { SelfReport } from "@quorate/health";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
@@ -35,7 +43,7 @@ async function quorate(member: { directory: string }, ...args: string[]): Promis
   return stdout;
 }
 
-/** Runs the command, and waits until the member fails all its probes. */
+/** Runs the command, and waits until the member asks for no more traffic. It must not ask for a restart. */
 async function untilGone(member: { clientUrl: string; directory: string; log: string }, line: string): Promise<void> {
   const statusOf = (path: string) =>
     fetch(`${member.clientUrl}/${path}`).then(
@@ -43,9 +51,10 @@ async function untilGone(member: { clientUrl: string; directory: string; log: st
       () => null,
     );
   shell(member, line);
-  await until("the member fails its liveness probe", async () => (await statusOf("livez")) === 503);
-  assert.deepEqual([await statusOf("readyz"), await statusOf("health")], [503, 503]);
   await until("the member says why", () => NOTICED.test(member.log));
+  await until("the member fails its readiness probe", async () => (await statusOf("readyz/serializable_read")) === 503);
+  assert.deepEqual([await statusOf("readyz"), await statusOf("health")], [503, 503]);
+  assert.deepEqual([await statusOf("livez"), await statusOf("health?serializable=true")], [200, 200]);
 }
 
 async function assertStopsCleanly(member: MemberProcess & { directory: string }, listing: string): Promise<void> {
@@ -129,7 +138,25 @@ test("a member that stops before it has noticed leaves alone a restored director
     assert.equal(await member.calls.get("key"), undefined);
   }));
 
-test("a member fails its probes if the source of its bind mount is deleted", { skip: withoutMounts() }, () =>
+test("a sole member without its files passes the image's health check, and a gRPC liveness probe", () =>
+  single.with(async ({ members }) => {
+    const member = members[0]!;
+    await untilGone(member, "rm -rf data");
+
+    execFileSync(NODE, [join(import.meta.dirname, "../packaging/health.ts"), `${member.pid}`]);
+    const { status } = await member.calls.unary(
+      "grpc.health.v1.Health/Check",
+      HealthCheckRequest,
+      HealthCheckResponse,
+      {},
+    );
+    assert.equal(status, ServingStatus.SERVING);
+
+    await member.end("SIGTERM");
+    await restart(member);
+  }));
+
+test("a member notices if the source of its bind mount is deleted", { skip: withoutMounts() }, () =>
   single.with(async ({ members }) => {
     const member = members[0]!;
     await member.stop();

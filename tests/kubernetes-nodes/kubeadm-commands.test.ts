@@ -28,9 +28,9 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
     await node.typeUntil("! pgrep -x etcd");
   }
 
-  /** The kubelet restarts the member. Its own probes take up to four minutes to end one that has just started. */
-  async function endMemberAsProbesDo(): Promise<void> {
-    await node.type("pkill -x etcd");
+  /** The kubelet restarts the member. Its probes leave one running whose files are gone. */
+  async function restartMember(): Promise<void> {
+    await node.type(GUIDE.inline("pkill -x etcd"));
   }
 
   step("the member starts with the guide's settings", async (testbed) => {
@@ -140,7 +140,7 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
     await node.type(save.replace("FILE", "/root/snapshot.db"));
 
     await node.type(`${GUIDE.line("quorate cluster restore /root/snapshot.db")} --yes`);
-    await endMemberAsProbesDo();
+    await restartMember();
     await node.typeUntil(PROBES);
     assert.equal(await valueAt(node, "k"), "newest");
   });
@@ -148,7 +148,7 @@ scenario("on a kubeadm node with continuous backup", { skip: withoutNodes() }, (
   step("files that were moved from under a member are put back after it has restarted empty", async () => {
     await node.type("quorate put k moved");
     await node.type("mkdir /root/moved && mv /var/lib/etcd/* /root/moved");
-    await endMemberAsProbesDo();
+    await restartMember();
     await node.typeUntil("ls /var/lib/etcd/member");
 
     await node.type(GUIDE.block("/root/moved"));

@@ -176,6 +176,11 @@ export const FINDINGS = {
     ["degraded", "note"],
     "Fix the backup destination, or restart the members with another --backup-to.",
   ],
+  /** Backups are configured, and none has succeeded. A note during the first minute, and while one is being made. */
+  "backup-pending": [
+    ["note", "degraded"],
+    "Wait for it. If none is being made, remove the obstacle that the finding names.",
+  ],
   /** There has been no backup for two intervals. */
   "backup-overdue": [["degraded"], "Remove the obstacle that the finding names."],
   /** With --backup-continuous, an increment has failed, or a write has waited for two intervals and a minute. */

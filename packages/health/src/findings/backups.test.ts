@@ -42,8 +42,19 @@ test("backups are overdue after two intervals, with each member's reason", () =>
   );
 });
 
+test("a missing first backup is a note while it is under way, and otherwise a fault", () => {
+  const cases: [Partial<BackupsReport>, string][] = [
+    [{}, "healthy"],
+    [{ watchedMs: HOUR_MS, workingMs: HOUR_MS }, "healthy"],
+    [{ watchedMs: HOUR_MS, obstacle: "it is behind" }, "degraded"],
+  ];
+  for (const [reported, health] of cases) {
+    const diagnosis = diagnoseMembers(members(reported));
+    assert.deepEqual([kinds(diagnosis), diagnosis.health], [["backup-pending"], health]);
+  }
+});
+
 test("a first backup that never comes is overdue too", () => {
-  assert.deepEqual(kinds(diagnoseMembers(members({ watchedMs: HOUR_MS }))), []);
   assert.deepEqual(kinds(diagnoseMembers(members({ watchedMs: 3 * HOUR_MS }))), ["backup-overdue"]);
 });
 
@@ -66,7 +77,10 @@ test("backups that may be another cluster's are counted once, by the latest list
     [health, ...findings.map(({ title }) => title)],
     ["healthy", "/b has 3 backups (5 MiB) with this cluster's id that --backup-keep does not delete."],
   );
-  assert.deepEqual(kinds(diagnoseMembers(members({ kept }, { kept: { ...kept, count: 0, ageMs: 1 } }))), []);
+  assert.deepEqual(
+    kinds(diagnoseMembers(members({ ...last(0), kept }, { kept: { ...kept, count: 0, ageMs: 1 } }))),
+    [],
+  );
   assert.deepEqual(kinds(diagnoseMembers(members({ kept: { ...kept, isShared: true } }))), ["backups-shared"]);
 });
 
@@ -96,7 +110,7 @@ test("settings from a file are ignored unless each is one line of text", () => {
 });
 
 test("members that differ in --backup-encrypt-to are reported", () => {
-  const to = (encryptTo: string): Partial<BackupsReport> => ({ settings: { to: "/b", encryptTo } });
+  const to = (encryptTo: string): Partial<BackupsReport> => ({ ...last(0), settings: { to: "/b", encryptTo } });
   assert.deepEqual(kinds(diagnoseMembers(members(to("a,b"), to("b,a")))), []);
   assert.deepEqual(
     diagnoseMembers(members(to("a,b"), to("a"))).findings.map(({ kind, title, memberId }) => [kind, title, memberId]),

@@ -21,9 +21,10 @@ export function backupFindings(members: readonly ReportedMember[]): Finding[] {
   const backupMembers = backupMembersAmong(members);
   if (backupMembers.length === 0) return stoppedFindings(members);
   const last = lastOf(backupMembers);
+  const overdue = overdueFindings(backupMembers, last);
   return [
     ...emptyStartFindings(backupMembers),
-    ...overdueFindings(backupMembers, last),
+    ...(overdue.length > 0 ? overdue : pendingFindings(backupMembers, last)),
     ...lagFindings(backupMembers),
     ...encryptionFindings(backupMembers),
     ...backupMembers.flatMap((backupMember) => [
@@ -131,14 +132,32 @@ function overdueFindings(backupMembers: readonly BackupMember[], last: LastBacku
   const everyMs = Math.min(...backupMembers.map((backupMember) => backupMember.everyMs));
   const waitedMs = last?.ageMs ?? Math.max(...backupMembers.map(({ watchedMs }) => watchedMs));
   if (waitedMs <= 2 * everyMs + GRACE_MS) return [];
-  const causes = backupMembers.flatMap(({ name, obstacle, workingMs }) => {
+  const title = `Backups are overdue: one should be made every ${durationText(everyMs)}.`;
+  const sentences = [lastText(last), ...causesOfDelay(backupMembers)];
+  const brief = { advice: sentences.slice(0, 2).join(" ") };
+  return [finding("backup-overdue", title, { advice: sentences.join(" "), brief, ownCommands: LIST })];
+}
+
+/** A first backup that is under way is no fault, so that a script which starts a cluster can go on. Its failure is one. */
+function pendingFindings(backupMembers: readonly BackupMember[], last: LastBackup | undefined): Finding[] {
+  const hasFailed = backupMembers.some(({ failure }) => failure !== undefined);
+  if (last !== undefined || hasFailed) return [];
+
+  const isUnderWay = backupMembers.some(({ workingMs }) => workingMs !== undefined);
+  const hasJustStarted = backupMembers.every(({ watchedMs }) => watchedMs <= GRACE_MS);
+  const severity = isUnderWay || hasJustStarted ? "note" : "degraded";
+
+  const title = `No backup to ${backupMembers[0]!.place} is known to have succeeded.`;
+  const sentences = ["A loss of all members would lose the data.", ...causesOfDelay(backupMembers)];
+  const brief = { advice: sentences.slice(0, 2).join(" ") };
+  return [finding("backup-pending", title, { severity, advice: sentences.join(" "), brief })];
+}
+
+function causesOfDelay(backupMembers: readonly BackupMember[]): string[] {
+  return backupMembers.flatMap(({ name, obstacle, workingMs }) => {
     if (workingMs !== undefined) return `${name} has been working on one for ${durationText(workingMs)}.`;
     return obstacle === undefined ? [] : `${name} makes none, because ${obstacle}.`;
   });
-  const title = `Backups are overdue: one should be made every ${durationText(everyMs)}.`;
-  const sentences = [lastText(last), ...causes];
-  const brief = { advice: sentences.slice(0, 2).join(" ") };
-  return [finding("backup-overdue", title, { advice: sentences.join(" "), brief, ownCommands: LIST })];
 }
 
 /** Reports members that do not encrypt backups although others do, or that encrypt them to other recipients. */

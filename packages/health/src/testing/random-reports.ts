@@ -225,7 +225,7 @@ function backups(random: FuzzRandom): BackupsReport {
   return {
     place,
     everyMs: 3_600_000,
-    watchedMs: DAY_MS,
+    watchedMs: random.pick([1000, DAY_MS]),
     isReady: true,
     settings: { to: place, ...some(random, { encryptTo: random.pick(["age1a", "age1b"]) }) },
     ...some(random, {

@@ -63,8 +63,9 @@ const LISTS: ReadonlySet<string> = new Set([
   STATUS,
 ]);
 
-/** The methods that a member still serves when its files are gone. */
+/** The methods that a member still serves when its files are gone. A failed health check would get it restarted. */
 const WITHOUT_FILES: ReadonlySet<string> = new Set([
+  "/grpc.health.v1.Health/Check",
   "/etcdserverpb.Maintenance/Snapshot",
   AUTHENTICATE,
   "/etcdserverpb.Cluster/MemberList",

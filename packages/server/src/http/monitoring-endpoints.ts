@@ -5,6 +5,7 @@
  *
  * The access rules of {@link Access} are checked first.
  */
+import { FILES_GONE } from "@quorate/health";
 import { type MemberStatus, versionBody } from "@quorate/member";
 import type { HttpRequest } from "@quorate/rpc";
 import type { Access } from "./browser-access.ts";
@@ -113,11 +114,21 @@ export class Endpoints {
     const excluded = new Set(query.getAll("exclude"));
     const alarm = this.#condition.alarms().find((each) => !excluded.has(each));
     if (alarm !== undefined) return finish(`ALARM ${alarm}`);
-    const isSerializable = query.get("serializable") === "true";
-    const read = (): void =>
-      this.#condition.probeRead(isSerializable, (problem) => finish(problem === null ? "" : `RANGE ERROR:${problem}`));
-    if (isSerializable) read();
-    else this.#condition.hasLeader((isKnown) => (isKnown ? read() : finish("RAFT NO LEADER")));
+
+    const finishRead = (problem: string | null): void => finish(problem === null ? "" : `RANGE ERROR:${problem}`);
+    if (query.get("serializable") === "true") return this.#probeLiveness(finishRead);
+
+    this.#condition.hasLeader((isKnown) =>
+      isKnown ? this.#condition.probeRead(false, finishRead) : finish("RAFT NO LEADER"),
+    );
+  }
+
+  /**
+   * A failure asks for a restart. A member whose files are gone never does: its process may have the only copy of the
+   * data, and it cannot know whether the other members still have theirs.
+   */
+  #probeLiveness(done: (problem: string | null) => void): void {
+    this.#condition.probeRead(true, (problem) => done(problem === FILES_GONE ? null : problem));
   }
 
   #checks(
@@ -143,7 +154,7 @@ export class Endpoints {
         else respond(text(200, `${query.has("verbose") ? lines.join("") : ""}ok\n`));
         return;
       }
-      this.#check(name, (problem) => {
+      this.#check(kind, name, (problem) => {
         this.#condition.checked(kind, name, problem === null);
         lines.push(problem === null ? `[+]${name} ok\n` : `[-]${name} failed: ${problem}\n`);
         isOk &&= problem === null;
@@ -153,14 +164,14 @@ export class Endpoints {
     next(0);
   }
 
-  #check(name: CheckName, done: (problem: string | null) => void): void {
+  #check(kind: "livez" | "readyz", name: CheckName, done: (problem: string | null) => void): void {
     switch (name) {
       case "data_corruption":
         return done(this.#condition.alarms().includes("CORRUPT") ? "alarm activated: CORRUPT" : null);
       case "non_learner":
         return done(this.#condition.isLearner() ? "not supported for learner" : null);
       case "serializable_read":
-        return this.#condition.probeRead(true, done);
+        return kind === "livez" ? this.#probeLiveness(done) : this.#condition.probeRead(true, done);
       case "linearizable_read":
         return this.#condition.probeRead(false, done);
       case "rollout":

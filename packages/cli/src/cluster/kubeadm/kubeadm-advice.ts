@@ -13,9 +13,8 @@ export const KUBEADM_ADDITION: string = `Under kubeadm, ${JOIN} adds a member, a
 const REPLACEMENT = `Under kubeadm, remove it, and then run ${JOIN} on its node after "kubeadm reset", or on a new one (${GUIDE}):`;
 
 const LOST_DISK = `Under kubeadm, the manifest names the data directory, and ${GUIDE} has the steps for a lost disk.`;
-/** kubeadm's liveness probe fails eight times, ten seconds apart, before the kubelet acts. */
 const SAVE_NOW =
-  'Only its process may still have its data, and the kubelet restarts that about a minute after the loss: run "quorate ctl snapshot save FILE" on its node now.';
+  'Only its process may still have its data: run "quorate ctl snapshot save FILE" on its node now. After a restore, end that process yourself.';
 const ASK_OTHERS = `Under kubeadm, also run "quorate cluster status" on the other control plane nodes (${GUIDE}).`;
 
 /** Matches advice that names a command which prints flags for `quorate serve`. */

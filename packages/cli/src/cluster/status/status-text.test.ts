@@ -17,6 +17,14 @@ function only(...findings: Diagnosis["findings"]): Diagnosis {
   return { health: "degraded", findings, quorum: QUORUM, leadership: "" };
 }
 
+test("not everything is well before the first backup has succeeded", () => {
+  const pending: Diagnosis = { ...only(finding("backup-pending", "No backup.")), health: "healthy" };
+  for (const text of [statusText(null, pending, FORMATTER), statusScreen(null, pending, FORMATTER, SCREEN)]) {
+    assert.doesNotMatch(text, /Everything is well/);
+    assert.match(text, /Otherwise the cluster is healthy/);
+  }
+});
+
 function randomDiagnosis(random: FuzzRandom): Diagnosis {
   const endpoints = (): string[] => (random.oneIn(20) ? ["other:2379"] : []);
   const unreachable = endpoints().map((endpoint) => ({ endpoint, problem: random.pick(PROBLEMS) }));

@@ -10,6 +10,8 @@ import type { StatusReport } from "./status-report.ts";
 import { tablesOf } from "./status-tables.ts";
 
 const SEVERITIES = { note: "Note", degraded: "Degraded", unknown: "Unknown", down: "DOWN" } as const;
+const ALL_WELL = "Everything is well";
+const OTHERWISE_WELL = "Otherwise the cluster is healthy";
 const STATUS_ONLY_NOTE = "Members of etcd and of earlier releases do not report on their disks, memory and clients:";
 const FULL_TEXT_HINT = 'For the causes and the rarer cases, add "| cat" or "-w json" to the status command.';
 /** The terminal's codes for the color of each severity. */
@@ -30,7 +32,10 @@ export function statusText(report: StatusReport | null, diagnosis: Diagnosis, fo
     ...commandLines(finding, findings[i + 1], formatter),
   ]);
   lines.push(...remarksOn(report));
-  if (health === "healthy") lines.push(`Everything is well: ${leadership}`);
+
+  // Scripts wait for the first of these, so other notes leave it in place.
+  const lacksBackup = findings.some(({ kind }) => kind === "backup-pending");
+  if (health === "healthy") lines.push(`${lacksBackup ? OTHERWISE_WELL : ALL_WELL}: ${leadership}`);
   return `${[...(report === null ? [] : tablesOf(report)), printableLines(lines)].join("\n")}\n`;
 }
 
@@ -53,7 +58,7 @@ export function statusScreen(
       ...commands.map((line) => `  ${printable(line)}`),
     ];
   });
-  const verdict = findings.length === 0 ? "Everything is well" : "Otherwise the cluster is healthy";
+  const verdict = findings.length === 0 ? ALL_WELL : OTHERWISE_WELL;
   const last = [...remarksOn(report), ...(health === "healthy" ? [`${verdict}: ${leadership}`] : [])];
   const isShortened = findings.some((each) => sentencesOf({ ...each, ...each.brief }) !== sentencesOf(each));
   if (isShortened && hasShell) last.push(FULL_TEXT_HINT);
