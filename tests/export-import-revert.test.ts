@@ -1,7 +1,7 @@
 /** `quorate export`, `import` and `revert` at one member, each test under a prefix of its own. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -184,8 +184,35 @@ test("an empty, truncated or mistaken input prunes nothing", async () => {
 
 test("a diff tells a backslash from the control character that it may stand for", async () => {
   await put("path/dir", "C:\\new");
-  const { stdout } = await run("import path/ --dry-run", { input: 'dir="C:\\new"' });
+  const { stdout } = await run("import path/ --dry-run --values", { input: 'dir="C:\\new"' });
   assert.ok(stdout.includes(String.raw`"C:\\new" -> "C:\new"`), stdout);
+});
+
+test("without a terminal, a diff shows keys unless values are asked for", async () => {
+  const revision = await put("ci/password", "hunter1");
+  const commands = ["import ci/ --yes", `revert ci/ --to ${revision} --yes -w json`];
+  for (const words of [...commands, `diff ci/ --revision ${revision + 1} -w yaml`]) {
+    const { stdout, stderr } = await run(words, { input: "password: hunter2" });
+    assert.match(stdout, /ci\/password/);
+    assert.doesNotMatch(stdout + stderr, /hunter/);
+  }
+  assert.match((await run("import ci/ --yes --values", { input: "password: hunter2" })).stdout, /hunter1 -> hunter2/);
+});
+
+test("a new file that gets stored values is private, and one that existed keeps its mode", async () => {
+  await put("private/a", "secret");
+  writeFileSync(join(root, "shared"), "");
+  const modeAfter = (words: string, name: string): number => {
+    const line = `umask 022; "$@" ${words} --endpoints=${member.endpoint} > ${name}`;
+    execFileSync("sh", ["-c", line, "-", NODE, MAIN], { cwd: root });
+    return statSync(join(root, name)).mode & 0o777;
+  };
+
+  for (const [i, words] of ["export private/", "history private/a", "diff private/ --since 1h --values"].entries()) {
+    assert.equal(modeAfter(words, `new-${i}`), 0o600, words);
+  }
+  const { mode } = statSync(join(root, "shared"));
+  assert.equal(modeAfter("export private/", "shared"), mode & 0o777);
 });
 
 test("an export that lacks its password prints nothing that could be imported", async () => {

@@ -367,10 +367,8 @@ describe("compacted history with --backup-continuous", { timeout: 300_000 }, () 
       historyYaml!,
       /# change: changed\napiVersion: example.com\/v1\n.* {2}replicas: 5\n---\n.* {2}replicas: 1\n$/s,
     );
-    assert.match(
-      diffYaml!,
-      /\nfields:\n- path: spec.replicas\n {2}before: 1\n {2}after: 5\n {2}manager: kubectl-scale\n$/,
-    );
+    assert.match(diffYaml!, /\nfields:\n- path: spec.replicas\n {2}manager: kubectl-scale\n$/);
+    assert.match((await run(`${commands.at(-1)} --values`)).stdout, /spec.replicas\n {2}before: 1\n {2}after: 5\n/);
 
     await compact(revision);
     for (const [words, stdout] of printed) assert.deepEqual(await run(words), { code: 0, stdout, stderr: "" }, words);

@@ -40,6 +40,7 @@ testInDirectoryAndBucket(
     const raw = await machine.type(`quorate get 'my key' --raw --rev ${revision} ${machine.connection}`, { code: 1 });
     await machine.type(printed(raw, /^ {2}(.* && .*)/m));
     assert.equal(await machine.type(`cat ${printed(raw, /save it as (\S+)/)}`), "first");
+    assert.equal(await machine.type("stat -c %a revision-*.value"), "600\n");
 
     // The snapshot is gone again, or the second export would refuse to overwrite it.
     const sorted = `quorate get my --prefix --order DESCEND -w json --rev ${revision} ${machine.connection}`;

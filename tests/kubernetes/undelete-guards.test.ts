@@ -146,7 +146,7 @@ describe("Kubernetes' objects at a member", () => {
     const revision = await calls.put("/diff/secrets/shop/a", object("Secret", "hunter2"));
     const words = `diff /diff/ --revision ${revision} -w yaml`;
     const { stdout } = await run(words);
-    assert.match(stdout, /path: data.value\n.*hidden.*\n.*hidden, changed/);
+    assert.match(stdout, /path: data.value\n/);
     assert.doesNotMatch(stdout, /hunter/);
     assert.match((await run(`${words} --values`)).stdout, /before: hunter1\n {2}after: hunter2/);
   });

@@ -246,7 +246,7 @@ describe("an undo, compared with an untouched twin", { skip }, () => {
 
     const command = revert("revert /registry/configmaps", to);
     await shell.type(`${command} --dry-run --exit-code`, 6);
-    const { stdout } = await shell.type(`${command} --yes`);
+    const { stdout } = await shell.type(`${command} --values --yes`);
     assert.match(stdout, /To change: 1 object\n {2}configmaps\/shop\/settings\n.* {4}data.version: "bad" -> "3"/s);
     await assertTwins();
 

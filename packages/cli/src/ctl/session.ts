@@ -35,6 +35,8 @@ export interface CommandIo {
   readonly progress: Screen;
   /** Absent if the command does not own the process. */
   readonly memory?: MemoryWatch;
+  /** Call before printing stored values. Makes a new file behind stdout private. Absent if stdout is not the process's. */
+  keepOutPrivate?(): void;
   out(bytes: Uint8Array): void;
   err(text: string): void;
   askPassword(prompt: string): Promise<string>;

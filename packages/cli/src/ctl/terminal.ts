@@ -1,5 +1,5 @@
 /** Connects commands to the process's environment variables, stdin, stdout and stderr. */
-import { readSync, writeSync } from "node:fs";
+import { fchmodSync, fstatSync, readSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import { printable } from "@quorate/platform/terminal-text";
 import { sleepBriefly, writeAll } from "../command-line/blocking-io.ts";
@@ -41,10 +41,27 @@ export function terminal(options: TerminalOptions = {}): CommandIo {
       write: (text) => writeAll(2, Buffer.from(text)),
     },
     memory: ownMemoryWatch(),
+    keepOutPrivate,
     out: (bytes) => writeAll(1, isOutShown ? Buffer.from(escapeForTerminal(bytes)) : bytes, outlivesReader),
     err: (text) => writeAll(2, Buffer.from(isErrShown ? escapeForTerminal(text) : text)),
     askPassword: carriesKeyFile ? askPasswordWithoutStdout : askPassword,
   };
+}
+
+/**
+ * A shell creates the file of `> FILE` readable by all. A file that existed before keeps its mode, which somebody has
+ * chosen: it has content, or was truncated after its creation.
+ */
+function keepOutPrivate(): void {
+  const file = fstatSync(1);
+  const hasExisted = file.size > 0 || (file.birthtimeMs > 0 && file.birthtimeMs < file.mtimeMs);
+  if (!file.isFile() || hasExisted) return;
+
+  try {
+    fchmodSync(1, file.mode & 0o700);
+  } catch {
+    // The file is another user's, or its file system has no modes.
+  }
 }
 
 /** The exit code of etcdctl after Ctrl-C. */

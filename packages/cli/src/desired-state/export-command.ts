@@ -51,6 +51,7 @@ quorate export app/ --from snapshot.db`,
       const state = await stateAt({ session, reader, output, range, moment, flagName: "at" });
       try {
         checkFormat(state, selection);
+        session.io.keepOutPrivate?.();
         if (moment !== null || typed.isSet("from")) output.notice(state.notes.join("\n"));
 
         const { printedCount, leasedCount } = print(state, selection, session.io.isOutShown === true, output);

@@ -14,6 +14,7 @@ import { printable } from "../ctl/terminal.ts";
 import type { Version } from "../history/external-sort.ts";
 import { type HistoryReader, isTxnTooLarge, retryIfCompacted } from "../history/history-reader.ts";
 import { counted, displayText, type Output } from "../history/output-format.ts";
+import { mayShowValues, VALUES_FLAG } from "../history/stored-values.ts";
 import { joinStates } from "./comparison.ts";
 import { refuseKubernetesObject, refuseKubernetesPrefix } from "./kubernetes-guard.ts";
 import { Plan } from "./plan.ts";
@@ -28,7 +29,8 @@ export const PLAN_FLAGS: readonly Flag[] = [
   ...CONFIRMATION_FLAGS,
   flag("exit-code", "bool", `with --dry-run: exit with ${EXIT.drift} if any key differs`, "false"),
   flag("list", "bool", "show the whole diff, however long", "false"),
-  flag("keys-only", "bool", "show no values in the diff", "false"),
+  VALUES_FLAG,
+  flag("keys-only", "bool", "show no values in the diff, even on a terminal", "false"),
   ALL_KEYS_FLAG,
 ];
 
@@ -125,7 +127,9 @@ function showPlan(task: Reconciliation, plan: Plan, isAtomic: boolean): void {
   const { session, prefix, output, notes, prunes } = task;
   const { values } = session;
   const { counts } = plan;
-  showDiff(plan, { isComplete: values.isTrue("list"), hasValues: !values.isTrue("keys-only") }, output);
+  const hasValues = !values.isTrue("keys-only") && mayShowValues(session);
+  if (hasValues) session.io.keepOutPrivate?.();
+  showDiff(plan, { isComplete: values.isTrue("list"), hasValues }, output);
   if (output.isJson) output.json([{ plan: counts, atomic: isAtomic }]);
 
   const lines = [...notes];

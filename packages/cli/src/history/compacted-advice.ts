@@ -52,9 +52,9 @@ export async function compactedAdvice(
 
   // A redirection of the whole line would put the export's messages before the exact bytes.
   const valueFile = typed.isTrue("raw") ? `revision-${revision}.value` : null;
-  if (valueFile !== null) getting.push(`> ${valueFile}`);
+  const reading = valueFile === null ? getting.join(" ") : `(umask 077 && ${getting.join(" ")} > ${valueFile})`;
 
-  const command = printable(`${exporting.join(" ")} && ${getting.join(" ")} && rm ${file}`);
+  const command = printable(`${exporting.join(" ")} && ${reading} && rm ${file}`);
   const action = valueFile === null ? "read it" : `save it as ${valueFile}`;
   const how = losesQuery ? ", unsorted and unfiltered," : "";
   return `To ${action}${how} from the continuous backup, through a temporary unencrypted snapshot in this directory:\n  ${command}`;

@@ -57,6 +57,8 @@ quorate diff app/ --since 1d --from s3://backups/main`,
   async run(session, operands) {
     const range = rangeOfPrefix(bytesOf(onlyOperand(operands, 'diff takes one prefix; "" means all keys')));
     const boundaries = boundariesOf(session.values, Date.now());
+    if (session.values.isTrue("values")) session.io.keepOutPrivate?.();
+
     await withReaderToShow(session, range, async (reader, backups, output) => {
       const yaml = await yamlWriterOf(session);
       const rows = new ExternalSorter<Place>(byKeyAndRevision, { isThinned: true });

@@ -58,6 +58,7 @@ quorate history app/config --from snapshot.db`,
     if (key.length === 0) throw badArguments("the key is empty");
     const limit = Number(session.values.integer("limit")) || Number.POSITIVE_INFINITY;
     const range = { key, rangeEnd: Buffer.alloc(0) };
+    session.io.keepOutPrivate?.();
     await withReaderToShow(session, range, async (reader, backups, output) => {
       const print = await printerOf(session, output);
       let count = 0;

@@ -1,6 +1,7 @@
 /** Formats versions and differences for `-w yaml`, one document each. Kubernetes' objects appear as kubectl shows them. */
 import type { Session } from "../ctl/session.ts";
 import type { Version } from "./external-sort.ts";
+import { mayShowValues } from "./stored-values.ts";
 
 /** `facts` are the fields that `-w json` prints besides the values. The results have no final newline. */
 export interface YamlWriter {
@@ -8,7 +9,7 @@ export interface YamlWriter {
   version(facts: object, version: Version): string;
   /**
    * A changed object is shown as its changed fields, and any other changed value as a whole. What was added or deleted
-   * is shown only with `hasValues`, and so is a Secret's data.
+   * is shown only with `hasValues`, and so is a Secret's data. In a log, every value needs `hasValues`.
    */
   difference(facts: object, ends: Record<"before" | "after", Version | undefined>, hasValues: boolean): string;
 }
@@ -43,9 +44,12 @@ export async function yamlWriterOf(session: Session): Promise<YamlWriter | null>
         old &&
         now &&
         (isHidden ? changedFields(withHiddenData(old), withHiddenData(now, old)) : changedFields(old, now));
-      const fields = changes?.map((field) => `- ${inOrder(field).replace(/\n(?=.)/g, "\n  ")}`);
+      const showsChanges = hasValues || mayShowValues(session);
+      const shown = changes?.map((field) => (showsChanges ? field : { ...field, before: undefined, after: undefined }));
+      const fields = shown?.map((field) => `- ${inOrder(field).replace(/\n(?=.)/g, "\n  ")}`);
       const list = fields ? `fields:${fields.length === 0 ? " []" : ""}\n${fields.join("")}` : "";
-      const isWhole = hasValues || (!fields && !isHidden && before !== undefined && after !== undefined);
+      const isWhole =
+        hasValues || (showsChanges && !fields && !isHidden && before !== undefined && after !== undefined);
       const values = isWhole ? inOrder({ before: wholeOf(before), after: wholeOf(after) }) : "";
       return `---\n${inOrder(facts)}${list}${values}`.slice(0, -1);
     },

@@ -14,6 +14,7 @@ import { undoLines } from "../desired-state/undo-command.ts";
 import { byKeyAndRevision, ExternalSorter } from "../history/external-sort.ts";
 import { retryIfCompacted, withHistoryReader } from "../history/history-reader.ts";
 import { counted } from "../history/output-format.ts";
+import { mayShowValues } from "../history/stored-values.ts";
 import {
   applyThroughKubectl,
   type Invocation,
@@ -61,11 +62,14 @@ async function propose(task: Task, past: PastState): Promise<Proposal> {
   const { typed, output } = task;
   const plan = await retryIfCompacted(output, () => planOf(task, past));
 
+  const hasValues = !typed.isTrue("keys-only") && mayShowValues(task.session);
+  if (hasValues) task.session.io.keepOutPrivate?.();
+
   const creations = creationLines(plan.steps);
   const lines = [
     ...(creations.length > 0 ? [`To bring back: ${counted(creations.length, "object")}`] : []),
     ...creations,
-    ...planLines(plan, { isComplete: typed.isTrue("list"), hasValues: !typed.isTrue("keys-only") }),
+    ...planLines(plan, { isComplete: typed.isTrue("list"), hasValues }),
     ...past.notes,
   ];
 

@@ -19,6 +19,7 @@ import { ExternalSorter } from "../history/external-sort.ts";
 import { type HistoryReader, withHistoryReader } from "../history/history-reader.ts";
 import { counted, type Output } from "../history/output-format.ts";
 import { type Past, type VisitPast, visitPast } from "../history/past-revisions.ts";
+import { mayShowValues } from "../history/stored-values.ts";
 import { type Boundaries, boundariesOf, type Period, periodText, positionInPeriod } from "../history/time-range.ts";
 import { periodFlags, undeleteCommandLine } from "../history/undelete-report.ts";
 import { applyThroughKubectl, type Invocation, type Proposal, resumeCommandLine, selectionOf } from "./kubectl-run.ts";
@@ -78,7 +79,7 @@ async function propose(task: Task): Promise<Proposal> {
   const lines = [
     `To bring back: ${counted(creations.length, "object")}, deleted ${periodText(past.period)}${hint}`,
     ...creationLines(creations),
-    ...planLines(plan, { isComplete: typed.isTrue("list"), hasValues: true }),
+    ...planLines(plan, { isComplete: typed.isTrue("list"), hasValues: mayShowValues(task.session) }),
     ...encryptedLines(plan.encrypted, task),
     ...uncovered,
   ];
@@ -155,6 +156,7 @@ function printObjects({ session, typed, reader, output }: Task, { plan, lines, i
     if (!isSafe && !typed.isTrue("yes")) {
       throw new CommandError(EXIT.error, "the plan is unsafe, as explained above: --yes prints the objects anyway");
     }
+    session.io.keepOutPrivate?.();
     for (const document of documents) session.io.out(Buffer.from(document));
   }
 
