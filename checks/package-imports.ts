@@ -54,7 +54,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   "server/src/backups/destinations/s3/s3-":
     "platform backups @aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
   "server/src/witness/s3-": "@aws-sdk/client-s3",
-  console: "platform health kubernetes key-files preact uplot",
+  console: "platform api health kubernetes key-files preact uplot",
   client: "platform protobuf api rpc node:buffer{isUtf8} node:stream{Duplex}",
   "client/src/machine": "platform api rpc certificates node:*",
   "etcd3-api": "platform api rpc client node:events",

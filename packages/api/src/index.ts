@@ -15,6 +15,7 @@ export * from "./fast-codecs/txn.ts";
 export { decodeV2Request, v2AttributesRequest, v3FormOf, withV2Request } from "./fast-codecs/v2-request.ts";
 export * from "./key-ranges.ts";
 export * from "./methods.ts";
+export * from "./one-write-lease.ts";
 export * from "./staleness-bounds.ts";
 export * from "./unfit-member.ts";
 export * from "./validate.ts";

@@ -16,7 +16,7 @@
  *
  * Invariants:
  * - a lease never expires early: its TTL is measured on a monotonic clock, from its grant, the promotion or its last
- *   renewal;
+ *   renewal. Only a one-write lease without keys ends sooner ({@link Lessor.unneeded});
  * - a lease is not overdue while it is held for a waiting renewal, and an overdue lease cannot be held;
  * - on the leader, every lease with a running timer is in the expiry heap, with a deadline no later than its expiry;
  * - `expired` keeps returning a lease until it is revoked. Otherwise a lost revoke proposal would leave its keys
@@ -28,6 +28,7 @@
  * is attached to at most one lease: the store, which knows the key's lease, detaches it before attaching it to another.
  */
 
+import { isOneWriteLease } from "@quorate/api";
 import { type Ascending, assert, type Clock, ShardedMap } from "@quorate/platform";
 import { DeadlineHeap } from "./deadline-heap.ts";
 import { Promotion } from "./leader-promotion.ts";
@@ -70,6 +71,11 @@ const ENTRIES_PER_SLICE = 10_000;
 const CHECKPOINT_COUNT_MAX = 1000;
 
 const RETRY_INTERVAL_MS = 3000;
+
+/** How long a one-write lease waits for its write, which may be a slow upload. */
+const FIRST_KEY_WAIT_MS = 60_000;
+/** How long it outlives its last key, so that a program can move the key: delete it, and write another with its lease. */
+const NEXT_KEY_WAIT_MS = 5000;
 
 /** The address space of a lease on the leader, with its timers and its row, and that of an attached key beyond its length. */
 const LEASE_BYTES = 480;
@@ -151,6 +157,8 @@ export class Lessor {
   readonly #checkpoints = new DeadlineHeap<CheckpointEntry>();
   /** The leases whose renewal is waiting, each with the last round that it waits for. */
   readonly #holds = new Map<Lease, number>();
+  /** The leader's one-write leases without keys, each with the time at which it counts as unneeded. */
+  readonly #keyless = new Map<Lease, number>();
   #isPrimary = false;
   #ownCheckpointCount = 0;
   #keyBytes = 0;
@@ -212,6 +220,7 @@ export class Lessor {
       const nowMs = this.#clock.monotonicMs();
       this.#expireAt(lease, nowMs + lease.ttlSeconds * 1000);
       this.#scheduleCheckpoint(lease, nowMs);
+      this.#awaitKey(lease, FIRST_KEY_WAIT_MS);
     }
     return lease.ttlSeconds;
   }
@@ -228,6 +237,7 @@ export class Lessor {
     this.#table.put(encodeLeaseKey(id), null);
     this.#expiries.remove(lease);
     this.#holds.delete(lease);
+    this.#keyless.delete(lease);
     if (lease.checkpoint !== null) this.#checkpoints.remove(lease.checkpoint);
     const keys = lease.keys.sorted();
     for (const key of keys) this.#keyBytes -= KEY_BYTES + key.length;
@@ -260,11 +270,12 @@ export class Lessor {
    * refer to an unknown lease.
    */
   attach(id: bigint, key: Uint8Array): void {
-    const keys = this.#leases.get(id)?.keys;
-    if (keys === undefined || !keys.add(key)) return;
+    const lease = this.#leases.get(id);
+    if (!lease?.keys.add(key)) return;
+    this.#keyless.delete(lease);
     this.#keyBytes += KEY_BYTES + key.length;
     this.#attachedKeyCount++;
-    this.#largestKeyCount = Math.max(this.#largestKeyCount, keys.size);
+    this.#largestKeyCount = Math.max(this.#largestKeyCount, lease.keys.size);
   }
 
   /**
@@ -272,7 +283,9 @@ export class Lessor {
    * just-revoked lease are deleted.
    */
   detach(id: bigint, key: Uint8Array): void {
-    if (!this.#leases.get(id)?.keys.remove(key)) return;
+    const lease = this.#leases.get(id);
+    if (!lease?.keys.remove(key)) return;
+    this.#awaitKey(lease, NEXT_KEY_WAIT_MS);
     this.#keyBytes -= KEY_BYTES + key.length;
     this.#attachedKeyCount--;
   }
@@ -309,7 +322,7 @@ export class Lessor {
 
   /** The number of scheduled expiries, checkpoints and holds; 0 on a follower. */
   get scheduledCount(): number {
-    return this.#expiries.size + this.#checkpoints.size + this.#holds.size;
+    return this.#expiries.size + this.#checkpoints.size + this.#holds.size + this.#keyless.size;
   }
 
   /** Returns the number of keys attached to a lease; 0 for an unknown lease. */
@@ -388,6 +401,7 @@ export class Lessor {
     for (const lease of this.#leases.values()) {
       this.#expiries.schedule(lease, lease.expiryMs);
       this.#scheduleCheckpoint(lease, nowMs);
+      this.#awaitKey(lease, FIRST_KEY_WAIT_MS);
     }
   }
 
@@ -409,6 +423,7 @@ export class Lessor {
       // A lease that was renewed since this member became the leader already has its expiry.
       if (lease.expiryMs === Number.POSITIVE_INFINITY) this.#expireAt(lease, promotion.expiryMs(lease));
       if (lease.checkpoint === null) this.#scheduleCheckpoint(lease, nowMs);
+      this.#awaitKey(lease, FIRST_KEY_WAIT_MS);
     }
     return true;
   }
@@ -421,6 +436,7 @@ export class Lessor {
     this.#expiries.clear();
     this.#checkpoints.clear();
     this.#holds.clear();
+    this.#keyless.clear();
     for (const lease of this.#leases.values()) {
       lease.expiryMs = Number.POSITIVE_INFINITY;
       lease.checkpoint = null;
@@ -548,6 +564,25 @@ export class Lessor {
     return lease !== undefined && this.#isOverdue(lease, this.#clock.monotonicMs());
   }
 
+  /**
+   * Returns up to 500 one-write leases that have waited for a key in vain. The leader should revoke each that still has
+   * none. A lease that stays without keys is returned again after `expiryRetryMs`. Returns nothing on a follower.
+   */
+  unneeded(): bigint[] {
+    const ids: bigint[] = [];
+    const nowMs = this.#clock.monotonicMs();
+    let visited = 0;
+    for (const [lease, dueMs] of this.#keyless) {
+      visited++;
+      if (ids.length === LEASE_COUNT_PER_EXPIRY || visited > ENTRIES_PER_SLICE) break;
+      if (dueMs > nowMs) continue;
+
+      ids.push(lease.id);
+      this.#keyless.set(lease, nowMs + this.#expiryRetryMs);
+    }
+    return ids;
+  }
+
   /** Returns up to 1000 checkpoints that the leader should propose now, with the remaining TTLs rounded up. */
   dueCheckpoints(): DueCheckpoint[] {
     const due: DueCheckpoint[] = [];
@@ -570,6 +605,12 @@ export class Lessor {
 
   #isOverdue(lease: Lease, nowMs: number): boolean {
     return lease.expiryMs <= nowMs && !this.#holds.has(lease);
+  }
+
+  /** On the leader, gives a one-write lease without keys `waitMs` to get one. */
+  #awaitKey(lease: Lease, waitMs: number): void {
+    if (!this.#isPrimary || lease.keys.size > 0 || !isOneWriteLease(lease.id)) return;
+    this.#keyless.set(lease, this.#clock.monotonicMs() + waitMs);
   }
 
   #persist(lease: Lease): void {

@@ -400,6 +400,11 @@ export class RawNode {
     return this.#raft.applyConfChange(change);
   }
 
+  /** Returns the entries that are not known to be applied, committed or not; undefined if a snapshot has replaced some. */
+  unappliedEntries(): Entry[] | undefined {
+    return this.#raft.raftLog.entriesFrom((this.applied + 1) as Index, Number.POSITIVE_INFINITY);
+  }
+
   hasReady(): boolean {
     const raft = this.#raft;
     return (

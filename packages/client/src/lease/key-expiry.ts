@@ -4,17 +4,18 @@ import { AccessError, ConflictError, StoreError } from "../errors.ts";
 import { type CallOptions, Deadline, type Duration } from "../keys/options.ts";
 import { warnOnce } from "../machine/warnings.ts";
 import type { PutOptions } from "../txn/operation.ts";
-import { grantId, revokeId, ttlMsOf } from "./lease.ts";
+import { grantForOneWrite, revokeId, ttlMsOf } from "./lease.ts";
 
 /** The option of a write whose keys expire. */
 export interface TtlOptions {
   /**
    * Delete the key after this time to live, such as "30s"; a number is milliseconds. It is rounded up to whole seconds
    * and to the store's minimum, two seconds by default, and a change of the leader restarts it. It begins just before
-   * the write, which fails with NotFoundError if it takes longer.
+   * the write, which fails with NotFoundError if it takes longer than that, or than a minute.
    *
-   * Each write takes a second request, and a lease that lasts for the whole time. For frequent writes, share one from
-   * `store.lease`. Ignored if such a `lease` is given. Default: Infinity, and the key does not expire.
+   * Each write takes a second request, for a lease that ends soon after the key is overwritten or deleted. etcd keeps
+   * that lease for the whole time, so there frequent writes should share one from `store.lease`.
+   * Ignored if such a `lease` is given. Default: Infinity, and the key does not expire.
    */
   readonly ttl?: Duration | undefined;
 }
@@ -38,7 +39,7 @@ export async function withExpiry<Result>(
   isRefused: (result: Result) => boolean = () => false,
 ): Promise<Result> {
   const deadline = new Deadline(core.cluster, options);
-  const { id } = await grantId(core, Math.ceil(ttlMsOf(options.ttl!) / 1000), options);
+  const id = await grantForOneWrite(core, Math.ceil(ttlMsOf(options.ttl!) / 1000), options);
   const revoke = (): Promise<void> => revokeId(core, id, { timeout: deadline.limits.timeout }).catch(() => {});
   try {
     const result = await write(id, deadline.limits);

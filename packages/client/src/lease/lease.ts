@@ -10,7 +10,10 @@
  * treats a lease as alive after the store has expired it.
  */
 
+import { oneWriteLeaseId } from "@quorate/api";
 import type { Timer } from "@quorate/platform";
+import { RpcError } from "@quorate/rpc";
+import { kindOf } from "../cluster/error-mapping.ts";
 import { leaseGrant, leaseRevoke } from "../cluster/rpc-methods.ts";
 import { repeatable } from "../cluster/unary-call.ts";
 import type { ClientCore } from "../core.ts";
@@ -276,8 +279,8 @@ export function ttlMsOf(ttl: Duration): number {
   throw new RangeError(`ttl is ${JSON.stringify(ttl)}: a lease lives for a second at least (numbers are milliseconds)`);
 }
 
-/** Grants a lease that nobody renews. Resolves with its ID, and its TTL in seconds. */
-export async function grantId(
+/** Resolves with the ID of a new lease, and its TTL in seconds. */
+async function grantId(
   core: ClientCore,
   ttlSeconds: number,
   options: CallOptions,
@@ -294,6 +297,24 @@ export async function grantId(
     if (!(error instanceof StoreError && error.code === "FAILED_PRECONDITION")) throw atCaller(error, [options.signal]);
   }
   return { id, granted };
+}
+
+/** Grants a lease that nobody renews, and that Quorate's leader ends when no key needs it. Resolves with its ID. */
+export async function grantForOneWrite(core: ClientCore, ttlSeconds: number, options: CallOptions): Promise<bigint> {
+  for (;;) {
+    const id = oneWriteLeaseId(core.cluster.platform.random.below(2 ** 32));
+    try {
+      await core.cluster.call(REPEATABLE_GRANT, { ID: id, TTL: ttlSeconds }, limitsOf(options));
+      return id;
+    } catch (error) {
+      // With only 32 random bits, the lease may be another write's, and not that of an attempt whose response was lost.
+      if (!isIdTaken(error)) throw atCaller(error, [options.signal]);
+    }
+  }
+}
+
+function isIdTaken(error: unknown): boolean {
+  return error instanceof StoreError && error.cause instanceof RpcError && kindOf(error.cause) === "LeaseExists";
 }
 
 /** Revokes a lease. Also resolves if it is gone already, or if no member is reachable, since it then expires. */

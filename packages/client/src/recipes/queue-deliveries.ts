@@ -14,10 +14,10 @@
  */
 
 import { Backoff } from "@quorate/platform";
-import { leaseGrant } from "../cluster/rpc-methods.ts";
 import { NotFoundError } from "../errors.ts";
 import { bytes } from "../keys/codec.ts";
 import { type Duration, durationMs, maybeWhole } from "../keys/options.ts";
+import { grantForOneWrite } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { unchangedSince } from "../txn/condition.ts";
 import { type Operation, put, remove } from "../txn/operation.ts";
@@ -133,9 +133,9 @@ export class Deliveries {
   async #delay(delivery: Delivery, delayMs: number, signal: AbortSignal): Promise<boolean> {
     const { name, value } = delivery;
     const ttl = Math.min(Math.ceil(delayMs / 1000), TTL_MAX_SECONDS);
-    const { ID } = await this.taken.core.cluster.call(leaseGrant, { TTL: ttl }, { signal });
+    const lease = await grantForOneWrite(this.taken.core, ttl, { signal });
 
-    const operations = [put(TAKEN + name, value, { codec: bytes }), put(HELD + name, "", { lease: ID })];
+    const operations = [put(TAKEN + name, value, { codec: bytes }), put(HELD + name, "", { lease })];
     try {
       return await this.#commit(delivery, operations, signal);
     } catch (error) {

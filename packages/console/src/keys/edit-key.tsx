@@ -203,14 +203,10 @@ async function store(
 ): Promise<number | null> {
   if (seconds === null) return writeKey(member, key, value, modRevision);
   const lease = await grantLease(member, seconds);
-  let revision: number | null = null;
-  try {
-    revision = await writeKey(member, key, value, modRevision, lease);
-    return revision;
-  } finally {
-    // The lease is useless without its key. If the revocation fails too, the lease simply expires.
-    if (revision === null) await revokeLease(member, lease).catch(() => {});
-  }
+  // After an error the key may be written, so the lease must stay. The leader ends it if it has no key.
+  const revision = await writeKey(member, key, value, modRevision, lease);
+  if (revision === null) await revokeLease(member, lease).catch(() => {});
+  return revision;
 }
 
 interface ValueEditorProps {

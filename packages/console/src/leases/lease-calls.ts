@@ -3,6 +3,7 @@
  * decimal.
  */
 
+import { oneWriteLeaseId } from "@quorate/api/one-write-lease";
 import { CallError, isDenied, type Member } from "../member/api-client.ts";
 import { bytesOfBase64 } from "../member/bytes.ts";
 
@@ -15,6 +16,7 @@ export interface Lease {
 }
 
 const NOT_FOUND = 5;
+const LEASE_EXISTS = "etcdserver: lease already exists";
 
 export function hexOfId(decimal: string): string {
   return BigInt.asUintN(64, BigInt(decimal)).toString(16).padStart(16, "0");
@@ -54,9 +56,17 @@ export async function readLease(
   }
 }
 
-/** Grants a lease and returns its ID. */
+/** Grants a lease that ends when no key needs it, and returns its ID. */
 export async function grantLease(member: Member, seconds: number): Promise<string> {
-  return hexOfId((await member.write<{ ID: string }>("/v3/lease/grant", { TTL: `${seconds}` })).ID);
+  for (;;) {
+    const ID = String(oneWriteLeaseId(Math.floor(Math.random() * 2 ** 32)));
+    try {
+      await member.write("/v3/lease/grant", { ID, TTL: `${seconds}` });
+      return hexOfId(ID);
+    } catch (error) {
+      if (!(error instanceof CallError && error.message === LEASE_EXISTS)) throw error;
+    }
+  }
 }
 
 /** Revokes a lease. It is not an error if the lease no longer exists. */

@@ -1,13 +1,16 @@
 /**
  * PUT and DELETE of a key. PUT stores the request body as the value, byte for byte.
  *
- *   body ─▶ ?ttl: grant a lease for this key ─▶ put, in a transaction if it is conditional ─▶ 201 for a new key, else 204
+ *   body ─▶ ?ttl: grant a one-write lease ───▶ put, in a transaction if it is conditional ─▶ 201 for a new key, else 204
  *                                                 │ rejected
  *                                                 └─▶ revoke the lease
  *
- * If a put times out, its outcome is unknown. The client may find the key and rely on it, so the lease is not revoked.
+ * If a put times out, its outcome is unknown. The client may find the key and rely on it, so the lease is not revoked
+ * here. The leader ends it if it has no key.
  */
+import { ERRORS, oneWriteLeaseId } from "@quorate/api";
 import { rpcOf } from "@quorate/api/messages";
+import type { Random } from "@quorate/platform";
 import type { BodyReader, ExchangeOwner, HttpExchange, HttpRequest } from "@quorate/rpc";
 import { BodyBuffer, type BodyMemoryLimiter, type IncomingBody } from "../body-buffers.ts";
 import type { CallFailure, GatewayContext, Services } from "../context.ts";
@@ -41,7 +44,8 @@ const REVOKE = rpcOf("etcdserverpb.Lease", "LeaseRevoke");
 const NO_LEASE = 0n;
 
 /** Handles PUT /kv/KEY. Throws BadRequest. */
-export function write({ services, bodyMemory, maxRequestBytes }: GatewayContext, request: KeyRequest): void {
+export function write(context: GatewayContext, request: KeyRequest): void {
+  const { services, bodyMemory, maxRequestBytes, random } = context;
   const { exchange, parameters } = request;
   checkBody(exchange.request);
   const ttl = parameters.get("ttl");
@@ -49,7 +53,7 @@ export function write({ services, bodyMemory, maxRequestBytes }: GatewayContext,
   const condition = conditionOf(exchange);
   readUpload(exchange, maxRequestBytes, bodyMemory, (value) => {
     if (value.length === 0 && !announcesBody(exchange.request)) respondWithProblem(exchange, NO_BODY);
-    else new Write(services, request, condition, value).begin(seconds, bodyMemory);
+    else new Write(services, request, condition, value).begin(seconds, bodyMemory, random);
   });
 }
 
@@ -105,11 +109,19 @@ class Write implements IncomingBody {
   }
 
   /** While a lease is being granted, the value counts against `memory`. */
-  begin(ttl: number | null, memory: BodyMemoryLimiter): void {
+  begin(ttl: number | null, memory: BodyMemoryLimiter, random: Random): void {
     this.#request.exchange.outlivesClient?.();
     if (ttl === null) return this.#put();
     memory.grew(this, this.#value!.length);
-    this.#services.unary(this.#request, GRANT, { TTL: ttl }, (failure, granted) => {
+    this.#grant(ttl, memory, random);
+  }
+
+  #grant(ttl: number, memory: BodyMemoryLimiter, random: Random): void {
+    const ID = oneWriteLeaseId(random.below(2 ** 32));
+    this.#services.unary(this.#request, GRANT, { ID, TTL: ttl }, (failure, granted) => {
+      const isTaken = failure?.message === ERRORS.LeaseExists.message;
+      if (isTaken) return this.#grant(ttl, memory, random);
+
       memory.release(this);
       if (failure !== null) return this.#reject(problemOf(failure, this.#request));
       this.#lease = granted!.ID;

@@ -3,6 +3,12 @@
 import type { ConfChange, Entry, HardState, Message, NodeId, Role, Snapshot } from "@quorate/raft";
 import type { EntryGuard } from "./entry-guard.ts";
 
+/**
+ * Decides by the applied state and by `unapplied`, the data of all entries that will be applied before the proposal;
+ * null if they cannot be read. Consecutive proposals with preconditions get the same array, which lacks their own entries.
+ */
+export type Precondition = (unapplied: readonly Uint8Array[] | null) => boolean;
+
 export interface Proposal {
   /** The entry's data. It must not be modified after it is proposed. */
   readonly data: Uint8Array;
@@ -19,6 +25,8 @@ export interface Proposal {
    * that the lease was renewed.
    */
   readonly leaderTerm: number | null;
+  /** If set, the leader asks this as it appends the proposal, and drops the proposal unless it holds. Needs `leaderTerm`. */
+  readonly precondition: Precondition | null;
   /**
    * The term in which the proposal was passed to Raft; 0 before that. Set by Consensus. The proposal can enter the Raft
    * log only in this term, so it is lost if an entry of a later term is applied first.

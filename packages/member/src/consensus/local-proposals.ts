@@ -80,9 +80,18 @@ export class LocalProposals {
     const proposals = this.#takeProposals();
     const { term } = this.#raft;
     const datas: Uint8Array[] = [];
+    let unapplied: Uint8Array[] | null = null;
     for (let i = 0; i < proposals.length; i++) {
       const proposal = proposals[i]!;
       if (proposal.isAbandoned || (this.#haveWaited && !proposal.isWanted) || !this.#mayPropose(proposal)) continue;
+
+      if (proposal.precondition === null) {
+        unapplied = null;
+      } else {
+        unapplied ??= this.#unappliedData()?.concat(datas) ?? null;
+        if (!proposal.precondition(unapplied)) continue;
+      }
+
       proposal.proposedTerm = term;
       datas.push(proposal.data);
     }
@@ -95,6 +104,10 @@ export class LocalProposals {
     }
     this.#log.warn(`raft dropped ${datas.length} proposals`);
     this.#callbacks.proposalsDropped(proposals.filter(({ proposedTerm }) => proposedTerm === term));
+  }
+
+  #unappliedData(): Uint8Array[] | undefined {
+    return this.#raft.unappliedEntries()?.map(({ data }) => data);
   }
 
   /**

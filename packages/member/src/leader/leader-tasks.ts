@@ -30,12 +30,13 @@ import type { LongReads } from "../responses/long-reads.ts";
 import { persistsCheckpoints } from "../state-machine/applier.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import type { LeaderLease } from "./leader-lease.ts";
+import { revokeUnneededLeases } from "./unneeded-leases.ts";
 
 interface LeaderTasksDeps {
   readonly state: Pick<StateMachine, "alarms" | "backend" | "lessor" | "membership">;
   readonly consensus: Pick<Consensus, "leadsInRaft" | "mustWait" | "role" | "term">;
   readonly leaderLease: Pick<LeaderLease, "confirm" | "pendingRound">;
-  readonly proposals: Pick<Proposals, "proposeOwn">;
+  readonly proposals: Pick<Proposals, "proposeOwn" | "proposeOwnIf">;
   readonly counters: MemberCounters;
   readonly longReads: Pick<LongReads, "resume">;
 }
@@ -105,13 +106,15 @@ export class LeaderTasks {
     }
   }
 
-  /** Revokes expired leases, except those whose renewal is waiting for a quorum. */
+  /** Revokes unneeded leases, and expired ones, except those whose renewal is waiting for a quorum. */
   expireLeases(): void {
     const { state, leaderLease, consensus, counters } = this.#deps;
     state.lessor.releaseHolds(leaderLease.pendingRound);
     if (consensus.mustWait) return;
 
     this.#checkpointLeases();
+    revokeUnneededLeases(state.lessor, this.#deps.proposals);
+
     const expired = state.lessor.expired();
     if (expired.length === 0) return;
     leaderLease.confirm((isLeader) => {

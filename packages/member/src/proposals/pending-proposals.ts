@@ -3,7 +3,7 @@
 import type { ErrorKind } from "@quorate/api";
 import { assert, NO_BYTES, UsageTally } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
-import type { Proposal } from "../consensus/consensus-callbacks.ts";
+import type { Precondition, Proposal } from "../consensus/consensus-callbacks.ts";
 import { clientOf } from "../interceptors/caller-identity.ts";
 import { FULL_QUEUE_LIMITS } from "../queue-limits.ts";
 import type { ApplyResult } from "../state-machine/apply-result.ts";
@@ -37,6 +37,7 @@ export class PendingProposal implements Proposal {
   isAbandoned = false;
   proposedTerm = 0;
   leaderTerm: number | null = null;
+  precondition: Precondition | null = null;
 
   constructor(idLow: number, handler: ProposalHandler, call: ServerCall | null, startedMs: number, detail: unknown) {
     this.idLow = idLow;

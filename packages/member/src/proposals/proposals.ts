@@ -33,7 +33,7 @@ import { assert, NO_BYTES } from "@quorate/platform";
 import type { ConfChange } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
 import type { Consensus } from "../consensus/consensus.ts";
-import type { Proposal } from "../consensus/consensus-callbacks.ts";
+import type { Precondition, Proposal } from "../consensus/consensus-callbacks.ts";
 import { ENTRY_BYTES } from "../consensus/peer-network.ts";
 import type { RequestIds } from "../consensus/request-ids.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
@@ -43,7 +43,13 @@ import type { QueueLimits } from "../queue-limits.ts";
 import type { ApplyResult } from "../state-machine/apply-result.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { EntrySlabs } from "./entry-slabs.ts";
-import { PendingProposal, PendingProposals, type ProposalHandler, ProposalLimiter } from "./pending-proposals.ts";
+import {
+  IGNORED,
+  PendingProposal,
+  PendingProposals,
+  type ProposalHandler,
+  ProposalLimiter,
+} from "./pending-proposals.ts";
 
 export interface ProposalsDeps {
   readonly ids: RequestIds;
@@ -134,11 +140,13 @@ export class Proposals {
     call: ServerCall | null,
     detail: unknown,
     leaderTerm: number | null = null,
+    precondition: Precondition | null = null,
   ): void {
     const { ids, consensus, state } = this.#deps;
     const idLow = ids.next();
     const pending = new PendingProposal(idLow, handler, call, this.#options.clock.monotonicMs(), detail);
     pending.leaderTerm = leaderTerm;
+    if (precondition !== null) this.#dropUnless(precondition, pending);
     let username: Uint8Array = NO_BYTES;
     let authRevision = 0;
     const { auth } = state;
@@ -196,6 +204,20 @@ export class Proposals {
   /** Proposes an internal operation of this member. */
   proposeOwn(op: RaftOp, bytes: Uint8Array, handler: ProposalHandler, leaderTerm: number | null = null): void {
     this.propose(op, bytes, 0, bytes.length, handler, null, null, leaderTerm);
+  }
+
+  /** Proposes an internal operation of this leader, which enters the log only at a place where `precondition` holds. */
+  proposeOwnIf(precondition: Precondition, op: RaftOp, bytes: Uint8Array): void {
+    this.propose(op, bytes, 0, bytes.length, IGNORED, null, null, this.#deps.consensus.term, precondition);
+  }
+
+  /** A proposal whose precondition fails is not left pending, where it would look like a slow write. */
+  #dropUnless(precondition: Precondition, pending: PendingProposal): void {
+    pending.precondition = (unapplied) => {
+      if (precondition(unapplied)) return true;
+      this.#pending.take(pending.idLow);
+      return false;
+    };
   }
 
   /**

@@ -34,6 +34,7 @@ class Client {
   readonly cluster: SimulatedCluster;
   readonly machine: ClusterMachine;
   readonly #urls: KeyUrls;
+  #drawCount = 0;
 
   constructor(cluster: SimulatedCluster, machine: ClusterMachine = cluster.leader) {
     const { platform } = cluster;
@@ -48,7 +49,8 @@ class Client {
       maxRequestBytes: REQUEST_BYTES_MAX,
       clock: platform,
       timers: platform,
-      random: { below: () => 7 },
+      // Each number comes twice, so that a lease's ID is taken at times.
+      random: { below: (limit) => Math.floor(this.#drawCount++ / 2) % limit },
     });
   }
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
+import { isOneWriteLease } from "@quorate/api";
 import { UnknownOutcomeError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { FlagValues, readFlags } from "../../command-line/flags.ts";
@@ -73,7 +74,12 @@ test("put --ttl attaches a new lease, rounded up to whole seconds", async () => 
       requests.push(request);
       return { ID: 7n };
     });
-    assert.deepEqual(requests, [{ TTL }, { ...requests[1], lease: 7n }]);
+    const { ID } = requests[0] as { ID: bigint };
+    assert.ok(isOneWriteLease(ID));
+    assert.deepEqual(requests, [
+      { ID, TTL },
+      { ...requests[1], lease: ID },
+    ]);
   }
 });
 

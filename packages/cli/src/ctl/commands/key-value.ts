@@ -1,5 +1,5 @@
 /** `quorate ctl get`, `put`, `del` and `compaction`. */
-import { SortOrder, SortTarget } from "@quorate/api";
+import { oneWriteLeaseId, SortOrder, SortTarget } from "@quorate/api";
 import {
   type DeleteRangeRequest,
   DeleteRangeResponse,
@@ -320,7 +320,7 @@ function ttlSecondsOf(values: FlagValues): number | null {
 }
 
 async function putWithTtl(session: Session, request: Init<PutRequest>, ttlSeconds: number): Promise<PutResponse> {
-  const { ID } = await session.call(methods.leaseGrant, { TTL: ttlSeconds });
+  const ID = await grantForOneWrite(session, ttlSeconds);
   try {
     return await session.call(methods.put, { ...request, lease: ID });
   } catch (error) {
@@ -329,6 +329,18 @@ async function putWithTtl(session: Session, request: Init<PutRequest>, ttlSecond
     const wasRefused = errorKindOf(error) !== undefined && !mayBeApplied;
     if (wasRefused) await session.call(methods.leaseRevoke, { ID }).catch(() => {});
     throw error;
+  }
+}
+
+async function grantForOneWrite(session: Session, ttlSeconds: number): Promise<bigint> {
+  for (;;) {
+    const ID = oneWriteLeaseId(Math.floor(Math.random() * 2 ** 32));
+    try {
+      await session.call(methods.leaseGrant, { ID, TTL: ttlSeconds });
+      return ID;
+    } catch (error) {
+      if (errorKindOf(error) !== "LeaseExists") throw error;
+    }
   }
 }
 
