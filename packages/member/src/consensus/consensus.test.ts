@@ -193,6 +193,7 @@ class Fixture implements ConsensusCallbacks, DurableLog {
       isWanted: true,
       proposedTerm: 0,
       leaderTerm: null,
+      precondition: null,
     };
     this.consensus.propose(proposal);
     return proposal;
