@@ -86,10 +86,15 @@ describe("etcdctl at an observer", { skip: without("etcdctl 3.6") }, () => {
       "role grant-permission reader read saved",
       "user add alice:wonderland",
       "user grant-role alice reader",
-      "auth enable",
     ]) {
       await atObserver.ok(command.split(" "));
     }
+    await atVoter.ok(["auth", "enable"]);
+    await observer.end("SIGKILL");
+    observer.environment = { ETCD_ROOT_PASSWORD: "secret" };
+    await observer.start();
+    await observer.untilHealthy();
+
     const assertRights = async (value: string): Promise<void> => {
       await atObserver.ok(["--user=root:secret", "put", "saved", value]);
       assert.equal(await atObserver.ok(["--user=alice:wonderland", "get", "saved"]), `saved\n${value}\n`);

@@ -160,6 +160,10 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
         for (const command of advice!.split(" && "))
           await quorate("ctl", "--user=root:x", ...command.split(" ").slice(2));
         await untilLogged(learner, READY);
+        await second.end("SIGKILL");
+        second.environment = { ETCD_ROOT_PASSWORD: "x" };
+        await second.start();
+        await untilLogged(second, READY);
         assert.match(await ctl(second, "--user=root:x put key value"), /OK/);
       }),
   );

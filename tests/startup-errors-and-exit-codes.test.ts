@@ -174,7 +174,7 @@ describe("the process", () => {
     it("an invalid environment variable exits 1", async () => {
       const { code, stderr } = await serve([], { ETCD_SNAPSHOT_COUNT: "many" });
       assert.equal(code, 1);
-      assert.match(stderr, /invalid value \\"many\\" for ETCD_SNAPSHOT_COUNT: parse error/);
+      assert.match(stderr, /invalid value for ETCD_SNAPSHOT_COUNT: parse error/);
     });
 
     it("a Node that is too old exits 1 and says which it needs", async () => {

@@ -139,7 +139,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
       );
       await kubernetes.untilSettled("quorate");
       assert.match(await type(shown("kubectl exec quorate-0 -- quorate cluster status")), /3 voting members/);
-      await type(shown("kubectl exec quorate-0 -- quorate cluster client app --out - > app.pem"));
+      await type(shown("(umask 077; kubectl exec quorate-0 -- quorate cluster client app --out - > app.pem)"));
       await type(shown("kubectl create secret generic app-quorate --from-file app.pem"));
       const port = await kubernetes.kubelet.services.proxy("quorate", "default", 2379);
       const file = join(kubernetes.directory, "app.pem");

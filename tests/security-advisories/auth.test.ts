@@ -360,7 +360,7 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
   });
 
   // covers: AU-12
-  it("a range end that is sent although it is empty selects only the permitted key", async () => {
+  it("etcd#23024: a range end that is sent although it is empty selects only the permitted key", async () => {
     // Our encoders omit an empty field, so these requests are put together from its tag and length.
     const EMPTY_RANGE_END = Uint8Array.of(0x12, 0);
     const SUCCESS = 2;
@@ -388,6 +388,17 @@ describe("advisories: auth", { timeout: 300_000 }, () => {
 
     const deleteTxn = await send("writer", "Txn", field(SUCCESS, field(REQUEST_DELETE_RANGE, deletion)), TxnResponse);
     assert.equal(deleteTxn.responses[0]!.responseDeleteRange!.deleted, 0);
+
+    // A compare of "b/absent" alone finds version 0. One of all keys from there on would not.
+    const COMPARE = 1;
+    const EMPTY_COMPARE_END = Uint8Array.of(0x82, 0x04, 0);
+    const compare = Buffer.concat([field(3, bytes("b/absent")), Uint8Array.of(0x20, 0), EMPTY_COMPARE_END]);
+    assert.equal((await send("writer", "Txn", field(COMPARE, compare), TxnResponse)).succeeded, true);
+
+    const body = JSON.stringify({ key: btoa("r/1"), range_end: "" });
+    const headers = { authorization: tokens.get("reader")! };
+    const viaJson = await fetch(`http://${server.endpoint}/v3/kv/range`, { method: "POST", headers, body });
+    assert.equal(((await viaJson.json()) as { count: string }).count, "1");
   });
 
   // covers: SA-08

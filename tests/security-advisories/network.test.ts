@@ -3,10 +3,11 @@
  * TLS.
  */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { request } from "node:http";
 import { type ClientHttp2Session, connect as connectHttp2 } from "node:http2";
-import { createServer as createHttpsServer, type Server } from "node:https";
+import { createServer as createHttpsServer, request as httpsRequest, type Server } from "node:https";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { after, before, describe, it, type TestContext } from "node:test";
 import { connect as connectTls } from "node:tls";
@@ -319,6 +320,15 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
     });
   }
 
+  /** Reads a key through the JSON API with the certificate `name`, and resolves with the response's body. */
+  async function postRange(port: number, name: string, headers: Record<string, string>): Promise<string> {
+    const [ca, cert, key] = ["ca.crt", `${name}.crt`, `${name}.key`].map((file) => readFileSync(made.path(file)));
+    const options = { method: "POST", headers, ca, cert, key, agent: false };
+    const sent = httpsRequest(`https://127.0.0.1:${port}/v3/kv/range`, options).end('{"key":"aw=="}');
+    const [response] = await once(sent, "response");
+    return (await response.toArray()).join("");
+  }
+
   /** With `before`, a stopped server, the new one takes over its directory and ports. */
   function tlsServer(
     flags: readonly string[],
@@ -345,7 +355,7 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
   }
 
   // covers: SA-03
-  it("CVE-2018-16886: a call through a gateway never has the user of the gateway's own certificate", async () => {
+  it("CVE-2018-16886, etcd#23150: a call through a gateway never has the user of a certificate, with or without Accept", async () => {
     const plain = await ServerProcess.quorate();
     const calls = new Calls(plain.ports.client);
     const user = { name: "root", password: "root-password" };
@@ -362,6 +372,16 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
       assert.deepEqual(await call(port, "root", { "grpcgateway-accept": "application/json" }), nobody);
       assert.equal((await call(port, "root")).status, "0", "a client's own certificate says who it is");
       assert.notEqual((await call(port, "member")).status, "0", "a name that is no user's");
+
+      // etcd's gateway marked its calls only if the request had an Accept header. node:https sends none by itself.
+      for (const headers of [{}, { accept: "*/*" }]) {
+        assert.match(await postRange(port, "root", headers), /CommonName of client .* will be ignored/);
+        // This header gets past that rejection, as the console's requests do.
+        assert.match(
+          await postRange(port, "root", { ...headers, "sec-fetch-site": "same-origin" }),
+          /user name is empty/,
+        );
+      }
     } finally {
       await server.dispose();
       await plain.dispose();

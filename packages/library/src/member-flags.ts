@@ -221,11 +221,19 @@ export interface MemberFlags {
   /** Allowed CORS origins; *: all. Unless it is set, no other origin may read or write keys. Default: `["*"]`. */
   readonly cors?: readonly string[] | undefined;
   /**
-   * Allowed Host headers on plaintext HTTP; *: all. Unless it is set, a member on loopback rejects browsers that use
-   * unknown names. Default: `["*"]`.
+   * Allowed Host headers on plaintext HTTP; *: all. Unless it is set, a member rejects browsers that use unknown
+   * names. Default: `["*"]`.
    */
   readonly hostWhitelist?: readonly string[] | undefined;
-  /** Cancel watches whose user has lost read permission, as is always done under /kv/. Default: `false`. */
+  /**
+   * Let callers of a peer port without mTLS replicate and download the database without root's password. Default:
+   * `false`.
+   */
+  readonly trustPeerNetwork?: boolean | undefined;
+  /**
+   * Cancel watches whose user has lost read permission. With false, those over gRPC and the JSON API continue.
+   * Default: `true`.
+   */
   readonly recheckWatchPermissions?: boolean | undefined;
   /** User as whom unauthenticated requests read keys under /kv/ on this member; none if empty. */
   readonly anonymousReader?: string | undefined;

@@ -36,7 +36,7 @@ export function chooseClientFile(flag: string | undefined, environment: NodeJS.P
 
 /**
  * Returns a warning line if ETCDCTL_ENDPOINTS leads to an address that is not among `fileEndpoints`, the URLs in the chosen
- * client file. Otherwise returns null. The line does not quote QUORATE_CLIENT_FILE, which may hold a private key.
+ * client file. Otherwise returns null. The line quotes neither variable, because either may hold a secret.
  */
 export function endpointConflictWarning(
   { environment }: ClientFileChoice,
@@ -49,8 +49,14 @@ export function endpointConflictWarning(
   const isAmongListed = nullOnError(() => addressesOf(used))?.every((address) => listed.includes(address));
   if (isAmongListed) return null;
 
-  const effect = printable(`this command goes to ${used}, not to ${fileEndpoints.join()}`);
+  const effect = printable(`this command does not go to ${fileEndpoints.join()}`);
   return `Warning: ETCDCTL_ENDPOINTS overrides the endpoints of QUORATE_CLIENT_FILE: ${effect}. Unset one of them, or use --client-file.\n`;
+}
+
+/** Returns `text` with `$NAME` in place of the value of each variable for a TLS file. CI systems put keys into those. */
+export function withoutTlsVariables(text: string, environment: NodeJS.ProcessEnv = process.env): string {
+  const names = ["ETCDCTL_KEY", "ETCDCTL_CACERT", "ETCDCTL_CERT"].filter((name) => environment[name]);
+  return names.reduce((before, name) => before.replaceAll(environment[name]!, () => `$${name}`), text);
 }
 
 function addressesOf(endpoints: string | readonly string[]): string[] {

@@ -18,6 +18,7 @@ import { nullOnError } from "@quorate/platform";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { FlagValues } from "../command-line/flags.ts";
 import { reasonOf } from "../command-line/go-formatting.ts";
+import { withoutTlsVariables } from "./client-file-precedence.ts";
 
 export interface ClusterAccess {
   readonly flagPrefix: FlagPrefix;
@@ -136,7 +137,7 @@ function platformOf(
   const [cert = "", key = "", ca = ""] = [tls.cert, tls.key, tls.ca] as (string | undefined)[];
   if ((cert === "") !== (key === "")) {
     const cause = new Error(withFlagNames("--cert and --key belong together: the certificate, and its key", prefix));
-    const text = `KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`;
+    const text = withoutTlsVariables(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
     throw new CommandError(EXIT.badArguments, text, { cause });
   }
   checkPair(textIn(cert, `${prefix}cert`), textIn(key, `${prefix}key`), prefix);
@@ -156,7 +157,7 @@ function textIn(path: string, flag: string): string {
     return readFileSync(path, "latin1");
   } catch (error) {
     const fileError = error as NodeJS.ErrnoException;
-    const text = `${fileError.syscall} ${path}: ${reasonOf(fileError)}`;
+    const text = `${fileError.syscall} ${withoutTlsVariables(path)}: ${reasonOf(fileError)}`;
     throw new CommandError(EXIT.badArguments, text, {
       cause: new Error(`--${flag} has to name a PEM file that this user may read`),
     });

@@ -7,7 +7,7 @@ import type { Readable } from "node:stream";
 import type { Init, KeyValue, RangeRequest, RangeResponse, ResponseHeader } from "@quorate/api/messages";
 import type { ClientFileSource } from "@quorate/client/client-file";
 import type { CallLimits, Cluster, IssuedToken, Method, User } from "@quorate/client/cluster";
-import { nullOnError, parseDurationMs } from "@quorate/platform";
+import { HIDDEN, nullOnError, parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT, type Output } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, readFlags } from "../command-line/flags.ts";
 import { messageResult, Printer, type Result } from "../command-line/result-printer.ts";
@@ -129,7 +129,7 @@ export class Session {
     this.#readSettings();
     this.#warnOfEndpointConflict();
     await this.#useLocalCluster();
-    if (this.#values.isTrue("debug")) err(variablesOf(SHARED_FLAGS, this.#values));
+    if (this.#values.isTrue("debug")) err(variablesOf(SHARED_FLAGS, this.#values, this.io.environment));
     this.#printer = this.#newPrinter();
     this.#user = await this.#askUser();
     this.#cluster = await this.connectTo(this.#values.text("endpoints"), timeoutMs, refusedMs);
@@ -293,7 +293,8 @@ export function withEnvironment(
     const name = variable.slice(PREFIX.length).toLowerCase().replaceAll("_", "-");
     const flag = flags.find((each) => each.name === name && variableOf(each) === variable);
     if (flag === undefined) {
-      warn(logLine("warn", "unrecognized environment variable", `${variable}=${value}`));
+      // The value may be a password under a misspelled name.
+      warn(logLine("warn", "unrecognized environment variable", `${variable}=${HIDDEN}`));
     } else if (values.isSet(name)) {
       warn(logLine("fatal", SHADOWED, variable));
       throw new CommandError(EXIT.error, "", {
@@ -311,9 +312,15 @@ function variableOf({ name }: Flag): string {
   return PREFIX + name.toUpperCase().replaceAll("-", "_");
 }
 
-/** Formats the --debug output: one `ETCDCTL_NAME=value` line per flag. */
-function variablesOf(flags: readonly Flag[], values: FlagValues): string {
+/** The flags whose values are, or may hold, a secret. */
+const SECRET_FLAGS: readonly string[] = ["auth-jwt-token", "password", "user"];
+
+/** Formats the --debug output: one `ETCDCTL_NAME=value` line per flag. It hides secrets, and what variables hold. */
+function variablesOf(flags: readonly Flag[], values: FlagValues, environment: NodeJS.ProcessEnv): string {
   const lines = flags.map((flag) => {
+    const isSecret = SECRET_FLAGS.includes(flag.name) && values.text(flag.name) !== "";
+    if (isSecret || environment[variableOf(flag)]) return `${variableOf(flag)}=${HIDDEN}\n`;
+
     const text = flag.type === "bool" ? values.isTrue(flag.name) : values.text(flag.name);
     return `${variableOf(flag)}=${flag.type === "strings" ? `[${text}]` : text}\n`;
   });

@@ -210,9 +210,9 @@ export class FakeStream {
   }
 
   /** Cancels all watchers without a reason. */
-  cancelAll(): void {
+  cancelAll(cancelReason = ""): void {
     for (const id of this.watchers.keys())
-      this.#events.push({ header: this.#cluster.header(), watchId: id, canceled: true });
+      this.#events.push({ header: this.#cluster.header(), watchId: id, canceled: true, cancelReason });
     this.watchers.clear();
   }
 

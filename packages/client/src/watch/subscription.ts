@@ -247,6 +247,9 @@ export class Subscription implements Subscriber {
   }
 
   canceled(response: WatchResponse, endpoint: string): void {
+    // Authentication was enabled, or the user's password was set again. The client's own may well be right.
+    if (STALE_TOKEN.has(response.cancelReason)) return this.refused(response, endpoint);
+
     this.#watcher = null;
     const { compactRevision } = response;
     if (compactRevision > 0) {

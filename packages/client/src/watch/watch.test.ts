@@ -404,6 +404,20 @@ test("a watch whose token was rejected resumes with a new one, without disturbin
   assert.deepEqual([old.items.length, reading.items.length], [1, 1]);
 });
 
+test("a watch that is canceled because its login has ended logs in again, and misses nothing", async () => {
+  for (const reason of [watchCancelReasons.InvalidAuthToken, watchCancelReasons.UserEmpty]) {
+    const scene = new Scene();
+    const reading = new Reading(scene.watch(""));
+    await scene.settle();
+
+    scene.cluster.streams[0]!.cancelAll(reason);
+    scene.cluster.write({ a: "1" });
+    await scene.settle(200);
+
+    assert.deepEqual([scene.cluster.tokensRefused, reading.items.length], [1, 1]);
+  }
+});
+
 test("a watch fails if permission is denied, or if its tokens are always rejected", async () => {
   const scene = new Scene();
   for (const reason of [watchCancelReasons.PermissionDenied, watchCancelReasons.InvalidAuthToken]) {

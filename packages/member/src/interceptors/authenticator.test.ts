@@ -6,7 +6,8 @@ import * as messages from "@quorate/api/messages";
 import { AuthClient, callWith } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type FakeStream, SimulatedMember } from "../testing/simulated-member.ts";
-import { REQUIRE_PERMISSIONS } from "./authenticator.ts";
+import { REQUIRE_PERMISSIONS, StreamCaller } from "./authenticator.ts";
+import { rememberCaller } from "./caller-identity.ts";
 
 const WATCH = "/etcdserverpb.Watch/Watch";
 const PUT = "/etcdserverpb.KV/Put";
@@ -105,6 +106,17 @@ for (const [name, [change, error]] of Object.entries(CHANGES)) {
     assert.equal(member.member.permissionRecheck.count, 0);
   });
 
+  test(`an ordinary watch ${fate} when ${name}`, async () => {
+    const [member, root] = await withAnn();
+    root.enable();
+    const stream = watch(member, callWith(WATCH, root.logIn("ann")));
+
+    change(root);
+
+    const afterLoss = change === revoke ? ["cancelled", "z"] : ["cancelled", "cancelled"];
+    assert.deepEqual(shown(member, root, stream), error ? afterLoss : ["a1", "z"]);
+  });
+
   test(`a slow RangeStream with hasrights ${fate} when ${name}`, async () => {
     const [member, root] = await withAnn();
     root.enable();
@@ -127,7 +139,33 @@ for (const [name, [change, error]] of Object.entries(CHANGES)) {
   });
 }
 
-test("a member that rechecks all watches cancels only the watchers that lost permission; by default none is cancelled", async () => {
+test("a watch outlives its token, also across a change of other users", async () => {
+  const [member, root] = await withAnn();
+  root.enable();
+  const stream = watch(member, callWith(WATCH, root.logIn("ann")));
+
+  member.member.options.tokens.dropUser("ann");
+  root.add("bob");
+
+  assert.deepEqual(shown(member, root, stream), ["a1", "z"]);
+});
+
+test("a watch outlives a password change that precedes its signed token, on a member that applies it later", async () => {
+  const [member, root] = await withAnn();
+  root.enable();
+  const call = callWith(WATCH, root.logIn("ann"));
+  rememberCaller(call, { user: "ann", revision: member.member.state.auth.revision + 1 });
+  const caller = new StreamCaller(member.member, call);
+
+  changePassword(root);
+  assert.equal(caller.refusal(), null);
+
+  const { AuthUserChangePasswordRequest: request, AuthUserChangePasswordResponse: response } = messages;
+  root.call("UserChangePassword", request, { name: "ann", password: "newer" }, response);
+  assert.equal(caller.refusal(), "InvalidAuthToken");
+});
+
+test("only the watchers that lost permission are cancelled, and none with --recheck-watch-permissions=false", async () => {
   for (const reviewsWatches of [true, false]) {
     const [member, root] = await withAnn({ reviewsWatches });
     root.enable();

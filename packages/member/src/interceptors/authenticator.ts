@@ -118,6 +118,8 @@ export class StreamCaller {
   #identity: Identity | null = null;
   /** The user's password hash at the time of login; null if the caller did not authenticate with a password. */
   #passwordHash: Uint8Array | null = null;
+  /** The auth revision at which a signed token was issued, which a lagging member has yet to reach; otherwise 0. */
+  #loginRevision = 0;
 
   /** Must be called right after the caller was authenticated and authorized. */
   constructor(member: MemberView, call: ServerCall) {
@@ -137,7 +139,10 @@ export class StreamCaller {
       return this.#identity === null ? "UserEmpty" : null;
     }
     if (this.#passwordHash === null) return null;
+
     const hash = auth.passwordHashOf(this.#identity.user);
+    const precedesLogin = auth.revision <= this.#loginRevision;
+    if (precedesLogin && hash !== null) this.#passwordHash = hash;
     return hash !== null && Buffer.compare(hash, this.#passwordHash) === 0 ? null : "InvalidAuthToken";
   }
 
@@ -153,6 +158,7 @@ export class StreamCaller {
     const caller = auth.isEnabled ? callerOf(this.#call) : null;
     if (caller === null) return;
     this.#identity = { user: caller.user, revision: null };
+    this.#loginRevision = caller.revision ?? 0;
     if (presentedToken(this.#call) !== null) this.#passwordHash = auth.passwordHashOf(caller.user);
   }
 }

@@ -52,6 +52,11 @@ export class PermissionRecheck {
     return this.#open.size;
   }
 
+  /** True while streams may be held back, from a change until all of them have been rechecked. */
+  get isPending(): boolean {
+    return this.#left > 0;
+  }
+
   /** Registers a stream whose caller has just been authorized. Call {@link remove} when the stream closes. */
   add(stream: RecheckedStream): void {
     this.#open.add(stream);

@@ -393,7 +393,7 @@ export const DEFAULT_SETTINGS: MachineSettings = {
   compactionSleepMs: 10,
   slowApplyMs: 100,
   progressNotifyMs: 600_000,
-  reviewsWatches: false,
+  reviewsWatches: true,
   downgradeCheckMs: 5_000,
   autoCompaction: null,
   corruptCheckMs: 0,

@@ -28,6 +28,8 @@ export interface HttpRequest {
   header(name: string): string | undefined;
   /** Returns all header names in lower case. A repeated header may be listed several times. */
   names(): readonly string[];
+  /** True if the client has written this header's name in lower case. Absent if the protocol keeps no spelling. */
+  isLowerCase?(name: string): boolean;
 }
 
 /**

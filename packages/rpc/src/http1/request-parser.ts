@@ -197,6 +197,10 @@ export class Http1Request implements HttpRequest {
     return value;
   }
 
+  isLowerCase(name: string): boolean {
+    return this.response.req.rawHeaders.some((text, i) => i % 2 === 0 && text === name);
+  }
+
   names(): readonly string[] {
     return this.#fields.filter((_, i) => i % 2 === 0);
   }

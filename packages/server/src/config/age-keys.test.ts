@@ -10,7 +10,7 @@ import * as fc from "fast-check";
 import { isIdentity, parseRecipients } from "./age-keys.ts";
 import { configOf } from "./config.ts";
 import { findSettings, parseArguments, parseEnvironment } from "./read-config.ts";
-import { redactedArguments, redactedVariable } from "./secret-redaction.ts";
+import { redactedArguments, redactedValue } from "./secret-redaction.ts";
 
 const IDENTITIES = [await generateX25519Identity(), await generateHybridIdentity()] as const;
 const [A, B] = [await identityToRecipient(IDENTITIES[0]), await identityToRecipient(await generateX25519Identity())];
@@ -96,7 +96,7 @@ test("a private key is rejected, and appears in no message and no log line", () 
       () => parseRecipients(text),
       ({ message }: Error) => /was given a private key/.test(message) && omitsKey(message),
     );
-    assert.ok(omitsKey(redactedVariable("ETCD_BACKUP_ENCRYPT_TO", text)));
+    assert.ok(omitsKey(redactedValue("backup-encrypt-to", text)));
     assert.ok(omitsKey(redactedArguments(["--backup-encrypt-to", text, `--backup-encrypt-to=${text}`]).join()));
     assert.throws(
       () => parseArguments(["--backup-encrypt-to", A, text]),

@@ -139,7 +139,7 @@ test("environment variables set flags that the command line omits, and must not 
   }
   assert.throws(
     () => parseEnvironment({ ETCD_MAX_TXN_OPS: "x" }, new Map()),
-    new ConfigError('invalid value "x" for ETCD_MAX_TXN_OPS: parse error'),
+    new ConfigError("invalid value for ETCD_MAX_TXN_OPS: parse error"),
   );
 });
 
@@ -172,9 +172,7 @@ test("whitespace and quotes are stripped from a number, duration, boolean, URL o
   assert.equal(parseEnvironment({ ETCD_MAX_TXN_OPS: '""' }, new Map()).settings.size, 0);
   assert.throws(
     () => parseEnvironment({ ETCD_MAX_TXN_OPS: "7  # checked" }, new Map()),
-    new ConfigError(
-      'invalid value "7  # checked" for ETCD_MAX_TXN_OPS: parse error; a comment needs a line of its own',
-    ),
+    new ConfigError("invalid value for ETCD_MAX_TXN_OPS: parse error; a comment needs a line of its own"),
   );
 });
 
@@ -383,7 +381,7 @@ test("a member with --address cannot advertise an address for which its certific
   }
 });
 
-test("browsers may reach a loopback-only member only under configured names, and any other member under all names", () => {
+test("browsers may reach a plaintext port only under configured names, whatever its address", () => {
   const listening = (urls: string, ...more: string[]) =>
     configFrom(`--listen-client-urls=${urls}`, "--advertise-client-urls=http://Node1.org:2379", ...more).pageHosts;
   assert.deepEqual(configFrom().pageHosts, ["localhost"]);
@@ -392,8 +390,8 @@ test("browsers may reach a loopback-only member only under configured names, and
   for (const flag of ["--cors=*", "--host-whitelist=*", "--host-whitelist=a"]) {
     assert.equal(listening("http://localhost:1", flag), null, flag);
   }
-  assert.equal(listening("http://localhost:1", "--listen-client-http-urls=http://0.0.0.0:2"), null);
-  for (const urls of ["http://10.0.0.5:1", "http://:1", "unix:///run/q"]) assert.equal(listening(urls), null, urls);
+  for (const urls of ["http://10.0.0.5:1", "http://0.0.0.0:1"]) assert.deepEqual(listening(urls), ["node1.org"], urls);
+  assert.equal(listening("unix:///run/q"), null);
 });
 
 test("a TLS port does not open the plaintext loopback port beside it to DNS rebinding", () => {

@@ -55,6 +55,8 @@ export interface Config extends MemberSettings, StartupSettings, Addresses, Boot
   readonly authToken: AuthTokenConfig;
   /** If set, the member enables authentication with this password for root before it serves clients, unless it is on. */
   readonly rootPassword?: string | undefined;
+  /** True if callers of the peer port need no password, even without a certificate. */
+  readonly trustsPeerNetwork: boolean;
   /** The bcrypt cost as configured. A value out of range selects bcrypt's default. */
   readonly bcryptCostConfigured: number;
   readonly cors: readonly string[];
@@ -239,6 +241,7 @@ export function configOf(
     compactHashCheckMs: gates.CompactHashCheck ? values.duration("compact-hash-check-time") : 0,
     autoCompaction: autoCompactionOf(values, builtInCa !== null),
     downgradeCheckMs: values.duration("downgrade-check-time"),
+    trustsPeerNetwork: values.boolean("trust-peer-network"),
     reviewsWatches: values.boolean("recheck-watch-permissions"),
     progressNotifyMs: Math.max(100, values.positiveDuration("watch-progress-notify-interval", 600_000)),
     isSynced: !values.boolean("unsafe-no-fsync"),

@@ -370,14 +370,20 @@ export const FLAGS: readonly Flag[] = [
     "host-whitelist",
     "list",
     "*",
-    "Allowed Host headers on plaintext HTTP; *: all. Unless it is set, a member on loopback rejects browsers that use unknown names.",
+    "Allowed Host headers on plaintext HTTP; *: all. Unless it is set, a member rejects browsers that use unknown names.",
   ),
   // Authentication flags.
   own(
-    "recheck-watch-permissions",
+    "trust-peer-network",
     "boolean",
     "false",
-    "Cancel watches whose user has lost read permission, as is always done under /kv/.",
+    "Let callers of a peer port without mTLS replicate and download the database without root's password.",
+  ),
+  own(
+    "recheck-watch-permissions",
+    "boolean",
+    "true",
+    "Cancel watches whose user has lost read permission. With false, those over gRPC and the JSON API continue.",
   ),
   own(
     "anonymous-reader",

@@ -100,10 +100,9 @@ LOOPBACK.addSubnet("127.0.0.0", 8, "ipv4");
 LOOPBACK.addAddress("::1", "ipv6");
 
 /**
- * Returns the host names that browsers may use for a member that serves plaintext only on loopback addresses, as one
- * with --address does. Without this restriction, any web page could point its own DNS name at 127.0.0.1 (DNS rebinding)
- * and count as same-origin. If a member serves plaintext on other addresses, its host names are unknown, so only
- * --host-whitelist restricts them.
+ * Returns the host names that browsers may use on plaintext ports. Without this restriction, any web page could point its
+ * own DNS name at the member's address (DNS rebinding) and count as same-origin. That holds for every address: a
+ * container's 0.0.0.0 is often its host's 127.0.0.1, and browsers also sit inside private networks.
  *
  * The returned names are lowercase. Names that always refer to this host are allowed without being listed. Returns null
  * if every name is allowed.
@@ -115,7 +114,7 @@ export function pageHostsOf(
   const ports = [...listenClientUrls, ...listenClientHttpUrls].filter((url) => url.path === "" && !isTls(url));
   // Unix sockets are left out of `ports`, because a browser can reach a Unix socket only through a proxy. TLS ports are
   // left out because their certificate is not valid for a rebound name.
-  if (ports.length === 0 || !ports.every(isLoopback)) return null;
+  if (ports.length === 0) return null;
   // --host-whitelist already applies to every request, from browsers or not.
   if (values.isSet("host-whitelist")) return null;
   const origins = values.isSet("cors") ? values.list("cors") : [];

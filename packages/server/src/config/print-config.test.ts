@@ -8,7 +8,7 @@ import { MachineClock } from "../system/clock.ts";
 import { environmentName, FLAGS } from "./flags.ts";
 import { printedConfig } from "./print-config.ts";
 import { configFrom, type FoundSettings, findSettings, parseArguments } from "./read-config.ts";
-import { redactedArguments, redactedVariable } from "./secret-redaction.ts";
+import { redactedArguments } from "./secret-redaction.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "printed-config-"));
 after(() => rmSync(directory, { recursive: true }));
@@ -141,6 +141,4 @@ test("secrets are shown nowhere", () => {
     "--name",
     "s",
   ]);
-  assert.equal(redactedVariable("ETCD_DISCOVERY_PASSWORD", "s3cret"), "(hidden)");
-  assert.equal(redactedVariable("ETCD_NAME", "m1"), "m1");
 });

@@ -23,7 +23,7 @@ const PEER_TLS = [...PEER_MTLS, "peer-auto-tls", ...PEER_FILTERS];
 const PROTECTIVE: readonly string[] = [
   ...CLIENT_TLS,
   ...PEER_TLS,
-  ...["tls-min-version", "cipher-suites", "discovery-cacert", "host-whitelist", "recheck-watch-permissions"],
+  ...["tls-min-version", "cipher-suites", "discovery-cacert", "host-whitelist"],
   ...["audit-log", "audit-log-reads", "audit-log-read-prefixes", "audit-log-required"],
   ...["backup-encrypt-to", "backup-s3-sse", "backup-s3-sse-kms-key-id"],
 ];

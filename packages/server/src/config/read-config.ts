@@ -12,7 +12,7 @@ import { environmentName, FLAG_BY_NAME, FLAGS, type Flag, IGNORED_FLAGS } from "
 import { defaultHost } from "./listen-urls.ts";
 import * as old from "./old-flags.ts";
 import { type Environment, honor, type StraySetting, strayFlags, strayVariables } from "./protective-settings.ts";
-import { redactedValue, redactedVariable } from "./secret-redaction.ts";
+import { redactedValue, withoutVariableValues } from "./secret-redaction.ts";
 import { ConfigError, HelpRequested, type Settings, UsageError, valueProblem } from "./settings.ts";
 import { isSameValue } from "./shared-settings.ts";
 import { literalDirectoryNotice, newDirectoryProblem } from "./unexpanded-paths.ts";
@@ -62,20 +62,14 @@ export async function findSettings(given: Settings, log: StartLog): Promise<Foun
     );
     return null;
   }
+  // No line shows a variable's value: it may be another program's password, or a secret under the wrong name.
   for (const name of environment.recognized) {
-    log.info("recognized and used environment variable", {
-      "variable-name": name,
-      "variable-value": redactedVariable(name, process.env[name]!),
-    });
+    log.info("recognized and used environment variable", { "variable-name": name });
   }
   for (const { name, why } of environment.suspicious) {
-    log.warn(`the value of ${name} is used verbatim, ${why}`, {
-      "variable-name": name,
-      "variable-value": redactedVariable(name, process.env[name]!),
-    });
+    log.warn(`the value of ${name} is used verbatim, ${why}`, { "variable-name": name });
   }
   for (const name of environment.unrecognized) {
-    // Hide the value: it may be another program's password, or a secret under a misspelled name.
     log.warn("unrecognized environment variable", { "environment-variable": `${name}=${HIDDEN}` });
   }
   const settings = new Map([...environment.settings, ...given]);
@@ -101,7 +95,19 @@ function adapt(settings: Settings, origins: Map<string, string>, strays: readonl
 /**
  * Builds the configuration and checks it against the directories on disk. Throws {@link ConfigError} if it is invalid.
  */
-export function configFrom({ settings, file, addressProblem }: FoundSettings): Config {
+export function configFrom(found: FoundSettings): Config {
+  try {
+    return checkedConfig(found);
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+
+    const variables = [...found.origins].filter(([, origin]) => origin.startsWith("ETCD_"));
+    const values = variables.map(([flag, variable]) => [variable, found.settings.get(flag) ?? ""] as const);
+    throw new ConfigError(withoutVariableValues(error.message, values));
+  }
+}
+
+function checkedConfig({ settings, file, addressProblem }: FoundSettings): Config {
   const config = configOf(settings, file !== null, defaultHost);
   const problems = old.droppedFlagProblems(settings);
   if (addressProblem !== undefined) problems.push(addressProblem);
@@ -317,15 +323,22 @@ const NEVER_QUOTED: ReadonlySet<string> = new Set([
  * {@link ConfigError} if it is invalid.
  */
 function intendedValue(value: string, flag: Flag, variable: string): string {
+  // The log shows the paths of files.
+  if (flag.name.endsWith("-file") && PEM_START.test(value))
+    throw new ConfigError(`${variable} takes the path of a file, and not its contents`);
+
   const problem = valueProblem(flag, value);
   if (problem === null && !NEVER_QUOTED.has(flag.name)) return value;
   const bare = cleanValue(value);
   if (bare === "" || problem === null || valueProblem(flag, bare) === null) return bare;
   const advice = COMMENT.test(value) ? "; a comment needs a line of its own" : "";
-  throw new ConfigError(`invalid value ${JSON.stringify(value)} for ${variable}: ${problem}${advice}`);
+  const reason = withoutVariableValues(problem, [[variable, value]]);
+  throw new ConfigError(`invalid value for ${variable}: ${reason}${advice}`);
 }
 
 const COMMENT = /\s#/;
+/** Matches PEM, also in base64. */
+const PEM_START = /-----BEGIN |LS0tLS1CRUdJTi/;
 
 /** Describes the part of a valid value that looks unintended, or returns null if there is none. */
 function suspicionAbout(value: string, { kind }: Flag): string | null {

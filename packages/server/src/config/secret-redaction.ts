@@ -1,7 +1,6 @@
 /** Redacts passwords and tokens wherever the configuration is shown: in the log output and by --print-config. */
 import { HIDDEN, withoutUrlPasswords } from "@quorate/platform";
 import { hasPrivateKey } from "./age-keys.ts";
-import { environmentName } from "./flags.ts";
 
 /** Flags whose whole value is secret. Anyone who knows a discovery token or a join token can join the cluster. */
 const SECRETS: ReadonlySet<string> = new Set(["discovery-password", "discovery-token", "join", "join-secret"]);
@@ -19,10 +18,23 @@ export function redactedValue(name: string, text: string): string {
   return name === "discovery-user" ? text.replace(/:.*$/s, `:${HIDDEN}`) : withoutUrlPasswords(text);
 }
 
-/** Returns the value of an ETCD_* variable with its secret part redacted. */
-export function redactedVariable(variable: string, text: string): string {
-  const name = [...SECRETS, "discovery-user"].find((each) => environmentName(each) === variable);
-  return redactedValue(name ?? "", text);
+/**
+ * Returns `message` with `$NAME` in place of the value of each of these variables, or of an item of its list. A value that
+ * is rejected may be a secret under the wrong name.
+ */
+export function withoutVariableValues(message: string, variables: Iterable<readonly [string, string]>): string {
+  let text = message;
+  for (const [name, value] of variables) {
+    const items = [value, ...value.split(",")].filter((item) => item !== "");
+    const forms = items
+      .flatMap((item) => [item, JSON.stringify(item).slice(1, -1)])
+      .map(RegExp.escape)
+      .join("|");
+    // Messages quote a value, or put it behind its flag or a colon. Elsewhere the same text is one of the message's own words.
+    const shown = new RegExp(`(?<=")(?:${forms})(?=")|(?<=--[\\w-]+=|: )(?:${forms})(?![^\\s:;,)])`, "g");
+    if (items.length > 0) text = text.replace(shown, () => `$${name}`);
+  }
+  return text;
 }
 
 /** Returns the command-line arguments with their secret parts redacted. */

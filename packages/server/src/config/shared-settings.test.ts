@@ -43,7 +43,8 @@ test("the flags that are passed on give a new member the same configuration", ()
     "--watch-progress-notify-interval=1.5s --quota-backend-bytes=9223372036854775807",
     "--strict-reconfig-check=false --max-learners=2 --corrupt-check-time=4h --enable-grpc-gateway=false",
     "--feature-gates=AllAlpha=true,FastLeaseKeepAlive=false --compact-hash-check-time=5m --auth-token=",
-    "--auth-token=jwt,sign-method=HS256,priv-key=/k --bcrypt-cost=12 --recheck-watch-permissions --tls-min-version=TLS1.3",
+    "--auth-token=jwt,sign-method=HS256,priv-key=/k --bcrypt-cost=12 --tls-min-version=TLS1.3",
+    "--recheck-watch-permissions=false --trust-peer-network",
     "--auth-token-ttl=60 --cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 --audit-log=- --audit-log-reads",
     "--audit-log=/a.log --audit-log-read-prefixes=/a/,/é/ --audit-log-required",
   ]) {

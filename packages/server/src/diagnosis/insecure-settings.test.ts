@@ -61,6 +61,11 @@ const CASES: readonly (readonly [id: string, cause: Setup, ...remedies: Setup[]]
     { isAuthEnabled: true },
   ],
   ["anonymous-reader", { flags: { "anonymous-reader": "web" } }, { flags: { "anonymous-reader": null } }],
+  [
+    "watches-outlive-permissions",
+    { flags: { "recheck-watch-permissions": "false" } },
+    { flags: { "recheck-watch-permissions": null } },
+  ],
   ["low-bcrypt-cost", { flags: { "bcrypt-cost": "9" } }, { flags: { "bcrypt-cost": null } }],
   [
     "client-plaintext",

@@ -71,6 +71,11 @@ function authentication(config: Config, { isAuthEnabled }: SecurityState): Check
       risk: "Requests without credentials read everything under /kv/ that the user in --anonymous-reader may read, including history.",
       remedy: "Remove --anonymous-reader, unless all those keys are public.",
     },
+    "watches-outlive-permissions": {
+      applies: !config.reviewsWatches,
+      risk: "A watch over gRPC or the JSON API goes on showing changes after its user has lost access.",
+      remedy: "Remove --recheck-watch-permissions=false.",
+    },
     "low-bcrypt-cost": {
       applies: cost >= BCRYPT_COST_MIN && cost < BCRYPT_COST_DEFAULT,
       risk: `With --bcrypt-cost=${cost}, passwords are guessed from a stolen database ${2 ** (BCRYPT_COST_DEFAULT - cost)} times as fast as by default.`,
@@ -111,10 +116,10 @@ function clientPort(config: Config): Checks {
 function peerPort(config: Config, state: SecurityState): Checks {
   const { peerTls, tls } = config;
   const urls = peerUrlsOf(config, state);
-  // Passwords do not apply on the peer port, so with authentication on, even a loopback port is a way around them.
+  // Raft messages need no password, so with authentication on, even a loopback port is a way around them.
   const guarded = urls.filter((url) => isExposed(url) || (state.isAuthEnabled && url.path === ""));
   const [plain, encrypted] = [guarded.filter((url) => !isTls(url)), guarded.filter(isTls)];
-  const access = "can download the database and act as a member, without a password";
+  const access = "can act as a member, which is full access, without a password";
   const acceptsAnyName = urls.some(isTls) && peerTls.requireClientCertificate && !restrictsNames(peerTls);
   return {
     "peer-plaintext": {

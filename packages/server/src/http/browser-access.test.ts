@@ -36,12 +36,20 @@ test("a browser that uses any other name is rejected with a hint about the flag"
   for (const host of foreign) {
     const { status, body } = given.rejectionFor(requestOf({ host, headers: page }))!;
     assert.equal(status, 421, host);
-    assert.match(`${body}`, / --host-whitelist=NAME,localhost,127\.0\.0\.1\n$/);
+    assert.match(`${body}`, / --cors=http:\/\/NAME:PORT\n$/);
   }
   assert.equal(
     given.rejectionFor(requestOf({ host: "evil.org", headers: { origin: "http://evil.org" } }))!.status,
     421,
   );
+});
+
+test("a page cannot pose as Node's fetch", () => {
+  const chromium = { "accept-language": "*", "user-agent": "Mozilla/5.0 (X11; Linux x86_64)" };
+  assert.equal(given.rejectionFor(requestOf({ host: "evil.org", headers: chromium }))?.status, 421);
+
+  const firefox = requestOf({ host: "evil.org", headers: { "accept-language": "*", "user-agent": "node" } });
+  assert.equal(given.rejectionFor({ ...firefox, isLowerCase: () => false })?.status, 421);
 });
 
 test("a browser may use the names currently in /etc/hosts", (t) => {
@@ -63,7 +71,10 @@ test("non-browser clients may use any name, and so may browsers with TLS or when
     {},
     // What the fetch of Node and of Deno sends.
     { "accept-language": "*", "sec-fetch-mode": "cors", "accept-encoding": "gzip, deflate" },
+    { "accept-language": "*", "user-agent": "node", "accept-encoding": "gzip, deflate" },
     { "accept-language": "*", "accept-encoding": "gzip,br" },
+    // What Python's websocket-client sends.
+    { origin: "http://db", "sec-websocket-key": "a" },
     // What browsers send over https: for a PUT and for a WebSocket, after a proxy has terminated TLS.
     { origin: "https://db", "accept-language": "en", "sec-fetch-site": "same-origin", "sec-fetch-mode": "cors" },
     { origin: "https://db", "accept-language": "en", "accept-encoding": "gzip, deflate, br, zstd" },

@@ -29,12 +29,28 @@ export class BrowserHostCheck {
   }
 }
 
-/** True if the request seems to come from a browser that has not verified a certificate for the host name. */
-function mayBeRebound(request: HttpRequest): boolean {
+/**
+ * True if the request seems to come from a browser that has not verified a certificate for the host name. To an http:
+ * name, browsers send no Sec-Fetch-* header and offer no Brotli, and a page can add neither. They always send
+ * Accept-Language, which a page can only change. Of the common programs, only the implementations of fetch send that.
+ */
+export function mayBeRebound(request: Pick<HttpRequest, "header" | "isLowerCase">): boolean {
   const takesBrotli = /\bbr\b/.test(request.header("accept-encoding") ?? "");
   if (takesBrotli || request.header("sec-fetch-site") !== undefined) return false;
+
+  const namesBrowser = request.header("user-agent")?.startsWith("Mozilla/") === true;
+
+  // Many WebSocket libraries send an Origin. A page cannot change the User-Agent of a WebSocket.
+  const isWebSocket = request.header("sec-websocket-key") !== undefined;
+  if (isWebSocket) return namesBrowser;
+
   if (request.header("origin") !== undefined) return true;
-  return request.header("accept-language") !== undefined && request.header("sec-fetch-mode") === undefined;
+  const language = request.header("accept-language");
+  if (language === undefined || request.header("sec-fetch-mode") !== undefined) return false;
+
+  // Node's fetch sends "*". A page in Firefox can copy all its values, but not its spelling of a header that browsers set.
+  const isNodeFetch = language === "*" && !namesBrowser && request.isLowerCase?.("accept-encoding") !== false;
+  return !isNodeFetch;
 }
 
 /** True if DNS cannot rebind the name: it is an IP address, or a name that browsers resolve themselves. */
@@ -44,10 +60,10 @@ function isFixed(name: string): boolean {
 
 function explained(name: string): string {
   return (
-    `This port serves this machine alone, and does not know the name ${JSON.stringify(name)}. Any web page could reach it\n` +
-    "under a name of its own (DNS rebinding), so browsers are refused here.\n" +
-    "If the name is yours, as that of a proxy in front is, start the member with all names that are in use, like this:\n" +
-    "  --host-whitelist=NAME,localhost,127.0.0.1\n"
+    `This member does not know the name ${JSON.stringify(name)}. Any web page could reach it under a name of its own\n` +
+    "(DNS rebinding), so browsers are refused. Use localhost or an IP address.\n" +
+    "If the name is yours, as that of a proxy in front is, add it to --advertise-client-urls, or start the member with:\n" +
+    "  --cors=http://NAME:PORT\n"
   );
 }
 

@@ -31,7 +31,7 @@ export function identitiesIn(path: string, text: string): string[] {
   }
   if (/PRIVATE KEY-|^\s*AGE-PLUGIN-/m.test(text)) {
     refuse(
-      'has an SSH, TLS or plugin key, which is not supported: decrypt the backup with "age -d", and name the result',
+      'has an SSH, TLS or plugin key, which is not supported: decrypt the backup with "umask 077; age -d", and name the result',
     );
   }
   const identities = text.split(/\r\n?|\n/).flatMap((line, i) => {

@@ -93,7 +93,7 @@ test("a file with a passphrase or armor gets the advice to use age -d", async ()
   encrypter.setScryptWorkFactor(2);
   const locked = await encrypter.encrypt(KEY);
   for (const contents of [locked, armor.encode(locked)]) {
-    await assert.rejects(decrypted(contents), /decrypt it with "age -d"/);
+    await assert.rejects(decrypted(contents), /decrypt it with "umask 077; age -d"/);
     assert.throws(() => readIdentities([fileWith(contents)]), /is itself encrypted, as with a passphrase/);
   }
 });

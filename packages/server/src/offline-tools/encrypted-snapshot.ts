@@ -20,7 +20,7 @@ export type ExportedCa = Readonly<Record<string, string>>;
 
 /** How to restore a backup whose CA cannot be used. */
 export const WITHOUT_CA_ADVICE =
-  'to restore only the data, decrypt the backup with "age -d" if it is encrypted, and leave out --identity';
+  'to restore only the data, decrypt the backup with "umask 077; age -d" if it is encrypted, and leave out --identity';
 
 const READ_BYTES = 256 * 1024;
 /** The limit on a file's header, which the library reads into memory. Sixteen post-quantum recipients need 25 KiB. */
@@ -55,7 +55,7 @@ export async function decryptToUnlinked(
   const head = headOf(path, HEADER_BYTES_MAX).toString("latin1");
   if (!head.startsWith("age-encryption.org/") || /^-> scrypt /m.test(head.slice(0, 100))) {
     throw new RefusedError(
-      `${path} is encrypted with age's --armor or --passphrase: decrypt it with "age -d", and name the result`,
+      `${path} is encrypted with age's --armor or --passphrase: decrypt it with "umask 077; age -d", and name the result`,
     );
   }
   if (!head.includes("\n--- ")) throw damaged(path);

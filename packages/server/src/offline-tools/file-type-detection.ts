@@ -50,7 +50,8 @@ const FORMATS: readonly Format[] = [
   { name: "compressed with lz4", advice: unpack("lz4 -d"), fits: beginning("\x04\x22\x4d\x18") },
   {
     name: "encrypted with age",
-    advice: 'decrypt it with "age -d", and name the result; "cluster restore" and "undelete" take --identity instead',
+    advice:
+      'decrypt it with "umask 077; age -d", and name the result; "cluster restore" and "undelete" take --identity instead',
     fits: isAgeHead,
   },
   { name: "encrypted with OpenPGP", advice: 'decrypt it with "gpg -d", and name the result', fits: isOpenPgp },

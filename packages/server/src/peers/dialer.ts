@@ -26,6 +26,7 @@ import {
 } from "./limits.ts";
 import type { RequestTracker } from "./request-hooks.ts";
 import { ResponseSocket } from "./response-socket.ts";
+import { mayNeedRootPassword, ROOT_PASSWORD_HEADER } from "./routes.ts";
 
 interface DialRequest {
   readonly method: "GET" | "POST" | "DELETE";
@@ -46,6 +47,8 @@ export interface DialerOptions {
   readonly features?: FeatureNegotiation;
   /** If true, servers with revoked certificates are accepted, and must not be trusted. Default: false. */
   readonly acceptsRevoked?: boolean;
+  /** Sent on the routes that may ask for it (root-password-gate.ts). Default: none. */
+  readonly rootPassword?: string | undefined;
 }
 
 /** The maximum number of URLs with a shared pool. No cluster has that many members. */
@@ -63,12 +66,14 @@ export class Dialer {
   readonly #isObserver: boolean;
   readonly #features: FeatureNegotiation;
   readonly #acceptsRevoked: boolean;
+  readonly #rootPassword: string | undefined;
 
   /** If `tls` is a {@link ServerCheck}, connections present no client certificate. */
   constructor(tls: Credentials | ServerCheck, electionTimeoutMs: number, timers: Timers, options: DialerOptions = {}) {
     const { followed = null, localAddress = null, isObserver = false, features = new FeatureNegotiation() } = options;
     this.#features = features;
     this.#acceptsRevoked = options.acceptsRevoked === true;
+    this.#rootPassword = options.rootPassword;
     this.#isObserver = isObserver;
     this.#tracker = followed;
     this.#from = localAddress === null ? {} : { localAddress };
@@ -104,6 +109,8 @@ export class Dialer {
       ...(url.path === "" ? { host: hostOf(url), port: url.port } : { host: "localhost" }),
       ...way,
     });
+    if (this.#rootPassword !== undefined && mayNeedRootPassword(method, path))
+      request.setHeader(ROOT_PASSWORD_HEADER, Buffer.from(this.#rootPassword).toString("base64"));
     if (this.#features.declaresSupport()) request.setHeader(FEATURES_HEADER, FEATURES);
     else request.once("response", this.#features.received);
     this.#tracker?.outgoing(request, url.text);

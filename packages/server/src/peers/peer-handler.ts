@@ -11,7 +11,7 @@ import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
-import { forPeerPort } from "@quorate/health";
+import { forPeerPort, reportText } from "@quorate/health";
 import { FEATURES, FEATURES_HEADER, headerOf, idOf, supportsWitness } from "@quorate/lifecycle/identity/compatibility";
 import { DUPLICATE_HEADER, IDENTITY_HEADER } from "@quorate/lifecycle/identity/identity-header";
 import { type HashKv, OBSERVERS_MAX, type PeerRequests } from "@quorate/member";
@@ -26,6 +26,7 @@ import { extraValuesIn, withExtraValues } from "./lease-renewals.ts";
 import { POSTED_BYTES, POSTED_MESSAGE_BYTES } from "./limits.ts";
 import { acceptObserverStream } from "./observer-streams.ts";
 import { encodeRejection, HASH_REJECTIONS, LEASE_REJECTIONS, PROMOTE_REJECTIONS } from "./rejections.ts";
+import type { RootPasswordGate } from "./root-password-gate.ts";
 import type { PeerCall, RouteHandlers } from "./router.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
@@ -37,10 +38,12 @@ export class PeerHandler {
   readonly #requests: PeerRequests;
   readonly #snapshots: SnapshotReceiver;
   readonly #donor: DatabaseDonor;
+  readonly #passwordGate: RootPasswordGate | undefined;
   /** The memory reserved for the POST /raft request bodies that are currently being read. */
   #reservedBytes = 0;
 
-  constructor(deps: TransportDeps, requests: PeerRequests) {
+  constructor(deps: TransportDeps, requests: PeerRequests, passwordGate?: RootPasswordGate) {
+    this.#passwordGate = passwordGate;
     this.#deps = deps;
     this.#requests = requests;
     this.#snapshots = new SnapshotReceiver(deps);
@@ -63,7 +66,7 @@ export class PeerHandler {
       downgradeEnabled: (call) => this.#downgrade(call),
       filesFormat: ({ respond }) => respond(text(200, FILES_FORMAT)),
       filesSnapshot: (call) => this.#snapshot(call),
-      report: ({ respond }) => respond(json(200, JSON.stringify(forPeerPort(requests.selfReport())))),
+      report: (call) => call.respond(this.#report(call)),
       database: (call) => this.#donor.handle(call),
       checkpoint: (call) => void this.#donor.handleCheckpoint(call),
       observe: (call) => this.#observe(call),
@@ -107,6 +110,15 @@ export class PeerHandler {
     this.#introduce(request);
     // The promise rejects only on a bug. It is left unhandled so that the process crashes.
     void this.#snapshots.receive(request).then(respond);
+  }
+
+  #report({ request }: PeerCall): HttpResponse {
+    const report = forPeerPort(this.#requests.selfReport());
+    if (this.#passwordGate?.isStranger(request) !== true) return json(200, JSON.stringify(report));
+
+    // Members compare their settings, which name no key and no user.
+    const { settings, security } = report;
+    return json(200, JSON.stringify({ ...JSON.parse(reportText(report, false)), settings, security }));
   }
 
   #observe({ request, response, respond }: PeerCall): void {

@@ -104,6 +104,7 @@ test("each route rejects other methods, browser requests, and mismatched cluster
     const { match, methods } = route;
     assert.equal(await call({ ...route, methods: ["PUT"] }), methods.length === 0 ? name : 405, name);
     assert.equal(await call(route, { ...OURS, origin: "http://a" }), 403, name);
+    assert.equal(await call(route, { ...OURS, "accept-language": "en" }), 403, name);
     assert.equal(await call(route, peerHeaders(8n)), match === "nothing" ? name : 412, name);
     assert.equal(await call(route, {}), match === "nothing" || match === "cluster ID, if sent" ? name : 412, name);
     const tooOld = { ...OURS, "x-server-version": "2.3.0" };

@@ -1,7 +1,8 @@
 /**
  * Dispatches peer port requests according to the table in routes.ts. The status codes and texts match etcd.
  *
- *   fencing ─▶ not from a browser ─▶ path ─▶ credential ─▶ method ─▶ cluster ID and version ─▶ witness ─▶ handler
+ *   fencing ─▶ not from a browser ─▶ path ─▶ credential ─▶ method ─▶ cluster ID and version ─▶ witness
+ *           ─▶ root's password ─▶ handler
  *
  * Invariant: a handler sees only requests that have the credential, method and headers which its route requires.
  */
@@ -11,6 +12,7 @@ import { PEER_TEXTS } from "@quorate/member";
 import type { AuditFields, Outcome } from "@quorate/member/audit";
 import { idText } from "@quorate/membership";
 import { assert, type Log, type Timers } from "@quorate/platform";
+import { mayBeRebound } from "../http/browser-access.ts";
 import { type HttpResponse, json, text } from "../http/responses.ts";
 import { couldNotLook } from "../system/file-lookup.ts";
 import { readSmallBody } from "./dialer.ts";
@@ -54,6 +56,8 @@ export interface PeerPort {
   readonly audit?: PeerAudit | undefined;
   /** Default: no caller is rejected for lack of witness support. */
   readonly witnessGate?: WitnessGate;
+  /** Default: no route needs root's password. */
+  readonly passwordGate?: { admit(name: RouteName, call: PeerCall, serve: () => void): void } | undefined;
   /** Called first for each request. If it returns false, the connection is closed without a response. */
   readonly accepts: (request: IncomingMessage, response: ServerResponse) => boolean;
   /** Called when a request to this route is rejected because of its credential, method or headers. */
@@ -97,17 +101,19 @@ export function peerRouter(port: PeerPort): RequestListener {
     const call = callOf(request, response, port);
     const fenced = port.fence?.(call) ?? null;
     if (fenced !== null) return call.respond(fenced);
-    // Browsers send Origin with every request that could change state. Without this check, a web page could use DNS
-    // rebinding to impersonate a member.
-    if (request.headers.origin !== undefined) return call.respond(FROM_PAGE);
+    if (isFromPage(request)) return call.respond(FROM_PAGE);
     const name = routeNameOf(request.method ?? "", call.path);
     const handler = name === null ? undefined : port.handlers[name];
     if (name === null || handler === undefined) return call.respond(NOT_FOUND);
     port.witnessGate?.announce(response);
     const rejection = rejectionOf(name, call, port) ?? port.witnessGate?.rejectionOf(name, request) ?? null;
-    if (rejection === null) return handler(call);
-    port.rejected(name);
-    call.respond(rejection);
+    if (rejection !== null) {
+      port.rejected(name);
+      return call.respond(rejection);
+    }
+
+    if (port.passwordGate === undefined) handler(call);
+    else port.passwordGate.admit(name, call, () => handler(call));
   };
 }
 
@@ -174,6 +180,15 @@ export function jsonHandler<Asked>(
       const answered = await answer(asked, call);
       call.respond(answered === null ? text(503, "no answer\n") : json(200, JSON.stringify(answered)));
     });
+}
+
+/**
+ * True if a web page may have sent the request. By DNS rebinding it could otherwise pose as a member. Its GET requests
+ * then have no Origin.
+ */
+function isFromPage({ headers }: IncomingMessage): boolean {
+  const request = { header: (name: string) => headers[name]?.toString(), isLowerCase: () => false };
+  return headers.origin !== undefined || mayBeRebound(request);
 }
 
 function rejectionOf(name: RouteName, { request, response }: PeerCall, port: PeerPort): HttpResponse | null {

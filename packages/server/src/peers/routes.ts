@@ -14,8 +14,8 @@ import { FORMAT } from "@quorate/mvcc";
  * - join token: sent in the body, and validated by the join service (lifecycle/src/join/join-service.ts). An observer
  *   may instead sign the request with the key of its previous certificate.
  * - join secret: a proof of --join-secret that is bound to the TLS session
- * - peer certificate: any member or observer certificate that the port's TLS settings accept. Without TLS, nothing is
- *   required.
+ * - peer certificate: any member or observer certificate that the port's TLS settings accept. Without mTLS, nothing is
+ *   required, except by {@link ROOT_PASSWORD_RULES}.
  * - member certificate: the same, except for observer certificates from the built-in CA
  * - voter certificate: a member certificate from the built-in CA that is valid for the host of a current voter
  * - own key: a certificate for this member's own key, which only commands that can read its data directory have
@@ -96,6 +96,29 @@ export const ROUTES: Readonly<Record<RouteName, Route>> = {
   summary: route("POST", "/members/summary", "none"),
 };
 
+/**
+ * The routes on which a caller without a verified certificate needs root's password while authentication is on
+ * (root-password-gate.ts). Every other route shows neither keys nor values to such a caller, and writes none.
+ *
+ * - always: a route of ours that hands out stored data
+ * - if sole member: a route of etcd's protocol that shows or changes stored data. Members have no password to present,
+ *   so it can be closed only while no other member exists.
+ */
+export const ROOT_PASSWORD_RULES: { readonly [Name in RouteName]?: "always" | "if sole member" } = {
+  observe: "always",
+  database: "always",
+  checkpoint: "always",
+  message: "if sole member",
+  snapshot: "if sole member",
+  filesSnapshot: "if sole member",
+  hashKv: "if sole member",
+  leaseKeepAlive: "if sole member",
+  leaseTimeToLive: "if sole member",
+};
+
+/** The request header with root's password, as base64 of its UTF-8. */
+export const ROOT_PASSWORD_HEADER = "x-quorate-root-password";
+
 const NAMES = Object.keys(ROUTES) as readonly RouteName[];
 
 /**
@@ -116,6 +139,11 @@ export function routeNameOf(method: string, path: string): RouteName | null {
 /** True for /version and for the routes that carry Raft messages or the database, which witness-gate.ts guards. */
 export function needsWitnessSupport(name: RouteName): boolean {
   return name === "version" || ROUTES[name].match === RAFT;
+}
+
+export function mayNeedRootPassword(method: string, path: string): boolean {
+  const name = routeNameOf(method, path);
+  return name !== null && name in ROOT_PASSWORD_RULES;
 }
 
 export function allows({ methods }: Route, method: string): boolean {

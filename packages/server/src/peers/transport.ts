@@ -49,6 +49,7 @@ import { EncodedEntries } from "./message-frames.ts";
 import { Peer } from "./peer.ts";
 import { PeerHandler } from "./peer-handler.ts";
 import { Pipeline } from "./pipeline.ts";
+import type { RootPasswordGate } from "./root-password-gate.ts";
 import type { PeerPort } from "./router.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
 import { type PeerEvents, PeerLink, type Received, type StreamKind, type TransportDeps } from "./transport-deps.ts";
@@ -131,10 +132,11 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   }
 
   /** Returns the routes that the transport serves, for `peerRouter`. `requests` handles all but Raft's messages. */
-  portWith(requests: PeerRequests): PeerPort {
+  portWith(requests: PeerRequests, passwordGate?: RootPasswordGate): PeerPort {
     return {
       ...this.#deps,
-      handlers: new PeerHandler(this.#deps, requests).handlers,
+      passwordGate,
+      handlers: new PeerHandler(this.#deps, requests, passwordGate).handlers,
       accepts: (request, response) => {
         if (!this.#isStopped) this.#options.followed?.incoming(request, response);
         return !this.#isStopped;

@@ -62,6 +62,7 @@ import { identityHandlers, supersededResponse } from "../peers/identity-routes.t
 import { upstreamLinkOf } from "../peers/observer-streams.ts";
 import { hashFetcherOf, PeerClient, versionFetcherOf } from "../peers/peer-client.ts";
 import { RequestTracker } from "../peers/request-hooks.ts";
+import { RootPasswordGate } from "../peers/root-password-gate.ts";
 import { peerRouter } from "../peers/router.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import type { ProcessRotation } from "../pki/process-rotation.ts";
@@ -223,6 +224,7 @@ function peerClientOf(host: Host, features: FeatureNegotiation): PeerClient {
     followed: host.followed,
     localAddress: host.wanted.peerLocalAddress,
     isObserver: host.observerController !== null,
+    rootPassword: host.observerController === null ? undefined : host.wanted.rootPassword,
     features,
   });
 }
@@ -489,10 +491,14 @@ function reportOf(components: Components): ProcessReport {
 /** Returns the handler of the peer port's routes. */
 function peerListenerOf(components: Components, ofProcess: () => ProcessReport): RequestListener {
   const { platform, audit, joinController, registry, member, splits, diverged, witness } = components;
-  const { identityMonitor, rotation, guard } = components;
+  const { config, identityMonitor, rotation, guard } = components;
   const { network } = member;
   if (!(network instanceof PeerTransport)) return () => assert(false, "an observer has no peer port");
-  const port = network.portWith(peerRequestsOf(member, ofProcess));
+  const passwordGate = new RootPasswordGate(
+    member,
+    ({ socket }) => config.trustsPeerNetwork || ("encrypted" in socket && config.peerTls.requireClientCertificate),
+  );
+  const port = network.portWith(peerRequestsOf(member, ofProcess), passwordGate);
   return peerRouter({
     ...port,
     handlers: {

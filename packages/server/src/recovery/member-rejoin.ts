@@ -195,5 +195,6 @@ export function clientOf(config: Config, { clock, timers, log }: Platform): Peer
     electionTimeoutMs: electionMsOf(config),
     timers,
     localAddress: config.peerLocalAddress,
+    rootPassword: config.rootPassword,
   });
 }

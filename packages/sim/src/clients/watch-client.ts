@@ -87,9 +87,8 @@ export class WatchClient extends Checker<Cluster> {
 
   /** Checks that a member with no pending watch work has sent all events to a client that is reading. */
   #checkDelivered({ at, call, created }: Connection): void {
-    const { state, options } = at.member;
-    // Skip a member that rechecks watch permissions, because it might be holding events back.
-    if (state.hub.needsStep || !call.isReading || options.reviewsWatches || this.#era !== this.cluster.ledger.era)
+    const { state, permissionRecheck } = at.member;
+    if (state.hub.needsStep || !call.isReading || permissionRecheck.isPending || this.#era !== this.cluster.ledger.era)
       return;
     for (const watcher of created.values()) {
       const due = this.#watchers.includes(watcher) ? watcher.expectedUpTo(state.store.revision) : [];

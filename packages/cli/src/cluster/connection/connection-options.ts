@@ -12,7 +12,12 @@ import { TlsDialer, type TlsOptions } from "@quorate/client/machine";
 import { ClientTls } from "@quorate/server/client-tls";
 import { existsForThisUser } from "@quorate/server/file-lookup";
 import { directoryWithCa, divergedDirectory, hasRunningMember, ownCertificates } from "@quorate/server/local-ca";
-import { type ClientFileChoice, chooseClientFile, endpointConflictWarning } from "../../ctl/client-file-precedence.ts";
+import {
+  type ClientFileChoice,
+  chooseClientFile,
+  endpointConflictWarning,
+  withoutTlsVariables,
+} from "../../ctl/client-file-precedence.ts";
 import {
   adoptBackupSettings,
   announce,
@@ -265,7 +270,7 @@ function asUsage<T>(read: () => T): T {
   try {
     return read();
   } catch (error) {
-    throw new UsageError((error as Error).message, { cause: error });
+    throw new UsageError(withoutTlsVariables((error as Error).message), { cause: error });
   }
 }
 
@@ -283,7 +288,7 @@ function tlsOf(values: OptionValues, kubeadm: KubeadmMember | undefined, wallMs:
   } catch (error) {
     const { message } = error as Error;
     const flag = ["cacert", "cert", "key"].find((name) => file(name) !== null && message.includes(file(name)!));
-    throw new UsageError(flag === undefined ? message : `--${flag}: ${message}`, { cause: error });
+    throw new UsageError(withoutTlsVariables(flag === undefined ? message : `--${flag}: ${message}`), { cause: error });
   }
 }
 

@@ -10,7 +10,7 @@ import type { Init } from "@quorate/api/messages";
 import { isUnfit, type Method, messageOf, methods } from "@quorate/client/cluster";
 import { nodePlatform } from "@quorate/client/machine";
 import { CLIENT_PORT_CLOSED } from "@quorate/health";
-import { afterRunning, type Clock, type Timers } from "@quorate/platform";
+import { afterRunning, type Clock, type Timers, withoutUrlPasswords } from "@quorate/platform";
 import type { Metadata, RpcClient } from "@quorate/rpc";
 import type { ClientTls } from "@quorate/server/client-tls";
 import { CHOICE_MS, clientOfBestAddress } from "./address-choice.ts";
@@ -118,12 +118,15 @@ export function parseAddress(text: string, isTls: boolean): Address {
   try {
     url = new URL(text.includes("://") ? text : `${isTls ? "https" : "http"}://${text}`);
   } catch (error) {
-    throw new BadAddress(`${JSON.stringify(text)} is no endpoint; one is host:port, http://... or https://...`, {
-      cause: error,
-    });
+    throw new BadAddress(
+      `${JSON.stringify(withoutUrlPasswords(text))} is no endpoint; one is host:port, http://... or https://...`,
+      {
+        cause: error,
+      },
+    );
   }
   if (url.protocol !== "http:" && url.protocol !== "https:") {
-    throw new BadAddress(`${JSON.stringify(text)}: only http and https endpoints can be asked`);
+    throw new BadAddress(`${JSON.stringify(withoutUrlPasswords(text))}: only http and https endpoints can be asked`);
   }
   const hasTls = url.protocol === "https:";
   // `URL` drops a port that is the default of its scheme.

@@ -11,9 +11,9 @@
  * reordered or buffered without limit. The response to a create always precedes the watcher's events, because both use
  * the same queue and the hub delivers only after `create`.
  *
- * After an auth change, a stream's permissions are rechecked if it requested that, or always with
- * --recheck-watch-permissions (interceptors/permission-recheck.ts). The hub holds its events back until then; they stay
- * in the history and are not lost.
+ * After an auth change, a stream's permissions are rechecked (interceptors/permission-recheck.ts). The hub holds its
+ * events back until then; they stay in the history and are not lost. --recheck-watch-permissions=false exempts the
+ * streams that did not request that.
  *
  * A half-close by the client does not end the stream: as in etcd, events continue until the call is cancelled.
  *
