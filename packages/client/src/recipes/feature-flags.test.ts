@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { CodecError } from "../errors.ts";
 import { FakeStore } from "../testing/fake-store.ts";
 import { featureFlags, shareOf } from "./feature-flags.ts";
 import { settingCodec } from "./feature-flags-format.ts";
@@ -168,7 +169,15 @@ test("a user's rollout bucket is the same in every version", () => {
 test("a flag takes the usual spellings and bare strings, and nothing doubtful", () => {
   const read = (initial: boolean | number | string, typed: string) =>
     settingCodec(initial).decode(Buffer.from(typed)).value;
-  for (const typed of ["off", "\uFEFFFalse\r\n", "NO", "0", '"false"', "disabled", '{"value":"off","by":"ann"}']) {
+  for (const typed of [
+    "off",
+    "\uFEFFFalse\r\n",
+    "NO",
+    "0",
+    '"false"',
+    "disabled",
+    '{"value":"off","percent":100,"by":"ann"}',
+  ]) {
     assert.equal(read(true, typed), false, typed);
   }
   for (const typed of ["on", "TRUE", "yes", "1", "enabled"]) assert.equal(read(false, typed), true, typed);
@@ -206,25 +215,39 @@ test("a typo warns and flips no flag: not in a running process, a new one, or at
   assert.deepEqual([late.get("dark"), (await earlier).get("dark")], [true, false]);
 });
 
-test("a process that starts after the last valid value is compacted has the default", async () => {
+test("a process that cannot find a flag's last valid value says so, and has its other flags", async () => {
   const fake = new FakeStore();
-  for (const typed of ["on", "onn"]) fake.cluster.write({ "flags/dark": typed, "flags/size": "30" });
+  const open = () => featureFlags(fake.store, "flags", { payments: true, size: 20 }, { onInvalid() {} });
+  const running = open();
+  for (const typed of ["false", "flase"]) {
+    fake.cluster.write({ "flags/payments": typed, "flags/size": "30" });
+    await fake.settle();
+  }
   fake.cluster.compact(fake.cluster.revision);
 
-  const flags = featureFlags(fake.store, "flags", DEFAULTS, { onInvalid() {} });
+  const late = open();
   await fake.settle();
-  assert.deepEqual(flags.values, { ...DEFAULTS, size: 30 });
+  assert.equal(running.get("payments"), false);
+  for (const flags of [late, await late.at(late.revisions)]) {
+    assert.throws(() => flags.get("payments"), { constructor: CodecError, message: /"payments".*set or delete it/ });
+    assert.throws(() => flags.values.payments, CodecError);
+    assert.deepEqual([flags.get("size"), { ...flags.values }], [30, { size: 30 }]);
+  }
+
+  fake.cluster.write({ "flags/payments": "fasle" });
+  await fake.settle();
+  assert.throws(() => late.get("payments"), CodecError);
+  fake.cluster.write({ "flags/payments": "off" });
+  await fake.settle();
+  assert.equal(late.get("payments"), false);
 });
 
-test("a misnamed percentage is invalid also as text, and other fields are ignored", () => {
+test("a rollout with another field needs its percentage", () => {
   const read = (field: string) => settingCodec(false).decode(Buffer.from(`{"value":true,${field}}`));
-  for (const field of ['"percentage":"5%"', '"pct":"five"', '"precent":"0,5 %"', '"rollout":"5%"']) {
+  for (const field of ['"percentage":"5%"', '"precent":"0,5 %"', '"ratio":0.1', '"users":["ann"]', '"enabled":false']) {
     assert.throws(() => read(field), /named "percent"/, field);
   }
-  for (const field of ['"rollout_percentage":5', '"userPercent":5', '"rolloutPct":5', '"ratio":0.1']) {
-    assert.throws(() => read(field), /named "percent"/, field);
-  }
-  assert.equal(read('"parent":"checkout","rollout":"2026-05-01","rolloutId":7').percent, 100);
+  assert.equal(read('"percent":5,"by":"ann"').percent, 5);
 });
 
 test("a string flag takes a bare boolean only if its default spells one", () => {
@@ -233,26 +256,17 @@ test("a string flag takes a bare boolean only if its default spells one", () => 
   assert.deepEqual([read("true", "false"), read("", '"false"')], ["false", "false"]);
 });
 
-test("a rollout beyond 100 % is reported, and reaches everyone unless a valid value is known", async (t) => {
-  const fake = new FakeStore();
-  const onInvalid = t.mock.fn();
-  const running = featureFlags(fake.store, "flags", DEFAULTS, { onInvalid });
-  await fake.settle();
-  const sizesAfter = async (typed: string, { compacts = false } = {}): Promise<number[]> => {
-    fake.cluster.write({ "flags/size": typed });
+test("an invalid percentage reaches nobody new, and cannot be set", async () => {
+  for (const percent of [Number.NaN, null, 150, -1, true, "", [50]]) {
+    const fake = new FakeStore();
+    const open = () => featureFlags(fake.store, "flags", DEFAULTS, { onInvalid() {} });
+    const running = open();
     await fake.settle();
-    if (compacts) fake.cluster.compact(fake.cluster.revision);
+    for (const value of [1, 2]) fake.cluster.write({ "flags/size": JSON.stringify({ value, percent }) });
 
-    await using late = featureFlags(fake.store, "flags", DEFAULTS, { onInvalid });
+    const late = open();
     await fake.settle();
-    return [running.get("size"), late.get("size")];
-  };
-
-  assert.deepEqual(await sizesAfter('{"value":1,"percent":150}'), [1, 1]);
-  assert.equal(onInvalid.mock.callCount(), 2);
-  assert.deepEqual(await sizesAfter('{"value":2,"percent":150}', { compacts: true }), [2, 2]);
-  assert.deepEqual(await sizesAfter('{"value":9,"percent":"500"}'), [2, 2]);
-  assert.deepEqual(await sizesAfter("typo"), [2, 2]);
-  assert.deepEqual(await sizesAfter("3"), [3, 3]);
-  assert.deepEqual(await sizesAfter('{"value":4,"percent":150}'), [3, 3]);
+    assert.deepEqual([running.get("size", "ann"), late.get("size", "ann")], [20, 20], String(percent));
+    await assert.rejects(late.set("size", { value: 1, percent: percent as number }), RangeError);
+  }
 });

@@ -8,12 +8,13 @@
  *     flags/checkout     {"value":"new","percent":25}
  *
  * People may also type `off` or a bare string (feature-flags-format.ts). An invalid value leaves the last valid one in
- * force. A process that has not seen that one reads it from the key's history, so that all processes agree.
+ * force. A process that has not seen that one reads it from the key's history, so that all processes agree. If the
+ * history is compacted, it refuses to give the flag a value: the default may be what an operator has switched off.
  */
 
 import { nullOnError } from "@quorate/platform";
 import { type Abortable, listen, stopListening } from "../cluster/abortable-wait.ts";
-import { ClosedError, CompactedError, TimeoutError } from "../errors.ts";
+import { ClosedError, CodecError, CompactedError, TimeoutError } from "../errors.ts";
 import { bytes, type Codec, json } from "../keys/codec.ts";
 import { checkInvalidValueHandler, type Entry, type InvalidValueHandler, reportInvalid } from "../keys/entry.ts";
 import { CALL_OPTIONS, type CallOptions, upToDate } from "../keys/options.ts";
@@ -23,14 +24,7 @@ import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
 import { showGetters } from "../visible-fields.ts";
 import { Reader, type WatchEvent } from "../watch/watch.ts";
-import {
-  type FlagValue,
-  fallbackSetting,
-  preferValid,
-  type Rollout,
-  type Setting,
-  settingCodec,
-} from "./feature-flags-format.ts";
+import { type FlagValue, type Rollout, type Setting, settingCodec } from "./feature-flags-format.ts";
 import { lifetimeOf, pause, SIGNAL_OPTIONS, withinTimeout } from "./timeouts-and-retries.ts";
 
 /** The options of `featureFlags`. */
@@ -40,6 +34,18 @@ export interface FlagsOptions {
   /** Receives each stored value that is not valid for its flag. Default: emits a QuorateWarning. */
   readonly onInvalid?: InvalidValueHandler | undefined;
 }
+
+/** What a process knows of a flag. */
+type Knowledge =
+  /** The last valid value that it has found. */
+  | { readonly kind: "valid"; readonly setting: Setting }
+  /** The default applies: the key is absent, or all its `version` versions are invalid. */
+  | { readonly kind: "unset"; readonly version: number }
+  /** The stored value is invalid, and an earlier one that may be valid cannot be read. */
+  | { readonly kind: "unknown" };
+
+const ABSENT: Knowledge = { kind: "unset", version: 0 };
+const UNKNOWN: Knowledge = { kind: "unknown" };
 
 const FLAGS_OPTIONS: OptionNames<FlagsOptions> = { ...SIGNAL_OPTIONS, onInvalid: true };
 
@@ -78,8 +84,8 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   readonly #signal: AbortSignal | undefined;
   readonly #waiting: Abortable = { aborted: () => this.close() };
   readonly #onInvalid: InvalidValueHandler;
-  /** The last valid setting of each stored flag, as of the revision of `#replica`. */
-  #settings: ReadonlyMap<string, Setting | null> = new Map();
+  /** What is known of each flag, as of the revision of `#replica`. */
+  #settings: ReadonlyMap<string, Knowledge> = new Map();
   #replica: Replica<unknown> | null = null;
   /** The error of the last attempt to open a replica, if it failed. */
   #problem: unknown = null;
@@ -109,14 +115,16 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
    * Returns the last valid stored value, or the default if there is none. A percentage rollout applies by
    * `user`, a stable ID; without `user`, it applies only at 100 %. The assignment depends only on the flag's name and
    * `user`, so all processes agree, and each flag reaches different users first.
+   *
+   * Throws CodecError if the stored value is invalid, and this process cannot find the last valid one.
    */
   get<Flag extends keyof Defaults & string>(flag: Flag, user?: string): FlagType<Defaults[Flag]> {
     return valueFor(this.#defaults, flag, this.#settings.get(flag), user);
   }
 
-  /** What {@link get} returns for each flag without a user. */
+  /** What {@link get} returns for each flag without a user. One for which it throws is not enumerable, and throws. */
   get values(): FlagValues<Defaults> {
-    return valuesOf(this.#defaults, this);
+    return valuesOf(this.#defaults, this.#settings);
   }
 
   /** The store revision of the flags; 0 until they are loaded. */
@@ -173,8 +181,13 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
       try {
         // Read at the last revision of the requested range, since the first revision may have been compacted long ago.
         const entries = await this.#flags.getAll("", { ...upToDate(options), revision: last, codec: bytes });
-        const settings = new Map<string, Setting | null>();
-        for (const entry of entries) settings.set(entry.key, await this.#lastValid(entry, options));
+        const settings = new Map<string, Knowledge>();
+        for (const entry of entries) {
+          // What this process knows may be newer, unless the key is unchanged.
+          const isCurrent = this.#replica?.entry(entry.key)?.revision === entry.revision;
+          const known = isCurrent ? this.#settings.get(entry.key) : undefined;
+          settings.set(entry.key, known ?? (await this.#lastValid(entry, options)));
+        }
         return new FlagsAtRevision(this.#defaults, settings);
       } catch (error) {
         // After a compaction the old values are lost, so fall back to the current ones.
@@ -231,7 +244,9 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
         `the flag ${JSON.stringify(flag)} is a ${typeof this.#defaults[flag]}, not a ${typeof given}`,
       );
     }
-    if (!(percent >= 0 && percent <= 100)) throw new RangeError(`percent is ${percent}: it goes from 0 to 100`);
+    if (typeof given === "number" && !Number.isFinite(given)) throw new RangeError(`a flag cannot be ${given}`);
+    if (!(typeof percent === "number" && percent >= 0 && percent <= 100))
+      throw new RangeError(`percent is ${percent}: it goes from 0 to 100`);
     await this.#flags.key(flag, JSON_VALUE).put(value, options);
   }
 
@@ -281,8 +296,8 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   }
 
   /** Opens a replica, and returns it with the settings that it keeps up to date. */
-  async #load(signal: AbortSignal): Promise<{ replica: Replica<unknown>; settings: Map<string, Setting | null> }> {
-    const settings = new Map<string, Setting | null>();
+  async #load(signal: AbortSignal): Promise<{ replica: Replica<unknown>; settings: Map<string, Knowledge> }> {
+    const settings = new Map<string, Knowledge>();
     const onApplied = (event: WatchEvent<unknown>): void => this.#apply(event, settings);
     const replica = await this.#flags.replica("", { codec: bytes, signal, onApplied });
 
@@ -291,9 +306,11 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
         const entry = replica.entry(flag);
         if (settings.has(flag)) continue;
 
-        const setting = entry === undefined ? null : await this.#lastValid(entry, { signal });
+        const found = entry === undefined ? ABSENT : await this.#lastValid(entry, { signal });
+        const before = this.#settings.get(flag);
+        const known = found === UNKNOWN && before !== undefined ? afterInvalid(before, entry!) : found;
         // The flag may have been corrected or deleted meanwhile.
-        if (!settings.has(flag)) settings.set(flag, setting);
+        if (!settings.has(flag)) settings.set(flag, known);
       }
     } catch (error) {
       replica.close();
@@ -302,52 +319,45 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     return { replica, settings };
   }
 
-  #apply(event: WatchEvent<unknown>, settings: Map<string, Setting | null>): void {
+  #apply(event: WatchEvent<unknown>, settings: Map<string, Knowledge>): void {
     const codec = this.#codecOf(event.key);
     if (codec === null) return;
 
     if (event.type === "delete") {
-      settings.set(event.key, null);
+      settings.set(event.key, ABSENT);
       return;
     }
 
     const setting = nullOnError(() => codec.decode(event.bytes));
     if (setting !== null) {
-      settings.set(event.key, setting);
+      settings.set(event.key, { kind: "valid", setting });
       return;
     }
 
     // A flag that is still being loaded gets its setting from the history.
     const known = settings.get(event.key);
-    const fallback = fallbackSetting(this.#defaults[event.key]!, event.bytes);
-    if (known !== undefined) settings.set(event.key, preferValid(known, fallback));
+    if (known !== undefined) settings.set(event.key, afterInvalid(known, event));
     reportInvalid(event, codec, this.#onInvalid);
   }
 
-  /**
-   * Returns the setting of `newest`, or of the last valid version before it. If the history does not tell, returns
-   * the setting that this process has. Without a valid one, returns the newest {@link fallbackSetting}, or null.
-   */
-  async #lastValid(newest: Entry<unknown>, options: CallOptions): Promise<Setting | null> {
+  /** Finds the setting of `newest`, or of the last valid version before it. */
+  async #lastValid(newest: Entry<unknown>, options: CallOptions): Promise<Knowledge> {
     const codec = this.#codecOf(newest.key);
-    if (codec === null) return null;
+    if (codec === null) return ABSENT;
 
     let entry = newest;
-    let fallback: Setting | null = null;
     try {
       for (let count = 0; count < VERSIONS_MAX; count++) {
         const setting = nullOnError(() => codec.decode(entry.bytes));
-        if (setting !== null) return setting;
-
-        fallback ??= fallbackSetting(this.#defaults[newest.key]!, entry.bytes);
-        if (entry.version <= 1) return fallback;
+        if (setting !== null) return { kind: "valid", setting };
+        if (entry.version <= 1) return { kind: "unset", version: newest.version };
 
         entry = await this.#flags.get(entry.key, { ...upToDate(options), revision: entry.revision - 1, codec: bytes });
       }
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
     }
-    return preferValid(this.#settings.get(newest.key) ?? null, fallback);
+    return UNKNOWN;
   }
 
   /** Returns null for a flag that this program does not have. */
@@ -374,6 +384,13 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   }
 }
 
+/** Returns what is known of a flag after an invalid value. Versions may have been missed, if they were compacted. */
+function afterInvalid(known: Knowledge, { version }: Pick<Entry<unknown>, "version">): Knowledge {
+  const isNeverValid = version === 1 || (known.kind === "unset" && version <= known.version + 1);
+  if (isNeverValid) return { kind: "unset", version };
+  return known.kind === "valid" ? known : UNKNOWN;
+}
+
 function readRevisions(revisions: string): readonly [first: number, last: number] {
   const [, from, to] = /^(\d+)-(\d+)$/.exec(revisions) ?? [];
   const [first, last] = [Number(from), Number(to)];
@@ -396,16 +413,16 @@ export type FlagValues<Defaults extends Readonly<Record<string, FlagValue>>> = {
 
 /** An immutable snapshot of the flags at one revision. Created by `flags.at`. */
 export class FlagsAtRevision<Defaults extends Readonly<Record<string, FlagValue>>> {
-  /** What {@link get} returns for each flag without a user. */
+  /** What {@link get} returns for each flag without a user. One for which it throws is not enumerable, and throws. */
   readonly values: FlagValues<Defaults>;
   readonly #defaults: Defaults;
-  readonly #settings: ReadonlyMap<string, Setting | null>;
+  readonly #settings: ReadonlyMap<string, Knowledge>;
 
   /** @internal */
-  constructor(defaults: Defaults, settings: Iterable<readonly [string, Setting | null]>) {
+  constructor(defaults: Defaults, settings: Iterable<readonly [string, Knowledge]>) {
     this.#defaults = defaults;
     this.#settings = new Map(settings);
-    this.values = valuesOf(defaults, this);
+    this.values = valuesOf(defaults, this.#settings);
   }
 
   /** Returns the value that the flag had for `user` at the revision of this snapshot. */
@@ -416,20 +433,32 @@ export class FlagsAtRevision<Defaults extends Readonly<Record<string, FlagValue>
 
 function valuesOf<Defaults extends Readonly<Record<string, FlagValue>>>(
   defaults: Defaults,
-  flags: Pick<FlagsAtRevision<Defaults>, "get">,
+  settings: ReadonlyMap<string, Knowledge>,
 ): FlagValues<Defaults> {
-  return Object.fromEntries(Object.keys(defaults).map((flag) => [flag, flags.get(flag)])) as FlagValues<Defaults>;
+  const values = {};
+  for (const flag of Object.keys(defaults)) {
+    const known = settings.get(flag);
+    const get = (): FlagValue => valueFor(defaults, flag, known, undefined);
+    const property = known === UNKNOWN ? { get } : { value: get(), enumerable: true, writable: true };
+    Object.defineProperty(values, flag, { ...property, configurable: true });
+  }
+  return values as FlagValues<Defaults>;
 }
 
-/** Returns the value of `setting` for `user`, or the default. */
+/** Returns the value of a flag for `user`, or the default. `known` is undefined before the first load. Throws CodecError. */
 function valueFor<Defaults extends Readonly<Record<string, FlagValue>>, Flag extends keyof Defaults & string>(
   defaults: Defaults,
   flag: Flag,
-  setting: Setting | null | undefined,
+  known: Knowledge | undefined,
   user: string | undefined,
 ): FlagType<Defaults[Flag]> {
-  const isMeant = setting && isIncluded(setting.percent, flag, user);
-  return (isMeant ? setting.value : defaults[flag]) as FlagType<Defaults[Flag]>;
+  if (known?.kind === "unknown") {
+    const text = `the flag ${JSON.stringify(flag)} has an invalid value, and its last valid one cannot be read any more: set or delete it`;
+    throw new CodecError(text, { code: "FAILED_PRECONDITION" });
+  }
+
+  const isMeant = known?.kind === "valid" && isIncluded(known.setting.percent, flag, user);
+  return (isMeant ? known.setting.value : defaults[flag]) as FlagType<Defaults[Flag]>;
 }
 
 function isIncluded(percent: number, flag: string, user: string | undefined): boolean {
