@@ -1,5 +1,6 @@
 /** Tests what queues do with failing items and foreign keys, and what the recipes' timeouts say about a write. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import {
@@ -178,6 +179,57 @@ onBothStores({ size: 1 }, (clusters) => {
 
     await using next = queue(store, "jobs");
     assert.equal((await next.take()).attempts, 1);
+  });
+
+  testStore("workers that shut down during a job cost it no attempt, and stop before it moves", async (store) => {
+    const options = { maxAttempts: 1 };
+    await queue(store, "jobs").add("sound");
+    for (let worker = 0; worker < 3; worker++) {
+      const jobs = queue(store, "jobs", options);
+      for await (const job of jobs.items()) {
+        assert.equal(job.attempts, 1);
+        const stopped = once(job.signal, "abort");
+        void jobs.close();
+        await stopped;
+        if (worker === 1) await job.close();
+        if (worker === 2) break;
+      }
+      assert.deepEqual([await store.count("jobs/"), await deadLettersOf(jobs)], [1, []]);
+    }
+  });
+
+  testStore("neither does giveBack, the abort of a loop, or closing an item after its queue", async (store) => {
+    await using lease = await store.lease({ ttl: "1m" });
+    await using jobs = queue(store, "jobs", { maxAttempts: 1, lease });
+    await jobs.add("sound");
+    await (await jobs.take()).giveBack();
+
+    const shutdown = new AbortController();
+    for await (const _ of jobs.items({ signal: shutdown.signal })) {
+      shutdown.abort();
+      break;
+    }
+
+    const job = await jobs.take();
+    await jobs.close();
+    await job.close();
+    assert.deepEqual([job.attempts, await store.count("jobs/"), await deadLettersOf(jobs)], [1, 1, []]);
+  });
+
+  testStore("a queue counts, redelivers and retries the items that were taken in a namespace", async (store) => {
+    await using jobs = queue(store, "pay/jobs", { maxAttempts: 2 });
+    const lease = await store.lease({ ttl: "1m" });
+    await using inner = queue(store.namespace("pay/"), "jobs", { lease });
+    await jobs.add("job");
+    await inner.take();
+    assert.equal(await jobs.size(), 1);
+
+    await inner.close();
+    await lease.close();
+    await (await jobs.take()).close();
+    const [letter] = await deadLettersOf(inner);
+    assert.equal(await inner.retry(letter!.id), true);
+    assert.deepEqual(await finish(jobs, 1), ["job"]);
   });
 
   test("an item that is closed in a full store is released, and returns when there is space", () =>

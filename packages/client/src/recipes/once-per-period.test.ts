@@ -114,3 +114,26 @@ test("an invalid period, or one that looks like months, is rejected", async () =
     );
   }
 });
+
+test("callers in different namespaces share the record that the first has created", async () => {
+  for (const [first, second] of [
+    ["", "pay/"],
+    ["pay/", ""],
+    ["pay", "pay/"],
+  ] as const) {
+    const fake = new FakeWaitQueue();
+    let leaseId = 0n;
+    const isDue = async (namespace: string): Promise<boolean> => {
+      const lease = fake.lease(++leaseId, 1_000_000);
+      const name = "pay/nightly".slice(namespace.length);
+      const running = oncePer(fake.store.namespace(namespace), name, "1m", () => {}, { lease });
+      await fake.settle();
+      return (await running).wasDue;
+    };
+
+    assert.deepEqual([await isDue(first), await isDue(second)], [true, false]);
+    fake.platform.pass(60_000);
+    assert.deepEqual([await isDue(second), await isDue(first)], [true, false]);
+    assert.deepEqual(fake.keys, [`${first}__${"pay/nightly".slice(first.length)}/last-run`]);
+  }
+});

@@ -6,6 +6,8 @@
  *     NAME/3c01          the lock holder, which runs the job
  *     __NAME/last-run    {"period":"2026-12-24T02:00:00.000Z","started":…,"ended":…,"by":"db-1"}
  *
+ * The first run creates that record. A caller in another namespace finds it, and updates it there (state-prefixes.ts).
+ *
  * Periods are counted from the first run. Starts are never exactly one period apart, so a slightly early start counts
  * for the next period. A late start does not shift the periods. For example, the start times of a daily job:
  *
@@ -22,6 +24,7 @@ import { checkOptions } from "../keys/unknown-options.ts";
 import type { Store } from "../store.ts";
 import { put } from "../txn/operation.ts";
 import { LOCK_OPTIONS, type Lock, type LockOptions, lock } from "./lock.ts";
+import { ifPermitted, isDenied, otherStatePrefixes } from "./state-prefixes.ts";
 import { withinTimeout, withRetries } from "./timeouts-and-retries.ts";
 
 /** The last completed run of a periodic job. Times are strings such as "2026-12-24T02:00:00.000Z". */
@@ -32,7 +35,7 @@ export interface LastRun {
   readonly ended: string;
   /** Identifies the program that ran the job: the `value` that it stored in the job's lock, such as its host name. */
   readonly by: string;
-  /** The key of this record. Delete it to make the job due again. */
+  /** The key of this record; in full if a caller in another namespace has created it. Delete it to make the job due again. */
   readonly key: string;
 }
 
@@ -96,6 +99,8 @@ const CLOSE_MS = 3000;
 /** Matches "1M", which other programs read as a month, but which would be parsed as a minute. */
 const MONTHS = /\dM(?!s)/;
 
+type RecordKey = Key<Omit<LastRun, "key">>;
+
 /**
  * Reads and writes the key that records when the job last ran. Each instance serves one `oncePer` call, which started
  * at `askedMs`.
@@ -103,7 +108,10 @@ const MONTHS = /\dM(?!s)/;
 class RunRecord {
   readonly #store: Store;
   readonly #name: string;
-  readonly #key: Key<Omit<LastRun, "key">>;
+  readonly #key: RecordKey;
+  readonly #otherKeys: readonly RecordKey[];
+  /** The records that the last look has found. There are several if their creators could not see each other's. */
+  #foundKeys: readonly RecordKey[] = [];
   readonly #periodMs: number;
   readonly #askedMs: number;
 
@@ -111,6 +119,7 @@ class RunRecord {
     this.#store = store;
     this.#name = name;
     this.#key = store.key(`__${name}/last-run`, RECORD);
+    this.#otherKeys = otherStatePrefixes(store, name).map((prefix) => prefix.key("last-run", RECORD));
     this.#periodMs = periodMs;
     this.#askedMs = askedMs;
   }
@@ -121,16 +130,30 @@ class RunRecord {
 
   /** Returns the start of the period for which the work is due, or the last run if it is not due. */
   async look(options: CallOptions): Promise<number | LastRun> {
-    const { value } = await this.#key.get(upToDate(options));
-    if (value === undefined) return this.#askedMs;
-    const last = { ...value, key: this.#key.name };
-    const lastMs = msOf(value.period);
+    const last = await this.#newestRun(upToDate(options));
+    if (last === undefined) return this.#askedMs;
+
+    const lastMs = msOf(last.period);
     if (lastMs > this.nowMs + this.#periodMs) throw clockError(last);
-    const startedMs = msOf(value.started);
+    const startedMs = msOf(last.started);
     // If another program started the job after this call began, treat the job as done. Otherwise, when the job takes
     // longer than a period, waiting callers would pile up behind it.
     if (startedMs >= this.#askedMs) return last;
     return periodAt(this.#askedMs, { periodMs: lastMs, startedMs }, this.#periodMs) ?? last;
+  }
+
+  async #newestRun(options: CallOptions): Promise<LastRun | undefined> {
+    const keys = [this.#key, ...this.#otherKeys];
+    const entries = await Promise.all(
+      keys.map((key) => (key === this.#key ? key.get(options) : ifPermitted(key.get(options)))),
+    );
+    this.#foundKeys = keys.filter((_, index) => entries[index]?.value !== undefined);
+
+    const runs = keys.flatMap((key, index) => {
+      const run = entries[index]?.value;
+      return run === undefined ? [] : [{ ...run, key: key === this.#key ? key.name : String(key.stored) }];
+    });
+    return runs.sort((a, b) => msOf(b.started) - msOf(a.started))[0];
   }
 
   /**
@@ -138,15 +161,23 @@ class RunRecord {
    */
   async write(held: Lock, periodStartMs: number, startedMs: number, by: string): Promise<void> {
     const run = { period: textOf(periodStartMs), started: textOf(startedMs), ended: textOf(this.nowMs), by };
-    const write = this.#store.txn().if(held.held).then(put(this.#key, run));
     const { signal } = held;
+    const writeTo = (keys: readonly RecordKey[]): Promise<{ readonly succeeded: boolean }> => {
+      const write = this.#store
+        .txn()
+        .if(held.held)
+        .then(...keys.map((key) => put(key, run)));
+      return withRetries(this.#store, signal, () => write.commit({ signal }));
+    };
+
     const text = `the lock ${JSON.stringify(this.#name)} was lost before the work was stored as done: it may be done again`;
     const lost = (cause?: unknown): LeaseLostError => new LeaseLostError(text, { code: "NOT_FOUND", cause });
-    const { succeeded } = await withRetries(this.#store, signal, () => write.commit({ signal })).catch(
-      (error: unknown) => {
+    const { succeeded } = await writeTo(this.#foundKeys.length === 0 ? [this.#key] : this.#foundKeys)
+      // A role may read beyond its namespace without writing there.
+      .catch((error: unknown) => (isDenied(error) ? writeTo([this.#key]) : Promise.reject(error)))
+      .catch((error: unknown) => {
         throw signal.aborted && !(error instanceof ClosedError) ? lost(error) : error;
-      },
-    );
+      });
     if (!succeeded) throw lost();
   }
 }

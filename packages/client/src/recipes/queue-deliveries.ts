@@ -30,7 +30,7 @@ export const HELD = "held/";
 /** The prefix of dead letters. Every consumer's role may write under HELD, and no release looks for items there. */
 export const DEAD = "held/dead/";
 
-/** What a consumer does with an item that was closed before it was done, or whose consumer has died. */
+/** What a consumer does with an item that was closed before it was done or given back, or whose consumer has died. */
 export interface RedeliveryOptions {
   /** After this many failed deliveries, at least 1, an item becomes a dead letter. Default: no limit. */
   readonly maxAttempts?: number | undefined;
@@ -76,9 +76,9 @@ export class Deliveries {
   readonly #immediateRetryCount: number;
 
   /** Throws RangeError for an invalid option. */
-  constructor(store: Store, name: string, { maxAttempts, backoff, maxBackoff }: RedeliveryOptions) {
-    this.items = store.namespace(`${name}/`);
-    this.taken = store.namespace(`__${name}/`);
+  constructor(items: Store, taken: Store, { maxAttempts, backoff, maxBackoff }: RedeliveryOptions) {
+    this.items = items;
+    this.taken = taken;
     this.#attemptsMax = maybeWhole(maxAttempts, "maxAttempts", 1) ?? Number.POSITIVE_INFINITY;
 
     const firstMs = durationMs(backoff ?? BACKOFF_MS, "backoff");

@@ -56,7 +56,9 @@ test("an abandoned item returns although the first attempt to requeue it is refu
   fake.cluster.write({ "__jobs/taken/1": "abandoned" });
   // The first transaction reads the item, and the second moves it.
   fake.faults = [null, new NoSpaceError("full", { code: "RESOURCE_EXHAUSTED" })];
-  const requeuer = new QueueRequeuer(new Deliveries(fake.store, "jobs", {}));
+  const requeuer = new QueueRequeuer(
+    new Deliveries(fake.store.namespace("jobs/"), fake.store.namespace("__jobs/"), {}),
+  );
   await fake.settle(200);
   assert.deepEqual([fake.faults, fake.keys], [[], ["__jobs/taken/1"]]);
 

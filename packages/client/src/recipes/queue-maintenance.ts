@@ -9,6 +9,7 @@ import { upToDate } from "../keys/options.ts";
 import type { Store } from "../store.ts";
 import { get } from "../txn/operation.ts";
 import { attemptsOf, type Deliveries, HELD, TAKEN } from "./queue-deliveries.ts";
+import { isDenied } from "./state-prefixes.ts";
 import { lifetimeOf, pause, withRetries } from "./timeouts-and-retries.ts";
 import { isWaiterKey } from "./wait-queue.ts";
 
@@ -179,22 +180,25 @@ export class QueueRequeuer {
   /** The names of the items that wait for another attempt. Each has one timer, however often it is listed. */
   readonly #postponed: Set<string> = new Set();
 
-  constructor(deliveries: Deliveries) {
+  /** `isOwn` is false for the items of consumers in another namespace, which this consumer's role need not reach. */
+  constructor(deliveries: Deliveries, { isOwn }: { readonly isOwn: boolean } = { isOwn: true }) {
     this.#deliveries = deliveries;
     this.#taken = deliveries.taken;
     this.#closing = lifetimeOf(this.#taken);
-    void this.#run();
+    void this.#run(isOwn);
   }
 
   close(): void {
     this.#closing.abort();
   }
 
-  async #run(): Promise<void> {
+  async #run(isOwn: boolean): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted) {
       // Errors are ignored here. If the cause is a lack of permission, the consumer's call to `take` reports it.
-      await this.#follow().catch(() => {});
+      await this.#follow().catch((error: unknown) => {
+        if (!isOwn && isDenied(error)) this.close();
+      });
       await pause(this.#taken, AGAIN_MS, signal);
     }
   }

@@ -14,10 +14,11 @@
  */
 
 import { ClosedError, LeaseLostError, NotFoundError, UnknownOutcomeError } from "../errors.ts";
+import type { Key } from "../key.ts";
 import { bytes, type Codec, encodeValue, text } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
 import { setValue } from "../keys/entry.ts";
-import { CALL_OPTIONS, type CallOptions, callOptionsOf, upToDate } from "../keys/options.ts";
+import { CALL_OPTIONS, type CallOptions, callOptionsOf, Deadline, upToDate } from "../keys/options.ts";
 import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
@@ -33,8 +34,8 @@ import {
   TAKEN,
 } from "./queue-deliveries.ts";
 import { ITEMS, QueueHeadCache, type QueueOrder, QueueRequeuer } from "./queue-maintenance.ts";
+import { ifPermitted, isDenied, otherStatePrefixes } from "./state-prefixes.ts";
 import {
-  endLease,
   LEASE_AND_CODEC_OPTIONS,
   leaseFor,
   pause,
@@ -151,12 +152,18 @@ export class Queue<Value> {
   readonly #order: QueueOrder;
   readonly #options: QueueOptions;
   readonly #deliveries: Deliveries;
+  /** The deliveries to consumers whose namespace divides the queue's full name differently. */
+  readonly #otherDeliveries: readonly Deliveries[];
   readonly #items: Store;
   readonly #taken: Store;
   readonly #closing: AbortController = new AbortController();
   #front: QueueHeadCache | null = null;
-  #requeuer: QueueRequeuer | null = null;
+  #requeuers: readonly QueueRequeuer[] | null = null;
   #lease: Lease | null = null;
+  /** The unfinished items that were taken with `#lease`. */
+  #claimed: Set<QueueItem<Value>> = new Set();
+  /** Settles when `close` has given back the items and ended the lease. */
+  #closed: Promise<void> | null = null;
   /**
    * Resolves when the latest `take` call has delivered its item or put it back. The next `take` waits for this promise,
    * so calls are served one at a time, and so does `close`, before it ends the lease.
@@ -173,9 +180,10 @@ export class Queue<Value> {
     this.#codec = codec;
     this.#order = order;
     this.#options = options;
-    this.#deliveries = new Deliveries(store, name, options);
-    this.#items = this.#deliveries.items;
-    this.#taken = this.#deliveries.taken;
+    this.#items = store.namespace(`${name}/`);
+    this.#taken = store.namespace(`__${name}/`);
+    this.#deliveries = new Deliveries(this.#items, this.#taken, options);
+    this.#otherDeliveries = otherStatePrefixes(store, name).map((taken) => new Deliveries(this.#items, taken, options));
   }
 
   /** Adds an item. After an UnknownOutcomeError the item may be in the queue, so adding it again may duplicate it. */
@@ -198,8 +206,8 @@ export class Queue<Value> {
   }
 
   /**
-   * Takes the next item exclusively, waiting if the queue is empty. Acknowledge it with `done()`, or requeue it with
-   * `close()`.
+   * Takes the next item exclusively, waiting if the queue is empty. Acknowledge it with `done()`, fail it with
+   * `close()`, or return it with `giveBack()`.
    */
   async take(options: WaitOptions = {}): Promise<QueueItem<Value>> {
     checkOptions("take()", options, CALL_OPTIONS);
@@ -212,7 +220,7 @@ export class Queue<Value> {
 
     // If the call is canceled and the pending attempt still takes an item, requeue that item. The caller gets the error from
     // `result`. If the store refuses even to release the item, it returns when the lease ends.
-    const putBack = async (): Promise<void> => (await taking)?.putBack();
+    const putBack = async (): Promise<void> => (await taking)?.giveBack({ timeout: Number.POSITIVE_INFINITY });
     const settled = result.catch(putBack).catch(() => {});
     this.#taking = settled.then(() => before);
     return result;
@@ -220,7 +228,7 @@ export class Queue<Value> {
 
   /**
    * Yields items until the queue is closed. Finish each as with `take`. If the loop exits early, for example on an
-   * error, the unfinished item is requeued.
+   * error, the unfinished item fails. After the abort of `signal`, as at a shutdown, it is given back instead.
    */
   async *items(options: WaitOptions = {}): AsyncGenerator<QueueItem<Value>, void, undefined> {
     const { signal } = this.#closing;
@@ -228,7 +236,12 @@ export class Queue<Value> {
       const item = await this.take(options).catch((error: unknown) => {
         if (error !== signal.reason) throw error;
       });
-      if (item === undefined) return;
+      if (item === undefined) {
+        await this.#closed?.catch(() => {});
+        return;
+      }
+
+      item.giveBackAfter(options.signal);
       let isLeft = true;
       try {
         yield item;
@@ -236,6 +249,8 @@ export class Queue<Value> {
       } finally {
         // If the store is unreachable, the item is requeued later.
         if (isLeft) await item.close().catch(() => {});
+        // The program may close its store as soon as the loop ends.
+        await this.#closed?.catch(() => {});
       }
     }
   }
@@ -256,7 +271,13 @@ export class Queue<Value> {
       .then(...counts)
       .else(...counts)
       .commit(limits);
-    const keyCount = results[0] + results[1];
+
+    const takenElsewhere = await Promise.all(
+      this.#otherDeliveries.map(({ taken }) =>
+        ifPermitted(taken.count(itemsUnder(TAKEN), upToDate({ ...limits, revision }))),
+      ),
+    );
+    const keyCount = takenElsewhere.reduce((sum: number, each) => sum + (each ?? 0), results[0] + results[1]);
     if (hasNoLeases) return keyCount;
 
     let waiterCount = 0;
@@ -269,13 +290,17 @@ export class Queue<Value> {
   /** Yields the dead letters as of one revision, by priority and then by the time at which they were added. */
   async *deadLetters(options: CallOptions = {}): AsyncGenerator<DeadLetter<Value>, void, undefined> {
     checkOptions("deadLetters()", options, CALL_OPTIONS);
-    const pages = this.#taken.list(itemsUnder(DEAD), upToDate({ ...callOptionsOf(options), codec: bytes }));
-    for await (const page of pages) {
-      for (const entry of page) {
-        const id = entry.key.slice(DEAD.length);
-        const letter = { id, attempts: attemptsOf(id), value: undefined as Value };
-        setValue(letter, this.#codec, entry.bytes, id);
-        yield letter;
+    for (const { taken } of [this.#deliveries, ...this.#otherDeliveries]) {
+      try {
+        const listOptions = upToDate({ ...callOptionsOf(options), codec: bytes });
+        for await (const entry of taken.entries(itemsUnder(DEAD), listOptions)) {
+          const id = entry.key.slice(DEAD.length);
+          const letter = { id, attempts: attemptsOf(id), value: undefined as Value };
+          setValue(letter, this.#codec, entry.bytes, id);
+          yield letter;
+        }
+      } catch (error) {
+        if (taken === this.#taken || !isDenied(error)) throw error;
       }
     }
   }
@@ -287,14 +312,13 @@ export class Queue<Value> {
   async retry(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions("retry()", options, CALL_OPTIONS);
     const limits = callOptionsOf(options);
-    const dead = this.#taken.key(deadLetterKey(id), bytes);
-    const letter = await dead.get(upToDate(limits));
-    if (letter.revision === 0) return false;
+    const letter = await this.#findDeadLetter(id, limits);
+    if (letter === null) return false;
 
     const { succeeded } = await this.#store
       .txn()
-      .if(exists(dead))
-      .then(remove(dead), this.#deliveries.enqueue(id, letter.bytes, 0))
+      .if(exists(letter.key))
+      .then(remove(letter.key), this.#deliveries.enqueue(id, letter.value, 0))
       .commit(limits);
     return succeeded;
   }
@@ -302,21 +326,48 @@ export class Queue<Value> {
   /** Deletes the dead letter `id`. Resolves with false if there is none. */
   async discard(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions("discard()", options, CALL_OPTIONS);
-    return this.#taken.delete(deadLetterKey(id), callOptionsOf(options));
+    const limits = callOptionsOf(options);
+    const letter = await this.#findDeadLetter(id, limits);
+    return letter !== null && (await letter.key.delete(limits));
+  }
+
+  async #findDeadLetter(id: string, limits: CallOptions): Promise<{ key: Key<Uint8Array>; value: Uint8Array } | null> {
+    for (const { taken } of [this.#deliveries, ...this.#otherDeliveries]) {
+      const key = taken.key(deadLetterKey(id), bytes);
+      const reading = key.get(upToDate(limits));
+      const entry = await (taken === this.#taken ? reading : ifPermitted(reading));
+      if (entry?.value !== undefined) return { key, value: entry.value };
+    }
+    return null;
   }
 
   /**
-   * Stops consuming, and releases the items that are taken but not done. With a shared `lease`, each stays taken until
-   * it is done or closed, or that lease ends.
+   * Stops consuming, and gives back the items that are taken but not done, which costs them no attempt. With a shared
+   * `lease`, each stays taken until it is done or closed, or that lease ends.
    */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    this.#closed ??= this.#close();
+    return this.#closed;
+  }
+
+  async #close(): Promise<void> {
     this.#closing.abort(new ClosedError("the queue was closed"));
     this.#front?.close(this.#closing.signal.reason);
-    this.#requeuer?.close();
+    for (const requeuer of this.#requeuers ?? []) requeuer.close();
     await this.#taking;
+
     const lease = this.#lease;
-    this.#lease = null;
-    if (lease !== null) await endLease(lease, this.#options);
+    if (lease === null || lease === this.#options.lease) return;
+
+    // The work's signal aborts before another consumer can get its item. The lease ends afterwards, because an item that
+    // loses it has failed.
+    const deadline = new Deadline(this.#store.core.cluster, {});
+    const claimed = lease.signal.aborted ? [] : [...this.#claimed];
+    await withinTimeout(this.#store, deadline.limits, (signal) => {
+      lease.release();
+      return Promise.allSettled(claimed.map((item) => item.giveBackAtClose(signal)));
+    }).catch(() => {});
+    await lease.close(deadline.limits);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -325,7 +376,10 @@ export class Queue<Value> {
 
   async #take(signal: AbortSignal): Promise<QueueItem<Value>> {
     signal.throwIfAborted();
-    this.#requeuer ??= new QueueRequeuer(this.#deliveries);
+    this.#requeuers ??= [
+      new QueueRequeuer(this.#deliveries),
+      ...this.#otherDeliveries.map((deliveries) => new QueueRequeuer(deliveries, { isOwn: false })),
+    ];
     this.#front ??= new QueueHeadCache(this.#items, this.#order);
     const front = this.#front;
     for (;;) {
@@ -405,12 +459,14 @@ export class Queue<Value> {
     // An earlier attempt may have succeeded although its response was lost.
     if (!result.succeeded && result.results[0].lease !== lease.id) return null;
     const token = result.succeeded ? result.revision : result.results[0].revision;
-    return new QueueItem(this.#deliveries, this.#codec, lease, { name, value: entry.bytes, token });
+    const consumer = { lease, claimed: this.#claimed, closing: this.#closing.signal };
+    return new QueueItem(this.#deliveries, this.#codec, consumer, { name, value: entry.bytes, token });
   }
 
   async #liveLease(signal: AbortSignal): Promise<Lease> {
     if (this.#lease === null || this.#lease.signal.aborted) {
       this.#lease = await withRetries(this.#store, signal, () => leaseFor(this.#store, this.#options, { signal }));
+      this.#claimed = new Set();
     }
     this.#lease.signal.throwIfAborted();
     return this.#lease;
@@ -449,6 +505,14 @@ function deadLetterKey(id: string): string {
   return DEAD + id;
 }
 
+/** The queue that has taken an item. */
+interface Consumer<Value> {
+  readonly lease: Lease;
+  /** An item is in this set until it is done or has failed, or is back in the queue. */
+  readonly claimed: Set<QueueItem<Value>>;
+  readonly closing: AbortSignal;
+}
+
 /**
  * An item taken from a queue. The consumer owns it until it is done or closed, or the lease is lost. A copy, as from
  * structuredClone, has its `token` and `value`.
@@ -464,6 +528,9 @@ export class QueueItem<Value> {
   readonly #store: Store;
   readonly #deliveries: Deliveries;
   readonly #lease: Lease;
+  readonly #claimed: Set<QueueItem<Value>>;
+  /** Once one of these has aborted, the consumer is stopping, and `close` is no failure. */
+  readonly #stops: AbortSignal[];
   readonly #delivery: Delivery;
   #isDone = false;
   /** True if an attempt to delete the item got no response. */
@@ -472,16 +539,18 @@ export class QueueItem<Value> {
   #returning: Promise<void> | null = null;
 
   /** @internal */
-  constructor(deliveries: Deliveries, codec: Codec<Value>, lease: Lease, delivery: Delivery) {
+  constructor(deliveries: Deliveries, codec: Codec<Value>, consumer: Consumer<Value>, delivery: Delivery) {
     this.#store = deliveries.items;
     this.#deliveries = deliveries;
-    this.#lease = lease;
+    this.#lease = consumer.lease;
+    this.#claimed = consumer.claimed.add(this);
+    this.#stops = [consumer.closing];
     this.#delivery = delivery;
     this.token = delivery.token;
     setValue(this, codec, delivery.value, delivery.name);
   }
 
-  /** How often the item has been delivered, including this time: 1 at first. */
+  /** How often the item has been delivered, including this time: 1 at first. Deliveries that were given back do not count. */
   get attempts(): number {
     return attemptsOf(this.#delivery.name);
   }
@@ -508,6 +577,7 @@ export class QueueItem<Value> {
       });
     }
     this.#isDone = true;
+    this.#claimed.delete(this);
   }
 
   /**
@@ -516,28 +586,54 @@ export class QueueItem<Value> {
    *
    * If the store refuses the move, as when it is full, the item is only released, and a running consumer moves it later.
    * If it refuses that too, the call rejects, and the item is still this consumer's to finish or close.
+   *
+   * After the queue was closed, this is {@link giveBack}.
    */
   async close(options: CallOptions = {}): Promise<void> {
     checkOptions("close()", options, CALL_OPTIONS);
-    if (this.#isDone) return;
-    this.#returning ??= this.#release((signal) => this.#deliveries.fail(this.#delivery, signal));
-    const returning = this.#returning;
-    // A call whose signal is already aborted never awaits the release.
-    returning.catch(() => {});
-    await withinTimeout(this.#store, { ...options, mayBeApplied: () => true }, () => returning);
+    const isStopping = this.#stops.some(({ aborted }) => aborted);
+    if (isStopping) return await this.giveBack(options);
+
+    if (this.#returning === null) this.#claimed.delete(this);
+    await this.#end((signal) => this.#deliveries.fail(this.#delivery, signal), options);
+  }
+
+  /** Unless the item is done, requeues it at once, without counting this attempt. Otherwise it is like {@link close}. */
+  async giveBack(options: CallOptions = {}): Promise<void> {
+    checkOptions("giveBack()", options, CALL_OPTIONS);
+    await this.#end((signal) => this.#requeueUncounted(signal), options);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  /** Requeues an item that the program never got, without counting the attempt. @internal */
-  putBack(): Promise<void> {
-    return this.#release((signal) => this.#deliveries.requeue(this.#delivery, this.attempts - 1, signal));
+  /** Makes `close` give the item back once `signal` has aborted. @internal */
+  giveBackAfter(signal: AbortSignal | undefined): void {
+    if (signal !== undefined) this.#stops.push(signal);
   }
 
-  async #release(move: (signal: AbortSignal) => Promise<boolean>): Promise<void> {
-    const { signal } = this.#lease;
+  /** Gives the item back although the lease's own signal has aborted, which cancels any other attempt. @internal */
+  giveBackAtClose(signal: AbortSignal): Promise<void> {
+    this.#returning = this.#release((given) => this.#requeueUncounted(given), signal);
+    return this.#returning;
+  }
+
+  #requeueUncounted(signal: AbortSignal): Promise<boolean> {
+    return this.#deliveries.requeue(this.#delivery, this.attempts - 1, signal);
+  }
+
+  async #end(move: (signal: AbortSignal) => Promise<boolean>, options: CallOptions): Promise<void> {
+    if (this.#isDone) return;
+
+    this.#returning ??= this.#release(move, this.#lease.signal);
+    const returning = this.#returning;
+    // A call whose signal is already aborted never awaits the release.
+    returning.catch(() => {});
+    await withinTimeout(this.#store, { ...options, mayBeApplied: () => true }, () => returning);
+  }
+
+  async #release(move: (signal: AbortSignal) => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const abandon = async (): Promise<void> => {
       signal.throwIfAborted();
       await withRetries(this.#store, signal, () => this.#deliveries.abandon(this.#delivery, signal));
@@ -545,6 +641,7 @@ export class QueueItem<Value> {
 
     try {
       await withRetries(this.#store, signal, () => move(signal)).catch(abandon);
+      this.#claimed.delete(this);
     } catch (error) {
       // If the lease is lost, the item is requeued automatically.
       if (signal.aborted) return;
