@@ -1,4 +1,4 @@
-/** The option `ttl`, and the warnings of options that a call ignores, on a real store. */
+/** The option `ttl`, and the refusal of options that a call would ignore, on a real store. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ConflictError, connect, count, get, getAll, json, put, remove, type Store, touch } from "@quorate/client";
@@ -8,27 +8,11 @@ import { z } from "zod";
 import { until } from "../harness/processes.ts";
 import { endpointsOf, onBothStores } from "./test-clusters.ts";
 
-async function warningsOf(calls: () => Promise<unknown>): Promise<string[]> {
-  const texts: string[] = [];
-  const hear = ({ name, message }: Error): unknown => name === "QuorateWarning" && texts.push(message);
-  process.on("warning", hear);
-  try {
-    await calls();
-    await new Promise(setImmediate);
-  } finally {
-    process.off("warning", hear);
-  }
-  return texts;
-}
-
 async function leaseCount(store: Store): Promise<number> {
   return (await store.core.cluster.call(methods.leaseLeases, {})).leases.length;
 }
 
-let runCount = 0;
-
 onBothStores({ size: 1 }, (clusters) => {
-  const isFirstRun = runCount++ === 0;
   function testStore(claim: string, use: (store: Store, endpoints: string[]) => Promise<void>): void {
     test(claim, () =>
       clusters.with(async (cluster) => {
@@ -98,48 +82,64 @@ onBothStores({ size: 1 }, (clusters) => {
     );
   });
 
-  // A process emits each warning once.
-  if (!isFirstRun) return;
+  testStore("a long number keeps its digits however its value is written back", async (store) => {
+    const stored = (seats: number): string => `{"id":9007199254740993,"seats":${seats}}`;
+    const codec = json<{ id: number; seats: number }>();
+    const key = store.key("k", codec);
+    await store.put("k", stored(1));
+    const { value } = await key.get();
+    const next = { ...value!, seats: 2 };
 
-  testStore("valid options cause no warning, also where one call makes others", async (store) => {
+    const writes: ((ifRevision: number) => Promise<unknown>)[] = [
+      () => key.update((old) => ({ ...old, seats: 2 })),
+      () => key.put(next),
+      (ifRevision) => key.put(next, { ifRevision, ttl: "1h" }),
+      () => store.putAll({ k: next }, { codec }),
+      () =>
+        store
+          .txn()
+          .then(store.txn().then(put("k", next, { codec })))
+          .commit(),
+    ];
+    for (const write of writes) {
+      await write((await store.put("k", stored(1))).revision);
+      assert.equal((await store.get("k")).value, stored(2), String(write));
+    }
+  });
+
+  testStore("valid options are accepted, also where one call makes others", async (store) => {
     const call = { signal: new AbortController().signal, timeout: "20s" };
-    const texts = await warningsOf(async () => {
-      const codec = json<number>();
-      await using lease = await store.lease({ ...call, ttl: "1m" });
-      const { revision } = await store.put("k", 1, { ...call, codec, ifRevision: 0, previous: true, ttl: "1m" });
-      await store.delete("k", { ...call, ifRevision: revision });
-      await store.key("k", codec).create(1, call);
-      await store.key("new", codec).update((old) => old + 1, { ...call, initial: 0 });
-      await store.putAll({ a: 1 }, { ...call, codec, lease });
-      await store.putAll({ b: "1" });
-      await store.deleteAll("a", { ...call, codec, previous: true });
-      await recipes.priorityQueue(store, "jobs").add("job", { ...call, priority: 1 });
-      await recipes.oncePer(store, "daily", "1d", () => {}, { ...call, ttl: "1m", value: "me" });
-      await recipes.whileLeader(store, "task", () => {}, { value: 1, codec, ttl: "1m", lockDelay: "1s" });
+    const codec = json<number>();
+    await using lease = await store.lease({ ...call, ttl: "1m" });
+    const { revision } = await store.put("k", 1, { ...call, codec, ifRevision: 0, previous: true, ttl: "1m" });
+    await store.delete("k", { ...call, ifRevision: revision });
+    await store.key("k", codec).create(1, call);
+    await store.key("new", codec).update((old) => old + 1, { ...call, initial: 0 });
+    await store.putAll({ a: 1 }, { ...call, codec, lease });
+    await store.putAll({ b: "1" });
+    await store.deleteAll("a", { ...call, codec, previous: true });
+    await recipes.priorityQueue(store, "jobs").add("job", { ...call, priority: 1 });
+    await recipes.oncePer(store, "daily", "1d", () => {}, { ...call, ttl: "1m", value: "me" });
+    await recipes.whileLeader(store, "task", () => {}, { value: 1, codec, ttl: "1m", lockDelay: "1s" });
+  });
+
+  testStore("a misspelled option is named with the nearest one, and nothing is written", async (store) => {
+    await assert.rejects(store.put("k", "1", { ifRevison: 5 } as object), {
+      constructor: TypeError,
+      message:
+        'put() has no option "ifRevison". The nearest is "ifRevision"; it also has codec, lease, previous, signal, timeout, ttl',
     });
-    assert.deepEqual(texts, []);
+    await assert.rejects(store.put("k", "v", 30 as never), /put\(\) takes an object with options, not a number/);
+    assert.equal(await store.count(""), 0);
   });
 
-  testStore("a misspelled option is named with the nearest one, once, and the call goes on", async (store) => {
-    const misspelled: object = { ifRevison: 9 };
-    const texts = await warningsOf(async () => {
-      for (const value of ["1", "2"]) await store.put("k", value, misspelled);
-    });
-    assert.deepEqual(texts, [
-      'put() ignores the unknown option "ifRevison". The nearest is "ifRevision"; it also has codec, lease, previous, signal, timeout, ttl.',
-    ]);
-    assert.equal((await store.get("k")).value, "2");
+  testStore("a range with a misspelled end deletes nothing", async (store) => {
+    await store.put("z", "1");
+    await assert.rejects(store.deleteAll({ from: "a", too: "b" } as never), /"too"\. The nearest is "to"/);
+    assert.equal(await store.count(""), 1);
   });
 
-  testStore("a misspelled end of a range, and a number in place of the options, cause warnings", async (store) => {
-    const texts = await warningsOf(async () => [
-      await store.count({ from: "a", too: "b" } as never),
-      await store.put("k", "v", 30 as never),
-    ]);
-    assert.match(texts.join("\n"), /"too"\. The nearest is "to".*\nput\(\) ignores a number/);
-  });
-
-  testStore("every call warns of an unknown option", async (store, endpoints) => {
+  testStore("every call refuses an unknown option", async (store, endpoints) => {
     const odd: object = { odd: 1 };
     const key = store.key("k");
     const calls: Record<string, () => unknown> = {
@@ -167,30 +167,38 @@ onBothStores({ size: 1 }, (clusters) => {
       joinGroup: async () => (await recipes.joinGroup(store, "g", odd)).close(),
     };
     for (const [name, call] of Object.entries(calls)) {
-      const texts = await warningsOf(async () => call());
-      assert.match(texts.join("\n"), new RegExp(`^${name}\\(\\) ignores the unknown option "odd"[^\\n]*$`));
+      await assert.rejects(async () => call(), new RegExp(`^TypeError: ${name}\\(\\) has no option "odd"`));
     }
-    const inTxn = await warningsOf(async () => [
-      put("k", "", { ttl: "1s" } as object),
-      get("k", odd),
-      getAll("", odd),
-      count("", odd),
-    ]);
-    assert.equal(inTxn.filter((text) => text.includes("() in a transaction ignores")).length, 4);
+    for (const call of [
+      () => put("k", "", { ttl: "1s" } as object),
+      () => get("k", odd),
+      () => getAll("", odd),
+      () => count("", odd),
+    ]) {
+      assert.throws(call, /\(\) in a transaction has no option/);
+    }
+    assert.equal(await store.count(""), 0);
   });
 
-  testStore("writing back a copy's missing lease causes a warning, whose advice keeps the lease", async (store) => {
+  testStore("a copy's missing lease is refused, with advice that keeps the lease", async (store) => {
     await using lease = await store.lease({ ttl: "1m" });
     await store.put("k", "1", { lease });
     const copy: { leaseId: string; lease?: bigint } = { ...(await store.get("k")) };
-    const texts = await warningsOf(() => store.put("k", "2", { lease: copy.lease }));
-    assert.match(texts.join(), /never expires.*BigInt\(copy\.leaseId\)/);
+    await assert.rejects(store.put("k", "2", { lease: copy.lease }), /never expire.*BigInt\(copy\.leaseId\)/);
     await store.put("k", "3", { lease: BigInt(copy.leaseId) });
     assert.equal((await store.get("k")).lease, lease.id);
-    assert.match(
-      (await warningsOf(() => store.put("k", "4", { lease, ttl: "1s" }))).join(),
-      /ignores the option "ttl"/,
-    );
-    assert.equal((await store.get("k")).lease, lease.id);
+  });
+
+  testStore("a TTL beside a lease is refused, by writes and recipes alike", async (store) => {
+    await using lease = await store.lease({ ttl: "1m" });
+    const both = { lease, ttl: "1s" };
+    for (const call of [
+      () => store.put("k", "", both),
+      () => recipes.lock(store, "l", both),
+      () => recipes.queue(store, "q", both),
+    ]) {
+      await assert.rejects(async () => call(), /takes "ttl" or "lease", not both/);
+    }
+    assert.equal(await store.count(""), 0);
   });
 });

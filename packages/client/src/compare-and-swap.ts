@@ -3,7 +3,7 @@
 import { Backoff, type Random } from "@quorate/platform";
 import type { ClientCore } from "./core.ts";
 import { NotFoundError, TimeoutError } from "./errors.ts";
-import { encodedUpdate } from "./keys/codec.ts";
+import { encodeUpdate, writing } from "./keys/codec.ts";
 import type { Entry } from "./keys/entry.ts";
 import { shown } from "./keys/key-space.ts";
 import { type CallOptions, Deadline, type ReadOptions } from "./keys/options.ts";
@@ -39,7 +39,6 @@ export async function updateKey<Value>(
   // Pass a timeout only if the caller set one. Without an explicit timeout, the read can fail early if the client has
   // never reached any member.
   let current = await key.get({ signal: options.signal, timeout: options.timeout, serializable: false });
-  const reportedPaths = new Set<string>();
   for (let losses = 1; ; losses++) {
     const isNew = current.revision === 0;
     if (isNew && initial === undefined) {
@@ -48,7 +47,7 @@ export async function updateKey<Value>(
     }
     const value = await change(isNew ? (initial as Value) : (current.value as Value));
     const { name, space, stored } = key;
-    const codec = encodedUpdate(key.codec, isNew ? null : current.bytes, value, name, reportedPaths);
+    const codec = writing(key.codec, encodeUpdate(key.codec, isNew ? null : current.bytes, value, name));
     const isExpiring = expires(options);
     const target = { name, space, stored, codec };
     const swap = (lease: PutOptions["lease"], limits: CallOptions) =>

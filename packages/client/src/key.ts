@@ -3,7 +3,7 @@ import { deleteRange, put as putMethod, range } from "./cluster/rpc-methods.ts";
 import { type UpdateOptions, updateKey } from "./compare-and-swap.ts";
 import type { ClientCore } from "./core.ts";
 import { ConflictError } from "./errors.ts";
-import { type Codec, encodedNow, encodeValue } from "./keys/codec.ts";
+import { type Codec, encodeValue, mayBeRounded, writing } from "./keys/codec.ts";
 import { warnOfDroppedFields } from "./keys/dropped-fields.ts";
 import type { Entry } from "./keys/entry.ts";
 import { type KeyName, type KeySpace, shown } from "./keys/key-space.ts";
@@ -18,6 +18,7 @@ import {
   type ReadOptions,
   readLimitsOf,
 } from "./keys/options.ts";
+import { restoreDigits } from "./keys/rewritten-value.ts";
 import { checkOptions, type OptionNames } from "./keys/unknown-options.ts";
 import { expires, type TtlOptions, withExpiry } from "./lease/key-expiry.ts";
 import { absent, exists, unchangedSince } from "./txn/condition.ts";
@@ -109,16 +110,22 @@ export class Key<Value = string> implements TypedKey<Value> {
   async put(value: Value, options: WriteOptions = {}): Promise<Written<Value>> {
     checkOptions("put()", options, PUT_OPTIONS);
     const { ifRevision, previous } = options;
+    if (!expires(options)) checkLease(options);
+
+    let encoded = encodeValue(this.codec, value, this.name);
+    if (ifRevision !== 0) {
+      warnOfDroppedFields(this.codec, this.stored, this.name, encoded);
+      if (mayBeRounded(this.codec, encoded)) encoded = await restoreDigits(this.#core.cluster, this, encoded, options);
+    }
+
     if (expires(options)) {
-      const codec = this.#codecWriting(value, ifRevision);
+      const codec = writing(this.codec, Buffer.from(encoded));
       const key = new Key(this.#core, this.space, this.space.nameBytes(this.stored), codec);
       const write = (lease: bigint, limits: CallOptions) => key.put(value, { ...limits, ifRevision, previous, lease });
       return await withExpiry(this.#core, options, write);
     }
-    checkLease(options);
-    if (ifRevision !== undefined) return await this.#putIf(value, ifRevision, options);
-    const encoded = encodeValue(this.codec, value, this.name);
-    warnOfDroppedFields(this.codec, this.stored, this.name, encoded);
+    if (ifRevision !== undefined) return await this.#putIf(value, Buffer.from(encoded), ifRevision, options);
+
     const request = putRequest(this.stored, encoded, options);
     try {
       const { header, prevKv } = await this.#core.cluster.call(putMethod, request, limitsOf(options));
@@ -131,10 +138,7 @@ export class Key<Value = string> implements TypedKey<Value> {
   /** Writes the key if it does not exist. Otherwise rejects with ConflictError. */
   async create(value: Value, options: CallOptions & PutOptions & TtlOptions = {}): Promise<Written<Value>> {
     checkOptions("create()", options, CREATE_OPTIONS);
-    const { signal, timeout, lease, previous, ttl } = options;
-    if (expires(options)) return await this.put(value, { signal, timeout, previous, ttl, ifRevision: 0 });
-    checkLease(options);
-    return await this.#putIf(value, 0, { signal, timeout, lease, previous });
+    return await this.put(value, { ...options, ifRevision: 0 });
   }
 
   /**
@@ -142,8 +146,9 @@ export class Key<Value = string> implements TypedKey<Value> {
    * again with the new value, so it should have no side effects. If it throws, nothing is written and the call rejects
    * with that error. The key keeps its lease unless another, or a `ttl`, is given.
    *
-   * Stored fields that the schema of `json()` strips are kept, at any depth. If one cannot be, as in an edited element
-   * of an array without an `id`, `key` or `name`, a QuorateWarning names it.
+   * With `json()`, untouched numbers keep their digits, and stored fields that a schema strips are kept, at any depth.
+   * If one cannot be, as in an edited element of an array without an `id`, `key` or `name`, the call rejects with
+   * CodecError.
    *
    * Conflicts are retried until the call's `timeout`. Concurrent updates of one key take turns, but a client with a
    * slow connection may starve, so update a heavily contended key under a lock.
@@ -155,12 +160,12 @@ export class Key<Value = string> implements TypedKey<Value> {
    * console.log("visits:", value);
    * ```
    */
-  update(
+  async update(
     change: (current: Value) => Value | Promise<Value>,
     options: UpdateOptions<Value> = {},
   ): Promise<Written<Value> & { readonly value: Value }> {
     checkOptions("update()", options, UPDATE_OPTIONS);
-    return updateKey(this.#core, this, change, options);
+    return await updateKey(this.#core, this, change, options);
   }
 
   /** Deletes the key. Resolves with true if it existed. */
@@ -208,10 +213,15 @@ export class Key<Value = string> implements TypedKey<Value> {
     return absent(this);
   }
 
-  async #putIf(value: Value, revision: number, options: CallOptions & PutOptions): Promise<Written<Value>> {
+  async #putIf(
+    value: Value,
+    encoded: Uint8Array,
+    revision: number,
+    options: CallOptions & PutOptions,
+  ): Promise<Written<Value>> {
     const { lease = 0n, previous } = options;
     const { name, space, stored } = this;
-    const target = { name, space, stored, codec: this.#codecWriting(value, revision) };
+    const target = { name, space, stored, codec: writing(this.codec, encoded) };
     const result = await new Txn(this.#core.cluster, this.space)
       .if(this.unchangedSince(revision))
       .then(put(target, value, { lease, previous }))
@@ -219,13 +229,6 @@ export class Key<Value = string> implements TypedKey<Value> {
       .commit(callOptionsOf(options));
     if (!result.succeeded) throw this.#conflict(revision, result.results[0].revision);
     return result.results[0];
-  }
-
-  /** Returns a codec that writes `value` as it is now. Warns of dropped fields, unless the write only creates the key. */
-  #codecWriting(value: Value, ifRevision: number | undefined): Codec<Value> {
-    const codec = encodedNow(this.codec, value, this.name);
-    if (ifRevision !== 0) warnOfDroppedFields(this.codec, this.stored, this.name, codec.encode(value));
-    return codec;
   }
 
   #conflict(expected: number, found: number): ConflictError {

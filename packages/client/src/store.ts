@@ -210,18 +210,18 @@ export class Store {
     options: ReadAllOptions & { readonly codec: Codec<Value> },
   ): Promise<Selected<Value>>;
   getAll(keys: KeySelection, options?: ReadAllOptions): Promise<Selected<string>>;
-  getAll(
+  async getAll(
     keys: KeySelection,
     options: ReadAllOptions & { readonly codec?: Codec<unknown> } = {},
   ): Promise<Selected<unknown>> {
     checkOptions("getAll()", options, GET_ALL_OPTIONS);
-    return readAll(this.#core, this.#space, keys, listCodec(options), options);
+    return await readAll(this.#core, this.#space, keys, listCodec(options), options);
   }
 
   /** Counts the keys with a prefix, or in a range. */
-  count(keys: KeySelection, options?: ReadOptions & GetOptions): Promise<number> {
+  async count(keys: KeySelection, options?: ReadOptions & GetOptions): Promise<number> {
     checkOptions("count()", options, COUNT_OPTIONS);
-    return readCount(this.#core, this.#space, keys, options);
+    return await readCount(this.#core, this.#space, keys, options);
   }
 
   /**
@@ -286,12 +286,12 @@ export class Store {
     values: NamedValues<Value>,
     options: PutAllOptions & { readonly codec: Codec<Value> },
   ): Promise<AllWritten>;
-  putAll<Value>(
+  async putAll<Value>(
     values: NamedValues<Value>,
     options: PutAllOptions & { readonly codec?: Codec<Value> } = {},
   ): Promise<AllWritten> {
     checkOptions("putAll()", options, PUT_ALL_OPTIONS);
-    return putAll(this.#core, this.#space, values, options);
+    return await putAll(this.#core, this.#space, values, options);
   }
 
   /** Deletes all keys with a prefix, or in a range. */
@@ -348,12 +348,12 @@ export class Store {
     keys: KeySelection,
     options: ReplicaOptions & { readonly codec: Codec<Value> },
   ): Promise<Replica<Value>>;
-  replica(
+  async replica(
     keys: KeySelection,
     options: ReplicaOptions & { readonly codec?: Codec<unknown> } = {},
   ): Promise<Replica<unknown>> {
     checkOptions("replica()", options, REPLICA_OPTIONS);
-    return openReplica(this.#core, this.#space, keys, options.codec ?? text, options);
+    return await openReplica(this.#core, this.#space, keys, options.codec ?? text, options);
   }
 
   /**
@@ -366,9 +366,9 @@ export class Store {
    * await lease.close(); // deletes the key
    * ```
    */
-  lease(options: LeaseOptions): Promise<Lease> {
+  async lease(options: LeaseOptions): Promise<Lease> {
     checkOptions("lease()", options, LEASE_OPTIONS);
-    return grantLease(this.#core, options);
+    return await grantLease(this.#core, options);
   }
 
   /**

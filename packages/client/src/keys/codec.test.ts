@@ -56,3 +56,9 @@ test("a schema check types the value or rejects it", () => {
   assert.equal(value, 80);
   assert.throws(() => decodeValue(port, Buffer.from('"80"'), "port"), /the value of "port" .*: a port is a number/);
 });
+
+test("a number that JSON would turn into null is refused at any depth", () => {
+  assert.throws(() => json().encode({ rollout: { percent: Number.NaN } }), /JSON has no NaN/);
+  assert.throws(() => json().encode([null, Number.POSITIVE_INFINITY]), /JSON has no Infinity/);
+  assert.equal(String(json().encode({ percent: null })), '{"percent":null}');
+});

@@ -3,10 +3,9 @@
 import { isUtf8 } from "node:buffer";
 import { asBuffer } from "@quorate/platform/bytes";
 import { CodecError } from "../errors.ts";
-import { warn } from "../machine/warnings.ts";
 import { isBytes } from "../realms.ts";
-import { roundedNumbers } from "./rounded-numbers.ts";
 import { checkUpdated, checkWritten, isSchema, type StandardSchema, validated } from "./standard-schema.ts";
+import { hasUnsafeInteger, keepStoredDigits } from "./stored-digits.ts";
 import { keepStrippedFields } from "./stripped-fields.ts";
 
 /** Converts values to and from bytes. Programs may implement their own. */
@@ -23,6 +22,8 @@ export interface Codec<Value> {
 const SCHEMA = Symbol.for("@quorate/client schema");
 /** Likewise for the function that checks its reads, whether that was given or calls the schema. */
 const CHECK = Symbol.for("@quorate/client check");
+/** Likewise for the mark of every codec of `json()`. */
+const IS_JSON = Symbol.for("@quorate/client json");
 
 /** The default codec, which stores strings as UTF-8. It rejects stored bytes that are not valid UTF-8. */
 export const text: Codec<string> = {
@@ -57,7 +58,7 @@ export const bytes: Codec<Uint8Array> = {
 export function json<Value>(schema: StandardSchema<Value>): Codec<Value>;
 /**
  * Returns a codec that stores values as JSON, using JSON.stringify. A Date is read back as a string, and undefined
- * fields are dropped. The values undefined, NaN and Infinity are rejected, and so are bigints. The optional `check`
+ * fields are dropped. The value undefined is rejected, and so are NaN, Infinity and bigints at any depth. The optional `check`
  * validates each value that is read and returns it typed, or throws. Without `check`, the type is not verified.
  *
  * @example
@@ -75,11 +76,10 @@ export function json<Value>(given?: StandardSchema<Value> | ((stored: unknown) =
   const check = isSchema<Value>(given) ? (value: unknown): Value => validated(given, value) : given;
   const codec: Codec<Value> = {
     encode(value) {
-      // JSON.stringify would silently write NaN and Infinity as null.
-      if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`JSON has no ${value}`);
       const written = JSON.stringify(value);
       if (written === undefined) throw new TypeError(`JSON has no ${typeOf(value)}`);
       if (schema !== null) checkWritten(schema, written);
+      if (written.includes("null")) JSON.stringify(value, refuseNonFinite);
       return Buffer.from(written, "utf8");
     },
     decode(stored) {
@@ -87,8 +87,15 @@ export function json<Value>(given?: StandardSchema<Value> | ((stored: unknown) =
       return check === undefined ? (value as Value) : check(value);
     },
   };
+  Object.defineProperty(codec, IS_JSON, { value: true });
   if (check !== undefined) Object.defineProperty(codec, CHECK, { value: check });
   return schema === null ? codec : Object.assign(codec, { [SCHEMA]: schema });
+}
+
+/** A replacer that throws for NaN and Infinity, which JSON.stringify would silently write as null. */
+function refuseNonFinite(_name: string, value: unknown): unknown {
+  if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`JSON has no ${value}`);
+  return value;
 }
 
 /** Returns the schema or the check that was given to `json()`; null for any other codec. */
@@ -146,48 +153,49 @@ export function checkUpdate<Value>(codec: Codec<Value>, stored: Uint8Array | nul
   }
 }
 
-/** Encodes `value` at once, for a write that is sent later. Returns a codec that always writes those bytes. Throws CodecError. */
-export function encodedNow<Value>(codec: Codec<Value>, value: Value, key: string): Codec<Value> {
-  const encoded = Buffer.from(encodeValue(codec, value, key));
+/** Returns a codec that always writes `encoded`, for a write that is sent later. */
+export function writing<Value>(codec: Codec<Value>, encoded: Uint8Array): Codec<Value> {
   return { encode: () => encoded, decode: (stored) => codec.decode(stored) };
 }
 
 /**
- * Like {@link encodedNow}, for the result of an `update`. It keeps the fields of `stored` that the codec's schema strips,
- * and warns of any that it cannot keep. `stored` is null for a new key. The attempts of one update share `reported`,
- * the paths that it has warned of.
+ * Encodes the result of an `update`, with what the function could not see of `stored`: the fields that a schema strips,
+ * and the digits that JavaScript rounds. `stored` is null for a new key. Throws CodecError rather than lose either.
  */
-export function encodedUpdate<Value>(
+export function encodeUpdate<Value>(
   codec: Codec<Value>,
   stored: Uint8Array | null,
   next: Value,
   key: string,
-  reported: Set<string> = new Set(),
-): Codec<Value> {
+): Uint8Array {
   checkUpdate(codec, stored, next, key);
-  const plain = encodedNow(codec, next, key);
-  if (stored === null || !(CHECK in codec)) return plain;
+  const plain = Buffer.from(encodeValue(codec, next, key));
+  if (stored === null || !(IS_JSON in codec)) return plain;
+  if (!(CHECK in codec)) return withStoredDigits(stored, plain, key);
 
   const check = codec[CHECK] as (value: unknown) => unknown;
-  const merged = keepStrippedFields(check, jsonText(stored), jsonText(plain.encode(next)));
-  const unreported = merged.lost.filter((path) => !reported.has(path));
-  for (const path of unreported) reported.add(path);
+  const merged = keepStrippedFields(check, jsonText(stored), jsonText(plain));
+  if (merged.lost.length === 0) return withStoredDigits(stored, Buffer.from(merged.json, "utf8"), key);
 
-  if (unreported.length > 0) {
-    const fields = unreported.map((path) => JSON.stringify(path)).join(", ");
-    warn(
-      `update() of ${JSON.stringify(key)} cannot preserve ${fields}, which the schema strips. Declare such fields, or let unknown ones pass, as looseObject() does.`,
-    );
-  }
+  const fields = merged.lost.map((path) => JSON.stringify(path)).join(", ");
+  throw new CodecError(
+    `update() of ${JSON.stringify(key)} cannot preserve ${fields}, which the schema strips. Declare such fields, or let unknown ones pass, as looseObject() does. To drop them, put() the value with ifRevision`,
+    { code: "INVALID_ARGUMENT" },
+  );
+}
 
-  const rounded = roundedNumbers(jsonText(stored), merged.json).find((number) => !reported.has(number));
-  if (rounded !== undefined) {
-    reported.add(rounded);
-    warn(
-      `update() of ${JSON.stringify(key)} rounds ${rounded.slice(0, 40)}, which has more digits than a JavaScript number. Store it as a string.`,
-    );
+/** True if `encoded` is JSON with an integer that a read of its key may have rounded. */
+export function mayBeRounded(codec: object, encoded: Uint8Array): boolean {
+  return IS_JSON in codec && hasUnsafeInteger(jsonText(encoded));
+}
+
+/** Returns the JSON `encoded` with the digits that its numbers have in the JSON `stored`. Throws CodecError. */
+export function withStoredDigits(stored: Uint8Array, encoded: Uint8Array, key: string): Uint8Array {
+  try {
+    return Buffer.from(keepStoredDigits(jsonText(stored), jsonText(encoded)), "utf8");
+  } catch (cause) {
+    throw codecError(`the value for ${JSON.stringify(key)} cannot be stored`, cause);
   }
-  return { ...plain, encode: () => Buffer.from(merged.json, "utf8") };
 }
 
 /** Decodes `stored`. Throws CodecError. */

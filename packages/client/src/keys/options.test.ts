@@ -78,7 +78,7 @@ test("an invalid argument rejects the call with an error that says what is expec
     [async () => compare("a", "version", "==" as Relation, 1), /the relation is "==": it has to be one of =, !=, <, >/],
     [() => store.get("a", { timeout: "soon" }), /timeout is "soon"/],
     [() => store.get("a", { timeout: null as unknown as number }), /timeout is null: write milliseconds/],
-    [() => store.lease(10_000 as unknown as LeaseOptions), /ttl is undefined: write milliseconds/],
+    [() => store.lease(10_000 as unknown as LeaseOptions), /takes an object with options, not a number/],
     [
       () => store.get("a", { signal: new AbortController() as unknown as AbortSignal }),
       /pass the `signal` of the AbortController/,

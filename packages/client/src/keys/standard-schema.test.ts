@@ -5,7 +5,7 @@ import * as valibot from "valibot";
 import { z } from "zod";
 import { CodecError } from "../errors.ts";
 import { ContendedStore } from "../testing/fake-store.ts";
-import { type Codec, checkUpdate, decodeValue, encodedUpdate, encodeValue, json } from "./codec.ts";
+import { type Codec, checkUpdate, decodeValue, encodeValue, json } from "./codec.ts";
 
 const CODECS = {
   Zod: json(z.object({ limits: z.object({ port: z.number() }) })),
@@ -153,77 +153,54 @@ for (const [library, codec] of Object.entries({
   });
 }
 
-test("an update deletes a field that it saw, and keeps one of any name that it did not", async (t) => {
-  const warn = t.mock.method(process, "emitWarning", () => {});
+test("an update deletes a field that it saw, and keeps one of any name that it did not", async () => {
   const codec = json(z.object({ tls: z.object({}).optional() }));
   const odd = JSON.parse('{"__proto__":{"a":1},"constructor":2}');
   assert.deepEqual(await afterUpdate(codec, { ...odd, tls: { ca: "x" } }, () => ({})), odd);
-  assert.equal(warn.mock.callCount(), 0);
 });
 
-test("stripped fields follow their element of an array, or a warning names them", async (t) => {
-  const warn = t.mock.method(process, "emitWarning", () => {});
+test("stripped fields follow their element of an array, or the update is refused", async () => {
   const codec = json(z.array(z.object({ name: z.string(), port: z.number() })));
   const a = { name: "a", port: 1, zone: "x" };
   const b = { name: "b", port: 1, zone: "y" };
   const c = { name: "c", port: 1 };
   assert.deepEqual(await afterUpdate(codec, [a, b], (old) => [c, ...old.reverse()]), [c, b, a]);
   assert.deepEqual(await afterUpdate(codec, [a, b], () => [{ name: "b", port: 2 }]), [{ ...b, port: 2 }]);
-  assert.equal(warn.mock.callCount(), 0);
 
-  assert.deepEqual(await afterUpdate(codec, [a, b], (old) => old.with(0, c)), [c, b]);
-  assert.match(String(warn.mock.calls[0]!.arguments[0]), /"k" cannot preserve "\[\]\.zone"/);
+  await assert.rejects(
+    afterUpdate(codec, [a, b], (old) => old.with(0, c)),
+    { constructor: CodecError, message: /"k" cannot preserve "\[\]\.zone"/ },
+  );
 });
 
-test("a field that the schema migrates does not come back to undo an update", async (t) => {
-  t.mock.method(process, "emitWarning", () => {});
+test("a field that the schema migrates does not come back to undo an update", async () => {
   const fields = z.object({ size: z.number(), pool: z.number() }).partial();
   const codec = json(fields.transform(({ size, pool }) => ({ pool: size ?? pool })));
   assert.deepEqual(await afterUpdate(codec, { size: 1, region: "eu" }, () => ({ pool: 2 })), { pool: 2, region: "eu" });
 });
 
-test("an update warns of each kind of number that it rounds, and of no other", (t) => {
-  const warn = t.mock.method(process, "emitWarning", () => {});
-  const warningOf = (schema: z.ZodType, stored: string, next: unknown): string | undefined => {
-    warn.mock.resetCalls();
-    encodedUpdate(json(schema), Buffer.from(stored), next, "k");
-    return /rounds (\S+),/.exec(String(warn.mock.calls[0]?.arguments[0]))?.[1];
-  };
-
-  const stripping = z.object({});
-  assert.equal(warningOf(stripping, '{"a":9007199254740993,"b":9007199254740992}', {}), "9007199254740993");
-  assert.equal(warningOf(stripping, '{"a":0.12345678901234567890123}', {}), "0.12345678901234567890123");
-  assert.equal(warningOf(z.looseObject({}), '{"a":9007199254740993}', { a: 2 ** 53 }), "9007199254740993");
-
-  assert.equal(warningOf(z.looseObject({}), '{"a":9007199254740993}', { a: 1 }), undefined);
-  const exact = '{"a":10000000000000000,"b":0.10000000000000001,"c":"9007199254740993","d":9007199254740992}';
-  assert.equal(warningOf(stripping, exact, {}), undefined);
-});
-
-test("an update warns of the stripped fields of a part that the schema renames or unwraps", async (t) => {
-  const warn = t.mock.method(process, "emitWarning", () => {});
+test("an update refuses to lose the stripped fields of a part that the schema renames or unwraps", async () => {
   const fields = z.object({ db_conf: z.object({ pool: z.number(), tls: z.boolean().optional() }) });
   const stored = { db_conf: { pool: 1, tls: true, region: "eu" } };
   type Reshape = (all: z.infer<typeof fields>) => unknown;
   const reshapes: Reshape[] = [(all) => ({ db: all.db_conf }), (all) => all.db_conf, (all) => JSON.stringify(all)];
   for (const reshape of reshapes) {
-    const updated = await afterUpdate(json(fields.transform(reshape)), stored, () => ({ db_conf: { pool: 2 } }));
-    assert.deepEqual(updated, { db_conf: { pool: 2 } });
-    assert.match(String(warn.mock.calls.at(-1)!.arguments[0]), /cannot preserve "db_conf\.region", which/);
+    const updating = afterUpdate(json(fields.transform(reshape)), stored, () => ({ db_conf: { pool: 2 } }));
+    await assert.rejects(updating, /cannot preserve "db_conf\.region", which/);
   }
-  assert.equal(warn.mock.callCount(), reshapes.length);
 });
 
-test("a field that an update deletes stays deleted, although the schema's output hides it", async (t) => {
-  t.mock.method(process, "emitWarning", () => {});
+test("a field that an update deletes does not come back because the schema's output hides it", async () => {
   const tokens = z.record(z.string(), z.string()).transform((all) => ({ all, toJSON: () => "redacted" }));
   const codec = json<unknown>(z.object({ tokens }));
   const next = { tokens: { a: "1" } };
-  assert.deepEqual(await afterUpdate(codec, { tokens: { a: "1", b: "2" } }, () => next), next);
+  await assert.rejects(
+    afterUpdate(codec, { tokens: { a: "1", b: "2" } }, () => next),
+    /"tokens\.b".*put\(\)/,
+  );
 });
 
-test("stripped fields follow an element to another array, or a warning names them", async (t) => {
-  const warn = t.mock.method(process, "emitWarning", () => {});
+test("stripped fields follow an element to another array, or the update is refused", async () => {
   const tasks = z.array(z.object({ id: z.number().optional(), text: z.string() }));
   const codec = json(z.object({ pending: tasks, done: tasks }));
   const move = (task: object, edit: object) =>
@@ -238,14 +215,11 @@ test("stripped fields follow an element to another array, or a warning names the
     pending: [],
     done: [{ id: 1, text: "b", by: "ann" }],
   });
-  assert.equal(warn.mock.callCount(), 0);
 
-  assert.deepEqual(await move(task, { text: "b" }), { pending: [], done: [{ text: "b" }] });
-  assert.equal(warn.mock.callCount(), 1);
+  await assert.rejects(move(task, { text: "b" }), /cannot preserve/);
 });
 
-test("swapped objects never get each other's stripped fields", async (t) => {
-  const warn = t.mock.method(process, "emitWarning", () => {});
+test("swapped objects never get each other's stripped fields", async () => {
   const server = z.object({ id: z.number().optional(), host: z.string() });
   const codec = json(z.object({ primary: server, standby: server }));
   const swap = (primary: object, standby: object) =>
@@ -259,35 +233,17 @@ test("swapped objects never get each other's stripped fields", async (t) => {
   });
   const edited = await afterUpdate(codec, { primary: a, standby: b }, (old) => ({ ...old, standby: { host: "a" } }));
   assert.deepEqual(edited, { primary: a, standby: { ...b, host: "a" } });
-  assert.equal(warn.mock.callCount(), 0);
 
-  assert.deepEqual(await swap(a, b), { primary: { host: "b" }, standby: { host: "a" } });
-  assert.match(String(warn.mock.calls[0]!.arguments[0]), /"primary.zone", "standby.zone"/);
+  await assert.rejects(swap(a, b), /"primary.zone", "standby.zone"/);
 });
 
-test("an update warns once, however often it conflicts", async (t) => {
-  const warn = t.mock.method(process, "emitWarning", () => {});
-  const fake = new ContendedStore();
-  const store = fake.connected();
-  const rival = store.key("k", json());
-  const run = async (): Promise<void> => {
-    await rival.create([{ port: 1, zone: "x" }]);
-    await store.key("k", json(z.array(z.object({ port: z.number() })))).update(async ([old]) => {
-      if (old!.port === 1) await rival.update(() => [{ port: 2, zone: "x" }]);
-      return [{ port: 3 }];
-    });
-  };
-
-  await Promise.all([run(), fake.passes(200)]);
-  assert.equal(warn.mock.callCount(), 1);
-});
-
-test("stripped fields pass neither to a replacement with another ID, nor to a swapped namesake", async (t) => {
-  const warn = t.mock.method(process, "emitWarning", () => {});
+test("stripped fields pass neither to a replacement with another ID, nor to a swapped namesake", async () => {
   const withId = json(z.object({ primary: z.object({ id: z.number() }) }));
   const replacement = { primary: { id: 2 } };
-  assert.deepEqual(await afterUpdate(withId, { primary: { id: 1, zone: "x" } }, () => replacement), replacement);
-  assert.equal(warn.mock.callCount(), 1);
+  await assert.rejects(
+    afterUpdate(withId, { primary: { id: 1, zone: "x" } }, () => replacement),
+    /cannot preserve/,
+  );
 
   const server = z.object({ name: z.string(), host: z.string() });
   const a = { name: "db", host: "a", zone: "x" };

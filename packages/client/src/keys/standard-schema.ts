@@ -126,7 +126,7 @@ function at(value: unknown, path: Path): unknown {
 
 /** True for an object or an array. */
 export function isContainer(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null;
+  return typeof value === "object" && value !== null && !JSON.isRawJSON(value);
 }
 
 /** True for an object that is not an array. */

@@ -7,6 +7,7 @@
  */
 import { nullOnError } from "@quorate/platform";
 import { differences, isContainer, isObject } from "./standard-schema.ts";
+import { parseExactly } from "./stored-digits.ts";
 
 /** The fields that identify an object after it is edited or moved. */
 const ID_FIELDS = ["id", "key", "name"];
@@ -41,7 +42,7 @@ export function keepStrippedFields(
 ): { readonly json: string; readonly lost: readonly string[] } {
   // A check may edit its input, so each call gets its own.
   const read = (json: string): unknown => check(JSON.parse(json));
-  const next: unknown = JSON.parse(nextJson);
+  const next = parseExactly(nextJson);
   const seen = asJson(read(storedJson));
   const stored: unknown = JSON.parse(storedJson);
 
@@ -82,7 +83,9 @@ export function keepStrippedFields(
     for (const field of placed.slice(0, TRIALS_MAX)) tryToKeep([field]);
   }
 
-  const lost = fields.filter((field) => !kept.has(field));
+  // A field that would change what the schema reads was not hidden from the update, which has replaced it.
+  const replaced = new Set(placed.slice(0, TRIALS_MAX));
+  const lost = fields.filter((field) => !kept.has(field) && !replaced.has(field));
   return { json: JSON.stringify(next), lost: [...new Set(lost.map(({ path }) => path))] };
 }
 
@@ -126,7 +129,7 @@ function strippedFields(
 /**
  * Finds the fields of `stored` that `next` lacks, in a part that the schema renames or reshapes. What was seen cannot
  * tell which of them are stripped, and an output such as a class may hide what it has read. So they get no owner: they
- * are reported, but never written back.
+ * count as lost, and are never written back.
  */
 function unwrittenFields(stored: unknown, next: unknown, path: string): StrippedField[] {
   if (Array.isArray(stored) && Array.isArray(next)) {

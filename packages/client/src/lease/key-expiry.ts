@@ -2,8 +2,7 @@
 import type { ClientCore } from "../core.ts";
 import { AccessError, ConflictError, StoreError } from "../errors.ts";
 import { type CallOptions, Deadline, type Duration } from "../keys/options.ts";
-import { warnOnce } from "../machine/warnings.ts";
-import type { PutOptions } from "../txn/operation.ts";
+import { isTtl } from "../keys/unknown-options.ts";
 import { grantForOneWrite, revokeId, ttlMsOf } from "./lease.ts";
 
 /** The option of a write whose keys expire. */
@@ -15,17 +14,14 @@ export interface TtlOptions {
    *
    * Each write takes a second request, for a lease that ends soon after the key is overwritten or deleted. etcd keeps
    * that lease for the whole time, so there frequent writes should share one from `store.lease`.
-   * Ignored if such a `lease` is given. Default: Infinity, and the key does not expire.
+   * It cannot be combined with `lease`. Default: Infinity, and the key does not expire.
    */
   readonly ttl?: Duration | undefined;
 }
 
 /** True if the write needs {@link withExpiry}. */
-export function expires({ ttl, lease }: TtlOptions & Pick<PutOptions, "lease">): boolean {
-  if (ttl === undefined || ttl === null || ttl === Number.POSITIVE_INFINITY) return false;
-  if ((lease ?? 0n) === 0n) return true;
-  warnOnce('a write ignores the option "ttl" beside "lease", which decides when the key expires.');
-  return false;
+export function expires({ ttl }: TtlOptions): boolean {
+  return isTtl(ttl);
 }
 
 /**

@@ -115,6 +115,6 @@ test("QUORATE_CLIENT_FILE applies only without endpoints, not with invalid ones"
   assert.throws(() => connect(), /missing.pem/);
   assert.throws(() => connect({ namespace: "app/" }), /missing.pem/);
   assert.throws(() => untyped(undefined), /none was given/);
-  assert.throws(() => untyped({ hosts: "a:2379" }), /"an object" is not a valid endpoint/);
+  assert.throws(() => untyped({ hosts: "a:2379" }), /connect\(\) has no option "hosts"/);
   assert.throws(() => connect("app.pem"), /connect\(\{ file: "app.pem" \}\)/);
 });

@@ -1,13 +1,11 @@
 /** Warns of a program's likely mistake through Node's warnings, which `process.on("warning")` receives and stderr shows. */
 
-/** A program that derives option names from its input must not fill the memory or its log. */
-const WARNINGS_MAX = 100;
 /** Like the warnings themselves, this belongs to the process, and not to one client. */
 const emitted = new Set<string>();
 
-/** Emits each text once. `node --trace-warnings` shows the call. */
+/** Emits a constant text once. `node --trace-warnings` shows the call. */
 export function warnOnce(text: string): void {
-  if (emitted.has(text) || emitted.size === WARNINGS_MAX) return;
+  if (emitted.has(text)) return;
   emitted.add(text);
   warn(text);
 }

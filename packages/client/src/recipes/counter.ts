@@ -86,13 +86,13 @@ export class Counter {
    * Concurrent additions from one process are batched, so they do not contend. Sums are issued in commit order, which
    * may differ from call order. While the cluster elects a leader, additions wait.
    */
-  add(amount = 1, options: WaitOptions = {}): Promise<number> {
+  async add(amount = 1, options: WaitOptions = {}): Promise<number> {
     checkOptions("add()", options, CALL_OPTIONS);
-    if (!Number.isSafeInteger(amount)) return Promise.reject(new RangeError(`${amount} is not an integer`));
+    if (!Number.isSafeInteger(amount)) throw new RangeError(`${amount} is not an integer`);
 
     let addition: Addition;
     const mayBeApplied = (): boolean => !this.#waiting.includes(addition);
-    return withWaitLimits(this.#store, { ...options, mayBeApplied }, [], (signal) => {
+    return await withWaitLimits(this.#store, { ...options, mayBeApplied }, [], (signal) => {
       const sum = new Promise<number>((resolve, reject) => {
         addition = { amount, timeout: options.timeout, resolve, reject };
         this.#waiting.push(addition);

@@ -99,7 +99,8 @@ export class Election<Value = string> {
     checkOptions("campaign()", options, HOLD_OPTIONS);
     const waitQueue = { prefix: this.#prefix, value: encodeValue(this.#codec, value, this.name) };
     const make = (position: QueuePosition, ownsLease: boolean) => new Leadership(position, ownsLease, this.#codec);
-    const { lease = this.#options.lease, ttl = this.#options.ttl } = options;
+    // Either option of the campaign replaces both of the election.
+    const { lease, ttl } = options.lease === undefined && options.ttl === undefined ? this.#options : options;
     return takeTurn(this.#store, waitQueue, { ...options, lease, ttl }, make);
   }
 

@@ -5,13 +5,14 @@
 
 import { SortOrder, SortTarget } from "@quorate/api";
 import type { Compare, Init, KeyValue, PutRequest, RangeRequest, RequestOp, ResponseOp } from "@quorate/api/messages";
-import { type Codec, encodeValue, text } from "../keys/codec.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import { type Codec, encodeValue, mayBeRounded, text } from "../keys/codec.ts";
 import { warnOfDroppedFields } from "../keys/dropped-fields.ts";
 import { type Entry, toEntry } from "../keys/entry.ts";
 import type { KeyName, KeyRange, KeySelection, KeySpace } from "../keys/key-space.ts";
-import { maybeWhole, oneOf } from "../keys/options.ts";
+import { type CallOptions, maybeWhole, oneOf } from "../keys/options.ts";
+import { restoreDigits } from "../keys/rewritten-value.ts";
 import { checkOptions, type OptionNames } from "../keys/unknown-options.ts";
-import { warnOnce } from "../machine/warnings.ts";
 import { isBytes } from "../realms.ts";
 
 /** A key handle that carries the type of its value. */
@@ -40,6 +41,8 @@ export interface Operation<Result> {
    */
   readonly kind?: "operation";
   readonly result?: Result;
+  /** Starts the reads that must complete before `request`. @internal */
+  prepare?(cluster: Cluster, space: KeySpace, options: CallOptions): Promise<void>[];
   /** @internal */
   request(space: KeySpace): Init<RequestOp>;
   /** @internal */
@@ -68,7 +71,7 @@ export interface Deleted<Value = string> {
 export interface PutOptions {
   /**
    * Attach the key to this lease or lease ID. "keep" keeps the current lease, and fails with NotFoundError if the key
-   * does not exist. Default: no lease, even if the key had one.
+   * does not exist. Default: no lease, even if the key had one. A put refuses an explicit undefined; 0n means no lease.
    */
   readonly lease?: { readonly id: bigint } | bigint | "keep" | undefined;
   /** Return the previous entry. Default: false. */
@@ -135,10 +138,17 @@ export function put<Value>(
   checkLease(options);
   const codec = codecOf(key, options.codec);
   const encoded = encodeValue(codec, value, nameOf(key));
-  return write(key, codec, (stored) => {
+  let exact = encoded;
+  const operation = write(key, codec, (stored) => {
     warnOfDroppedFields(codec, stored, nameOf(key), encoded);
-    return putRequest(stored, encoded, options);
+    return putRequest(stored, exact, options);
   });
+  if (!mayBeRounded(codec, encoded)) return operation;
+
+  const restore = async (cluster: Cluster, space: KeySpace, limits: CallOptions): Promise<void> => {
+    exact = await restoreDigits(cluster, { name: nameOf(key), stored: keyIn(space, key) }, encoded, limits);
+  };
+  return { ...operation, prepare: (cluster, space, limits) => [restore(cluster, space, limits)] };
 }
 
 /**
@@ -168,11 +178,11 @@ function write<Value>(
   };
 }
 
-/** Warns of `{ lease: copy.lease }`, which is undefined for a copy of an entry, and would make the key permanent. */
+/** Refuses `{ lease: copy.lease }`, which is undefined for a copy of an entry, and would make the key permanent. */
 export function checkLease(options: Pick<PutOptions, "lease">): void {
   if (options.lease !== undefined || !Object.hasOwn(options, "lease")) return;
-  warnOnce(
-    "a key is written with { lease: undefined }, so it never expires. A copy of an entry has no lease: pass BigInt(copy.leaseId). For no lease, omit the option or pass 0n.",
+  throw new TypeError(
+    "lease is undefined, so the key would never expire. A copy of an entry has no lease: pass BigInt(copy.leaseId). For no lease, omit the option or pass 0n",
   );
 }
 

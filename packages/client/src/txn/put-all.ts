@@ -1,10 +1,11 @@
 /** Bulk writes, split into transactions that fit a member's limits. */
 import type { ClientCore } from "../core.ts";
 import { Key } from "../key.ts";
-import { bytes, type Codec, encodeValue, text } from "../keys/codec.ts";
+import { bytes, type Codec, encodeValue, mayBeRounded, text } from "../keys/codec.ts";
 import { warnOfDroppedFields } from "../keys/dropped-fields.ts";
 import type { KeyName, KeySpace } from "../keys/key-space.ts";
 import { type CallOptions, callOptionsOf } from "../keys/options.ts";
+import { restoreDigits } from "../keys/rewritten-value.ts";
 import { expires, type TtlOptions, withExpiry } from "../lease/key-expiry.ts";
 import { checkLease, type PutOptions, put } from "./operation.ts";
 import { Txn } from "./txn.ts";
@@ -64,8 +65,10 @@ export async function putAll<Value>(
   for await (const [name, value] of isIterable(values) ? values : Object.entries(values)) {
     const key = new Key(core, space, name, bytes);
     const id = Buffer.from(key.stored).toString("latin1");
-    const encoded = encodeValue(codec, value, key.name);
+    let encoded = encodeValue(codec, value, key.name);
     warnOfDroppedFields(codec, key.stored, key.name, encoded);
+    if (mayBeRounded(codec, encoded)) encoded = await restoreDigits(core.cluster, key, encoded, options);
+
     const itsBytes = key.stored.length + encoded.length;
     if (operations.size === OPERATIONS_MAX || sizeBytes + itsBytes > BYTES_MAX || operations.has(id)) await write();
     operations.set(id, [key, encoded]);

@@ -94,6 +94,9 @@ export class Txn<Then extends Operations = [], Else extends Operations = never>
   /** Runs the transaction. `succeeded` is true if the `then` branch ran. */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
     checkOptions("commit()", options, CALL_OPTIONS);
+    const reads = this.prepare(this.#cluster, this.#space, options);
+    if (reads.length > 0) await Promise.all(reads);
+
     const request = this.#request();
     try {
       const response = await this.#cluster.call(isReadOnly(request) ? READING_TXN : txn, request, limitsOf(options));
@@ -101,6 +104,11 @@ export class Txn<Then extends Operations = [], Else extends Operations = never>
     } catch (error) {
       throw atCaller(explained(error, request), [options.signal]);
     }
+  }
+
+  /** @internal */
+  prepare(cluster: Cluster, _space: KeySpace, options: CallOptions): Promise<void>[] {
+    return [...this.#then, ...this.#else].flatMap((each) => each?.prepare?.(cluster, this.#space, options) ?? []);
   }
 
   /** @internal */
