@@ -16,7 +16,7 @@ import { VERSIONS } from "@quorate/membership";
 import { CertificateMaker } from "../packages/server/src/testing/certificates.ts";
 import { FrontEnds, type Seen } from "./audit-log/front-ends.ts";
 import { type Line, linesOf, linesUpTo } from "./audit-log/lines.ts";
-import { freePorts, ServerProcess, until } from "./harness/processes.ts";
+import { freePorts, runQuorate, ServerProcess, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 
 /** Every value and password holds this text, which must appear in no line. */
@@ -189,6 +189,8 @@ describe("the audit log", { skip: without("openssl"), timeout: 300_000 }, () => 
     key: readFileSync(file(`${name}.key`)),
   });
 
+  const asObserver = (voter: ServerProcess) => ({ cluster: [voter], environment: { ETCD_ROOT_PASSWORD: SECRET } });
+
   async function start(name: string, voter: ServerProcess | null): Promise<AuditedMember> {
     const [ports, tlsPort] = [await freePorts(), await freePort()];
     const flags = [
@@ -198,7 +200,7 @@ describe("the audit log", { skip: without("openssl"), timeout: 300_000 }, () => 
       ...[`--audit-log=${file(`${name}.log`)}`, "--audit-log-reads", "--unsafe-no-fsync", "--enable-pprof"],
       ...(voter === null ? [] : ["--observer"]),
     ];
-    const server = await ServerProcess.quorate({ name, ports, flags, ...(voter && { cluster: [voter] }) });
+    const server = await ServerProcess.quorate({ name, ports, flags, ...(voter && asObserver(voter)) });
     const member = new AuditedMember(server, file(`${name}.log`), tlsPort, tlsOf("carol"));
     members.push(member);
     return member;
@@ -230,6 +232,9 @@ describe("the audit log", { skip: without("openssl"), timeout: 300_000 }, () => 
     maker.certificate("stranger", { ca: "other" });
     const voter = await start("voter", null);
     const observer = await start("observer", voter.server);
+    // The observer's password has created root and enabled authentication, which the tests do themselves.
+    for (const words of [`--user=root:${SECRET} auth disable`, "user delete root"])
+      assert.equal((await runQuorate(["ctl", `--endpoints=${voter.server.endpoint}`, ...words.split(" ")])).code, 0);
     await Promise.all([voter.newLines(), observer.newLines()]);
     await prepare(voter, "Auth/RoleAdd", { name: "app" });
     const perm = { permType: 2, key: bytes("app/"), rangeEnd: bytes("app0") };
@@ -460,6 +465,10 @@ describe("the audit log", { skip: without("openssl"), timeout: 300_000 }, () => 
       "x-server-version": VERSIONS.etcd,
       "x-min-cluster-version": VERSIONS.minCluster,
     };
+    await (await fetch(`${url}/database`, { method: "POST", headers })).arrayBuffer();
+    voter.expect("no password", { via: "peer", method: "POST /members/database", outcome: "denied" });
+
+    Object.assign(headers, { "x-quorate-root-password": btoa(SECRET) });
     await (await fetch(`${url}/database`, { method: "POST", headers })).arrayBuffer();
     voter.expect("download", { via: "peer", kind: "admin", method: "POST /members/database", outcome: "ok" });
     await voter.check();

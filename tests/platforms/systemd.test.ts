@@ -106,7 +106,7 @@ function installPackage(machine: Machine, release: "this" | "1.1.0"): void {
 /** Starts a cluster of one, whose key `kept` {@link assertKept} reads. */
 async function startAlone(machine: Machine): Promise<void> {
   addSettings(machine, `ETCD_ADDRESS=${machine.address}`, "ETCD_AUDIT_LOG=/var/log/quorate/audit.log");
-  machine.run("sudo systemctl enable quorate; sudo systemctl restart quorate; quorate put kept yes");
+  machine.run("sudo systemctl enable quorate; sudo systemctl restart quorate; sudo quorate put kept yes");
 
   // The audit log is written every 50 ms, so a crash at once would lose the line.
   await eventually(machine, "sudo grep kept /var/log/quorate/audit.log");
@@ -114,11 +114,11 @@ async function startAlone(machine: Machine): Promise<void> {
 
 /** Checks that the service runs this version with its data, its CA and its audit log. */
 async function assertKept(machine: Machine, version: string): Promise<void> {
-  assert.equal(await eventually(machine, "quorate get kept --print-value-only"), "yes");
+  assert.equal(await eventually(machine, "sudo quorate get kept --print-value-only"), "yes");
   const program = machine.run(`sudo readlink /proc/${property(machine, "MainPID")}/exe`);
   assert.equal(machine.run(`${program.replace("lib/node", "bin/quorate")} version`).split(/\s/)[1], version);
   const key = `key-${performance.now()}`;
-  machine.run(`sudo quorate cluster invite; quorate put ${key} x`);
+  machine.run(`sudo quorate cluster invite; sudo quorate put ${key} x`);
   await eventually(machine, `sudo grep ${key} /var/log/quorate/audit.log`);
   machine.run("sudo grep kept /var/log/quorate/audit.log");
 }
@@ -229,17 +229,18 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       }
     });
 
-    it("a user without sudo is told why she cannot invite", () => {
+    it("a user without sudo is told why she can neither read keys nor invite", () => {
+      assert.match(a.attempt("quorate get before").output, /can read \/var\/lib\/quorate\/data, for example with sudo/);
       assert.match(a.attempt("quorate cluster invite").output, /permission.*\/var\/lib\/quorate\/data|sudo/);
     });
 
     it("the cluster survives the crash of a machine, whose member is back after a boot", async () => {
-      a.run("quorate put before crash");
+      a.run("sudo quorate put before crash");
       await a.crash();
-      await eventually(b, "quorate put after crash");
-      assert.equal(c.run("quorate get before --print-value-only"), "crash");
+      await eventually(b, "sudo quorate put after crash");
+      assert.equal(c.run("sudo quorate get before --print-value-only"), "crash");
       await a.boot();
-      assert.equal(await eventually(a, "quorate get after --print-value-only"), "crash");
+      assert.equal(await eventually(a, "sudo quorate get after --print-value-only"), "crash");
       await allIsWell();
     });
 
@@ -279,7 +280,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       c.run(`sudo tee /etc/logrotate.d/quorate <<'END'\n${LOGROTATE}END\nsudo systemctl restart quorate`);
       const pid = property(c, "MainPID");
       for (const day of [1, 2, 3]) {
-        await eventually(c, `quorate put day-${day} x`);
+        await eventually(c, `sudo quorate put day-${day} x`);
         await eventually(c, `sudo grep day-${day} /var/log/quorate/audit.log`);
         if (day === 3) break;
         const state = 'logrotate state -- version 2\\n"/var/log/quorate/audit.log" 2020-1-1-0:0:0\\n';
@@ -307,16 +308,17 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       // needrestart has seen the deleted program.
       assert.match(c.run("sudo needrestart -r a -l"), /deferred:\s+systemctl restart quorate/);
 
-      const { header } = JSON.parse(c.run("quorate put upgraded yes --write-out json"));
-      c.run("quorate ctl --command-timeout 1m user add ann:secret");
-      c.run("quorate ctl --command-timeout 1m defrag; quorate ctl snapshot save saved.db");
-      c.run("curl -fsS http://127.0.0.1:2379/ui/ >/dev/null");
+      const { header } = JSON.parse(c.run("sudo quorate put upgraded yes --write-out json"));
+      c.run("sudo quorate ctl --command-timeout 1m user add ann:secret");
+      c.run("sudo quorate ctl --command-timeout 1m defrag; sudo quorate ctl snapshot save saved.db");
+      c.run(`sudo sh -c 'cd /var/lib/quorate/data/authority &&
+        curl -fsS --cacert authority.pem --cert member.pem --key member.key https://127.0.0.1:2379/ui/ >/dev/null'`);
       await eventually(c, `sudo find /srv/backups -name '*-rev${header.revision}-*.db' | grep .`);
       assert.deepEqual(unchanged(), before);
       assert.equal(property(c, "NeedDaemonReload"), "no");
 
       c.run("sudo systemctl restart quorate");
-      assert.equal(await eventually(c, "quorate get upgraded --print-value-only"), "yes");
+      assert.equal(await eventually(c, "sudo quorate get upgraded --print-value-only"), "yes");
     });
 
     it("removal and purge stop the member and keep its data, on which a new installation continues", async () => {
@@ -333,7 +335,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       assert.equal(stateOf(b), "inactive, disabled");
       addSettings(b, settings);
       b.run("sudo systemctl enable --now quorate");
-      assert.equal(await eventually(b, "quorate get upgraded --print-value-only"), "yes");
+      assert.equal(await eventually(b, "sudo quorate get upgraded --print-value-only"), "yes");
       await allIsWell();
     });
 
@@ -394,7 +396,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
         installPackage(machine, "1.1.0");
         await startAlone(machine);
         installPackage(machine, "this");
-        machine.run("quorate put upgraded yes; sudo systemctl restart quorate");
+        machine.run("sudo quorate put upgraded yes; sudo systemctl restart quorate");
         await assertKept(machine, VERSION);
         assert.equal(machine.run("sudo find /var/{lib,log}/quorate/ ! -user quorate"), "");
         await machine.reboot();
@@ -452,7 +454,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       machine.run("sudo systemctl stop quorate; sudo rm /var/lib/quorate; sudo systemctl start quorate");
       await assertKept(machine, VERSION);
       machine.run("sudo systemctl stop quorate; sudo rm -r /var/lib/private/quorate; sudo systemctl start quorate");
-      assert.equal(machine.run("quorate get kept"), "");
+      assert.equal(machine.run("sudo quorate get kept"), "");
     });
   });
 
@@ -477,7 +479,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       followAdvice(c, a.run("sudo quorate cluster invite"), "sudo ");
       await allIsWell();
       await c.reboot();
-      assert.equal(await eventually(c, "quorate get kept --print-value-only"), "yes");
+      assert.equal(await eventually(c, "sudo quorate get kept --print-value-only"), "yes");
     });
 
     it("leads to the service for the replacement of a member that has lost its disk", async () => {
@@ -487,7 +489,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       followAdvice(d, await eventually(b, "grep 'quorate serve' replaced"));
       await eventually(b, "grep Done replaced");
       await d.reboot();
-      assert.equal(await eventually(d, "quorate get kept --print-value-only"), "yes");
+      assert.equal(await eventually(d, "sudo quorate get kept --print-value-only"), "yes");
       await allIsWell();
     });
 
@@ -496,22 +498,22 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       assert.match(refusalOf(a), /has called it as one of its cluster/);
       a.run("sudo test ! -e /var/lib/quorate/data/member/db");
       followAdvice(a, b.run("sudo quorate cluster invite"));
-      assert.equal(await eventually(a, "quorate get kept --print-value-only"), "yes");
+      assert.equal(await eventually(a, "sudo quorate get kept --print-value-only"), "yes");
     });
 
     it("leads to the service after a restore, on a machine that has an old join token", async () => {
       const machine = await newMachine();
       installPackage(machine, "this");
       addSettings(machine, `ETCD_JOIN=${/q1-\S+/.exec(b.run("sudo quorate cluster invite"))}`);
-      b.run("quorate ctl snapshot save saved.db");
-      machine.run(`echo ${b.run("gzip <saved.db | base64 -w0")} | base64 -d | gunzip >saved.db`);
+      b.run("sudo quorate ctl snapshot save saved.db");
+      machine.run(`echo ${b.run("sudo gzip --stdout saved.db | base64 -w0")} | base64 -d | gunzip >saved.db`);
       const restore = `sudo quorate cluster restore saved.db --address ${machine.address} --yes`;
       machine.run(`mkdir scripted; cd scripted; ${restore.replace("sudo", "").replace("saved", "../saved")}`);
       machine.run("rm -r scripted");
       const [flag] = /--data-dir \S+/.exec(type(machine, restore).output)!;
       followAdvice(machine, machine.run(`${restore} ${flag}`));
       await machine.reboot();
-      assert.equal(await eventually(machine, "quorate get kept --print-value-only"), "yes");
+      assert.equal(await eventually(machine, "sudo quorate get kept --print-value-only"), "yes");
     });
 
     it("runs as it is with a directory of its own, and in another unit", async () => {
@@ -519,9 +521,9 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       const serve = `quorate serve --address ${machine.address}`;
       installPackage(machine, "this");
       machine.run(`sudo systemd-run --unit own ${serve}`);
-      await eventually(machine, "quorate put in unit");
+      await eventually(machine, "sudo quorate put in unit");
       machine.run(`sudo systemctl stop own; ${serve} --data-dir own >log 2>&1 &`);
-      await eventually(machine, "quorate put by hand");
+      await eventually(machine, "sudo quorate put by hand");
     });
 
     it("runs as it is in a script, even on a terminal, and warns of the next reboot", async () => {
@@ -531,7 +533,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       // The cluster's audit log is in a directory that only the service can write to.
       machine.run(`echo '${serve.replace("/var/log/quorate/", "")}; exit' >join.sh`);
       machine.run("SHELL=/bin/bash script -qfec 'set -m; sh join.sh; exit' log >/dev/null 2>&1 &");
-      assert.equal(await eventually(machine, "quorate get kept --print-value-only"), "yes");
+      assert.equal(await eventually(machine, "sudo quorate get kept --print-value-only"), "yes");
       machine.run("grep 'outside quorate.service' log");
     });
   });
@@ -547,7 +549,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
         sudo ln -s /opt/quorate/bin/quorate /usr/local/bin/
         ${WITHOUT_PACKAGE.replace(/.*sysusers.*/, "")}`);
       addSettings(machine, `ETCD_ADDRESS=${machine.address}`);
-      machine.run("sudo systemctl enable --now quorate; quorate put from archive; sudo quorate cluster invite");
+      machine.run("sudo systemctl enable --now quorate; sudo quorate put from archive; sudo quorate cluster invite");
       const [pid, dynamicId] = [property(machine, "MainPID"), property(machine, "UID")];
 
       const [aptGet, ...rest] = SWITCH.trim().split("\n");
@@ -562,7 +564,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       assert.equal(property(machine, "UID"), machine.run("grep ^quorate: /etc/passwd | cut -d: -f3"));
       await machine.crash();
       await machine.boot();
-      assert.equal(await eventually(machine, "quorate get from --print-value-only"), "archive");
+      assert.equal(await eventually(machine, "sudo quorate get from --print-value-only"), "archive");
       machine.run("sudo quorate cluster invite");
     });
   });
@@ -616,19 +618,19 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
         "root 600",
       );
       addSettings(machine, `ETCD_ADDRESS=${machine.address}`);
-      machine.run("sudo systemctl enable --now quorate; quorate put from rpm; sudo quorate cluster invite");
+      machine.run("sudo systemctl enable --now quorate; sudo quorate put from rpm; sudo quorate cluster invite");
 
       const pid = property(machine, "MainPID");
       serveNextRelease();
       install(`next/quorate-${NEXT_VERSION}-1.x86_64.rpm`);
       assert.deepEqual([property(machine, "MainPID"), stateOf(machine)], [pid, "active, enabled"]);
-      machine.run("quorate ctl snapshot save saved.db; sudo quorate cluster invite");
+      machine.run("sudo quorate ctl snapshot save saved.db; sudo quorate cluster invite");
 
       machine.run("sudo rpm --erase quorate; test ! -e /usr/lib/quorate");
       assert.equal(machine.attempt("pgrep --uid quorate").output, "");
       install(RPM);
       machine.run("sudo mv /etc/quorate.env.rpmsave /etc/quorate.env; sudo systemctl start quorate");
-      assert.equal(machine.run("quorate get from --print-value-only"), "rpm");
+      assert.equal(machine.run("sudo quorate get from --print-value-only"), "rpm");
     });
   });
 });

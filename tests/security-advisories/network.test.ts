@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { copyFileSync, readFileSync, renameSync } from "node:fs";
 import { request } from "node:http";
 import { type ClientHttp2Session, connect as connectHttp2 } from "node:http2";
 import { createServer as createHttpsServer, request as httpsRequest, type Server } from "node:https";
@@ -386,6 +386,34 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
       await server.dispose();
       await plain.dispose();
     }
+  });
+
+  it("a certificate that is added to the revocation list loses its open connections, and no other does", async (t) => {
+    const list = made.path("growing-crl.pem");
+    copyFileSync(made.path("crl.pem"), list);
+    const { server, port } = await tlsServer([`--client-crl-file=${list}`]);
+    t.after(() => server.dispose());
+    const open = async (name: string): Promise<ClientHttp2Session> => {
+      const session = connectHttp2(`https://127.0.0.1:${port}`, {
+        ca: pem("ca.crt"),
+        cert: pem(`${name}.crt`),
+        key: pem(`${name}.key`),
+      });
+      t.after(() => session.destroy());
+      await once(
+        session.on("error", () => {}),
+        "remoteSettings",
+      );
+      return session;
+    };
+    const [leaving, staying] = [await open("root"), await open("member")];
+
+    made.revoke("ca", ["12", "13"]);
+    renameSync(made.path("crl.pem"), list);
+    made.revoke("ca", ["12"]);
+
+    await until("the connection is closed", () => leaving.destroyed);
+    assert.equal(await new Promise((resolve) => staying.ping(resolve)), null);
   });
 
   // covers: SA-23

@@ -143,7 +143,8 @@ async function recordObserver(main: string): Promise<void> {
   const cluster = await Cluster.make({ size: 1, program: [process.execPath, main, "serve"] });
   try {
     const member = cluster.members[0]!;
-    await member.start();
+    // The observer follows while authentication is being enabled, so it has no password yet.
+    await member.start(["--trust-peer-network"]);
     await cluster.untilHealthy();
     for (let i = 0; i < ENTRIES; i++) await member.calls.put(`before/${i % 10}`, `${i}`);
     const observer = await cluster.observe();

@@ -164,6 +164,12 @@ export class ApiError extends RequestRejection {
 /** Begins the message with which a member rejects a client certificate, such as a revoked one. The reason follows. */
 export const CERTIFICATE_REFUSED = "certificate refused: ";
 
+/**
+ * The response header by which a loopback port tells a plaintext caller that keys need a certificate. Its value is the
+ * percent-encoded path of the data directory, which holds one.
+ */
+export const DATA_DIRECTORY_HEADER = "quorate-data-dir";
+
 type RejectedWatch = "PermissionDenied" | "InvalidAuthToken" | "AuthOldRevision" | "UserEmpty";
 
 /**

@@ -6,9 +6,11 @@
  * modules and three small files are imported earlier. The cache is stored in the installation directory, because other
  * users could write to a shared directory.
  */
+
 import { basename, join } from "node:path";
 import type { Terminal } from "@quorate/server";
 import { exitCommand, exitProcess } from "@quorate/server/process-exit";
+import type { LoopbackMember } from "./cluster/connection/loopback-port.ts";
 import { ignoresHangup, restoreDroppedEnvironment } from "./launcher-environment.ts";
 import { ADMIN_COMMANDS, type AdminCommand, COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "./subcommands.ts";
 
@@ -114,6 +116,10 @@ async function certificatesFor(endpoints: readonly string[]): Promise<string[]> 
   return (await import("./ctl/local-member-certificates.ts")).localMemberCertificateFlags(endpoints);
 }
 
+async function memberAtLoopback(endpoints: string, givenDirectory: string | undefined): Promise<LoopbackMember | null> {
+  return (await import("./cluster/connection/loopback-port.ts")).memberAtLoopback(endpoints, givenDirectory);
+}
+
 /** Returns the flags that reach kubeadm's member. Other machines load no code for that, and keep etcdctl's default. */
 async function kubeadmFlags(): Promise<string[]> {
   if (!existsSync("/etc/kubernetes")) return [];
@@ -172,6 +178,7 @@ switch (command) {
     const { startCtl } = await import("./ctl/ctl.ts");
     process.exitCode = await startCtl(args, IS_ETCDCTL ? "etcdctl" : "quorate ctl", {
       certificatesFor,
+      memberAtLoopback,
       rangeOfSnapshot: async (...given) => (await import("./history/snapshot-range.ts")).rangeOfSnapshot(...given),
       ...(!IS_ETCDCTL && {
         localClusterFlags: kubeadmFlags,
@@ -224,7 +231,10 @@ switch (command) {
       // After `| head`, the exit code must still say whether the keys were written.
       const outlivesReader = ["import", "revert", "undelete"].includes(command);
       // These commands have no etcdctl output to match, so they always show hints.
-      const io = Object.assign(terminal({ showsHints: true, carriesKeyFile, outlivesReader }), { certificatesFor });
+      const io = Object.assign(terminal({ showsHints: true, carriesKeyFile, outlivesReader }), {
+        certificatesFor,
+        memberAtLoopback,
+      });
       process.exitCode = await runAdminCommand(command as AdminCommand, args, io);
       break;
     }

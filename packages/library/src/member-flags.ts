@@ -226,6 +226,11 @@ export interface MemberFlags {
    */
   readonly hostWhitelist?: readonly string[] | undefined;
   /**
+   * With --address or --join, serve every local user at http://127.0.0.1:2379, without a certificate. Default:
+   * `false`.
+   */
+  readonly openLoopbackPort?: boolean | undefined;
+  /**
    * Let callers of a peer port without mTLS replicate and download the database without root's password. Default:
    * `false`.
    */

@@ -52,8 +52,8 @@ export interface Member extends AsyncDisposable {
   readonly clientUrls: readonly string[];
   /**
    * The client URL that the embedding program should use. It is a local URL that needs no client certificate, if the
-   * member has one; otherwise it is the first of `clientUrls`. (With the `address` option, the URLs in `clientUrls`
-   * require a certificate.)
+   * member has one; otherwise it is the first of `clientUrls`. With `address` or `join`, it is a `unix://` URL
+   * that only this user can open, unless `openLoopbackPort` is set.
    */
   readonly localUrl: string;
   /** The member's peer URLs: `initialAdvertisePeerUrls`, with port 0 replaced by the real port. */

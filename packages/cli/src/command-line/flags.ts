@@ -51,6 +51,11 @@ export class FlagValues {
     return new FlagValues(this.#flags, new Map([...others.#given, ...this.#given]));
   }
 
+  /** Returns a copy of these values, in which the flags that `others` has set take their values from it. */
+  with(others: FlagValues): FlagValues {
+    return new FlagValues(this.#flags, new Map([...this.#given, ...others.#given]));
+  }
+
   isSet(name: string): boolean {
     return this.#given.has(name);
   }

@@ -107,7 +107,7 @@ const HINTS: Partial<Record<ErrorKind, string>> = {
   AuthFailed: "the user or the password is wrong: --user NAME prompts for the password, --user NAME:PASSWORD passes it",
   NoPasswordUser: "this user has no password: present its client certificate with --cert and --key",
   PermissionDenied:
-    "`quorate ctl user get NAME --detail` shows what a user may do; root can change it with `quorate ctl role grant-permission`",
+    "log in with --user NAME if you have not; `quorate ctl user get NAME --detail` shows what a user may do; root can change it with `quorate ctl role grant-permission`",
   NoSpace: "`quorate space` shows what fills the database, and `quorate space free` frees space",
   LeaseNotFound:
     "`quorate ctl lease grant SECONDS` creates a lease, and `quorate ctl lease list` shows the active leases",

@@ -8,6 +8,7 @@ import type { Init, KeyValue, RangeRequest, RangeResponse, ResponseHeader } from
 import type { ClientFileSource } from "@quorate/client/client-file";
 import type { CallLimits, Cluster, IssuedToken, Method, User } from "@quorate/client/cluster";
 import { HIDDEN, nullOnError, parseDurationMs } from "@quorate/platform";
+import { type memberAtLoopback, SECURE_LOOPBACK } from "../cluster/connection/loopback-port.ts";
 import { CommandError, EXIT, type Output } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, readFlags } from "../command-line/flags.ts";
 import { messageResult, Printer, type Result } from "../command-line/result-printer.ts";
@@ -50,6 +51,8 @@ export interface CommandIo {
    * Default: no flags.
    */
   certificatesFor?(endpoints: readonly string[]): Promise<readonly string[]>;
+  /** Asks the loopback port whether it needs a certificate. Default: it is called in plaintext. */
+  readonly memberAtLoopback?: typeof memberAtLoopback;
   /** These two do `get --from` and `get -w yaml`. Their code is passed in, because it would slow the start of `ctl`. */
   rangeOfSnapshot?(values: FlagValues, request: Init<RangeRequest>, memory?: MemoryWatch): Promise<RangeResponse>;
   printYaml?(values: FlagValues, batches: Iterable<readonly KeyValue[]>, out: CommandIo["out"]): Promise<void>;
@@ -128,7 +131,8 @@ export class Session {
     const { err } = this.io;
     this.#readSettings();
     this.#warnOfEndpointConflict();
-    await this.#useLocalCluster();
+    const isLocalCluster = await this.#useLocalCluster();
+    if (!isLocalCluster) await this.#secureLoopback();
     if (this.#values.isTrue("debug")) err(variablesOf(SHARED_FLAGS, this.#values, this.io.environment));
     this.#printer = this.#newPrinter();
     this.#user = await this.#askUser();
@@ -225,23 +229,41 @@ export class Session {
     if (warning !== null) this.io.err(warning);
   }
 
-  async #useLocalCluster(): Promise<void> {
+  /** Resolves with true if it has chosen the endpoints. */
+  async #useLocalCluster(): Promise<boolean> {
     const { localClusterFlags } = this.io;
     if (localClusterFlags === undefined || ["endpoints", "cacert", "cert"].some((name) => this.#values.isSet(name)))
-      return;
+      return false;
     const dataDirectory = this.#values.isSet("data-dir") ? this.#values.text("data-dir") : undefined;
     this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, await localClusterFlags(dataDirectory)).values);
+    return this.#values.isSet("endpoints");
+  }
+
+  /** Reaches the loopback port with its member's certificate, if the port needs one and the user has named none. */
+  async #secureLoopback(): Promise<void> {
+    const { memberAtLoopback, environment } = this.io;
+    if (memberAtLoopback === undefined || this.#hasChosenTls) return;
+
+    const member = await memberAtLoopback(this.#values.text("endpoints"), environment.ETCD_DATA_DIR || undefined);
+    if (member === null) return;
+
+    const { caFile, certFile, keyFile } = member.files;
+    const flags = [`--endpoints=${SECURE_LOOPBACK}`, `--cacert=${caFile}`, `--cert=${certFile}`, `--key=${keyFile}`];
+    this.#values = this.#values.with(readFlags(SHARED_FLAGS, flags).values);
+  }
+
+  get #hasChosenTls(): boolean {
+    return this.#clientFile !== null || TLS_FLAGS.some((name) => this.#values.isSet(name));
   }
 
   async #valuesFor(endpoints: string): Promise<FlagValues> {
     const values = this.#values;
     const { certificatesFor } = this.io;
     const urls = endpoints.split(",").map((each) => each.trim());
-    const isChosen = this.#clientFile !== null || TLS_FLAGS.some((name) => values.isSet(name));
     // Add the local member's certificates only if every endpoint has a scheme, because certificates would turn an
     // endpoint without a scheme into an https endpoint.
     const wantsTls = urls.some((url) => url.startsWith("https://")) && urls.every((url) => url.includes("://"));
-    if (certificatesFor === undefined || isChosen || !wantsTls) return values;
+    if (certificatesFor === undefined || this.#hasChosenTls || !wantsTls) return values;
     return values.withDefaults(readFlags(SHARED_FLAGS, await certificatesFor(urls)).values);
   }
 

@@ -45,7 +45,8 @@ export function peerAuditOf(trail: AuditTrail): PeerAudit {
     let hasLine = false;
     const log = (status: number | null): void => {
       const outcome =
-        note.outcome ?? (status === null ? "unknown" : status === 403 ? "denied" : status < 400 ? "ok" : "failed");
+        note.outcome ??
+        (status === null ? "unknown" : status === 401 || status === 403 ? "denied" : status < 400 ? "ok" : "failed");
       if (hasLine || ((note.isRoutine ?? isRoutine) && outcome !== "denied")) return;
       hasLine = true;
       const route = name === null ? null : ROUTES[name];

@@ -3,7 +3,10 @@
  * (pki/built-in-ca.ts):
  *
  *   peers            https://ADDRESS:2380
- *   clients          https://ADDRESS:2379 with a client certificate, and http://127.0.0.1:2379 on this host
+ *   clients          https://ADDRESS:2379 and https://127.0.0.1:2379, with a client certificate
+ *
+ * The loopback port serves probes in plaintext too (http/loopback-probes.ts). It is a plaintext port for everything with
+ * --open-loopback-port, or if the user's own TLS settings ask no client for a certificate.
  *
  * If the address is a DNS name, the member listens on all addresses, because the name may not resolve yet or may
  * resolve differently later.
@@ -59,6 +62,7 @@ export const OBSERVER_NAME = "quorate observer";
 /** The common name in the certificate of a host that is waiting to join a cluster. */
 export const WAITING_NAME = "no member yet";
 const CLIENT_PORT = 2379;
+const OPEN_LOOPBACK_URL = `http://127.0.0.1:${CLIENT_PORT}`;
 
 /**
  * Returns the settings with the flags that --address or --join imply, and the built-in CA's configuration. `ownAddress`
@@ -126,11 +130,18 @@ export function withAddress(
   const listened = (port: number): string => (isName && !isLocal ? `https://0.0.0.0:${port}` : url("https", port));
   const hasOwnCertificate = settings.has("cert-file") || settings.has("auto-tls");
   const servesClientTls = !isLocal || /https:\/\//i.test(settings.get("listen-client-urls") ?? "");
+  const hasClientMtls =
+    !hasOwnCertificate || values.boolean("client-cert-auth") || values.text("trusted-ca-file") !== "";
+  const opensLoopback = values.boolean("open-loopback-port");
+  const clientUrls = [listened(CLIENT_PORT)];
+  if (opensLoopback || !hasClientMtls) clientUrls.push(OPEN_LOOPBACK_URL);
+  else if (!isName) clientUrls.push(`https://127.0.0.1:${CLIENT_PORT}`);
+
   const filled = new Map([
     ["name", name],
     ["listen-peer-urls", listened(PEER_PORT)],
     ["initial-advertise-peer-urls", url("https", PEER_PORT)],
-    ["listen-client-urls", isLocal ? clientUrl : `${listened(CLIENT_PORT)},http://127.0.0.1:${CLIENT_PORT}`],
+    ["listen-client-urls", isLocal ? clientUrl : clientUrls.join()],
     ["advertise-client-urls", clientUrl],
     ...(servesClientTls && !hasOwnCertificate ? tls("") : []),
     ...tls("peer-"),
@@ -140,6 +151,10 @@ export function withAddress(
     ["peer-skip-client-san-verification", "true"],
     ...settings,
   ] as [string, string][]);
+  const listenedUrls = filled.get("listen-client-urls")!;
+  if (opensLoopback && !/http:\/\//i.test(listenedUrls))
+    filled.set("listen-client-urls", `${listenedUrls},${OPEN_LOOPBACK_URL}`);
+
   const found = joinToken === null ? (autoBootstrap?.seeds ?? []).map((seed) => hostIn(seed.host)!) : [];
   const names = [...found.filter((each) => isIP(each) === 0), ...more];
   const impliedFlags = ["address", ...filled.keys()].filter((flag) => !settings.has(flag));

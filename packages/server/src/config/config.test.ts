@@ -395,8 +395,8 @@ test("browsers may reach a plaintext port only under configured names, whatever 
 });
 
 test("a TLS port does not open the plaintext loopback port beside it to DNS rebinding", () => {
-  assert.deepEqual(configFrom("--address=10.0.0.5").pageHosts, ["10.0.0.5"]);
-  assert.deepEqual(configFrom("--address=node1.org").pageHosts, ["node1.org"]);
+  assert.deepEqual(configFrom("--address=10.0.0.5", "--open-loopback-port").pageHosts, ["10.0.0.5"]);
+  assert.deepEqual(configFrom("--address=node1.org", "--open-loopback-port").pageHosts, ["node1.org"]);
 });
 
 test("simulated members run with the defaults of the flags, but write to the database more often", () => {

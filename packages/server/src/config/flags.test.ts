@@ -19,6 +19,7 @@ const SITUATIONS = [
   ["--enable-log-rotation", "--log-outputs=/quorate.log"],
   ["--enable-distributed-tracing"],
   ["--max-client-connections=1"],
+  ["--address=10.0.0.1"],
 ];
 
 test("a flag is read by the configuration, or its help says why it has no effect", () => {

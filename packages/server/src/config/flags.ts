@@ -374,6 +374,12 @@ export const FLAGS: readonly Flag[] = [
   ),
   // Authentication flags.
   own(
+    "open-loopback-port",
+    "boolean",
+    "false",
+    "With --address or --join, serve every local user at http://127.0.0.1:2379, without a certificate.",
+  ),
+  own(
     "trust-peer-network",
     "boolean",
     "false",

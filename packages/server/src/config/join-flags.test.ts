@@ -21,7 +21,7 @@ test("a loopback --address requires client certificates of the built-in CA only 
   assert.deepEqual(local.tls, configFrom("--name=a", "--address=10.0.0.1").tls);
 });
 
-test("a DNS name in --address is advertised, and the member listens on all addresses, with plaintext only on loopback", () => {
+test("a DNS name in --address is advertised, and the member listens on all addresses", () => {
   const config = configFrom(
     "--address=DB-1.db.shop.svc.",
     "--join=db.shop.svc",
@@ -32,7 +32,7 @@ test("a DNS name in --address is advertised, and the member listens on all addre
   assert.deepEqual(config.advertisePeerUrls, ["https://db-1.db.shop.svc:2380"]);
   assert.deepEqual(
     [...config.listenPeerUrls, ...config.listenClientUrls].map(({ text }) => text),
-    ["https://0.0.0.0:2380", "http://127.0.0.1:2379", "https://0.0.0.0:2379"],
+    ["https://0.0.0.0:2380", "https://0.0.0.0:2379"],
   );
   assert.deepEqual(config.builtInCa!.names, ["db.shop.svc", "store", "10.9.0.1"]);
   assert.deepEqual(config.builtInCa!.autoBootstrap!.pod, { set: "db", ordinal: 1 });
@@ -93,4 +93,18 @@ test("invalid join flags are rejected in one sentence", () => {
 test("host names are shown, while secrets and join tokens are redacted", () => {
   const shown = redactedArguments(["--join=db", SECRET, "--join", codeFor("a:1")]).join(" ");
   assert.match(shown, /^--join=db --join-secret=(\S+) --join \1$/);
+});
+
+test("with --address the loopback port needs a certificate, unless a flag opens it or no client needs one", () => {
+  const urlsWith = (...flags: string[]): string[] =>
+    configFrom("--address=10.0.0.5", ...flags).listenClientUrls.map(({ text }) => text);
+  const closed = ["https://10.0.0.5:2379", "https://127.0.0.1:2379"];
+  const open = ["http://127.0.0.1:2379", "https://10.0.0.5:2379"];
+  const ownPair = ["--cert-file=/c.pem", "--key-file=/c.key"];
+
+  assert.deepEqual(urlsWith(), closed);
+  assert.deepEqual(urlsWith(...ownPair, "--trusted-ca-file=/ca.pem"), closed);
+  assert.deepEqual(urlsWith("--open-loopback-port"), open);
+  assert.deepEqual(urlsWith("--open-loopback-port", "--listen-client-urls=https://10.0.0.5:2379"), open);
+  assert.deepEqual(urlsWith(...ownPair), open);
 });

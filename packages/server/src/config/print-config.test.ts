@@ -100,7 +100,7 @@ test("the defaults include what --address implies", () => {
   const lines = printed(found(["--address=10.0.0.5", "--data-dir=/data"])).split("\n");
   for (const line of [
     '# name: "10.0.0.5"',
-    '# listen-client-urls: "https://10.0.0.5:2379,http://127.0.0.1:2379"',
+    '# listen-client-urls: "https://10.0.0.5:2379,https://127.0.0.1:2379"',
     "# client-transport-security.client-cert-auth: true",
     '# peer-transport-security.trusted-ca-file: "/data/authority/authority.pem"',
   ]) {

@@ -16,7 +16,8 @@ const NOT_SHARED: Readonly<Record<string, RegExp>> = {
   "is tuned to the machine":
     /^(snapshot-.*|backend-batch-.*|compaction-.*|bootstrap-defrag-.*|max-client-connections|downgrade-check-time)$/,
   "observes the process": /^((enable-)?(log|distributed-tracing).*|metrics|warning-.*)$/,
-  "gives up protection": /^(anonymous-reader|enable-pprof|tls-max-version|unsafe-no-fsync)$/,
+  "gives up protection":
+    /^(anonymous-reader|enable-pprof|open-loopback-port|trust-peer-network|tls-max-version|unsafe-no-fsync)$/,
 };
 
 const settingsOf = (args: readonly string[]): SharedSettings => configOf(parseArguments(args), false).sharedSettings;
@@ -44,7 +45,7 @@ test("the flags that are passed on give a new member the same configuration", ()
     "--strict-reconfig-check=false --max-learners=2 --corrupt-check-time=4h --enable-grpc-gateway=false",
     "--feature-gates=AllAlpha=true,FastLeaseKeepAlive=false --compact-hash-check-time=5m --auth-token=",
     "--auth-token=jwt,sign-method=HS256,priv-key=/k --bcrypt-cost=12 --tls-min-version=TLS1.3",
-    "--recheck-watch-permissions=false --trust-peer-network",
+    "--recheck-watch-permissions=false",
     "--auth-token-ttl=60 --cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 --audit-log=- --audit-log-reads",
     "--audit-log=/a.log --audit-log-read-prefixes=/a/,/é/ --audit-log-required",
   ]) {

@@ -25,7 +25,7 @@ const SHARED: readonly RegExp[] = [
   /^(heartbeat-interval|election-timeout|raft-.*-timeout|pre-vote|strict-reconfig-check|max-learners)$/,
   /^(corrupt-check-time|compact-hash-check-time|feature-gates)$/,
   // A protection that one member lacks can be bypassed there.
-  /^(auth-token.*|bcrypt-cost|recheck-watch-permissions|trust-peer-network|tls-min-version|cipher-suites|audit-log.*)$/,
+  /^(auth-token.*|bcrypt-cost|recheck-watch-permissions|tls-min-version|cipher-suites|audit-log.*)$/,
 ];
 
 /** etcd's default storage quota. */

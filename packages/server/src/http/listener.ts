@@ -36,6 +36,8 @@ export interface ClientHandlers {
   grpc?(socket: Socket, received: Buffer): ConnectionUse;
   /** Takes over an HTTP/1.1 connection. */
   http(socket: Socket, received: Buffer, terms: Http1Options): void;
+  /** Takes over plaintext connections to 127.0.0.1 if the address requires TLS. Default: they are rejected. */
+  readonly plainLoopback?: ClientHandlers | undefined;
 }
 
 export type ListenerHandlers = ClientHandlers | PeerHandlers;
@@ -217,14 +219,19 @@ export class Listener {
 
   #serve(socket: Socket): void {
     const isAtPlainHost = this.#plainHost !== null && plainAddress(socket.localAddress ?? "") === this.#plainHost;
-    this.#decide(socket, socket, this.#tls, this.#allowsPlain || isAtPlainHost);
+    const handlers = this.#handlers!;
+    const isAtLoopback = "http" in handlers && plainAddress(socket.localAddress ?? "") === "127.0.0.1";
+    const plainHandlers =
+      this.#allowsPlain || isAtPlainHost ? handlers : isAtLoopback ? handlers.plainLoopback : undefined;
+    this.#decide(socket, socket, this.#tls, plainHandlers);
   }
 
   /**
    * Waits for enough bytes to detect the protocol, then passes the socket to its handler. `socket` is either
-   * `connection` or the TLS socket on top of it.
+   * `connection` or the TLS socket on top of it. `plain` takes over if it does not begin a TLS handshake; without that,
+   * it is rejected then.
    */
-  #decide(connection: Socket, socket: Socket, tls: TlsAcceptor | null, mayBePlain: boolean): void {
+  #decide(connection: Socket, socket: Socket, tls: TlsAcceptor | null, plain: ListenerHandlers | undefined): void {
     let received: Buffer = Buffer.alloc(0);
     const handlers = this.#handlers!;
     const grpc = "grpc" in handlers ? handlers.grpc : undefined;
@@ -258,27 +265,27 @@ export class Listener {
         const begins = (): void => this.#limiter?.waitingForClient(connection);
         const accepted = (secure: TLSSocket): void => {
           begins();
-          this.#decide(connection, secure, null, true);
+          this.#decide(connection, secure, null, this.#handlers!);
         };
         tls.accept(socket, accepted, { begins, maySpeakHttp1: !wantsSlot });
-      } else if (!mayBePlain && protocol === "http1" && this.#options.rejectPlaintext !== undefined) {
+      } else if (plain === undefined && protocol === "http1" && this.#options.rejectPlaintext !== undefined) {
         this.#options.rejectPlaintext(socket, received);
-      } else if (!mayBePlain || !isNegotiated(socket, protocol)) {
+      } else if (plain === undefined || !isNegotiated(socket, protocol)) {
         socket.destroy();
-      } else if (protocol === "http2" && grpc !== undefined) {
+      } else if (protocol === "http2" && "http" in plain && plain.grpc !== undefined) {
         // gRPC clients were counted against the connection limit before the TLS handshake. Any other HTTP/2 client over
         // TLS is a browser or curl, and may be served beyond the limit.
         const mayOverflow = socket !== connection;
         if (this.#limiter?.takeSlot(connection, mayOverflow) !== false) {
-          const use = grpc(socket, received);
+          const use = plain.grpc(socket, received);
           this.#limiter?.trackUse(connection, use);
         } else {
           this.#options.overLimit?.(socket, REASON);
           socket.write(TOO_MANY_CONNECTIONS);
           socket.destroySoon();
         }
-      } else if ("raw" in handlers) this.#peerServer!.accept(connection, socket, received);
-      else handlers.http(socket, received, this.#http1OptionsOf(connection));
+      } else if ("raw" in plain) this.#peerServer!.accept(connection, socket, received);
+      else plain.http(socket, received, this.#http1OptionsOf(connection));
     };
     socket.on("data", onData);
   }

@@ -22,6 +22,7 @@ import { FindingLog } from "../diagnosis/finding-log.ts";
 import { PeerZones } from "../diagnosis/peer-zones.ts";
 import { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import { debugRoutesOf } from "../http/debug-routes.ts";
+import { loopbackProbesOf } from "../http/loopback-probes.ts";
 import { Endpoints } from "../http/monitoring-endpoints.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { diagnosisMetrics } from "../metrics/diagnosis-metrics.ts";
@@ -62,6 +63,8 @@ export interface Services {
   readonly http: HttpHandler;
   /** Handles a request on a metrics port. */
   readonly monitoring: HttpHandler;
+  /** Serves plaintext on the loopback interface of a port that needs certificates. Null without the built-in CA. */
+  readonly loopback: { readonly rpc: RpcServer; readonly http: HttpHandler } | null;
   readonly findingLog: FindingLog;
 }
 
@@ -139,8 +142,7 @@ export function servicesOf(deps: ServiceDeps): Services {
   const monitoring = audited((exchange) =>
     endpoints.handle(exchange.request, true, ({ status, headers, body }) => exchange.respond(status, headers, body)),
   );
-  const rpc = new RpcServer({
-    methods: new Map(methods),
+  const rpcOptions = {
     limits: {
       maxMessageBytes,
       maxTornBytes: member.limits.incompleteBytes,
@@ -154,10 +156,16 @@ export function servicesOf(deps: ServiceDeps): Services {
     timers: platform.timers,
     log: log.for("rpc"),
     hooks: callHooks,
-    plainHandler: http,
     isShedding: () => member.fitness.isShedding,
-  });
-  return { rpc, http, monitoring, findingLog };
+  };
+  const rpc = new RpcServer({ ...rpcOptions, methods: new Map(methods), plainHandler: http });
+
+  const probes = loopbackProbesOf(config, (exchange) => web.handle(exchange), methods);
+  const loopback = probes && {
+    http: audited(probes.http),
+    rpc: new RpcServer({ ...rpcOptions, methods: new Map(probes.methods), plainHandler: audited(probes.http) }),
+  };
+  return { rpc, http, monitoring, loopback, findingLog };
 }
 
 /** Converts a duration flag in which 0 means "never", as in etcd. */

@@ -6,9 +6,10 @@
  *   starting ──▶ serving ──── stop request, removal ──▶ stopping ──▶ the thread exits
  *       └──────── the same, at any moment ────────────────▲
  */
+import { mkdirSync } from "node:fs";
 import { resolve } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
-import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
+import { isTls, parseUrl, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { type Config, configOf } from "../config/config.ts";
 import { defaultHost, isLoopback, isWildcard } from "../config/listen-urls.ts";
 import { asConfigError, type Settings } from "../config/settings.ts";
@@ -35,7 +36,7 @@ class EmbeddedMember {
     let config: Config;
     let log: ZapLog;
     try {
-      config = await withChosenDirectory(this.#options.settings);
+      config = this.#withLocalSocket(await withChosenDirectory(this.#options.settings));
       log = await this.#openLog(config);
     } catch (error) {
       return this.#fail(failureOf((error as Error).message, error));
@@ -52,6 +53,19 @@ class EmbeddedMember {
       log.error(`cannot start: ${reason}`);
       this.#fail(failureOf(reason, error));
     }
+  }
+
+  /**
+   * Gives the host program a way in if the built-in CA's ports all need a certificate: a Unix socket, in a directory that
+   * only its user can enter. The data directory's path may be too long for one.
+   */
+  #withLocalSocket(config: Config): Config {
+    const { builtInCa, listenClientUrls } = config;
+    if (builtInCa === null || !listenClientUrls.every(isTls)) return config;
+
+    const { socketDirectory } = this.#options;
+    mkdirSync(socketDirectory, { mode: 0o700 });
+    return { ...config, listenClientUrls: [...listenClientUrls, parseUrl(`unix://${socketDirectory}/client`)] };
   }
 
   async #serve(config: Config, log: ZapLog): Promise<void> {
@@ -95,7 +109,9 @@ class EmbeddedMember {
     await server.current.untilVoter();
     if (this.#phase !== "serving") return;
     const { advertiseClientUrls: clientUrls, listenClientUrls, dataDirectory: dataDir } = server.current.config;
-    const plain = listenClientUrls.find((url) => !isTls(url) && isLoopback(url));
+    const plain = listenClientUrls.find(
+      (url) => !isTls(url) && (isLoopback(url) || url.path.startsWith(this.#options.socketDirectory)),
+    );
     this.#report({
       kind: "serving",
       addresses: { clientUrls, peerUrls: server.current.peerUrls, localUrl: plain?.text ?? clientUrls[0]!, dataDir },

@@ -256,6 +256,8 @@ interface RequestHandlers {
   readonly http: HttpHandler;
   /** Handles a request on a metrics port. */
   readonly monitoring: HttpHandler;
+  /** See {@link ClientHandlers.plainLoopback}. Default: none. */
+  readonly loopback?: { readonly rpc: RpcServer; readonly http: HttpHandler } | null;
   /** Handles a request from another member. */
   readonly peers: (request: IncomingMessage, response: ServerResponse) => void;
   /** The connection limiter that the replication streams of observers count against. */
@@ -268,7 +270,7 @@ interface RequestHandlers {
  */
 export function trafficHandlers(
   { tls, listenClientHttpUrls }: Pick<Config, "tls" | "listenClientHttpUrls">,
-  { rpc, http, monitoring, peers, observersLimiter }: RequestHandlers,
+  { rpc, http, monitoring, loopback, peers, observersLimiter }: RequestHandlers,
   clusterId: string,
 ): TrafficHandlers {
   const accepted = (socket: Socket): AcceptedSocket => {
@@ -305,10 +307,17 @@ export function trafficHandlers(
     exchange.respond(status, headers, body);
   };
   const hasOwnHttp = listenClientHttpUrls.length > 0;
+  const client: ClientHandlers = hasOwnHttp
+    ? { grpc: http2("grpc"), http: http1(rejectHttp) }
+    : { grpc: http2("grpc+http"), http: http1(http) };
+  const plainLoopback: ClientHandlers | undefined = loopback
+    ? {
+        grpc: (socket, received) => loopback.rpc.accept(socket, received, { isTls: false, traffic: "grpc+http" }),
+        http: http1(loopback.http),
+      }
+    : undefined;
   return {
-    client: hasOwnHttp
-      ? { grpc: http2("grpc"), http: http1(rejectHttp) }
-      : { grpc: http2("grpc+http"), http: http1(http) },
+    client: { ...client, plainLoopback },
     http: { grpc: http2("http"), http: http1(http) },
     metrics: { http: http1(monitoring) },
     peer: {

@@ -2,7 +2,10 @@
  * Runs an embedded member in a worker thread. The thread has its own event loop and heap, so the host program and the
  * member do not block each other, and a failing member exits without terminating the program.
  */
+import { randomBytes } from "node:crypto";
 import { rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { getHeapStatistics } from "node:v8";
 import type { Worker } from "node:worker_threads";
 import type { Settings } from "../config/settings.ts";
@@ -41,13 +44,13 @@ export class MemberThread {
   #isStopRequested = false;
   #failure: Failure | null = null;
 
-  constructor(options: MemberThreadOptions, listener: MemberThreadListener) {
-    this.#options = options;
+  constructor(options: Omit<MemberThreadOptions, "socketDirectory">, listener: MemberThreadListener) {
+    this.#options = { ...options, socketDirectory: join(tmpdir(), `quorate-${randomBytes(8).toString("hex")}`) };
     // A bundler that sees `new Worker` of an import tries to bundle the script, which loads further files by their paths.
     const Thread = Reflect.get(process.getBuiltinModule("node:worker_threads"), "Worker");
     this.#worker = new Thread(this.#script.path, {
       name: "quorate-member",
-      workerData: options,
+      workerData: this.#options,
       // Do not inherit the host program's Node options, such as module loader hooks.
       execArgv: [],
       // By default a worker has a lower heap limit than the process, however much memory the host has.
@@ -66,6 +69,7 @@ export class MemberThread {
     MemberThread.#running.add(this);
     this.#worker.on("exit", (code) => {
       MemberThread.#running.delete(this);
+      removeQuietly(this.#options.socketDirectory);
       if (this.#script.copy !== null) removeQuietly(this.#script.copy);
       if (MemberThread.#running.size === 0) process.off("exit", MemberThread.#onProcessExit);
       if (this.#failure === null && !this.#isStopRequested) {
@@ -84,6 +88,7 @@ export class MemberThread {
 
   /** Removes temporary data when the host program exits without having stopped the member. */
   #cleanUpAtExit(): void {
+    removeQuietly(this.#options.socketDirectory);
     if (this.#script.copy !== null) removeQuietly(this.#script.copy);
     if (this.#options.isTemporary) removeQuietly(this.#options.settings.get("data-dir")!);
   }
@@ -104,6 +109,8 @@ export interface MemberThreadOptions {
   readonly isTemporary: boolean;
   /** If true, the thread sends its log lines to the host program. */
   readonly forwardsLog: boolean;
+  /** The directory that the thread creates if it needs a Unix socket for the host program, which removes it. */
+  readonly socketDirectory: string;
 }
 
 /** The only message that is sent to the thread: a request to stop the member. */

@@ -26,6 +26,7 @@ import type { ZapLog } from "../log/zap-log.ts";
 import { formerPeerAcceptor } from "../peers/identity-routes.ts";
 import { RecoveryMonitor } from "../recovery/recovery-monitor.ts";
 import { watchDescriptors } from "../system/process-stats.ts";
+import { RECHECK_MS } from "../tls/credentials.ts";
 import { type OpenedServer, openServer } from "./open-server.ts";
 import { answerProbesDuring, releaseResources } from "./process-resources.ts";
 import { publishServing, type ServerHooks } from "./server-hooks.ts";
@@ -176,6 +177,9 @@ export class RunningServer {
     const isMember = member.upstream === null;
     watchDescriptors(this.#intervals, log.for("main"));
     this.#intervals.every(FILE_CHECK_MS, () => void this.#checkFiles());
+    // A revocation has to reach open connections, even if no handshake makes the member read the list.
+    for (const credentials of [this.#opened.tls.client, this.#opened.tls.peer])
+      if (credentials.config.crlFile !== null) this.#intervals.every(RECHECK_MS, () => void credentials.current());
     const move = await this.#fenceOldAddress();
     if (this.#isStopping) return false;
     if (config.initialCorruptCheck && this.#opened.isInitialized) await this.#checkBeforeServing();

@@ -68,9 +68,17 @@ function natFlags(config: Config): string {
   const { host } = config.builtInCa!;
   const everywhere = (url: ServiceUrl): string =>
     url.host === host ? `${url.scheme}://${host.includes(":") ? "[::]" : "0.0.0.0"}:${url.port}` : url.text;
+  // All addresses include the loopback one.
+  const isCovered = (url: ServiceUrl): boolean => url.scheme === "https" && url.host === "127.0.0.1";
   return Object.entries(flags)
     .filter(([, urls]) => urls.some((url) => url.host === host))
-    .map(([flag, urls]) => `--${flag} ${urls.map(everywhere).join()}`)
+    .map(
+      ([flag, urls]) =>
+        `--${flag} ${urls
+          .filter((url) => !isCovered(url))
+          .map(everywhere)
+          .join()}`,
+    )
     .join(" ");
 }
 

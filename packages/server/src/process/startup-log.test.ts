@@ -18,8 +18,8 @@ function messagesWith(flags: Readonly<Record<string, string>>): string[] {
   return messages;
 }
 
-test("with --address the plaintext loopback port is not called insecure", () => {
-  assert.deepEqual(messagesWith({ address: "10.0.0.1" }), [LOOPBACK, SECURE]);
+test("with --address an open loopback port is not called insecure", () => {
+  assert.deepEqual(messagesWith({ address: "10.0.0.1", "open-loopback-port": "true" }), [LOOPBACK, SECURE]);
   assert.deepEqual(messagesWith({ address: "127.0.0.2" }), [LOOPBACK]);
 });
 

@@ -46,7 +46,8 @@ export function logReady({ builtInCa, listenClientHttpUrls, listenClientUrls }: 
 
 function servingMessage(url: ServiceUrl, hasBuiltInCa: boolean): string {
   if (isTls(url)) return "serving client traffic securely";
-  // --address and --join open a plaintext loopback port by design, so there is nothing for the operator to fix.
-  if (hasBuiltInCa && isLoopback(url)) return "serving local clients without TLS on the loopback interface";
+  // With --address or --join, only an operator or an embedding program opens such a port, and on purpose.
+  if (hasBuiltInCa && (isLoopback(url) || url.path !== ""))
+    return "serving local clients without TLS on the loopback interface";
   return "serving client traffic insecurely; this is strongly discouraged!";
 }

@@ -17,6 +17,8 @@ const PROGRESS =
   /^(convert|waiting for|this (new )?member (has|votes|leaves|was)|created a CA|authentication is|repaired|fetching|a finding has ended|received signal)/;
 /** The endpoints that commands use without a flag. */
 const DEFAULT_ENDPOINT = /^http:\/\/(localhost|127\.0\.0\.1):2379$/;
+/** The same for a member with the built-in CA, whose certificate commands find by themselves. */
+const OWN_CA_ENDPOINT = /^https:\/\/(localhost|127\.0\.0\.1):2379$/;
 
 export interface Terminal {
   /** What the user types to run this program. */
@@ -58,7 +60,8 @@ export class TerminalOutput {
     const address = endpoint === undefined ? config.listenClientUrls[0]!.text : addressOf(endpoint);
     const web = preferredOf(config.listenClientHttpUrls) ?? endpoint;
     const needsCertificate = web === undefined || (isTls(web) && config.tls.requireClientCertificate);
-    const page = needsCertificate ? `${program} console --help` : `${addressOf(web)}/`;
+    const isFound = config.builtInCa !== null && OWN_CA_ENDPOINT.test(address);
+    const page = needsCertificate ? `${program} console${isFound ? "" : " --help"}` : `${addressOf(web)}/`;
     const facts = [
       ["Endpoint", address],
       ...(config.servesConsole ? [["Console", page]] : []),
@@ -100,7 +103,7 @@ export class TerminalOutput {
 /** Returns the TCP address that is easiest to use from this machine. */
 function preferredOf(urls: readonly ServiceUrl[]): ServiceUrl | undefined {
   const ports = urls.filter(({ path }) => path === "");
-  return ports.find((url) => !isTls(url)) ?? ports[0];
+  return ports.find((url) => !isTls(url)) ?? ports.find(isLoopback) ?? ports[0];
 }
 
 function addressOf(url: ServiceUrl): string {
@@ -116,7 +119,8 @@ function commandFor(
   endpoint: ServiceUrl | undefined,
   address: string,
 ): string {
-  const flag = DEFAULT_ENDPOINT.test(address) ? "" : ` --endpoints=${shellQuote(address)}`;
+  const isDefault = DEFAULT_ENDPOINT.test(address) || (config.builtInCa !== null && OWN_CA_ENDPOINT.test(address));
+  const flag = isDefault ? "" : ` --endpoints=${shellQuote(address)}`;
   const isAlone = otherMembers.length === 0 && config.builtInCa === null && !config.observes;
   const isOpen = !isAuthEnabled && (endpoint === undefined || (!isTls(endpoint) && isLoopback(endpoint)));
   const ca = endpoint !== undefined && isTls(endpoint) && config.builtInCa === null ? " --cacert=CA_FILE" : "";

@@ -130,7 +130,8 @@ export class TlsAcceptor {
     secure.once("close", () => reject({ error: "EOF", names: null }, "debug"));
     secure.once("secure", () => {
       const resolver = this.#options.resolver ?? process.getBuiltinModule("node:dns/promises");
-      const about = { config, files, wallMs: clock.wallMs(), resolver, gate, gateWait };
+      const verified = (serials: readonly bigint[]): void => this.#credentials.closeOnRevocation(secure, serials);
+      const about = { config, files, wallMs: clock.wallMs(), resolver, gate, gateWait, verified };
       checkAccepted(secure, about, (rejection) => {
         if (rejection !== null) {
           const isJoiningMember = this.#options.expectsJoiningMembers === true && rejection.error === NO_CERTIFICATE;

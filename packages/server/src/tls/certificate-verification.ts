@@ -38,13 +38,14 @@ export interface Resolver {
  * list and the certificate registry.
  */
 export function verifyDialedServer(
-  { config, clock, gate }: Credentials,
+  credentials: Credentials,
   files: LoadedFiles,
   secure: TLSSocket,
   host: string,
   presented: readonly X509Certificate[],
   acceptsRevoked: boolean,
 ): Refusal | null {
+  const { config, clock, gate } = credentials;
   // With --peer-auto-tls, all members use self-signed certificates, so there is no CA to verify against.
   if (config.selfSigned !== null) return null;
   const options: VerifyOptions = { authorities: files.dialCas(), purpose: "server", wallMs: clock.wallMs() };
@@ -56,7 +57,10 @@ export function verifyDialedServer(
   const text =
     (isAllowed(config, leaf) ? revocationOf(files, presented, verdict.chain) : NOT_ALLOWED) ??
     (issuer === null ? null : gate!.checkDialed(secure, leaf, issuer));
-  return text === null ? null : { text, code: "CERT_REJECTED" };
+  if (text !== null) return { text, code: "CERT_REJECTED" };
+
+  credentials.closeOnRevocation(secure, serialsOf(files, presented, verdict.chain));
+  return null;
 }
 
 const NOT_ALLOWED = "client certificate authentication failed";
@@ -86,12 +90,14 @@ interface Accepted {
   readonly resolver: Resolver;
   readonly gate: CertificateGate | null;
   readonly gateWait: GateWait;
+  /** Gets the serial numbers of a verified client's certificates. Default: no callback. */
+  readonly verified?: (serials: readonly bigint[]) => void;
 }
 
 /** Verifies an incoming client or peer after the handshake. `done` receives null, or the reason for the rejection. */
 export function checkAccepted(
   secure: TLSSocket,
-  { config, files, wallMs, resolver, gate, gateWait }: Accepted,
+  { config, files, wallMs, resolver, gate, gateWait, verified }: Accepted,
   done: (rejection: Rejection | null) => void,
 ): void {
   // The handshake did not request a client certificate.
@@ -127,8 +133,13 @@ export function checkAccepted(
   const isAllowedName = isAllowed(config, leaf) || commonNameOf(leaf.raw) === config.callersCommonName;
   const rejection = isAllowedName ? revocation : NOT_ALLOWED;
   if (rejection !== null) return done({ error: rejection, names, isFormer: isAllowed(config, leaf) });
-  if (resumed === null)
-    files.verified.add(leaf.fingerprint256, { untilMs: Math.min(...chain.map((each) => each.notAfterMs)), issuer });
+  const serials = resumed?.serials ?? serialsOf(files, presented, chain);
+  if (resumed === null) {
+    const untilMs = Math.min(...chain.map((each) => each.notAfterMs));
+    files.verified.add(leaf.fingerprint256, { untilMs, issuer, serials });
+  }
+  verified?.(serials);
+
   const remote = secure.remoteAddress;
   if (names === null || !config.checksRemoteAddress || remote === undefined) return finish(null);
   checkRemoteAddress(names, remote, resolver, finish);
@@ -181,6 +192,16 @@ function revocationOf(
     }
   }
   return null;
+}
+
+/** Returns the serial numbers that {@link revocationOf} checks. */
+function serialsOf(
+  { revoked }: LoadedFiles,
+  presented: readonly X509Certificate[],
+  chain: readonly Certificate[],
+): bigint[] {
+  if (revoked === null) return [];
+  return [...presented, ...chain.map((each) => each.x509)].map(({ serialNumber }) => BigInt(`0x${serialNumber}`));
 }
 
 function isAllowed({ allowedCommonNames, allowedHostnames }: TlsConfig, leaf: X509Certificate): boolean {

@@ -16,10 +16,11 @@
  * - a corrupt file does not block the others: a revocation takes effect even while the new certificate is corrupt;
  * - a change invalidates earlier session tickets, so that no session outlives the trust settings it was established
  *   under;
- * - open connections are never affected.
+ * - an open connection is affected only if the revocation list names one of its certificates.
  */
 
 import { statSync } from "node:fs";
+import type { Socket } from "node:net";
 import type { SecureContext, SecureContextOptions } from "node:tls";
 import { CaPool, trustedByMember } from "@quorate/certificates";
 import { contextCas, SECURITY_LEVEL, SystemTrust } from "@quorate/certificates/machine";
@@ -28,11 +29,12 @@ import type { Clock, Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { KeyPairFiles, TlsConfig, TlsPort } from "../config/tls.ts";
 import { BoundedCache } from "../system/bounded-cache.ts";
-import type { CertificateGate } from "./certificate-gate.ts";
+import { type CertificateGate, REJECTED_LATER } from "./certificate-gate.ts";
 import { type KeyPair, readPair, readRevoked, readTrusted, type TrustedCas } from "./pem-files.ts";
 
 /** The minimum interval between checks for changed files. */
-const RECHECK_MS = 1000;
+export const RECHECK_MS = 1000;
+const REVOKED = "the certificate is on the revocation list";
 /**
  * The size of the TLS session ticket keys that OpenSSL expects: a name, an encryption key and an authentication key of
  * 16 bytes each.
@@ -77,6 +79,8 @@ export class Credentials {
   readonly #trusted: WatchedFiles<TrustedCas>;
   readonly #revoked: WatchedFiles<ReadonlySet<bigint>>;
   readonly #system = new SystemTrust();
+  /** The open connections with the serial numbers of their certificates. Empty without a revocation list. */
+  readonly #revocable = new Map<Socket, readonly bigint[]>();
   #loaded: LoadedFiles;
   #checkedMs: number;
   /** The dropped CAs that `#loaded` verifies against, as PEM; see {@link CertificateGate.formerCas}. */
@@ -110,6 +114,29 @@ export class Credentials {
     return this.#loaded;
   }
 
+  /** Closes the connection once a changed revocation list has one of these serial numbers. */
+  closeOnRevocation(socket: Socket, serials: readonly bigint[]): void {
+    if (this.config.crlFile === null || socket.destroyed) return;
+
+    this.#revocable.set(socket, serials);
+    socket.once("close", () => this.#revocable.delete(socket));
+    // The list may have changed during the handshake.
+    if (this.#isRevoked(serials)) socket.destroy();
+  }
+
+  #isRevoked(serials: readonly bigint[]): boolean {
+    return serials.some((serial) => this.#revoked.value?.has(serial));
+  }
+
+  #closeRevoked(): void {
+    const revoked = [...this.#revocable].filter(([, serials]) => this.#isRevoked(serials));
+    for (const [socket] of revoked) {
+      socket.emit(REJECTED_LATER, REVOKED);
+      socket.destroy();
+    }
+    if (revoked.length > 0) this.#log.info("closed connections", { reason: REVOKED, count: revoked.length });
+  }
+
   /** Keeps the loaded files until the process stops using them, for a caller that has deleted the key on purpose. */
   stopWatching(): void {
     this.#checkedMs = Number.POSITIVE_INFINITY;
@@ -140,6 +167,7 @@ export class Credentials {
       this.#loaded = this.#load();
       this.#log.info("loaded changed TLS files", { files: changed });
     });
+    this.#closeRevoked();
   }
 
   #load(): LoadedFiles {
@@ -248,6 +276,8 @@ function sessionOptions(): SecureContextOptions {
 const LEAVES_MAX = 65_536;
 
 interface VerifiedLeaf {
+  /** The serial numbers by which a revocation list can name it or its CAs. */
+  readonly serials: readonly bigint[];
   /** The earliest expiry in the certificate's chain, in milliseconds since 1970. */
   readonly untilMs: number;
   /** The result of {@link CertificateGate.issuerIn} for the chain. */

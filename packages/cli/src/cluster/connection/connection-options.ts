@@ -31,6 +31,7 @@ import { connectToSupervisor } from "../local/control-api.ts";
 import { type OptionTable, type OptionValues, textOf, UsageError } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
 import { type Address, addressText, BadAddress, type Credentials, parseAddress } from "./endpoint-client.ts";
+import { type LoopbackMember, memberAtLoopback, SECURE_LOOPBACK } from "./loopback-port.ts";
 
 export const CONNECTION_OPTIONS: OptionTable = {
   "client-file": {
@@ -103,13 +104,16 @@ export async function resolveConnection(
   const known = given ?? local ?? (await peerEndpointsIfDiverged(givenDirectory(values)));
   const kubeadm = source === null ? await kubeadmMemberFor(values, known) : undefined;
 
+  const isSettled = source !== null || kubeadm !== undefined || local !== null;
+  const endpoints = known ?? (kubeadm ? await endpointsOfKubeadm(kubeadm) : DEFAULT_ENDPOINT);
+  const addresses = addressesOf(isSettled ? endpoints : await withSecureLoopback(endpoints, values), values);
+
   const credentials = {
     user: ignoresUser ? undefined : userOf(values),
     tls: tlsOf(values, kubeadm),
     ...(source === null ? {} : { tls: tlsFromClientFile(source, values, allowExpired) }),
   };
 
-  const addresses = addressesOf(known ?? (kubeadm ? await endpointsOfKubeadm(kubeadm) : DEFAULT_ENDPOINT), values);
   if (addresses.length === 0) throw new UsageError("--endpoints names no endpoint");
 
   if (kubeadm !== undefined) {
@@ -117,6 +121,24 @@ export async function resolveConnection(
     announce(kubeadm, taken);
   }
   return { addresses, areGiven: given !== undefined, credentials, local, kubeadm };
+}
+
+/**
+ * The member whose certificate a command uses, if {@link withSecureLoopback} has found one for it. It is kept for the
+ * lifetime of the process, which runs one command, because that command asks for its credentials in many places.
+ */
+const LOOPBACK_MEMBERS: WeakMap<OptionValues, LoopbackMember> = new WeakMap();
+
+/**
+ * Returns `endpoints` with TLS, if they are the loopback port and that needs a certificate which this user can read. The
+ * credentials for `values` then have that certificate.
+ */
+export async function withSecureLoopback(endpoints: string, values: OptionValues): Promise<string> {
+  const member = hasTlsFiles(values) ? null : await memberAtLoopback(endpoints, givenDirectory(values));
+  if (member === null) return endpoints;
+
+  LOOPBACK_MEMBERS.set(values, member);
+  return SECURE_LOOPBACK;
 }
 
 /**
@@ -130,9 +152,10 @@ export async function defaultConnectionFlags(dataDirectory?: string): Promise<st
   const kubeadm = known === null ? await kubeadmMemberFor(values, null) : undefined;
   if (kubeadm !== undefined) return connectionFlagsFor(kubeadm, adoptBackupSettings(kubeadm));
 
+  const endpoints = known ?? (await withSecureLoopback(`http://${DEFAULT_ENDPOINT}`, values));
   const { caFile, certFile, keyFile } = tlsFilesOf(values, undefined);
   const files = Object.entries({ cacert: caFile, cert: certFile, key: keyFile }).filter(([, path]) => path !== null);
-  return [`--endpoints=${known ?? `http://${DEFAULT_ENDPOINT}`}`, ...files.map(([name, path]) => `--${name}=${path}`)];
+  return [`--endpoints=${endpoints}`, ...files.map(([name, path]) => `--${name}=${path}`)];
 }
 
 /** Like {@link defaultConnectionFlags} for `quorate ctl`, which has no default but kubeadm's member and etcdctl's. */
@@ -313,6 +336,7 @@ export function tlsFilesOf(
   const given = { caFile: file("cacert"), certFile: file("cert"), keyFile: file("key") };
   if (hasTlsFiles(values)) return given;
   if (kubeadm !== undefined) return kubeadm.clientTls;
+  if (LOOPBACK_MEMBERS.has(values)) return LOOPBACK_MEMBERS.get(values)!.files;
 
   const directory = directoryWithCa(givenDirectory(values), process.cwd());
   return (directory === null ? null : ownCertificates(directory)) ?? given;

@@ -77,6 +77,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
     new RegExp(`${CERTIFICATE_REFUSED}.*revoked`),
     'On the machine of a voter, "quorate cluster client NAME" issues a new client file',
   ],
+  [/--open-loopback-port/, "The member runs, and refuses this user"],
   [/user name is empty/, "The cluster requires authentication: give --user NAME:PASSWORD"],
   [/authentication failed|permission denied|invalid auth token/, "This user, or its password, is not known there"],
   [

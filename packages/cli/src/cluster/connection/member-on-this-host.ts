@@ -9,7 +9,13 @@ import { idText } from "@quorate/membership";
 import { directoryWithCa, unreadableDirectory } from "@quorate/server/local-ca";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { type OptionTable, type OptionValues, UsageError } from "../option-parser.ts";
-import { addressOf, CONNECTION_OPTIONS, credentialsOf, givenDirectory } from "./connection-options.ts";
+import {
+  addressOf,
+  CONNECTION_OPTIONS,
+  credentialsOf,
+  givenDirectory,
+  withSecureLoopback,
+} from "./connection-options.ts";
 import { type Address, addressText, Endpoint, parseAddress } from "./endpoint-client.ts";
 
 export const HOST_MEMBER_OPTIONS: OptionTable = {
@@ -68,9 +74,10 @@ export async function listMembersViaHostMember(
   const cached = await cachedMembersIn(directory);
   const [given] = (process.env.ETCDCTL_ENDPOINTS ?? "").split(",");
   const [advertised] = cached?.members.find(({ id }) => id === cached.memberId)?.clientUrls ?? [];
+  const first = await withSecureLoopback(given || "127.0.0.1", values);
   const addresses = given
-    ? [addressOf(given, values)]
-    : ["127.0.0.1", ...(advertised === undefined ? [] : [advertised])].map((text) => parseAddress(text, false));
+    ? [addressOf(first, values)]
+    : [first, ...(advertised === undefined ? [] : [advertised])].map((text) => parseAddress(text, false));
   let failure = new Error();
   for (const address of addresses) {
     try {
