@@ -228,15 +228,18 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     await ok(`snapshot save ${join(folder, `quorate-20261224T190000Z-rev${since + 3}-${clusterId.toString(16)}.db`)}`);
     const tooNew = await run(`undelete c/ --since ${since} --yes --from ${folder}`);
     assert.equal(tooNew.code, 1);
-    assert.match(tooNew.stdout, /is in no backup of this cluster\. A backup from before a restore .* --from names/);
+    assert.match(tooNew.stdout, /Note: .* this cluster has no backup before .* --from names/);
     assert.match(
       tooNew.stderr,
       RegExp(`up to revision ${since + 2}, if any, are not back: this cluster has no backup before`),
     );
 
     copyFileSync(file, join(folder, name));
-    const said = await ok(`undelete c/ --since ${since} --yes --from ${folder}`);
-    assert.match(said, RegExp(`${name} .* 2\n.* 0\nA key from a backup may be older than what was deleted`));
+    const held = await run(`undelete c/ --since ${since} --yes --from ${folder}`);
+    assert.deepEqual([held.code, await pairsOf("c/")], [1, ["c/kept=saved", "c/late=newest"]]);
+
+    const said = await ok(`undelete c/ --since ${since} --yes --from ${folder} --allow-incomplete`);
+    assert.match(said, RegExp(`${name} .* 2\n.* 0\nNote: the changes from revision \\d+ to \\d+ were not all found`));
     assert.deepEqual(await pairsOf("c/"), ["c/kept=saved", "c/late=newest", "c/b=saved", "c/a=saved"]);
     assert.match(await ok("history c/kept"), /127.0.0.1 +put +created +saved\n$/);
 
@@ -282,12 +285,15 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     assert.match(stdout, /To take it back.*\n.* revert u\/half\/ --to \d+/);
   });
 
-  test("a user who may not read an object's namespace is told that it was not checked", async () => {
+  test("an object is held back if the user may not read its namespace", async () => {
     await ok("ctl role grant-permission deploy readwrite /k8s/things/ --prefix --user root:p");
     await ok("del /k8s/things/other/a --user root:p");
-    const { code, stdout, stderr } = await run("undelete /k8s/things/other/ --since 1h --yes --user deploy:p");
-    assert.match(stdout + stderr, /may not read whether the objects' namespaces and definitions are being deleted/);
-    assert.match(stdout, /Put back 1 key\./, `${code} ${stderr}`);
+    const undelete = "undelete /k8s/things/other/ --since 1h --yes --user deploy:p";
+    assert.match(
+      (await run(undelete)).stdout,
+      /Left alone: 1 key of Kubernetes objects that may have been in deletion/,
+    );
+    assert.match(await ok(`${undelete} --allow-incomplete`), /Put back 1 key\./);
   });
 });
 

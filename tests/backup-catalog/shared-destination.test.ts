@@ -118,7 +118,10 @@ testInDirectoryAndBucket("after a wipe and a restore, a name reaches the time be
 
   // The lost cluster's backups cannot show what was deleted between their end and the restore.
   const outcome = await machine.type(`${undelete} --from ${lostBackup}`, { code: 1 });
-  assert.match(outcome, /Put back 1 key\..*Error: keys that were deleted up to revision \d+, if any, are not back/s);
+  assert.match(outcome, /Left alone: 1 key whose last value may be.*deleted up to revision \d+, if any, are not back/s);
+  assert.doesNotMatch(outcome, /cannot be shown to be/);
+
+  await machine.type(`${undelete} --from ${lostBackup} --allow-incomplete`);
   assert.equal((await machine.data()).deleted, "precious");
 });
 

@@ -65,7 +65,7 @@ test("an interrupted revert keeps later writes and invents nothing, and its reru
       const words = ["revert", "app/", `--to=${to}`, "--yes", endpoints];
 
       using command = new RunningCommand(NODE, [MAIN, ...words]);
-      await until("the plan is shown", () => command.output.includes("Plan under"));
+      await until("the writing begins", () => /Writing after|one transaction\./.test(command.output));
       const rivals = Array.from({ length: 5 }, () => `app/${random.below(KEY_COUNT)}`);
       await Promise.all(rivals.map((key) => leader.calls.put(key, "rival")));
 

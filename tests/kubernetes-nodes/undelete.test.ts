@@ -137,7 +137,7 @@ scenario("an application on a kubeadm node", { skip: withoutNodes() }, (step) =>
     const refusal = await node.type(`${undelete} ${GUIDE.inline("--from history.db")} --yes`, 1);
     assert.match(refusal, /To bring back: 1 object.*history\.db ends at revision.*--allow-incomplete/s);
 
-    await node.type(`${undelete} --from history.db ${GUIDE.inline("--allow-incomplete")} --yes`, 1);
+    await node.type(`${undelete} --from history.db ${GUIDE.inline("--allow-incomplete")} --yes`);
     await untilServes("1");
 
     await node.type("kubectl -n shop delete deployment web");

@@ -58,8 +58,11 @@ describe("Kubernetes' objects at a member", () => {
     ] as const) {
       const { code, stdout, stderr } = await run(words, member);
       assert.deepEqual([code, stdout], [1, ""]);
-      assert.match(stderr, /--yes prints the objects anyway/);
+      assert.match(stderr, /--allow-incomplete accepts that/);
       assert.match((await run(`${words} --yes`, member)).stdout, /kind: ConfigMap/);
+
+      const accepted = await run(`${words} --allow-incomplete`, member);
+      assert.deepEqual([accepted.code, /kind: ConfigMap/.test(accepted.stdout)], [0, true]);
     }
   });
 

@@ -263,7 +263,7 @@ describe("undelete under Kubernetes", { skip: without("kube-apiserver", "kube-co
     await plane.call("DELETE", VAULT);
     await untilGone(VAULT);
 
-    const { stdout } = await type(`${UNDELETE_SHOP.replace("shop", "vault")} --allow-incomplete --yes`, 1);
+    const { stdout } = await type(`${UNDELETE_SHOP.replace("shop", "vault")} --allow-incomplete --yes`);
     assert.match(stdout, /Applied (\d+) of \1 changes/);
     assert.match((await type(`${/^ {2}(.* undelete .*)/m.exec(stdout)![1]} --yes`)).stdout, /Put back 1 key/);
     await untilBound(`${VAULT}/persistentvolumeclaims/files`);

@@ -198,6 +198,8 @@ export interface SelfReport {
    * old cluster's Raft log at which that happened. Absent otherwise.
    */
   readonly rescuedFrom?: RescuePoint | undefined;
+  /** After a restore or rescue: the IDs of members of the replaced cluster, by which its snapshots are recognized. */
+  readonly replacedMemberIds?: readonly string[] | undefined;
 }
 
 /** How many of a member's recent reads and writes failed after they had waited for over an election timeout. */

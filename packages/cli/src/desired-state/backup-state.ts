@@ -1,14 +1,17 @@
 /** Reads the keys of a range at one moment from a snapshot file, or from what the backup catalog restores. */
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { KeyValue } from "@quorate/api/messages";
 import { type Moment, TIME_SLACK_MS } from "@quorate/backups/catalog/archive";
 import type { Catalog } from "@quorate/backups/catalog/catalog";
 import { positionText } from "@quorate/backups/catalog/explanations";
+import type { HistoryBackup } from "@quorate/backups/catalog/history";
 import { backupOf } from "@quorate/backups/format/backup-names";
 import { isInRange } from "@quorate/backups/reading/past-revisions";
+import type { SelfReport } from "@quorate/health";
 import { throwIfBroken } from "@quorate/platform";
 import { isSharedByAll } from "@quorate/server/backups";
-import { visitSnapshotRecords } from "@quorate/server/offline-tools";
+import { memberIdsInSnapshot, visitSnapshotRecords } from "@quorate/server/offline-tools";
 import { askCluster, errorOfLines, gatherCatalog, noDestinationText } from "../backup/cluster-catalog.ts";
 import { type PointInTime, writePointInTime } from "../backup/point-in-time.ts";
 import { selectionOf, sourceOf } from "../backup/source-arguments.ts";
@@ -17,6 +20,8 @@ import { badArguments } from "../ctl/command.ts";
 import { printable } from "../ctl/terminal.ts";
 import { FROM_ADVICE, identitiesOf } from "../history/backup-reader.ts";
 import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
+import { doubtsAboutOrigin, isOnRecord } from "../history/provenance.ts";
+import { nullIfUnimplemented, REPORT } from "../own-methods.ts";
 import type { PastState, StateRequest } from "./state-request.ts";
 
 interface Snapshot {
@@ -24,6 +29,8 @@ interface Snapshot {
   /** Default: its last. */
   readonly revision: number | undefined;
   readonly notes: readonly string[];
+  /** The backup that it was built from, with its catalog. Absent for a file that is read by itself. */
+  readonly origin?: { readonly catalog: Catalog; readonly backup: HistoryBackup };
 }
 
 /** Rejects with CommandError or StoreError. */
@@ -88,7 +95,12 @@ async function restoreMoment(
   }
 
   const notes = [`The keys are read from the backups in ${result.backup.place}.`, ...result.lines];
-  return { path: result.path, revision: result.revision, notes };
+  return {
+    path: result.path,
+    revision: result.revision,
+    notes,
+    origin: { catalog: wanted.catalog, backup: result.backup },
+  };
 }
 
 /**
@@ -137,6 +149,7 @@ async function readSnapshot(
     return {
       revision,
       notes: notes.map(printable),
+      doubts: () => doubtsAboutSnapshot({ ...snapshot, revision }, request, identities),
       keys: () => existing(lastVersions),
       close: () => lastVersions.close(),
     };
@@ -144,6 +157,27 @@ async function readSnapshot(
     lastVersions.close();
     throw error;
   }
+}
+
+async function doubtsAboutSnapshot(
+  { path, revision, origin }: Snapshot & { readonly revision: number },
+  { session, reader, output }: StateRequest,
+  identities: readonly string[],
+): Promise<string[]> {
+  if (origin !== undefined && isOnRecord(origin.catalog, origin.backup, revision)) return [];
+
+  const response = await session.call(REPORT, {}).catch(nullIfUnimplemented);
+  const { replacedMemberIds = [] } = JSON.parse(response?.json ?? "{}") as Partial<SelfReport>;
+  const memberIds =
+    replacedMemberIds.length === 0 ? [] : await memberIdsInSnapshot(path, identities).catch(throwFileError);
+
+  const past = {
+    name: origin?.backup.name ?? path,
+    revision,
+    claimsToBeReplaced: memberIds.some((id) => replacedMemberIds.includes(id)),
+    scan: (visit: (record: KeyValue) => void) => visitSnapshotRecords(path, visit, identities).catch(throwFileError),
+  };
+  return doubtsAboutOrigin(reader!, past, output);
 }
 
 function* existing(versions: Iterable<Version>): Generator<Version> {

@@ -22,7 +22,7 @@ export const importCommand: CtlCommand = {
   operands: "<prefix> [file]",
   summary: "Loads a YAML, JSON or .env file under a prefix",
   description: `Makes the keys under a prefix match a file, or else standard input. It shows a diff, asks, and writes only what
-differs. Locks and other keys with a lease are left alone, and so is a key that somebody writes after the diff.
+differs. Locks and other keys with a lease are left alone. If the diff has become outdated, it writes nothing.
 
 It reads flat and nested YAML and JSON, .env, and the output of "consul kv export" and "etcdctl get -w json".`,
   examples: `quorate import app/ app.yaml --prune
@@ -60,7 +60,13 @@ quorate export staging/ | quorate import production/ --yes`,
         throw new CommandError(EXIT.badInput, "the input has no permanent keys, so nothing was imported or pruned");
       }
 
-      const desire = { desired: () => file.keys(), prunes, notes: file.notes, resumeHint: "A rerun finishes it." };
+      const desire = {
+        desired: () => file.keys(),
+        prunes,
+        notes: file.notes,
+        doubts: [],
+        resumeHint: "A rerun finishes it.",
+      };
       const checkPlan = (plan: Plan): void => {
         if (!mayPruneAll) refuseUnrelatedInput(plan, prefix);
       };

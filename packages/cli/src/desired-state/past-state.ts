@@ -81,7 +81,13 @@ async function fromHistory(reader: HistoryReader, revision: number, request: Sta
 
     const timeMs = request.moment?.timeMs ?? (await reader.stamps([revision])).get(revision)?.timeMs ?? 0;
     const when = timeMs === 0 ? "" : ` (${zonedTimeText(timeMs)})`;
-    return { revision, notes: [`That is revision ${revision}${when}.`], keys: () => rows, close: () => rows.close() };
+    return {
+      revision,
+      notes: [`That is revision ${revision}${when}.`],
+      doubts: async () => [],
+      keys: () => rows,
+      close: () => rows.close(),
+    };
   } catch (error) {
     rows.close();
     throw error;

@@ -101,7 +101,7 @@ async function planOf(desired: Model, store: Model, prunes: boolean): Promise<Pl
     yield store.sorted.slice(0, 2);
     yield store.sorted.slice(2);
   }
-  const plan = new Plan(prunes);
+  const plan = new Plan(prunes, 0);
   await joinStates(desired.sorted, pages(), (wanted, current) => plan.add(wanted, current));
   return plan;
 }

@@ -16,17 +16,20 @@ import { type HistoryReader, isTxnTooLarge, retryIfCompacted } from "../history/
 import { counted, displayText, type Output } from "../history/output-format.ts";
 import { mayShowValues, VALUES_FLAG } from "../history/stored-values.ts";
 import { joinStates } from "./comparison.ts";
+import { ALLOW_INCOMPLETE_FLAG, failIfInDoubt, refuseIfInDoubt } from "./doubts.ts";
 import { refuseKubernetesObject, refuseKubernetesPrefix } from "./kubernetes-guard.ts";
 import { Plan } from "./plan.ts";
 import { showDiff } from "./plan-diff.ts";
+import { PlanGuard } from "./plan-guard.ts";
 import { ALL_KEYS_FLAG, isOpenEnded, placeText } from "./prefix-operand.ts";
 import { Tallies } from "./tallies.ts";
-import { guardOf, type WriteOutcome, writeAtomically } from "./transaction.ts";
+import { type AtomicOutcome, guardOf, type WriteOutcome, writeAtomically } from "./transaction.ts";
 import { undoCommand, undoLines } from "./undo-command.ts";
 import { runWrites, type WriteRun } from "./write-run.ts";
 
 export const PLAN_FLAGS: readonly Flag[] = [
   ...CONFIRMATION_FLAGS,
+  ALLOW_INCOMPLETE_FLAG,
   flag("exit-code", "bool", `with --dry-run: exit with ${EXIT.drift} if any key differs`, "false"),
   flag("list", "bool", "show the whole diff, however long", "false"),
   VALUES_FLAG,
@@ -54,12 +57,16 @@ export interface Reconciliation {
   checkPlan?(plan: Plan): void;
   /** Printable sentences that say where the desired state comes from. */
   readonly notes: readonly string[];
+  /** Why the desired state may be the wrong one (doubts.ts). */
+  readonly doubts: readonly string[];
   /** A sentence that says how to finish after an interruption. */
   readonly resumeHint: string;
 }
 
 /** The default of --max-request-bytes, less the header of a Raft entry. Members do not tell their limit. */
 const ATOMIC_BYTES_MAX = 1.5 * 1024 * 1024 - 1024;
+
+const REFUSED = "nothing was changed, because keys were written since the plan";
 
 const FAILURES: Readonly<Partial<Record<WriteOutcome, string>>> = {
   conflict: "Written since the plan",
@@ -68,10 +75,10 @@ const FAILURES: Readonly<Partial<Record<WriteOutcome, string>>> = {
 
 /** Rejects with CommandError or StoreError unless the prefix ends up as desired, or this is a dry run. */
 export async function reconcile(task: Reconciliation): Promise<void> {
-  const { session, reader, prefix, output } = task;
+  const { session, reader, prefix } = task;
   await refuseKubernetesPrefix(reader, prefix);
 
-  const plan = await retryIfCompacted(output, () => planOf(task));
+  const plan = await planAt(task);
   try {
     task.checkPlan?.(plan);
 
@@ -82,18 +89,23 @@ export async function reconcile(task: Reconciliation): Promise<void> {
     if (session.values.isTrue("exit-code") && hasDrift) throw new CommandError(EXIT.drift, "");
     if (session.values.isTrue("dry-run")) return;
 
+    refuseIfInDoubt(session.values, task.doubts);
     if (plan.changeCount > 0) await apply(task, plan, isAtomic);
-    if (plan.counts.blocked > 0) {
-      throw new CommandError(EXIT.error, `not written because of a lease: ${counted(plan.counts.blocked)}`);
-    }
+
+    const { blocked } = plan.counts;
+    failIfInDoubt(session.values, blocked === 0 ? [] : [`not written because of a lease: ${counted(blocked)}`]);
   } finally {
     plan.close();
   }
 }
 
-async function planOf({ reader, desired, prunes, output }: Reconciliation): Promise<Plan> {
-  const { revision } = await reader.header();
-  const plan = new Plan(prunes);
+/** Rejects with CompactedError only if a `revision` is given. */
+async function planAt(task: Reconciliation, revision?: number): Promise<Plan> {
+  const { reader, desired, prunes, output } = task;
+  if (revision === undefined)
+    return retryIfCompacted(output, async () => planAt(task, (await reader.header()).revision));
+
+  const plan = new Plan(prunes, revision);
   const count = output.counter("comparing");
   try {
     await joinStates(desired(), reader.keysAt(revision), (wanted, current) => {
@@ -132,7 +144,7 @@ function showPlan(task: Reconciliation, plan: Plan, isAtomic: boolean): void {
   showDiff(plan, { isComplete: values.isTrue("list"), hasValues }, output);
   if (output.isJson) output.json([{ plan: counts, atomic: isAtomic }]);
 
-  const lines = [...notes];
+  const lines = [...notes, ...task.doubts.map((doubt) => `Doubtful: ${doubt}.`)];
   if (counts.extra > 0) lines.push(`Not in the input, and kept without --prune: ${counted(counts.extra)}.`);
   if (prunes && isOpenEnded(prefix)) lines.push(`The prefix also matches longer names than ${displayText(prefix)}.`);
 
@@ -162,6 +174,13 @@ async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promi
   // Unlike the plan's revision, this one keeps what others have written during the question.
   const { revision } = await reader.header();
   const undo = undoCommand(task.prefix, revision, task.typed, session.io.environment);
+
+  const guard = new PlanGuard(plan, { range: reader.range, planAt: (each) => planAt(task, each) });
+  await guard.checkBeforeWriting(revision);
+  if (guard.isOutdated) {
+    showResult(guard.differences, null, output);
+    throw outdatedError(REFUSED);
+  }
   if (!isAtomic) say(output, [`Writing after revision ${revision}.`]);
 
   const done = new Tallies<WriteOutcome>();
@@ -172,12 +191,18 @@ async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promi
     settled: (change, outcome) => done.add(outcome, change),
     state: () => `applied ${done.count("applied").toLocaleString("en-US")} of ${counted(plan.changeCount, "change")}`,
   };
-  const outcome = await runWrites(run, async (target) => {
-    // A single key cannot be split, and `writeInParts` names it if it is too large.
-    if (isAtomic && plan.changeCount > 1) return writeAtomically([...plan.list("create", "update", "delete")], target);
+  const leftCount = (): number => plan.changeCount - done.count("applied") - done.count("already");
+  const outcome = await runWrites(run, async (unguarded) => {
+    const target = guard.around(unguarded);
 
-    await plan.writeInParts(target);
-    return "done";
+    // A single key cannot be split, and `writeInParts` names it if it is too large.
+    let written: AtomicOutcome = "done";
+    if (isAtomic && plan.changeCount > 1)
+      written = await writeAtomically([...plan.list("create", "update", "delete")], target);
+    else await plan.writeInParts(target, () => guard.checkBeforeDeleting());
+
+    if (leftCount() === 0) await guard.checkResult();
+    return written;
   }).catch((error: unknown) => {
     const wasDeniedAll = errorKindOf(error) === "PermissionDenied" && !done.has("applied");
     showResult(done, wasDeniedAll ? null : undo, output);
@@ -190,18 +215,23 @@ async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promi
   }
 
   const mayHaveWritten = outcome === "unknown" || done.count("applied") > 0;
+  if (guard.isOutdated) done.set("conflict", guard.differences.get("conflict")!);
   showResult(done, mayHaveWritten ? undo : null, output);
 
-  const leftCount = plan.changeCount - done.count("applied") - done.count("already");
-  if (leftCount === 0) return;
+  if (outcome === "unknown") {
+    throw outdatedError("the transaction may have been applied: its response was lost, and keys were written since");
+  }
+  if (done.has("conflict") && !mayHaveWritten) throw outdatedError(REFUSED);
+  if (leftCount() > 0) {
+    const message = `not applied: ${counted(leftCount(), "change")}`;
+    throw done.has("conflict") ? outdatedError(message) : new CommandError(EXIT.error, message);
+  }
+  if (guard.isOutdated) throw outdatedError("the plan was applied, but somebody else has written at the same time");
+}
 
+function outdatedError(message: string): CommandError {
   const cause = new Error("a rerun shows a new plan, which may overwrite what was written since");
-  const messages = {
-    done: `not applied: ${counted(leftCount, "change")}`,
-    refused: "nothing was changed, because keys were written since the plan",
-    unknown: "the transaction may have been applied: its response was lost, and keys were written since",
-  };
-  throw new CommandError(EXIT.error, messages[outcome], done.has("conflict") ? { cause } : {});
+  return new CommandError(EXIT.error, message, { cause });
 }
 
 function showResult(done: Tallies<WriteOutcome>, undo: string | null, output: Output): void {

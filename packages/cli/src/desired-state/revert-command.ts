@@ -18,9 +18,10 @@ export const revert: CtlCommand = {
   summary: "Takes a prefix back to a past moment",
   description: `Takes the keys under a prefix back to a past moment: changed and deleted keys get their old values, and
 keys that were created since are deleted. It shows a diff, and asks. Locks and other keys with a lease are
-left alone, and so is a key that somebody writes after the diff.
+left alone. If the diff has become outdated, it writes nothing.
 
 Where the history is compacted it reads the members' backups. With --from it reads only what that names.
+What cannot be shown to be this cluster's past needs --allow-incomplete.
 
 Kubernetes' objects must be changed through their API server. --kubectl does that for one object or
 namespace, with your kubectl and kubeconfig (docs/guides/undelete-kubernetes.md).`,
@@ -42,7 +43,7 @@ quorate revert /registry/ --namespace shop --to 14:05 --kubectl`,
     if (moment === null && !namesBackups(typed)) throw badArguments("say to which moment, as in --to 14:05 or --to 1h");
     checkPlanFlags(typed);
 
-    refuseWithoutKubectl(typed, "namespace", "kube-context", "allow-incomplete", ENCRYPTION_FLAG.name);
+    refuseWithoutKubectl(typed, "namespace", "kube-context", ENCRYPTION_FLAG.name);
     if (typed.isTrue("kubectl"))
       return (await import("../kubernetes/revert-objects.ts")).revertObjects(session, operands[0] ?? "", moment);
 
@@ -55,7 +56,7 @@ quorate revert /registry/ --namespace shop --to 14:05 --kubectl`,
       try {
         // A relative time would mean another moment later.
         const resumeHint = `The same command with --to ${past.revision} finishes it.`;
-        const desire = { desired: past.keys, prunes: true, notes: past.notes, resumeHint };
+        const desire = { desired: past.keys, prunes: true, notes: past.notes, doubts: await past.doubts(), resumeHint };
         await reconcile({ session, typed, reader, output, prefix, ...desire });
       } finally {
         past.close();

@@ -25,6 +25,8 @@ export interface PastState {
   readonly revision: number;
   /** Printable sentences that say which moment it is, and where it was read. */
   readonly notes: readonly string[];
+  /** Resolves with the reasons why this may not be the past of the reader's cluster (doubts.ts). Needs a reader. */
+  doubts(): Promise<string[]>;
   /** Returns the keys in ascending order. May be called again, until `close`. */
   keys(): Iterable<Version>;
   close(): void;

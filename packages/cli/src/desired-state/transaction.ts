@@ -61,7 +61,7 @@ export function outcomeOf(change: Change, present: KeyValue | undefined, isInDou
 
 /**
  * - "done": all keys are as desired.
- * - "refused": nothing was changed, because of the keys that were settled as conflicts.
+ * - "refused": nothing was changed, because of the keys that were settled as conflicts, or of a stop.
  * - "too-large": nothing was changed, because of the members' limits.
  * - "unknown": the response was lost, and later writes or a stop hide whether the transaction was applied.
  */
@@ -75,6 +75,7 @@ export async function writeAtomically(changes: readonly Change[], target: Target
       const { present } = await attempt(changes, target);
       const outcomes = changes.map((change, i) => (present ? outcomeOf(change, present[i], isInDoubt) : "applied"));
       if (outcomes.some((outcome) => outcome !== null)) return settleAll(changes, outcomes, isInDoubt, target);
+      if (!isInDoubt && target.isStopped()) return "refused";
     } catch (error) {
       if (isTxnTooLarge(error) && !isInDoubt) return "too-large";
       if (!isTransient(error) || count >= ATTEMPTS_MAX) throw error;
@@ -114,7 +115,7 @@ export function isTransient(error: unknown): boolean {
   return error instanceof StoreError && (error.retryable || error instanceof UnknownOutcomeError);
 }
 
-export function guardOf({ key, modRevision }: Change): Init<Compare> {
+export function guardOf({ key, modRevision }: Pick<Change, "key" | "modRevision">): Init<Compare> {
   return { key, target: CompareTarget.MOD, result: CompareResult.EQUAL, modRevision };
 }
 

@@ -10,10 +10,11 @@
  * Memory grows with the number of keys that exist at one time, and not with their values or versions.
  */
 import type { KeyValue, Stamp } from "@quorate/api/messages";
-import { mayBeUnseen, narrowed } from "@quorate/backups/catalog/reading-plan";
+import type { HistoryBackup } from "@quorate/backups/catalog/history";
+import { mayBeUnseen, narrowed, type ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { CompactedError } from "@quorate/client";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import type { KeyRange } from "../ctl/input-parsing.ts";
+import { type KeyRange, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import {
   type BackupsRequest,
@@ -29,6 +30,7 @@ import { noticeCaveats, noticeUnusedSource, type Selection, selectBackups, selec
 import { changesOf } from "./change-stream.ts";
 import type { HistoryBounds, HistoryReader } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
+import { doubtsAboutOrigin, isOnRecord, type StoredPast } from "./provenance.ts";
 import { type Boundaries, type Period, periodOf, positionInPeriod } from "./time-range.ts";
 
 export interface PastRequest {
@@ -51,6 +53,8 @@ export type VisitPast = (record: KeyValue, stamp: Stamp | undefined, isInPeriod:
 
 export interface Past {
   readonly period: Period;
+  /** The period, narrowed by the times of the backups. It places a change that has no time of its own. */
+  readonly narrowedPeriod: Period;
   /** The revision of the keys "as they were". Changes are known only after it. */
   readonly baseRevision: number;
   /** The last revision that was read. */
@@ -59,7 +63,7 @@ export interface Past {
   readonly source: Selection | null;
   /** The full backups that were read, oldest first, and the increments as one. */
   readonly files: readonly StoredFile[];
-  /** The gaps that may reach into the period, and later ones that unseen backups may fill, oldest first. */
+  /** The gaps that may reach into the period, and unless `endsWithPeriod` the later ones, oldest first. */
   readonly gaps: readonly Gap[];
   /** One sentence for each way in which the changes of the period are incomplete or inexact. The caller prints them. */
   readonly uncovered: readonly string[];
@@ -69,6 +73,8 @@ export interface Past {
   readonly hasChain: boolean;
   /** True if what is missing may be in backups that could not be seen. A notice has named those. */
   readonly lacksUnseen: boolean;
+  /** Resolves with the reasons why the backups may not be the past of the reader's cluster (desired-state/doubts.ts). */
+  doubtsAboutOrigin(): Promise<string[]>;
 }
 
 /** The maximum number of passes. Each compaction that overtakes the reading costs up to two. */
@@ -137,6 +143,8 @@ class PastReader {
   readonly #live = new Map<string, number>();
   readonly #files: StoredFile[] = [];
   readonly #gaps: Gap[] = [];
+  /** What each pass has read of the backups, and up to which revision. */
+  readonly #readings: { source: ReadingPlan; request: BackupsRequest; revision: number }[] = [];
   /** The period, narrowed by the times of the backups. It places what has no time of its own. */
   #possible: Period;
   #source: Past["source"] = null;
@@ -190,7 +198,7 @@ class PastReader {
     if (source.mayLackFiles || mayLackLater) this.#mayHaveUnseen = true;
     if (source.end.revision <= this.#revision) return;
 
-    this.#possible = narrowed(this.#possible, source);
+    this.#possible = withSureRevisions(narrowed(this.#possible, source), source.backups);
     const { range, endsWithPeriod } = this.#request;
     // The member's history takes precedence over a backup, which may lack times and authors, or be another cluster's.
     const storedRevision = source.isContinuous && !source.isNamed ? bounds.revision : bounds.compactRevision;
@@ -207,6 +215,7 @@ class PastReader {
     const request = { ...access, range, lastRevision, gap };
     const result = await readBackups(source, request, this.#take.bind(this), this.#output);
     const { files, revision, hasChain } = result;
+    this.#readings.push({ source, request, revision });
     this.#files.push(...files.filter((file) => !this.#files.some(({ name }) => name === file.name)));
     this.#endKeys();
     this.#revision = Math.max(this.#revision, revision);
@@ -318,8 +327,8 @@ class PastReader {
     const hasChain = this.#hasChain;
     const mayHaveUnseen = this.#mayHaveUnseen || (source?.kind === "plan" && mayBeUnseen(source, hasChain));
 
-    // A key that was deleted in the period may have a later value in the backups that could not be seen.
-    const needsLater = mayHaveUnseen && !this.#request.endsWithPeriod;
+    // A key that was deleted in the period may have been written and deleted again in a later gap.
+    const needsLater = !this.#request.endsWithPeriod;
     const isLater = ({ after }: Gap): boolean => after >= this.#possible.lastRevision;
     const gaps = this.#gaps.filter((gap) => this.#mayBeInPeriod(gap) || (needsLater && isLater(gap)));
 
@@ -335,8 +344,48 @@ class PastReader {
     const isIncomplete = gaps.length > 0 || endsEarly;
     const lacksUnseen = isIncomplete && mayHaveUnseen;
     const read = { baseRevision: this.#baseRevision, revision, files: this.#files, hasChain };
-    return { ...read, period, source, gaps, uncovered, unknownEnd, lacksUnseen };
+    const narrowedPeriod = this.#possible;
+    const doubtsAboutOrigin = (): Promise<string[]> => this.#doubtsAboutOrigin();
+    return { ...read, period, narrowedPeriod, source, gaps, uncovered, unknownEnd, lacksUnseen, doubtsAboutOrigin };
   }
+
+  async #doubtsAboutOrigin(): Promise<string[]> {
+    const { reader } = this.#request;
+    if (reader === null) return [];
+
+    const doubts: string[] = [];
+    for (const { source, request, revision } of this.#readings) {
+      const used = source.backups.filter((backup) => backup.revision <= revision);
+      const first = source.backups[0]!;
+      const isRecorded = (backup: HistoryBackup): boolean =>
+        isOnRecord(source.catalog, backup, Math.min(revision, backup.end.revision));
+      if ([first, ...used].every(isRecorded)) continue;
+
+      const ofAllKeys = { ...request, range: rangeOfPrefix(new Uint8Array(0)), gap: () => {} };
+      const stored: StoredPast = {
+        name: first.name,
+        revision,
+        claimsToBeReplaced: source.catalog.cluster?.replaces.includes(first.clusterId) === true,
+        scan: (visit) => readBackups(source, ofAllKeys, visit, this.#output),
+      };
+      doubts.push(...(await doubtsAboutOrigin(reader, stored, this.#output)));
+    }
+    return doubts;
+  }
+}
+
+/** True if changes may be missing. What a single revision has changed shows in the keys before and after it. */
+export function hidesChanges({ after, until }: Gap): boolean {
+  return after === 0 || until > after + 1;
+}
+
+/** What follows a backup from after --since is surely not before the period. */
+function withSureRevisions(period: Period, backups: readonly HistoryBackup[]): Period {
+  const later = backups.filter(({ timeMs }) => timeMs >= (period.since.timeMs ?? Infinity));
+  return {
+    ...period,
+    firstSureRevision: Math.min(period.firstSureRevision, ...later.map(({ revision }) => revision + 1)),
+  };
 }
 
 function deletionOf(key: Uint8Array, modRevision: number): KeyValue {

@@ -2,12 +2,14 @@
  * `quorate undelete PREFIX --since …`: builds a plan (undelete-plan.ts), prints it (undelete-report.ts), asks for
  * confirmation, and applies it (desired-state/writer.ts). With `-w yaml` it is kubernetes/undelete-objects.ts.
  */
+import { CompactedError } from "@quorate/client";
 import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../ctl/command.ts";
 import { rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
+import { ALLOW_INCOMPLETE_FLAG, acceptsDoubts, failIfInDoubt } from "../desired-state/doubts.ts";
 import { isKubernetesObject } from "../desired-state/kubernetes-guard.ts";
 import { ALL_KEYS_FLAG, placeText, prefixOf } from "../desired-state/prefix-operand.ts";
 import { Tallies } from "../desired-state/tallies.ts";
@@ -20,8 +22,17 @@ import { noticeUnusedSource, SOURCE_FLAGS } from "./backup-selection.ts";
 import { type HistoryReader, retryIfCompacted, withHistoryReader } from "./history-reader.ts";
 import { counted, displayText, type Output } from "./output-format.ts";
 import { boundariesOf, PERIOD_FLAGS } from "./time-range.ts";
-import { type KeyOutcome, keysToRestore, LEASED, type Plan, planOf, type UndeleteOptions } from "./undelete-plan.ts";
 import {
+  type KeyOutcome,
+  keysToRestore,
+  LEASED,
+  type Plan,
+  planOf,
+  type UndeleteOptions,
+  withoutLaterDeletions,
+} from "./undelete-plan.ts";
+import {
+  doubtsOf,
   listKeys,
   noticeOmissions,
   objectAdvice,
@@ -44,11 +55,11 @@ they were created. It never overwrites a key, so it may be stopped and run again
 and created keys too, use "quorate revert".
 
 Where the history is compacted it reads the members' backups and increments, or those that --from names.
-Encrypted backups need --identity.
+Encrypted backups need --identity. A key whose last value or time of deletion they cannot show is held back,
+and the command fails. --allow-incomplete puts it back too.
 
 What was deleted through Kubernetes must come back through its API server. --kubectl does that, with
-your kubectl and kubeconfig (docs/guides/undelete-kubernetes.md). -w yaml only prints the objects, and
-needs --yes for that if some are missing, or if no member answers.`,
+your kubectl and kubeconfig (docs/guides/undelete-kubernetes.md). -w yaml only prints the objects.`,
   examples: `quorate undelete app/ --since 1d --dry-run    # who deleted them?
 quorate undelete app/ --since 02:00
 quorate undelete app/ --revision 5120         # only this deletion
@@ -58,6 +69,7 @@ quorate undelete /registry/ --namespace shop --since 2h --kubectl`,
   flags: [
     ...PERIOD_FLAGS,
     ...CONFIRMATION_FLAGS,
+    ALLOW_INCOMPLETE_FLAG,
     flag("by", "string", "only what this user, or the client at this address, has deleted"),
     {
       ...flag(
@@ -78,7 +90,7 @@ quorate undelete /registry/ --namespace shop --since 2h --kubectl`,
     const typed = session.values;
     const options = { ...optionsOf(session.values), range: rangeOfPrefix(prefix) };
     const format = typed.isSet("write-out") ? typed.text("write-out") : session.io.environment.ETCDCTL_WRITE_OUT;
-    refuseWithoutKubectl(typed, "kube-context", "allow-incomplete");
+    refuseWithoutKubectl(typed, "kube-context");
     if (format === "yaml" || typed.isTrue("kubectl"))
       return (await import("../kubernetes/undelete-objects.ts")).undeleteObjects(session, operands[0] ?? "");
     if (typed.isSet("namespace")) throw badArguments("--namespace needs -w yaml or --kubectl");
@@ -88,7 +100,7 @@ quorate undelete /registry/ --namespace shop --since 2h --kubectl`,
         // All keys of an API server begin with a slash.
         if (prefix.length === 0 || operands[0]!.startsWith("/")) {
           const { refuseBeingDeleted } = await import("../kubernetes/being-deleted.ts");
-          plan = await refuseBeingDeleted(session, reader, plan, output);
+          plan = await refuseBeingDeleted(session, reader, plan);
         }
         if (plan.backups === null) await noticeUnusedSource(session, output);
         const subject = `${placeText(prefix)}${options.by === null ? "" : ` by ${displayText(options.by)}`}`;
@@ -113,7 +125,7 @@ function optionsOf(values: FlagValues): Omit<UndeleteOptions, "range"> {
   for (const name of ["by", "from"])
     if (values.isSet(name) && values.text(name) === "") throw badArguments(`--${name} is empty`);
   const by = values.isSet("by") ? values.text("by") : null;
-  return { boundaries: boundariesOf(values, Date.now()), by, leased };
+  return { boundaries: boundariesOf(values, Date.now()), by, leased, acceptsDoubts: acceptsDoubts(values) };
 }
 
 interface Task {
@@ -128,13 +140,18 @@ interface Task {
 /**
  * Asks for confirmation and restores the keys. Rejects with CommandError if the command did less than was requested.
  */
-async function finish(task: Task, plan: Plan): Promise<void> {
+async function finish(task: Task, shown: Plan): Promise<void> {
   const { session, reader, output } = task;
+  let plan = shown;
   let result: Result | null = null;
   try {
     const count = plan.tallies.count("put-back");
     if (output.isJson && count > 0) session.notice(`To put back: ${counted(count)}`);
     if (count > 0 && (await confirmInSession(session))) {
+      plan = await withoutLaterDeletions(reader, shown).catch(throwIfOvertaken);
+      const goneCount = count - plan.tallies.count("put-back");
+      if (goneCount > 0) output.notice(`Left alone: ${counted(goneCount)} written and deleted again since the plan`);
+
       result = { done: new Tallies(), undo: null };
       await applyPlan(task, plan, result);
     }
@@ -142,19 +159,25 @@ async function finish(task: Task, plan: Plan): Promise<void> {
     if (result?.undo && !output.isJson) output.lines(undoLines(result.undo));
     throw error;
   } finally {
+    if (plan !== shown) plan.keys.close();
     if (output.isJson) output.json([reportJson(plan, result)]);
   }
   if (result !== null && !output.isJson) await showResult(reader, result, output);
 
   const tooLarge = result?.done.count("too-large") ?? 0;
   if (tooLarge > 0) throw new CommandError(EXIT.error, `too large to put back: ${counted(tooLarge)}`);
-  const refused = plan.tallies.count("being-deleted");
-  if (refused > 0 && !session.values.isTrue("dry-run"))
-    throw new CommandError(EXIT.error, `not put back, because Kubernetes would delete them again: ${counted(refused)}`);
-  const uncovered = plan.backups?.uncovered ?? null;
-  if (uncovered === null || session.values.isTrue("dry-run") || session.values.text("from") === "none") return;
-  const text = `keys that were deleted up to revision ${uncovered.revision}, if any, are not back: ${uncovered.why}`;
-  throw new CommandError(EXIT.error, text);
+
+  const { values } = session;
+  if (!values.isTrue("dry-run")) failIfInDoubt(values, doubtsOf(plan, values.text("from") !== "none"));
+}
+
+function throwIfOvertaken(error: unknown): never {
+  if (!(error instanceof CompactedError)) throw error;
+
+  const cause = new Error("a rerun shows a new plan");
+  throw new CommandError(EXIT.error, "nothing was changed, because the changes since the plan are compacted", {
+    cause,
+  });
 }
 
 const OUTCOMES: Readonly<Record<WriteOutcome, KeyOutcome>> = {

@@ -7,24 +7,28 @@
  * Only a key's last deletion is undone, and only if the user has selected that deletion. If the user has selected only
  * an earlier deletion, a client has since re-created the key and deleted it again. The key then stays deleted.
  *
+ * A key is held back (desired-state/doubts.ts) unless its deletion is surely in the period, and every change from its last
+ * version until now is known.
+ *
  * A finished plan contains all values, so a later compaction cannot affect it.
  */
 import type { Stamp } from "@quorate/api/messages";
 import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { methods } from "@quorate/client/cluster";
 import { isWaiterKey } from "@quorate/client/wait-queue";
+import { latin1Text } from "@quorate/platform/bytes";
 import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { Tallies } from "../desired-state/tallies.ts";
 import type { Change } from "../desired-state/transaction.ts";
-import type { StoredFile } from "./backup-reader.ts";
+import { gapText, type StoredFile } from "./backup-reader.ts";
 import { selectBackups, selectPeriod, UNSEEN_TEXT } from "./backup-selection.ts";
 import { changesOf } from "./change-stream.ts";
 import { Deletions } from "./deletion-summary.ts";
 import { byKeyAndRevision, ExternalSorter, foldedByKey, type Row } from "./external-sort.ts";
 import type { HistoryBounds, HistoryReader, KeyAt } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
-import { type VisitPast, visitPast } from "./past-revisions.ts";
+import { hidesChanges, type VisitPast, visitPast } from "./past-revisions.ts";
 import { type Boundaries, type Period, periodOf, positionInPeriod } from "./time-range.ts";
 
 /** The values of --leased. That flag decides whether deleted keys that had a lease are restored. */
@@ -36,6 +40,8 @@ export interface UndeleteOptions {
   /** Only deletions by this user or client address are undone; null means all deletions. */
   readonly by: string | null;
   readonly leased: (typeof LEASED)[number];
+  /** If true, no key is held back. */
+  readonly acceptsDoubts: boolean;
 }
 
 /**
@@ -51,6 +57,8 @@ export type KeyOutcome =
   | "lock"
   | "being-deleted"
   | "maybe-stale"
+  | "undated"
+  | "unchecked"
   | "too-large";
 
 export interface BackupsRead {
@@ -59,28 +67,24 @@ export interface BackupsRead {
    * index into this list as its `source`. `keyCount` is the number of keys to put back from it.
    */
   readonly read: readonly (StoredFile & { keyCount: number })[];
-  /**
-   * Set if the backups do not cover the period: deletions up to `revision` may not be found, for the reason `why`. With
-   * --by, `lacksAuthors` means that the backups reach back, but do not record who made each of those deletions.
-   */
-  readonly uncovered: { readonly revision: number; readonly why: string; readonly lacksAuthors?: true } | null;
-  /** What the backups and increments lack of the period, as sentences. Null where gaps are normal: between full backups. */
-  readonly omissions: readonly string[] | null;
-  /**
-   * Backups that could not be seen may have changes up to this revision; 0 if there are none. A key that was deleted by then
-   * is not put back, because a stale value would keep a later `undelete` from writing the right one.
-   */
-  readonly unseenRevision: number;
+  /** Set if the backups do not cover the period: deletions up to `revision` may not be found, for the reason `why`. */
+  readonly uncovered: { readonly revision: number; readonly why: string } | null;
+  /** What the backups and increments lack of the period, as sentences. */
+  readonly omissions: readonly string[];
+  /** Why they may not be this cluster's past. */
+  readonly originDoubts: readonly string[];
 }
 
 export interface Plan {
   readonly period: Period;
   /** The member's history. Without a member, all that was read counts as compacted. */
   readonly bounds: HistoryBounds;
+  /** The last revision whose deletions were read. */
+  readonly historyRevision: number;
   /** The backups that were read; null if the history covers the whole period. */
   readonly backups: BackupsRead | null;
   readonly chosen: Deletions;
-  /** Deletions that have no recorded time, and so might be either inside or outside the period. They are not undone. */
+  /** Deletions that have no recorded time, and so might be either inside or outside the period. */
   readonly unsure: Deletions;
   /**
    * All deleted keys, in order of creation. The caller must close the sorter. If a key is to be restored, its row has
@@ -98,13 +102,24 @@ export interface Plan {
 }
 
 /**
- * The kind of a row: a deletion that is selected for undoing, a deletion that is not, a version with its value, or a
- * version that a backup which could not be seen may have replaced.
+ * The kind of a row: a deletion that is selected for undoing, one that may be but has no time, one that is not, or a
+ * version with its value.
  */
-type Found = "chosen" | "passed" | "version" | "maybe-stale";
+type Found = "chosen" | "undated" | "passed" | "version";
 
-/** The part of a plan that says what was deleted. */
-type Findings = Pick<Plan, "period" | "bounds" | "backups">;
+/** A key's version before its last deletion, or else that deletion. */
+interface Candidate extends Row<Found> {
+  /** Why it must not be put back unasked. */
+  readonly doubt?: "maybe-stale" | "undated" | undefined;
+}
+
+/** The part of a plan that says what was deleted, and how sure that is. */
+interface Findings extends Pick<Plan, "period" | "bounds" | "backups" | "historyRevision"> {
+  /** It places the deletions that have no time. */
+  readonly narrowedPeriod: Period;
+  /** Every change after this revision is known. */
+  readonly exactAfterRevision: number;
+}
 
 interface Lists extends Pick<Plan, "chosen" | "unsure"> {
   readonly found: ExternalSorter<Found>;
@@ -133,7 +148,7 @@ export async function planOf(
       : findInHistory(session, reader, options, lists, output));
     const sums = { sizeBytes: 0, leased: 0, unleased: 0, young: 0 };
     const plan: Plan = { ...findings, chosen, unsure, keys, tallies: new Tallies(), sums };
-    if (reader !== null) await decide(reader, options, plan, candidatesOf(lists, plan), output);
+    if (reader !== null) await decide(reader, options, plan, candidatesOf(lists, findings), output);
     return plan;
   } catch (error) {
     keys.close();
@@ -142,6 +157,8 @@ export async function planOf(
     found.close();
   }
 }
+
+const TAGS = { inside: "chosen", unsure: "undated", outside: "passed" } as const;
 
 function isBy(by: UndeleteOptions["by"], stamp: Stamp | undefined): boolean {
   return by === null || stamp?.user === by || stamp?.address === by;
@@ -162,7 +179,9 @@ async function findInHistory(
   const { found, chosen, unsure } = lists;
   const bounds = await reader.bounds();
   const period = await periodOf(reader, boundaries, bounds.revision);
-  if (period.firstRevision > period.lastRevision) return { period, bounds, backups: null };
+  const exact = { period, narrowedPeriod: period, bounds, historyRevision: bounds.revision, exactAfterRevision: 0 };
+  if (period.firstRevision > period.lastRevision) return { ...exact, backups: null };
+
   let backups: BackupsRead | null = null;
   if (period.firstRevision <= bounds.compactRevision) {
     const selected = await selectBackups(session, reader, output);
@@ -170,7 +189,12 @@ async function findInHistory(
     if (source.kind === "plan") return findInPast(session, { reader, period, source }, options, lists, output);
 
     const uncovered = { revision: bounds.compactRevision, why: source.why };
-    backups = { read: [], uncovered, omissions: null, unseenRevision: 0 };
+    backups = {
+      read: [],
+      uncovered,
+      omissions: [gapText({ after: 0, until: uncovered.revision, why: source.why })],
+      originDoubts: [],
+    };
   }
   // If a concurrent compaction removes part of the period, this read fails, and the next planning attempt reads backups.
   const firstRevision = Math.max(period.firstRevision, bounds.compactRevision + 1);
@@ -183,12 +207,12 @@ async function findInHistory(
       const stamp = stamps.get(modRevision);
       const place = isBy(by, stamp) ? positionInPeriod(period, modRevision, stamp) : "outside";
       if (place !== "outside") (place === "inside" ? chosen : unsure).add(key, modRevision, stamp);
-      found.add(deletion, place === "inside" ? "chosen" : "passed");
+      found.add(deletion, TAGS[place]);
     }
     count += deletions.length;
     output.progress(() => `reading the history: ${counted(count, "deletion")}`);
   }
-  return { period, bounds, backups };
+  return { ...exact, backups };
 }
 
 /**
@@ -210,69 +234,73 @@ async function findInPast(
     const isDated = (stamp?.timeMs ?? 0) > 0;
     lacksAuthors ||= source > 0 && isInPeriod && !isDated;
     const isSelected = isInPeriod && isBy(by, stamp);
-    // The member's history can place a deletion without a time. A backup cannot, so there it is enough that it may fit.
     const isUnsure = source === 0 && positionInPeriod(member!.period, modRevision, stamp) === "unsure";
     if (isSelected && (isDated || source === 0 || member === null))
       (isUnsure ? unsure : chosen).add(key, modRevision, stamp);
-    found.add(record, isSelected && !isUnsure ? "chosen" : "passed", source);
+
+    const selectedTag = isDated ? "chosen" : "undated";
+    found.add(record, isSelected ? selectedTag : "passed", source);
   };
   const past = await visitPast(session, { reader: null, ...member, range, boundaries }, visit, output);
-  const { period, revision, gaps } = past;
-  const { isContinuous, isNamed } = past.source as ReadingPlan;
+  const { period, narrowedPeriod, revision } = past;
   const bounds = (await member?.reader.bounds()) ?? { clusterId: "", compactRevision: revision, revision };
-  // Gaps between full backups are normal, and so is a named backup that does not reach back.
-  const gap = isContinuous ? gaps.at(-1) : gaps.find(({ after }) => after === 0 && !isNamed);
-  let uncovered: BackupsRead["uncovered"] = gap === undefined ? null : { revision: gap.until, why: gap.why };
 
-  const unseenRevision = past.lacksUnseen ? (gaps.at(-1)?.until ?? 0) : 0;
-  if (unseenRevision > 0) uncovered = { revision: unseenRevision, why: UNSEEN_TEXT };
-
-  if (by !== null && (lacksAuthors || gaps.length > 0)) {
+  const gap = past.gaps.findLast(hidesChanges);
+  let uncovered = gap === undefined ? null : { revision: gap.until, why: past.lacksUnseen ? UNSEEN_TEXT : gap.why };
+  if (by !== null && (lacksAuthors || past.gaps.length > 0)) {
     const why = "the backups do not record who made each of those deletions";
-    uncovered ??= { revision: Math.min(bounds.compactRevision, period.lastRevision), why, lacksAuthors: true };
+    uncovered = {
+      revision: Math.min(bounds.compactRevision, period.lastRevision),
+      why: past.lacksUnseen ? UNSEEN_TEXT : why,
+    };
   }
+
+  const originDoubts = await past.doubtsAboutOrigin();
+  const exactAfterRevision = originDoubts.length > 0 ? Infinity : (gap?.until ?? 0);
   const read = past.files.map((file) => ({ ...file, keyCount: 0 }));
-  const namesGaps = past.hasChain || past.lacksUnseen || member === null;
-  const omissions = namesGaps ? past.uncovered : null;
-  return { period, bounds, backups: { read, uncovered, omissions, unseenRevision } };
+  const backups = { read, uncovered, omissions: past.uncovered, originDoubts };
+  return { period, narrowedPeriod, bounds, historyRevision: revision, backups, exactAfterRevision };
 }
 
 /**
  * Yields a candidate for each key of which any deletion was selected to be undone: the version before its last
  * deletion, or that deletion itself if it is not selected or the version is still to be read from the member.
  */
-function* candidatesOf({ found, files }: Lists, { backups }: Plan): Generator<Row<Found>> {
-  const sources = files.map((file) => backups!.read.findIndex(({ name }) => name === file) + 1);
-  type Trace = { version?: Row<Found>; candidate?: Row<Found>; isChosen?: boolean };
+function* candidatesOf({ found, files }: Lists, findings: Findings): Generator<Candidate> {
+  const sources = files.map((file) => findings.backups!.read.findIndex(({ name }) => name === file) + 1);
+  type Trace = { version?: Row<Found>; candidate?: Candidate; isChosen?: boolean };
   const traces = foldedByKey<Found, Trace>(found, (trace = {}, row) => {
     if (row.tag === "version") return { ...trace, version: row };
     if (row.tag === "passed") return { ...trace, candidate: row };
 
-    const version = trace.version ?? row;
-    const mayBeStale = row.modRevision <= (backups?.unseenRevision ?? 0);
-    if (mayBeStale) return { candidate: { ...version, tag: "maybe-stale" }, isChosen: true };
-
     // The member's history has the value that it deleted, even if a backup has delivered the same version first.
-    return {
-      candidate: { ...version, source: row.source === 0 ? 0 : (sources[version.source - 1] ?? 0) },
-      isChosen: true,
-    };
+    const version = trace.version ?? row;
+    const source = row.source === 0 ? 0 : (sources[version.source - 1] ?? 0);
+    return { candidate: { ...version, source, doubt: doubtAbout(row, findings) }, isChosen: true };
   });
   for (const { candidate, isChosen } of traces) if (isChosen === true) yield candidate!;
+}
+
+function doubtAbout({ modRevision, tag }: Row<Found>, findings: Findings): Candidate["doubt"] {
+  if (modRevision <= findings.exactAfterRevision) return "maybe-stale";
+
+  const isPlaced = tag === "chosen" || positionInPeriod(findings.narrowedPeriod, modRevision, undefined) === "inside";
+  return isPlaced ? undefined : "undated";
 }
 
 async function decide(
   reader: HistoryReader,
   options: UndeleteOptions,
   plan: Plan,
-  candidates: Iterable<Row<Found>>,
+  candidates: Iterable<Candidate>,
   output: Output,
 ): Promise<void> {
   const { keys, tallies, sums, period, bounds } = plan;
   const leases = new Map<bigint, boolean>();
   const readsOf = ({ key, tag, modRevision }: Row<Found>): KeyAt[] => {
     const now = { key, revision: bounds.revision };
-    return tag === "chosen" ? [now, { key, revision: modRevision - 1 }] : [now];
+    const lacksValue = tag === "chosen" || tag === "undated";
+    return lacksValue ? [now, { key, revision: modRevision - 1 }] : [now];
   };
   const skip = (outcome: KeyOutcome, row: Omit<Row, "tag" | "source">): void => {
     keys.add({ ...row, value: row.value.subarray(0, 0) }, outcome);
@@ -288,12 +316,15 @@ async function decide(
       // deleted.
       else if (before.createRevision === 0 || now?.createRevision === before.createRevision) continue;
       else if (now !== undefined) skip(outcomeOfExistingKey(now, before), now);
-      else if (row.tag === "maybe-stale") skip("maybe-stale", before);
       else {
         const isAlive = leases.get(before.lease) === true;
         const outcome = outcomeOfMissingKey(before, isAlive, options.leased);
         if (outcome !== "put-back") {
           skip(outcome, before);
+          continue;
+        }
+        if (row.doubt !== undefined && !options.acceptsDoubts) {
+          skip(row.doubt, before);
           continue;
         }
         keys.add({ ...before, lease: isAlive ? before.lease : 0n }, outcome, row.source);
@@ -318,12 +349,12 @@ function byCreation(a: Row, b: Row): number {
   return a.createRevision - b.createRevision || Buffer.compare(a.key, b.key);
 }
 
-/** Returns a plan that replaces `plan`, in which the keys that `isRefused` picks are not put back. */
-export function withRefusals(plan: Plan, isRefused: (row: Row) => boolean): Plan {
+/** Returns a plan that replaces `plan`. `judge` gives each key to put back its final outcome. */
+export function withRefusals(plan: Plan, judge: (row: Row) => KeyOutcome): Plan {
   const { tallies, sums, period, backups } = plan;
   const keys = new ExternalSorter<KeyOutcome>(byCreation);
   for (const row of plan.keys) {
-    const outcome = row.tag === "put-back" && isRefused(row) ? "being-deleted" : row.tag;
+    const outcome = row.tag === "put-back" ? judge(row) : row.tag;
     keys.add(row, outcome, row.source);
     if (outcome === row.tag) continue;
     tallies.add(outcome, row);
@@ -335,6 +366,23 @@ export function withRefusals(plan: Plan, isRefused: (row: Row) => boolean): Plan
   }
   plan.keys.close();
   return { ...plan, keys };
+}
+
+/**
+ * Returns a plan that replaces `plan`, without the keys that were written and deleted again since it was made. A put's own
+ * condition, that its key is absent, cannot see that. Rejects with CompactedError or another StoreError.
+ */
+export async function withoutLaterDeletions(reader: HistoryReader, plan: Plan): Promise<Plan> {
+  const lastRevision = (await reader.header()).revision;
+  const revisions = { firstRevision: plan.historyRevision + 1, lastRevision, isDeletionsOnly: true };
+
+  const deleted = new Set<string>();
+  for await (const deletions of changesOf(reader, revisions)) {
+    for (const { key } of deletions) deleted.add(latin1Text(key));
+  }
+  if (deleted.size === 0) return plan;
+
+  return withRefusals(plan, ({ key }) => (deleted.has(latin1Text(key)) ? "written-since" : "put-back"));
 }
 
 function outcomeOfExistingKey(now: Pick<Row, "value">, before: Pick<Row, "value">): KeyOutcome {

@@ -9,13 +9,14 @@ import type { Tallies } from "../desired-state/tallies.ts";
 import { undoLines } from "../desired-state/undo-command.ts";
 import { ENCRYPTION_FLAG } from "../kubernetes/object-flags.ts";
 import { unambiguousTimeText } from "../time/time-arguments.ts";
-import { gapText } from "./backup-reader.ts";
 import type { DeletionRun, Deletions } from "./deletion-summary.ts";
 import type { HistoryReader } from "./history-reader.ts";
 import { bytesJson, Columns, counted, displayText, type Output, STAMP_HEADINGS, stampJson } from "./output-format.ts";
 import type { Period } from "./time-range.ts";
 import { periodText } from "./time-range.ts";
 import { type KeyOutcome, keysToRestore, type Plan } from "./undelete-plan.ts";
+
+const HELD = "(--allow-incomplete puts such keys back)";
 
 /** The reason for skipping keys, by outcome. Each text is printed after the number of keys. */
 const REASONS: Readonly<Record<Exclude<KeyOutcome, "put-back">, string>> = {
@@ -26,7 +27,9 @@ const REASONS: Readonly<Record<Exclude<KeyOutcome, "put-back">, string>> = {
   leased: "whose lease is still alive (--leased living puts such keys back)",
   lock: "of locks or elections, which their programs acquire again automatically",
   "being-deleted": "of Kubernetes objects that were being deleted",
-  "maybe-stale": "whose last value may be in the backups that could not be read",
+  "maybe-stale": `whose last value may be missing from what was read, or whose deletion may be outside the period ${HELD}`,
+  undated: `whose deletion has no recorded time, and may be outside the period ${HELD}`,
+  unchecked: `of Kubernetes objects that may have been in deletion, which this user cannot read or decrypt ${HELD}`,
   "too-large": "too large for the members' --max-request-bytes with the condition that guards the put",
 };
 
@@ -46,11 +49,11 @@ export async function showPlan(
   else if (backups !== null || unsure.keyCount > 0) output.lines([`The history shows no deletion ${what}.`, ""]);
   else output.lines([`Nothing was deleted ${what}.`]);
   if (unsure.keyCount > 0) {
-    const heading = "These deletions have no time, so they stay. --revision takes them back:";
+    const heading = "These deletions have no time, and may be outside the period. --revision selects them:";
     output.lines([heading, ...runLines(unsure, output), ""]);
   }
   if (reader === null) {
-    for (const omission of backups!.omissions!) output.notice(omission);
+    for (const omission of backups!.omissions) output.notice(omission);
     return output.explain();
   }
   if (backups !== null) output.lines([...(await compactionLines(reader, plan)), ""]);
@@ -82,7 +85,7 @@ async function compactionLines(reader: HistoryReader, { bounds, backups }: Plan)
   const { compactRevision } = bounds;
   const timeMs = (await reader.stamps([compactRevision])).get(compactRevision)?.timeMs ?? 0;
   const when = timeMs === 0 ? "" : ` (${localTimeText(timeMs)})`;
-  const { read, uncovered, omissions } = backups!;
+  const { read, uncovered, omissions, originDoubts } = backups!;
   const gone = `The history up to revision ${compactRevision}${when} is compacted: what was deleted until then, and by whom, is gone from it.`;
   if (read.length === 0) return [gone, `No backup was read: ${uncovered!.why}.`];
   const rows = read.map(({ name, timeMs, revision, keyCount }) => {
@@ -93,27 +96,10 @@ async function compactionLines(reader: HistoryReader, { bounds, backups }: Plan)
       keyCount.toLocaleString("en-US"),
     ];
   });
-  const caveats = [
-    "A key from a backup may be older than what was deleted, and may have been deleted on purpose before --since or after --until.",
-    "A key that was created and deleted between two backups may be in neither.",
-  ];
-  const table = indented(new Columns(["BACKUP", "TIME", "REVISION", "KEYS TO PUT BACK"]).lines(rows));
-  if (omissions !== null) {
-    const notes = omissions.map((omission) => `Note: ${omission}.`);
-    const heading = `The history up to revision ${compactRevision}${when} is compacted, and was read from:`;
-    return [heading, ...table, ...notes, ...caveats.slice(0, notes.length > 0 ? 1 : 0)];
-  }
   return [
-    gone,
-    ...table,
-    ...(uncovered === null
-      ? []
-      : [
-          uncovered.lacksAuthors
-            ? `The backups do not record who made each deletion up to revision ${uncovered.revision}.`
-            : `What was deleted up to revision ${uncovered.revision} is in no backup of this cluster. A backup from before a restore or rescue is read only if --from names its file.`,
-        ]),
-    ...caveats.slice(read.some(({ keyCount }) => keyCount > 0) ? 0 : 1),
+    `The history up to revision ${compactRevision}${when} is compacted, and was read from:`,
+    ...indented(new Columns(["BACKUP", "TIME", "REVISION", "KEYS TO PUT BACK"]).lines(rows)),
+    ...[...omissions, ...originDoubts].map((clause) => `Note: ${clause}.`),
   ];
 }
 
@@ -179,10 +165,24 @@ export function noticeOmissions({ backups }: Plan, output: Output): void {
 }
 
 function omissionsOf(backups: Plan["backups"]): readonly string[] {
-  const { omissions, uncovered } = backups ?? {};
-  if (omissions?.length) return omissions;
+  return backups === null ? [] : [...backups.omissions, ...backups.originDoubts];
+}
 
-  return uncovered ? [gapText({ after: 0, until: uncovered.revision, why: uncovered.why })] : [];
+/** Returns why the plan is incomplete (desired-state/doubts.ts). `wantsBackups` is false for --from none. */
+export function doubtsOf({ backups, tallies }: Plan, wantsBackups: boolean): string[] {
+  const doubts = [...(backups?.originDoubts ?? [])];
+  if (backups?.uncovered && wantsBackups) {
+    const { revision, why } = backups.uncovered;
+    doubts.push(`keys that were deleted up to revision ${revision}, if any, are not back: ${why}`);
+  }
+
+  const heldCount = tallies.count("maybe-stale") + tallies.count("undated") + tallies.count("unchecked");
+  if (heldCount > 0) doubts.push(`held back: ${counted(heldCount)}`);
+
+  const refusedCount = tallies.count("being-deleted");
+  if (refusedCount > 0)
+    doubts.push(`not put back, because Kubernetes would delete them again: ${counted(refusedCount)}`);
+  return doubts;
 }
 
 /** What `undelete` has written so far. */

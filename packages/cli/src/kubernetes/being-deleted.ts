@@ -8,29 +8,25 @@ import { isBeingDeleted, objectOf } from "@quorate/kubernetes/recovery/object-fi
 import { CLAIMS, containersOf, placeOf, rootOf, SERVICES } from "@quorate/kubernetes/recovery/storage-keys";
 import { errorKindOf } from "../ctl/command.ts";
 import type { Session } from "../ctl/session.ts";
+import { acceptsDoubts } from "../desired-state/doubts.ts";
 import type { Row } from "../history/external-sort.ts";
 import type { HistoryReader } from "../history/history-reader.ts";
-import { counted, type Output } from "../history/output-format.ts";
 import { type Plan, withRefusals } from "../history/undelete-plan.ts";
 import { type Decoder, decoderOf } from "./object-decoder.ts";
 
-export async function refuseBeingDeleted(
-  session: Session,
-  reader: HistoryReader | null,
-  plan: Plan,
-  output: Output,
-): Promise<Plan> {
+export async function refuseBeingDeleted(session: Session, reader: HistoryReader | null, plan: Plan): Promise<Plan> {
   const decode = await decoderOf(session);
   const marked = new Set<string>();
   const containers = new Set<string>();
-  let encryptedCount = 0;
+  let hasEncrypted = false;
+  let mayReadContainers = true;
 
   for (const row of plan.keys) {
     if (row.tag !== "put-back") continue;
 
     const decoded = decode(row.key, row.value);
     if (decoded.kind === "other") continue;
-    if (decoded.kind === "encrypted") encryptedCount++;
+    if (decoded.kind === "encrypted") hasEncrypted = true;
 
     const [own, namespace, definition] = wholesOf(row, decode);
     containers.add(namespace!).add(definition!);
@@ -38,9 +34,6 @@ export async function refuseBeingDeleted(
     // A claim holds back its namespace, because a StatefulSet without its claim would make an empty one.
     const isClaim = own!.includes(`/${CLAIMS}/`);
     if (isBeingDeleted(objectOf(decoded))) marked.add(isClaim ? namespace! : textOf(row.key));
-  }
-  if (encryptedCount > 0) {
-    output.notice(`${counted(encryptedCount, "encrypted value")} could not be checked for a deletionTimestamp`);
   }
 
   try {
@@ -52,10 +45,19 @@ export async function refuseBeingDeleted(
     }
   } catch (error) {
     if (errorKindOf(error) !== "PermissionDenied") throw error;
-    output.notice("this user may not read whether the objects' namespaces and definitions are being deleted");
+    mayReadContainers = false;
   }
 
-  return marked.size === 0 ? plan : withRefusals(plan, (row) => wholesOf(row, decode).some((key) => marked.has(key)));
+  const holdsBack = (hasEncrypted || !mayReadContainers) && !acceptsDoubts(session.values);
+  if (marked.size === 0 && !holdsBack) return plan;
+
+  return withRefusals(plan, (row) => {
+    if (wholesOf(row, decode).some((key) => marked.has(key))) return "being-deleted";
+
+    const { kind } = decode(row.key, row.value);
+    const isUnchecked = kind === "encrypted" || (kind !== "other" && !mayReadContainers);
+    return holdsBack && isUnchecked ? "unchecked" : "put-back";
+  });
 }
 
 /** Returns the keys whose deletion takes this one along: first the object's, then its namespace's and definition's. */

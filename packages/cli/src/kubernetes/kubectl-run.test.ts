@@ -9,7 +9,7 @@ test("a run that loses the API server says how to resume it, and how to take it 
   const present = { apiVersion: "v1", kind: "ConfigMap", metadata: {} };
   plan.steps.push({ action: "delete", place: placeOf("configmaps/shop/a"), present, definition: undefined });
   const undoLines = (revision: number): string[] => [`revert --to ${revision}`];
-  const proposal = { plan, lines: [], isComplete: true, resumeCommand: "revert --to 5", undoLines };
+  const proposal = { plan, lines: [], doubts: [], resumeCommand: "revert --to 5", undoLines };
 
   const printed: unknown[] = [];
   const print = (text: unknown): number => printed.push(text);

@@ -18,6 +18,7 @@ import { badArguments } from "../ctl/command.ts";
 import { bytesOf } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
+import { acceptsDoubts, failIfInDoubt, refuseIfInDoubt } from "../desired-state/doubts.ts";
 import { StopRequest } from "../desired-state/stop-request.ts";
 import { commandLineOf, type PrefixCommand } from "../desired-state/undo-command.ts";
 import { type HistoryReader, retryIfCompacted } from "../history/history-reader.ts";
@@ -39,8 +40,8 @@ export interface Proposal {
   readonly plan: Plan;
   /** They are escaped before they are printed. */
   readonly lines: readonly string[];
-  /** False if something that was asked for is missing, which `lines` explain. */
-  readonly isComplete: boolean;
+  /** What is missing, or may be wrong (desired-state/doubts.ts). */
+  readonly doubts: readonly string[];
   /** The command line that goes on after a failure. */
   readonly resumeCommand: string;
   /** Called after the question. Rejects with CommandError if the plan has become unsafe. */
@@ -50,6 +51,11 @@ export interface Proposal {
 }
 
 const PAUSE_MS = 500;
+
+/** Returns the doubt about a plan whose lines say what it lacks. */
+export function doubtsAboutObjects({ isComplete }: Plan): string[] {
+  return isComplete ? [] : ["not every object can be as it was, as explained above"];
+}
 
 /** Parses a command's prefix and --namespace. Throws CommandError. */
 export function selectionOf(prefix: string, values: FlagValues): Selection {
@@ -121,7 +127,7 @@ export async function applyThroughKubectl(run: KubectlRun, propose: () => Promis
       await proposal.checkAgain?.();
       await execute(run, proxy, proposal);
     }
-    if (!proposal.isComplete) throw new CommandError(EXIT.error, "the plan is incomplete, as explained above");
+    failIfInDoubt(session.values, proposal.doubts);
   } finally {
     proxy.close();
   }
@@ -154,23 +160,22 @@ function storeOf({ reader, selection, decode }: KubectlRun): Store {
 }
 
 /** Resolves with false if there is nothing to do. Rejects with CommandError if the plan must not be applied. */
-async function isApproved({ session, output }: KubectlRun, { plan, isComplete }: Proposal): Promise<boolean> {
+async function isApproved({ session, output }: KubectlRun, { plan, doubts }: Proposal): Promise<boolean> {
   const { values } = session;
+  const isComplete = doubts.length === 0;
   if (plan.steps.length === 0) {
     output.lines([isComplete ? "Nothing to change." : "Nothing can be changed."]);
     return false;
   }
 
   if (values.isTrue("dry-run")) {
-    const reportsDrift = isComplete && values.isSet("exit-code") && values.isTrue("exit-code");
+    const reportsDrift =
+      (isComplete || acceptsDoubts(values)) && values.isSet("exit-code") && values.isTrue("exit-code");
     if (reportsDrift) throw new CommandError(EXIT.drift, "");
     return false;
   }
 
-  if (!isComplete && !values.isTrue("allow-incomplete")) {
-    const message = "nothing was changed, because the plan is incomplete, as explained above";
-    throw new CommandError(EXIT.error, `${message}: --allow-incomplete applies it anyway`);
-  }
+  refuseIfInDoubt(values, doubts);
   return confirmInSession(session);
 }
 

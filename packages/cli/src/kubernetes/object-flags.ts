@@ -17,7 +17,6 @@ export const KUBECTL_FLAGS: readonly Flag[] = [
     "false",
   ),
   flag("kube-context", "string", "with --kubectl: the kubeconfig's context (default: the current one)"),
-  flag("allow-incomplete", "bool", "with --kubectl: apply a plan although it lacks something", "false"),
   flag("namespace", "string", "only this Kubernetes namespace and its objects"),
   flag(ENCRYPTION_FLAG.name, "string", "the API server's EncryptionConfiguration, to decrypt Kubernetes' objects"),
 ];

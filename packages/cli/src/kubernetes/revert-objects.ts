@@ -1,7 +1,7 @@
 /** `quorate revert --kubectl`: takes Kubernetes' objects back to a past moment, through their API server. */
 import type { Moment } from "@quorate/backups/catalog/archive";
 import type { Plan } from "@quorate/kubernetes/recovery/plan";
-import { newOwnersOfData, planRevert, type StateVersion } from "@quorate/kubernetes/recovery/revert-plan";
+import { planRevert, type StateVersion } from "@quorate/kubernetes/recovery/revert-plan";
 import { NAMESPACES } from "@quorate/kubernetes/recovery/storage-keys";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { badArguments } from "../ctl/command.ts";
@@ -17,6 +17,7 @@ import { counted } from "../history/output-format.ts";
 import { mayShowValues } from "../history/stored-values.ts";
 import {
   applyThroughKubectl,
+  doubtsAboutObjects,
   type Invocation,
   type KubectlRun,
   kubectlCommandLine,
@@ -79,29 +80,22 @@ async function propose(task: Task, past: PastState): Promise<Proposal> {
   return {
     plan,
     lines,
-    isComplete: plan.isComplete,
+    doubts: [...(await past.doubts()), ...doubtsAboutObjects(plan)],
     resumeCommand: resumeCommandLine(task, "revert", `--to ${past.revision}`),
-    checkAgain: () => checkDeletions(task, past, plan),
+    checkAgain: () => requireSamePlan(task, past, plan),
     undoLines: (revision) =>
       createsNamespace ? [] : undoLines(kubectlCommandLine(task, "revert", [`--to ${revision}`])),
   };
 }
 
-/** Rejects with CommandError if a deletion would now take data along. */
-async function checkDeletions(task: Task, past: PastState, shown: Plan): Promise<void> {
-  const hasWaited = !task.typed.isTrue("yes");
-  const deletes = shown.steps.some(({ action }) => action === "delete");
-  if (!hasWaited || !deletes) return;
-
+/** Rejects with CommandError if a new plan would differ. Each step only guards its own object. */
+async function requireSamePlan(task: Task, past: PastState, shown: Plan): Promise<void> {
   const later = await retryIfCompacted(task.output, () => planOf(task, past));
-  const [owner] = newOwnersOfData(shown, later);
+  const [path] = later.differencesFrom(shown);
   const hasBecomeIncomplete = shown.isComplete && !later.isComplete;
-  if (owner === undefined && !hasBecomeIncomplete) return;
+  if (path === undefined && !hasBecomeIncomplete) return;
 
-  const reason =
-    owner === undefined
-      ? "the plan has become incomplete"
-      : `${owner} has come to own data or older objects since the plan`;
+  const reason = path === undefined ? "the plan has become incomplete" : `the plan for ${path} has become outdated`;
   const message = `nothing was changed, because ${reason}`;
   const cause = new Error(`the same command with --to ${past.revision} shows a new plan`);
   throw new CommandError(EXIT.error, printable(message), { cause });

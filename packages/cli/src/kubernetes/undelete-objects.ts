@@ -14,15 +14,23 @@ import { badArguments } from "../ctl/command.ts";
 import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
+import { failIfInDoubt, refuseIfInDoubt } from "../desired-state/doubts.ts";
 import { gapText } from "../history/backup-reader.ts";
 import { ExternalSorter } from "../history/external-sort.ts";
 import { type HistoryReader, withHistoryReader } from "../history/history-reader.ts";
 import { counted, type Output } from "../history/output-format.ts";
-import { type Past, type VisitPast, visitPast } from "../history/past-revisions.ts";
+import { hidesChanges, type Past, type VisitPast, visitPast } from "../history/past-revisions.ts";
 import { mayShowValues } from "../history/stored-values.ts";
 import { type Boundaries, boundariesOf, type Period, periodText, positionInPeriod } from "../history/time-range.ts";
 import { periodFlags, undeleteCommandLine } from "../history/undelete-report.ts";
-import { applyThroughKubectl, type Invocation, type Proposal, resumeCommandLine, selectionOf } from "./kubectl-run.ts";
+import {
+  applyThroughKubectl,
+  doubtsAboutObjects,
+  type Invocation,
+  type Proposal,
+  resumeCommandLine,
+  selectionOf,
+} from "./kubectl-run.ts";
 import { type Decoder, decoderOf } from "./object-decoder.ts";
 import { creationLines, planLines } from "./plan-report.ts";
 
@@ -64,13 +72,13 @@ async function propose(task: Task): Promise<Proposal> {
   const { plan, past } = await planOf(task);
   const creations = plan.steps.filter((step) => step.action === "create");
 
-  const undated = creations.filter(({ deletion }) => mayBeOutside(deletion, past.period));
+  const undated = creations.filter(({ deletion }) => mayBeOutside(deletion, past.narrowedPeriod));
   for (const { place } of undated) {
     plan.lack(place, "its deletion has no recorded time, and may be outside the period. Give --since a revision");
   }
 
   // A gap that ends before the selected object's or namespace's deletion began cannot affect the plan.
-  const gaps = past.gaps.filter(({ until }) => until >= plan.firstRelevantRevision);
+  const gaps = past.gaps.filter((gap) => hidesChanges(gap) && gap.until >= plan.firstRelevantRevision);
   const uncovered = gaps.map(gapText);
   if (past.unknownEnd !== null) uncovered.push(past.unknownEnd);
 
@@ -83,8 +91,10 @@ async function propose(task: Task): Promise<Proposal> {
     ...encryptedLines(plan.encrypted, task),
     ...uncovered,
   ];
-  const isComplete = plan.isComplete && uncovered.length === 0;
-  return { plan, lines, isComplete, resumeCommand: resumeCommandLine(task, "undelete", periodFlags(past.period)) };
+
+  const doubts = [...(await past.doubtsAboutOrigin()), ...doubtsAboutObjects(plan)];
+  if (uncovered.length > 0) doubts.push("the history does not cover the period");
+  return { plan, lines, doubts, resumeCommand: resumeCommandLine(task, "undelete", periodFlags(past.period)) };
 }
 
 async function planOf(task: Task): Promise<{ plan: Plan; past: Past }> {
@@ -141,8 +151,7 @@ function mayBeOutside({ timeMs, isEndUndated, firstRevision, lastRevision }: Del
   return isUndated && positions.includes("unsure") && !positions.includes("inside");
 }
 
-/** Only --yes prints the objects of an incomplete plan. */
-function printObjects({ session, typed, reader, output }: Task, { plan, lines, isComplete }: Proposal): void {
+function printObjects({ session, typed, reader, output }: Task, { plan, lines, doubts }: Proposal): void {
   const steps = plan.steps.filter((step) => step.action === "create" || step.action === "update");
   const documents = steps.map(documentOf);
 
@@ -151,16 +160,15 @@ function printObjects({ session, typed, reader, output }: Task, { plan, lines, i
   output.notice(report.map(printable).join("\n"));
 
   if (!typed.isTrue("dry-run")) {
-    // In a pipe, kubectl applies the output before anybody has read a warning.
-    const isSafe = isComplete && reader !== null;
-    if (!isSafe && !typed.isTrue("yes")) {
-      throw new CommandError(EXIT.error, "the plan is unsafe, as explained above: --yes prints the objects anyway");
-    }
+    // In a pipe, kubectl applies the output before anybody has read a warning. --yes prints it, but accepts no doubt.
+    const unseen = reader === null ? ["no member says which objects exist"] : [];
+    if (!typed.isTrue("yes")) refuseIfInDoubt(typed, [...doubts, ...unseen]);
+
     session.io.keepOutPrivate?.();
     for (const document of documents) session.io.out(Buffer.from(document));
   }
 
-  if (!isComplete) throw new CommandError(EXIT.error, "not everything can be brought back, as explained above");
+  failIfInDoubt(typed, doubts);
 }
 
 function documentOf(step: CreateStep | UpdateStep): string {
@@ -215,7 +223,7 @@ function encryptedLines(deletions: readonly Deletion[], { selection, prefix, typ
   if (spans.size === 0) return [];
 
   const commands = [...spans].map(([each, { first, last }]) =>
-    undeleteCommandLine(typed, [each, "--revision", `${first}-${last}`]),
+    undeleteCommandLine(typed, [each, "--revision", `${first}-${last}`, "--allow-incomplete"]),
   );
   return [
     "Without the API server's keys, as with a KMS, put the encrypted values back unchanged, after the other objects:",

@@ -53,7 +53,8 @@ export const dump: Command = {
     }
     const lineOf = isJsonWanted(values) ? jsonLine : textLine;
     const directory = await open(values);
-    const { out, err } = terminal();
+    const { out, err, keepOutPrivate } = terminal();
+    keepOutPrivate?.();
     let piece = "";
     const print = (row: DumpRow): void => {
       piece += `${lineOf(row)}\n`;

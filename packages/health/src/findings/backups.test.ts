@@ -81,7 +81,9 @@ test("backups that may be another cluster's are counted once, by the latest list
     kinds(diagnoseMembers(members({ ...last(0), kept }, { kept: { ...kept, count: 0, ageMs: 1 } }))),
     [],
   );
-  assert.deepEqual(kinds(diagnoseMembers(members({ ...last(0), kept: { ...kept, isShared: true } }))), ["backups-shared"]);
+  assert.deepEqual(kinds(diagnoseMembers(members({ ...last(0), kept: { ...kept, isShared: true } }))), [
+    "backups-shared",
+  ]);
 });
 
 test("a backup that fails for lack of memory is not blamed on its destination", () => {

@@ -81,6 +81,16 @@ export class Plan {
     this.isComplete = false;
   }
 
+  /** Returns the paths of the objects that only one of the plans writes, or that they treat differently. */
+  differencesFrom(other: Pick<Plan, "steps">): string[] {
+    const actionsOf = ({ steps }: Pick<Plan, "steps">): Map<string, string> =>
+      new Map(steps.map(({ place, action }) => [place.path, action]));
+    const own = actionsOf(this);
+    const others = actionsOf(other);
+
+    return [...new Set([...own.keys(), ...others.keys()])].filter((path) => own.get(path) !== others.get(path));
+  }
+
   /** Adds an update, or records why it is impossible. */
   update(step: Omit<UpdateStep, "action">): void {
     const obstacle = obstacleTo(step);

@@ -549,8 +549,7 @@ describe("Helm's record of a release", () => {
       const interrupted = storeWith({ 1: "uninstalling" });
 
       for (const store of [kept, purged, interrupted]) assert.equal(store.plan().isComplete, false);
-      for (const store of [kept, purged]) assert.match(store.plan().said, /Helm has uninstalled this release/);
-      assert.match(interrupted.plan().said, /Helm had begun to uninstall this release/);
+      for (const store of [kept, purged, interrupted]) assert.match(store.plan().said, /told to uninstall/);
     });
 
     it(`in ${resource} does not count if a rollback has repaired an interrupted uninstall`, () => {
@@ -564,7 +563,7 @@ describe("Helm's record of a release", () => {
       }
     });
 
-    it(`in ${resource} is left out if the release was installed again`, () => {
+    it(`in ${resource} is held back, and the plan is incomplete, if the release was installed again`, () => {
       for (const old of [
         { 1: "superseded", 2: "superseded", 3: "uninstalling" },
         { 1: "superseded", 2: "superseded", 3: "uninstalled" },
@@ -580,9 +579,16 @@ describe("Helm's record of a release", () => {
 
         const plan = store.plan();
         assert.deepEqual(plan.paths, ["deployments/shop/web"]);
-        assert.match(plan.why(recordOf(3))!, /would hide the release that is deployed now/);
-        assert.equal(plan.isComplete, true);
+        assert.match(plan.why(recordOf(3))!, /has changed since they were deleted/);
+        assert.equal(plan.isComplete, false);
       }
+    });
+
+    it(`in ${resource} is held back if the release was upgraded since`, () => {
+      const store = storeWith({ 1: "superseded", 2: "deployed" }).remove(recordOf(1));
+      const plan = store.put(recordOf(3), {}, { labels: { owner: "helm", status: "deployed" } }).plan();
+
+      assert.deepEqual([plan.paths, plan.isComplete], [["deployments/shop/web"], false]);
     });
 
     it(`in ${resource} comes back beside the other records of its installation, as after a stopped run`, () => {
@@ -590,6 +596,7 @@ describe("Helm's record of a release", () => {
         { 1: "superseded", 2: "deployed" },
         { 1: "failed", 2: "deployed" },
         { 1: "deployed", 2: "failed" },
+        { 1: "deployed", 2: "deployed" },
         { 1: "failed", 2: "uninstalled" },
         { 2: "uninstalled", 10: "deployed" },
         { 2: "deployed", 3: "failed", 4: "deployed" },

@@ -16,7 +16,7 @@ import {
   isDuring,
   type Version,
 } from "./deletion-history.ts";
-import { checkRecoveredReleases, isNamedLikeRecord } from "./helm-releases.ts";
+import { checkUninstalls, holdBackChangedReleases } from "./helm-releases.ts";
 import { awaitsManagers } from "./managed-fields.ts";
 import {
   type ApiObject,
@@ -31,7 +31,7 @@ import {
 } from "./object-fields.ts";
 import { NOT_SERVED, Plan } from "./plan.ts";
 import { PodOrdinals } from "./pod-ordinals.ts";
-import { addressesOf, byRank, type Context, claimOf, haveSameData, MADE_AGAIN, ruleOf } from "./resource-rules.ts";
+import { addressesOf, byRank, type Context, claimOf, MADE_AGAIN, ruleOf } from "./resource-rules.ts";
 import type { Selection } from "./selection.ts";
 import {
   CLAIMS,
@@ -63,12 +63,12 @@ const EXIST_AGAIN = "they exist again";
 export function planRecovery(selection: Selection, versions: Iterable<Version>, decode: Decode): Plan {
   const plan = new Plan();
   const history = new DeletionHistory(selection.root, versions, decode);
-  const planner = new Planner(selection, history, plan);
-  planner.run();
+  new Planner(selection, history, plan).run();
 
   const readPresent = (isWanted: (place: Place) => boolean) =>
     history.present((place) => selection.has(place) && isWanted(place));
-  checkRecoveredReleases(plan, readPresent, planner.restoredRecords);
+  holdBackChangedReleases(plan, history, readPresent);
+  checkUninstalls(plan, readPresent, '"quorate revert" undoes an uninstall, with a --to before it began');
   return plan;
 }
 
@@ -78,8 +78,6 @@ export function addRecovery(selection: Selection, versions: Iterable<Version>, d
 }
 
 class Planner {
-  /** The paths of Helm's records that exist again with the data that they had, as after a stopped run. */
-  readonly restoredRecords = new Set<string>();
   readonly #plan: Plan;
   readonly #selection: Selection;
   /** For claims, a namespace's key selects its contents too. */
@@ -257,7 +255,6 @@ class Planner {
     if (awaitsManagers(present.metadata.managedFields)) {
       this.#plan.steps.push({ action: "finish", place, present, managers: before.metadata.managedFields ?? [] });
     }
-    if (isNamedLikeRecord(place) && haveSameData(present, before)) this.restoredRecords.add(place.path);
     rule.resume?.(present, context);
   }
 

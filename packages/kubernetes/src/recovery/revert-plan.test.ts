@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { UNDO_MANAGER } from "./managed-fields.ts";
+import type { Plan } from "./plan.ts";
 import { NOT_SERVED } from "./plan.ts";
 import { DEPLOYMENT_REVISION } from "./resource-rules.ts";
-import { newOwnersOfData } from "./revert-plan.ts";
 import { MAINTAINED } from "./revert-rules.ts";
 import { CLAIM, DEFINITION, MARK, ownedBy, type PlanView, Store, VOLUME, volume } from "./testing/history.ts";
 
@@ -549,7 +549,7 @@ describe("a newer object", () => {
     const shown = store.revert(2);
 
     store.put("replicasets/shop/web-1", {}, ownedBy(WEB)).put(CLAIM, {}, ownedBy(DB));
-    assert.deepEqual(newOwnersOfData(shown, store.revert(2)), [DB]);
+    assert.deepEqual((store.revertOrRefusal(2, NAMESPACE) as Plan).differencesFrom(shown), [DB]);
   });
 
   it("stays if a controller makes it without a reference", () => {

@@ -11,7 +11,7 @@
  */
 import { inlineOf } from "../decoding/yaml.ts";
 import type { Decode, Version } from "./deletion-history.ts";
-import { checkRevertedReleases } from "./helm-releases.ts";
+import { checkUninstalls } from "./helm-releases.ts";
 import { awaitsManagers, haveSameManagers } from "./managed-fields.ts";
 import { type ApiObject, contentOf, isBeingDeleted, isEphemeral, objectOf } from "./object-fields.ts";
 import { type DeleteStep, obstacleTo, Plan, type Step } from "./plan.ts";
@@ -84,16 +84,6 @@ export function planRevert(selection: Selection, versions: Iterable<StateVersion
   return new RevertPlanner(selection, versions, decode).run();
 }
 
-/**
- * Returns the paths of the objects that `shown` deletes, and that own data by the time of the plan `later`. An owner
- * does not change when it gains a dependent, so the deletion's preconditions do not notice that.
- */
-export function newOwnersOfData(shown: Pick<Plan, "steps">, later: Pick<Plan, "leftOut">): string[] {
-  const owners = new Set(later.leftOut.get(OWN_DATA));
-  const deletions = shown.steps.filter(({ action }) => action === "delete");
-  return deletions.map(({ place }) => place.path).filter((path) => owners.has(path));
-}
-
 class RevertPlanner {
   readonly #selection: Selection;
   readonly #versions: Iterable<StateVersion>;
@@ -131,7 +121,7 @@ class RevertPlanner {
     addRecovery(this.#selection, { [Symbol.iterator]: () => this.#asDeletions() }, this.#decode, plan);
     for (const step of plan.steps) noteDefinition(step, plan);
     this.#requireLastPolicies(plan);
-    checkRevertedReleases(plan, (isWanted) => this.#pastObjects(isWanted));
+    checkUninstalls(plan, (isWanted) => this.#pastObjects(isWanted), "Give an earlier --to");
     if (this.#isNamedObjectLeftOut(plan)) plan.isComplete = false;
 
     plan.steps = this.#orderedSteps(plan);

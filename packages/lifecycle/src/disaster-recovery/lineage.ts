@@ -103,6 +103,15 @@ export function lineageOf(state: Pick<MemberView["state"], "backend" | "membersh
   return lineage?.clusterId === idText(state.membership.clusterId) ? lineage : null;
 }
 
+/** Returns the old IDs of the members that a recovery has carried over; undefined if there was no recovery. */
+export function replacedMemberIds(state: Pick<MemberView["state"], "backend" | "membership">): string[] | undefined {
+  const lineage = lineageOf(state);
+  if (lineage === null) return undefined;
+
+  const { originalId, successors } = lineage;
+  return [...(originalId === undefined ? [] : [originalId]), ...Object.keys(successors)];
+}
+
 /**
  * Returns the record of the last disaster recovery that this database has been through, or null. The record names the
  * cluster that the recovery created. Unlike {@link lineageOf}, this function does not check that the database still

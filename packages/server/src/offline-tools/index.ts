@@ -15,4 +15,9 @@ export { exportInPlace } from "./in-place-conversion.ts";
 export { type DumpRow, InspectedDirectory } from "./inspect-directory.ts";
 export { restoreSnapshot } from "./restore-snapshot.ts";
 export { keysHashOf, snapshotStatus } from "./snapshot-file.ts";
-export { outlineOfSnapshot, type SnapshotOutline, visitSnapshotRecords } from "./snapshot-records.ts";
+export {
+  memberIdsInSnapshot,
+  outlineOfSnapshot,
+  type SnapshotOutline,
+  visitSnapshotRecords,
+} from "./snapshot-records.ts";

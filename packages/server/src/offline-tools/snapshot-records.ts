@@ -43,6 +43,15 @@ export async function visitSnapshotRecords(
   }
 }
 
+/** Resolves with the IDs of the members of a snapshot's cluster, in hexadecimal. Rejects like {@link visitSnapshotRecords}. */
+export async function memberIdsInSnapshot(path: string, identities?: readonly string[]): Promise<string[]> {
+  return (await SnapshotFile.open(path, identities)).use((source) => {
+    const ids: string[] = [];
+    new BboltStorage(path, source).scan("members", (id) => void ids.push(Buffer.from(id).toString()));
+    return ids;
+  });
+}
+
 export interface SnapshotOutline {
   /** The latest revision. At least 1, which is the revision of an empty store. */
   readonly revision: number;

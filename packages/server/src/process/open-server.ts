@@ -10,7 +10,7 @@
 
 import type { RequestListener } from "node:http";
 import { DivergedPeers, type Interruption, removeMarker } from "@quorate/lifecycle";
-import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
+import { lineageOf, replacedMemberIds } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { positionText, rescuePointOf } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import { IdentityMonitor } from "@quorate/lifecycle/identity/identity-monitor";
@@ -481,6 +481,7 @@ function reportOf(components: Components): ProcessReport {
     ...(audit && { audit: audit.report() }),
     ...registry?.report(),
     ...(!member.isStopping && rotation?.report?.()),
+    replacedMemberIds: member.isStopping ? undefined : replacedMemberIds(member.state),
     rescuedFrom: member.isStopping ? undefined : rescuePointOf(lineageOf(member.state)),
     ...(backups === null
       ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }

@@ -1,0 +1,234 @@
+/** `import`, `revert` and `undelete` write only what they can show to be right, and only by a plan that still holds. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, type TestContext, test } from "node:test";
+import { newDirectory } from "./backup-catalog/destinations.ts";
+import { Machine } from "./backup-catalog/machine.ts";
+import {
+  CTL_TIMEOUTS,
+  MAIN,
+  NODE,
+  RunningCommand,
+  runQuorate,
+  ServerProcess,
+  sleep,
+  until,
+} from "./harness/processes.ts";
+import { without } from "./harness/programs.ts";
+
+const ON_A_TERMINAL = "import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))";
+
+const root = mkdtempSync(join(tmpdir(), "quorate-plans-"));
+after(() => rmSync(root, { recursive: true }));
+
+/** Returns a machine with default flags and full backups, whose latest backup has these keys. */
+async function backedUp(t: TestContext, keys: Record<string, string>, destination = newDirectory()): Promise<Machine> {
+  const machine = await Machine.create(t, destination);
+  await machine.start(["--backup-every=1s"]);
+  for (const [key, value] of Object.entries(keys)) await machine.put(key, value);
+
+  await untilBackedUp(machine, destination.place, Object.keys(keys).length + 1);
+  return machine;
+}
+
+/** Afterwards the member makes no further backup. */
+async function untilBackedUp(machine: Machine, place: string, revision: number): Promise<void> {
+  await until("a backup has the keys", async () => (await machine.type(`ls ${place}`)).includes(`-rev${revision}-`));
+  await machine.stop();
+  await machine.start([]);
+}
+
+function typeAt(machine: Machine, words: string, code = 0): Promise<string> {
+  return machine.type(`quorate ${words} ${machine.connection}`, { code });
+}
+
+test("with only full backups, undelete writes no old password, and revives no token from before --since", async (t) => {
+  const machine = await backedUp(t, { "app/password": "old", "app/token": "revoked" });
+  await typeAt(machine, "del app/token");
+  await sleep(2);
+  const undelete = `undelete app/ --since ${new Date().toISOString()} --yes`;
+  await machine.put("app/password", "new");
+  await typeAt(machine, "del app/password");
+  await machine.compact(await machine.put("app/recent", "exact"));
+  await typeAt(machine, "del app/recent");
+
+  const said = await typeAt(machine, undelete, 1);
+  assert.match(said, /Left alone: 2 keys whose last value may be .*\n {2}app\/password\n {2}app\/token\n/);
+  assert.deepEqual(await machine.data(), { "app/recent": "exact" });
+
+  await typeAt(machine, `${undelete} --allow-incomplete`);
+  assert.deepEqual(await machine.data(), { "app/password": "old", "app/recent": "exact", "app/token": "revoked" });
+});
+
+test("undelete holds back a deletion that a snapshot has without its time, until a revision selects it", async (t) => {
+  const machine = await backedUp(t, { "app/token": "revoked", stays: "1" });
+  await typeAt(machine, "del app/token");
+  await sleep(2);
+  const since = new Date().toISOString();
+  const revision = await machine.put("other", "1");
+  await typeAt(machine, "snapshot save own.db");
+  await machine.compact(revision);
+
+  assert.match(await typeAt(machine, `undelete app/ --since ${since} --from own.db --yes`, 1), /has no recorded time/);
+  assert.equal((await machine.data())["app/token"], undefined);
+
+  await typeAt(machine, `undelete app/ --revision ${revision - 1} --from own.db --yes`);
+  assert.equal((await machine.data())["app/token"], "revoked");
+});
+
+test("staging's backups and snapshots change nothing in production, although both have the same ID", async (t) => {
+  const { place } = newDirectory();
+  const staging = await backedUp(
+    t,
+    { "app/name": "shop", "app/db": "staging", "app/debug": "on" },
+    { place, environment: {} },
+  );
+  await typeAt(staging, "del app/debug");
+  const snapshot = join(root, "staging.db");
+  await typeAt(staging, `snapshot save ${snapshot}`);
+  const backup = join(place, (await staging.type(`ls ${place}`)).trim().split("\n").at(-1)!);
+  await staging.stop();
+
+  // The same ports give the same cluster ID and member ID.
+  const production = await ServerProcess.quorate({ name: staging.name, ports: staging.ports });
+  t.after(() => production.dispose());
+  const keys = { "app/name": "shop", "app/db": "production", "app/key": "secret", "app/more": "1" };
+  for (const [key, value] of Object.entries(keys)) await staging.put(key, value);
+
+  const refusal = /cannot be shown to be this cluster's past, because the two differ in app\/db/;
+  assert.match(await typeAt(staging, `revert app/ --from ${snapshot} --yes`, 1), refusal);
+
+  await staging.compact(5);
+  for (const source of [snapshot, backup, `${place} --to latest`]) {
+    assert.match(await typeAt(staging, `revert app/ --from ${source} --yes`, 1), refusal);
+  }
+  assert.match(await typeAt(staging, `undelete app/ --since 2 --from ${snapshot} --yes`, 1), refusal);
+  assert.deepEqual(await staging.data(), keys);
+
+  await typeAt(staging, `revert app/ --from ${snapshot} --yes --allow-incomplete`);
+  assert.deepEqual(await staging.data(), { "app/db": "staging", "app/name": "shop" });
+});
+
+test("after a restore, the snapshots of the replaced cluster stay usable, also the later ones", async (t) => {
+  const machine = await backedUp(t, { "app/name": "shop", "app/db": "first" });
+  await typeAt(machine, "snapshot save first.db");
+  await machine.put("app/db", "second");
+  await typeAt(machine, "snapshot save second.db");
+  await machine.stop();
+  await machine.restore("first.db");
+  await machine.start([]);
+
+  for (const name of ["second", "first"]) {
+    await typeAt(machine, `revert app/ --from ${name}.db --yes`);
+    assert.equal((await machine.data())["app/db"], name);
+  }
+});
+
+for (const kind of ["quorate", "etcd"] as const) {
+  describe(`a plan at a member of ${kind}`, {
+    skip: kind === "etcd" ? without("etcd", "python3") : without("python3"),
+  }, () => {
+    let started: Promise<ServerProcess> | undefined;
+    const member = (): Promise<ServerProcess> => (started ??= ServerProcess[kind]());
+    after(async () => (await started)?.dispose());
+
+    const argumentsOf = async (words: string): Promise<string[]> => [
+      ...words.split(" "),
+      `--endpoints=${(await member()).endpoint}`,
+      ...CTL_TIMEOUTS,
+    ];
+
+    async function run(words: string): Promise<string> {
+      const { code, stdout, stderr } = await runQuorate(await argumentsOf(words));
+      assert.equal(code, 0, stdout + stderr);
+      return stdout;
+    }
+
+    async function call(path: string, body: object): Promise<{ header: { revision: string } }> {
+      const url = `http://${(await member()).endpoint}/v3/${path}`;
+      const response = await fetch(url, { method: "POST", body: JSON.stringify(body) });
+      assert.ok(response.ok);
+      return (await response.json()) as { header: { revision: string } };
+    }
+
+    async function untilAsked(words: string): Promise<RunningCommand> {
+      const command = new RunningCommand("python3", ["-c", ON_A_TERMINAL, NODE, MAIN, ...(await argumentsOf(words))]);
+      await command.until("it asks", () => command.output.includes("Go on?"));
+      return command;
+    }
+
+    async function confirm(command: RunningCommand): Promise<number | null> {
+      command.write("y\n");
+      return (await command.end()).code;
+    }
+
+    let fileCount = 0;
+    function importOf(prefix: string, state: object): string {
+      const path = join(root, `${kind}-${fileCount++}.json`);
+      writeFileSync(path, JSON.stringify(state));
+      return `import ${prefix} ${path} --prune`;
+    }
+
+    const stateOf = async (prefix: string): Promise<object> => JSON.parse(await run(`export ${prefix} -w json`));
+    const many = (name: string): object => Object.fromEntries(Array.from({ length: 300 }, (_, i) => [name + i, "1"]));
+
+    const RIVALS = {
+      "creates another key": [{ a: "1" }, { a: "1", x: "1" }, { a: "1", y: "1" }],
+      "only deletes a key": [{ a: "1", b: "1" }, { a: "2", b: "1" }, { a: "1" }],
+      "is larger than one transaction too": [{ a: "1" }, { a: "1", ...many("x") }, { a: "1", ...many("y") }],
+    };
+    for (const [i, [name, [start, own, rival]]] of Object.entries(RIVALS).entries()) {
+      test(`is refused after another import that ${name}`, async () => {
+        const prefix = `rival${i}/`;
+        await run(`${importOf(prefix, start!)} --yes`);
+        using asking = await untilAsked(importOf(prefix, own!));
+        await run(`${importOf(prefix, rival!)} --yes`);
+
+        assert.equal(await confirm(asking), 1, asking.output);
+        assert.match(asking.output, /Written since the plan.*nothing was changed/s);
+        assert.deepEqual(await stateOf(prefix), rival);
+      });
+    }
+
+    test("succeeds after another import of the same file", async () => {
+      const words = importOf("twice/", many("x"));
+      using asking = await untilAsked(words);
+      await run(`${words} --yes`);
+      assert.equal(await confirm(asking), 0, asking.output);
+    });
+
+    test("is applied while keys with a lease are written without pause", async () => {
+      await call("lease/grant", { ID: 7, TTL: 1000 });
+      let isDone = false;
+      const churn = Array.from({ length: 4 }, async (_, i) => {
+        while (!isDone) await call("kv/put", { key: btoa(`busy/lock/${i}`), lease: 7 });
+      });
+
+      try {
+        for (const state of [
+          { a: "1", b: "1" },
+          { a: "2", ...many("x") },
+        ]) {
+          await run(`${importOf("busy/", state)} --yes`);
+          assert.deepEqual(await stateOf("busy/"), state);
+        }
+      } finally {
+        isDone = true;
+        await Promise.all(churn);
+      }
+    });
+
+    test("of undelete leaves out a key that was written and deleted again during the question", async () => {
+      for (const name of ["a", "b"]) await call("kv/put", { key: btoa(`again/${name}`), value: btoa("old") });
+      const { header } = await call("kv/deleterange", { key: btoa("again/"), range_end: btoa("again0") });
+      using asking = await untilAsked(`undelete again/ --since ${header.revision}`);
+      await call("kv/put", { key: btoa("again/a"), value: btoa("new") });
+      await call("kv/deleterange", { key: btoa("again/a") });
+
+      assert.equal(await confirm(asking), 0, asking.output);
+      assert.deepEqual(await stateOf("again/"), { b: "old" });
+    });
+  });
+}
