@@ -79,36 +79,34 @@ test("undelete holds back a deletion that a snapshot has without its time, until
 });
 
 test("staging's backups and snapshots change nothing in production, although both have the same ID", async (t) => {
-  const { place } = newDirectory();
-  const staging = await backedUp(
-    t,
-    { "app/name": "shop", "app/db": "staging", "app/debug": "on" },
-    { place, environment: {} },
-  );
+  const destination = newDirectory();
+  const { place } = destination;
+  const staging = await backedUp(t, { "app/name": "shop", "app/db": "staging", "app/debug": "on" }, destination);
   await typeAt(staging, "del app/debug");
   const snapshot = join(root, "staging.db");
   await typeAt(staging, `snapshot save ${snapshot}`);
   const backup = join(place, (await staging.type(`ls ${place}`)).trim().split("\n").at(-1)!);
   await staging.stop();
 
-  // The same ports give the same cluster ID and member ID.
-  const production = await ServerProcess.quorate({ name: staging.name, ports: staging.ports });
-  t.after(() => production.dispose());
+  // The same ports give the same cluster ID and member ID, and the machine's commands reach that member.
+  const member = await ServerProcess.quorate({ name: staging.name, ports: staging.ports });
+  t.after(() => member.dispose());
+  const production = staging;
   const keys = { "app/name": "shop", "app/db": "production", "app/key": "secret", "app/more": "1" };
-  for (const [key, value] of Object.entries(keys)) await staging.put(key, value);
+  for (const [key, value] of Object.entries(keys)) await production.put(key, value);
 
   const refusal = /cannot be shown to be this cluster's past, because the two differ in app\/db/;
-  assert.match(await typeAt(staging, `revert app/ --from ${snapshot} --yes`, 1), refusal);
+  assert.match(await typeAt(production, `revert app/ --from ${snapshot} --yes`, 1), refusal);
 
-  await staging.compact(5);
+  await production.compact(5);
   for (const source of [snapshot, backup, `${place} --to latest`]) {
-    assert.match(await typeAt(staging, `revert app/ --from ${source} --yes`, 1), refusal);
+    assert.match(await typeAt(production, `revert app/ --from ${source} --yes`, 1), refusal);
   }
-  assert.match(await typeAt(staging, `undelete app/ --since 2 --from ${snapshot} --yes`, 1), refusal);
-  assert.deepEqual(await staging.data(), keys);
+  assert.match(await typeAt(production, `undelete app/ --since 2 --from ${snapshot} --yes`, 1), refusal);
+  assert.deepEqual(await production.data(), keys);
 
-  await typeAt(staging, `revert app/ --from ${snapshot} --yes --allow-incomplete`);
-  assert.deepEqual(await staging.data(), { "app/db": "staging", "app/name": "shop" });
+  await typeAt(production, `revert app/ --from ${snapshot} --yes --allow-incomplete`);
+  assert.deepEqual(await production.data(), { "app/db": "staging", "app/name": "shop" });
 });
 
 test("after a restore, the snapshots of the replaced cluster stay usable, also the later ones", async (t) => {
@@ -159,7 +157,7 @@ for (const kind of ["quorate", "etcd"] as const) {
       return command;
     }
 
-    async function confirm(command: RunningCommand): Promise<number | null> {
+    async function confirm(command: RunningCommand): Promise<number | string> {
       command.write("y\n");
       return (await command.end()).code;
     }

@@ -61,7 +61,7 @@ class Store {
     const keys = new Map(this.#history.at(-1));
     const succeeded = compare.every(({ key, result, modRevision }) =>
       result === CompareResult.LESS
-        ? keys.values().every((each) => each.modRevision < modRevision)
+        ? keys.values().every((each) => each.modRevision < modRevision!)
         : (keys.get(text(key))?.modRevision ?? 0) === modRevision,
     );
 
