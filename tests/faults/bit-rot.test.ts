@@ -90,6 +90,25 @@ async function assertMended(cluster: Cluster, member: ClusterMember): Promise<vo
   for (const name of ["damaged", "mending", "mended", "../aside"]) assert.ok(!existsSync(inMember(member, name)), name);
 }
 
+describe("bit rot with authentication on, and without peer certificates", { timeout: 600_000 }, () => {
+  it("is repaired once the member has root's password, which its log asks for", () =>
+    withCluster({ size: 3 }, async (cluster) => {
+      const leader = await cluster.leader();
+      await fill(leader);
+      for (const words of ["user add root:secret", "user grant-role root root", "auth enable"])
+        assert.equal((await runQuorate(["ctl", `--endpoints=${leader.clientUrl}`, ...words.split(" ")])).code, 0);
+
+      const member = cluster.members.find((each) => each !== leader)!;
+      await restartWith(member, () => flip(member, "version"));
+      await untilLogged(member, "set ETCD_ROOT_PASSWORD");
+
+      await member.end("SIGKILL");
+      member.environment = { ETCD_ROOT_PASSWORD: "secret" };
+      await member.start();
+      await untilLogged(member, MENDED);
+    }));
+});
+
 // covers: X-01
 describe("bit rot in a three-member cluster", { timeout: 600_000 }, () => {
   // A snapshot from the leader would replace the database before the corruption is detected.

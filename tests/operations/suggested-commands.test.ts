@@ -21,7 +21,17 @@ describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), 
   });
   after(() => machines.dispose());
 
-  it("names the missing certificates when `replace` runs in another directory, and advises no rescue", async () => {
+  it("names the missing certificates when `replace` runs in another directory, and advises no rescue", async (t) => {
+    // Only a loopback port that needs a certificate says where the data directory is.
+    const { flags } = a;
+    const restartWith = async (given: readonly string[]): Promise<void> => {
+      await a.kill();
+      await a.serve(given).untilLogged(/ready to serve client/);
+      await a.untilStatus(/leads 2 voting members/);
+    };
+    await restartWith([...flags, "--open-loopback-port"]);
+    t.after(() => restartWith(flags));
+
     const replace = a.host.command(NODE, [MAIN, "cluster", "replace", b.address, "--yes"]);
     const said = await expectExit(new RunningCommand(...replace, { cwd: tmpdir() }), 1);
     assert.match(said, /nothing was changed.*\n.*unknown authority.*\n.*--data-dir/);

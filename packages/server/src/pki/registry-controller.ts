@@ -61,6 +61,7 @@ export class RegistryController extends Admission<BuiltInCa> {
       formerCas: (file) => (dirname(file) === directory ? formerCasOf(this.service.current.rotation, this.ownCa) : []),
       verdict: (presented) => this.verdict(presented),
       unsynced: () => this.unsynced(),
+      isOwn: (leaf) => nullOnError(() => this.files.certifiesOwnKey(leaf)) === true,
       crossSigned: (chain) => this.crossSigned(chain),
       admitted: (presented, remoteAddress) => {
         this.see(presented, {});

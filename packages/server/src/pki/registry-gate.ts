@@ -26,6 +26,8 @@ import { presentedOf } from "./certificate-facts.ts";
 
 export interface RegistryGateDeps extends Pick<Admission, "verdict" | "unsynced"> {
   readonly formerCas: CertificateGate["formerCas"];
+  /** True if the certificate is for this member's own key. Default: none is. */
+  isOwn?(leaf: X509Certificate): boolean;
   /** Called for each admitted incoming connection. */
   admitted(presented: Presented, remoteAddress: string): void;
   /** Called with the fingerprints of a verified chain's CAs if it has a cross-certificate, the leaf's issuer first. */
@@ -74,9 +76,12 @@ export class RegistryGate implements CertificateGate {
     secure: TLSSocket,
     leaf: X509Certificate,
     issuer: string,
-    wait: GateWait,
+    portsWait: GateWait,
     done: (rejection: GateRejection | null) => void,
   ): void {
+    // Whoever holds this member's key can read its data directory. Their commands must work while there is no quorum.
+    const isExempt = this.#deps.unsynced() !== null && this.#deps.isOwn?.(leaf) === true;
+    const wait = isExempt ? "none" : portsWait;
     const presented = presentedOf(leaf, issuer);
     const peek = (): void => {
       const head: Buffer | null = secure.read(secure.readableLength);
