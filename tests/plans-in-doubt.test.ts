@@ -218,6 +218,17 @@ for (const kind of ["quorate", "etcd"] as const) {
       }
     });
 
+    test("of undelete outlasts a compaction during the question", async () => {
+      await call("kv/put", { key: btoa("compacted/a"), value: btoa("only copy") });
+      const deletion = (await call("kv/deleterange", { key: btoa("compacted/a") })).header.revision;
+      using asking = await untilAsked(`undelete compacted/ --since ${deletion}`);
+      await call("kv/put", { key: btoa("other") });
+      await call("kv/compaction", { revision: (await call("kv/put", { key: btoa("other") })).header.revision });
+
+      assert.equal(await confirm(asking), 0, asking.output);
+      assert.deepEqual(await stateOf("compacted/"), { a: "only copy" });
+    });
+
     test("of undelete leaves out a key that was written and deleted again during the question", async () => {
       for (const name of ["a", "b"]) await call("kv/put", { key: btoa(`again/${name}`), value: btoa("old") });
       const { header } = await call("kv/deleterange", { key: btoa("again/"), range_end: btoa("again0") });

@@ -318,6 +318,20 @@ describe("an undo, compared with an untouched twin", { skip }, () => {
     await assertDeploymentsGoOn("7");
   });
 
+  it("brings back Helm's last record, although the one before it is deployed too", async () => {
+    const { stdout } = await shell.type("helm history web -n shop -o json");
+    const [earlier, last] = (JSON.parse(stdout) as { revision: number }[])
+      .slice(-2)
+      .map(({ revision }) => `sh.helm.release.v1.web.v${revision}`);
+    await shell.type(`kubectl label secret ${earlier} status=deployed --overwrite -n shop`);
+    const since = Number(await revisionNow()) + 1;
+    await shell.type(`kubectl delete secret ${last} -n shop`);
+
+    await shell.type(`${shown("--namespace shop --since").replace("2h", `${since}`)} --yes`);
+    assert.equal((await shell.type("helm history web -n shop -o json")).stdout, stdout);
+    await shell.type(`kubectl label secret ${earlier} status=superseded --overwrite -n shop`);
+  });
+
   it("reverts an immutable field as the guide says, and keeps the claim that its StatefulSet owns", async () => {
     const claim = `${SHOP}/persistentvolumeclaims/data-db-0`;
     const setPath = "/apis/apps/v1/namespaces/shop/statefulsets";

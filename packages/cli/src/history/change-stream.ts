@@ -17,9 +17,11 @@ import type { HistoryReader } from "./history-reader.ts";
 
 export interface RevisionRange {
   readonly firstRevision: number;
-  /** The last revision whose changes are streamed. Must not exceed the store's current revision. */
+  /** The last revision whose changes are streamed. A caller that gives a future one may lower it later. */
   readonly lastRevision: number;
   readonly isDeletionsOnly?: boolean;
+  /** Called whenever the member has sent all changes so far. A compaction cannot overtake the stream from then on. */
+  caughtUp?(): void;
 }
 
 const PROGRESS_MS = 50;
@@ -36,13 +38,12 @@ const TOO_LARGE_ADVICE =
  * StoreError or CommandError.
  */
 export async function* changesOf(reader: HistoryReader, revisions: RevisionRange): AsyncGenerator<KeyValue[]> {
-  const { lastRevision } = revisions;
   /**
    * The resume position: the revision of the last yielded change, and how many changes of that revision were yielded.
    */
   let revision = revisions.firstRevision;
   let count = 0;
-  for (let failures = 1; revision <= lastRevision; failures++) {
+  for (let failures = 1; revision <= revisions.lastRevision; failures++) {
     let repeated = count;
     let reason = "the member closed it";
     for await (const response of responsesOf(reader, { ...revisions, firstRevision: revision })) {
@@ -50,6 +51,7 @@ export async function* changesOf(reader: HistoryReader, revisions: RevisionRange
         reason = response.message;
         break;
       }
+      const { lastRevision } = revisions;
       const { header, created, canceled, cancelReason, compactRevision, events } = response;
       const isTooLarge = compactRevision > 0 && cancelReason.startsWith(TOO_MANY_WATCH_EVENTS);
       if (isTooLarge) throw new CommandError(EXIT.error, `the member has ${cancelReason}. ${TOO_LARGE_ADVICE}`);
@@ -58,7 +60,11 @@ export async function* changesOf(reader: HistoryReader, revisions: RevisionRange
         reason = cancelReason;
         break;
       }
-      if (!created && events.length === 0 && header!.revision >= lastRevision) return;
+      const isProgress = !created && events.length === 0;
+      const beginsInFuture = created && header!.revision < revision;
+      if (isProgress || beginsInFuture) revisions.caughtUp?.();
+      if (isProgress && header!.revision >= lastRevision) return;
+
       const fresh = events.slice(repeated).map(({ kv }) => kv!);
       repeated = Math.max(0, repeated - events.length);
       const wanted = fresh.filter(({ modRevision }) => modRevision <= lastRevision);

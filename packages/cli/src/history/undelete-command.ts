@@ -3,13 +3,14 @@
  * confirmation, and applies it (desired-state/writer.ts). With `-w yaml` it is kubernetes/undelete-objects.ts.
  */
 import { CompactedError } from "@quorate/client";
+import { latin1Text } from "@quorate/platform/bytes";
 import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../ctl/command.ts";
 import { rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
-import { ALLOW_INCOMPLETE_FLAG, acceptsDoubts, failIfInDoubt } from "../desired-state/doubts.ts";
+import { ALLOW_INCOMPLETE_FLAG, acceptsDoubts, failIfInDoubt, refuseIfInDoubt } from "../desired-state/doubts.ts";
 import { isKubernetesObject } from "../desired-state/kubernetes-guard.ts";
 import { ALL_KEYS_FLAG, placeText, prefixOf } from "../desired-state/prefix-operand.ts";
 import { Tallies } from "../desired-state/tallies.ts";
@@ -20,6 +21,7 @@ import { writeChanges } from "../desired-state/writer.ts";
 import { KUBECTL_FLAGS, refuseWithoutKubectl } from "../kubernetes/object-flags.ts";
 import { noticeUnusedSource, SOURCE_FLAGS } from "./backup-selection.ts";
 import { type HistoryReader, retryIfCompacted, withHistoryReader } from "./history-reader.ts";
+import { LaterDeletions } from "./later-deletions.ts";
 import { counted, displayText, type Output } from "./output-format.ts";
 import { boundariesOf, PERIOD_FLAGS } from "./time-range.ts";
 import {
@@ -29,7 +31,7 @@ import {
   type Plan,
   planOf,
   type UndeleteOptions,
-  withoutLaterDeletions,
+  withRefusals,
 } from "./undelete-plan.ts";
 import {
   doubtsOf,
@@ -147,8 +149,10 @@ async function finish(task: Task, shown: Plan): Promise<void> {
   try {
     const count = plan.tallies.count("put-back");
     if (output.isJson && count > 0) session.notice(`To put back: ${counted(count)}`);
-    if (count > 0 && (await confirmInSession(session))) {
-      plan = await withoutLaterDeletions(reader, shown).catch(throwIfOvertaken);
+
+    const approved = count === 0 || session.values.isTrue("dry-run") ? null : await approve(task, shown);
+    if (approved !== null) {
+      plan = approved;
       const goneCount = count - plan.tallies.count("put-back");
       if (goneCount > 0) output.notice(`Left alone: ${counted(goneCount)} written and deleted again since the plan`);
 
@@ -171,13 +175,24 @@ async function finish(task: Task, shown: Plan): Promise<void> {
   if (!values.isTrue("dry-run")) failIfInDoubt(values, doubtsOf(plan, values.text("from") !== "none"));
 }
 
-function throwIfOvertaken(error: unknown): never {
-  if (!(error instanceof CompactedError)) throw error;
+/** Asks, and resolves with the plan as far as it still holds, which replaces `shown`. Rejects with CommandError or StoreError. */
+async function approve({ session, reader }: Task, shown: Plan): Promise<Plan> {
+  const later = new LaterDeletions(reader, shown.historyRevision);
+  try {
+    await later.started;
+    await confirmInSession(session);
 
-  const cause = new Error("a rerun shows a new plan");
-  throw new CommandError(EXIT.error, "nothing was changed, because the changes since the plan are compacted", {
-    cause,
-  });
+    const deleted = await later.untilNow();
+    if (deleted.size === 0) return shown;
+    return withRefusals(shown, ({ key }) => (deleted.has(latin1Text(key)) ? "written-since" : "put-back"));
+  } catch (error) {
+    if (!(error instanceof CompactedError)) throw error;
+
+    refuseIfInDoubt(session.values, ["the changes since the plan were compacted before they could be read"]);
+    return shown;
+  } finally {
+    later.close();
+  }
 }
 
 const OUTCOMES: Readonly<Record<WriteOutcome, KeyOutcome>> = {

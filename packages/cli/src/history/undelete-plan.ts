@@ -16,7 +16,6 @@ import type { Stamp } from "@quorate/api/messages";
 import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { methods } from "@quorate/client/cluster";
 import { isWaiterKey } from "@quorate/client/wait-queue";
-import { latin1Text } from "@quorate/platform/bytes";
 import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { Tallies } from "../desired-state/tallies.ts";
@@ -366,23 +365,6 @@ export function withRefusals(plan: Plan, judge: (row: Row) => KeyOutcome): Plan 
   }
   plan.keys.close();
   return { ...plan, keys };
-}
-
-/**
- * Returns a plan that replaces `plan`, without the keys that were written and deleted again since it was made. A put's own
- * condition, that its key is absent, cannot see that. Rejects with CompactedError or another StoreError.
- */
-export async function withoutLaterDeletions(reader: HistoryReader, plan: Plan): Promise<Plan> {
-  const lastRevision = (await reader.header()).revision;
-  const revisions = { firstRevision: plan.historyRevision + 1, lastRevision, isDeletionsOnly: true };
-
-  const deleted = new Set<string>();
-  for await (const deletions of changesOf(reader, revisions)) {
-    for (const { key } of deletions) deleted.add(latin1Text(key));
-  }
-  if (deleted.size === 0) return plan;
-
-  return withRefusals(plan, ({ key }) => (deleted.has(latin1Text(key)) ? "written-since" : "put-back"));
 }
 
 function outcomeOfExistingKey(now: Pick<Row, "value">, before: Pick<Row, "value">): KeyOutcome {
