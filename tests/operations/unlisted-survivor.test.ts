@@ -34,20 +34,21 @@ test("a reinstalled member reports one that asks it to repair a corrupt database
     assert.match(b.log, /the database is corrupt/);
   }));
 
-test("a member that was reinstalled with etcd's flags reports the one with the data, whose rescue says to stop it", () =>
+test("a member that was reinstalled with etcd's flags stops for the one with the data, and reports that one's rescue", () =>
   withCluster({ size: 1, flags: FLAGS }, async (cluster) => {
     const [a, b] = await reinstallFirst(cluster);
-    await b.start();
-    assert.doesNotMatch(await untilStatus(a, UNKNOWN), /cluster (replace|rejoin|remove)/);
-    await untilStatus(b, /does not serve clients: waiting for/);
     const rescue = (code: number, flag: string) => quorate(code, "cluster", "rescue", `--data-dir=${dataOf(b)}`, flag);
     assert.match(await rescue(1, "--dry-run"), /reinstalled instead.*stop its member/);
 
-    await a.end("SIGKILL");
+    await b.start();
+    await until("the reinstalled member stops", () => a.hasExited);
+    assert.match(a.log, /it began a new cluster with an empty disk/);
+    await untilStatus(b, /does not serve clients: waiting for/);
     assert.match(await rescue(0, "--yes"), /Done: 1 of 1 voter/);
     assert.ok(await has(b, "only"));
     // While a member starts, it has WAL entries that it has not applied. If b saw them, it would record them as possible writes.
     b.pause();
+    a.wipe();
     await a.start();
     await a.untilHealthy();
     b.resume();

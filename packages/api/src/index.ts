@@ -13,6 +13,7 @@ export * from "./fast-codecs/raft-request.ts";
 export * from "./fast-codecs/responses.ts";
 export * from "./fast-codecs/txn.ts";
 export { decodeV2Request, v2AttributesRequest, v3FormOf, withV2Request } from "./fast-codecs/v2-request.ts";
+export * from "./history-name.ts";
 export * from "./key-ranges.ts";
 export * from "./methods.ts";
 export * from "./one-write-lease.ts";

@@ -23,7 +23,7 @@ export { linkOf } from "./findings/peer-network.ts";
 export { peerUrlFindings } from "./findings/peer-urls.ts";
 export { CLIENT_PORT_CLOSED, inconclusiveAdvice, isQuorumLost, withClosedClientPorts } from "./findings/quorum.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
-export { canRejoin, clusterAt, splitText, withDisplaced } from "./findings/split-brain.ts";
+export { canRejoin, clusterAt, OTHER_HISTORY_THERE, splitText, withDisplaced } from "./findings/split-brain.ts";
 export { witnessFindings } from "./findings/witness.ts";
 export { zoneOf } from "./findings/zones.ts";
 export type { DelayCause, FitnessReport, FitnessVerdict, LinkFault } from "./fitness-report.ts";

@@ -68,6 +68,8 @@ export interface ReportedMember {
 export interface SelfReport {
   readonly id: string;
   readonly version: string;
+  /** The name of the member's history (api/src/history-name.ts). Absent in releases before 2.0.0. */
+  readonly history?: string;
   /** The leader's ID; null if the member knows no leader. */
   readonly leader: string | null;
   readonly term: number;
@@ -248,6 +250,8 @@ export interface ForeignCluster {
   readonly isFormer?: true;
   /** Present if the caller has the cluster ID of the leader at `claimedUrl`, which has never had it as a member. */
   readonly isUnknownMember?: true;
+  /** Present if the other cluster has this cluster's ID, and began with another bootstrap or restore. */
+  readonly isOtherHistory?: true;
   /** The peer URL of one of the other cluster's members. */
   readonly peerUrl: string;
   /**
@@ -287,10 +291,13 @@ export interface UnmergedWrites extends RescuePoint {
    * - "force": a start with --force-new-cluster split one cluster in two. The revisions in `rescue` refer to that
    *   start, and `rescue.shared` may be too low.
    * - "secondRecovery": the two clusters were recovered separately from the same data. They share no revision.
+   * - "secondBootstrap": the member lost its disk and began this cluster's ID again, until the two clusters met.
    * - "split": in a split brain, the member ran the old cluster on its own. It then quarantined that data and rejoined
    *   this cluster. `lastEntry.index` is 0 if the data was unreadable.
    */
-  readonly cause?: "force" | "secondRecovery" | "split";
+  readonly cause?: "force" | "secondBootstrap" | "secondRecovery" | "split";
+  /** After a second bootstrap: the nonce of that history, which identifies the data directories that hold the writes. */
+  readonly nonce?: string;
   /**
    * Set after a split brain (`cause` is "split"), in which a reinstalled machine ran a cluster of its own: the time at
    * which the machine left that cluster to rejoin this one. If the same machine causes several split brains, this time

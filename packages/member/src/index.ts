@@ -20,6 +20,7 @@ export {
   SNAPSHOT_BOUNDS,
 } from "./counters/instruments.ts";
 export type { Probe, ProbeOutcome, Vitals } from "./fitness/vitals.ts";
+export { nameHistory } from "./history-ids.ts";
 export type { AdmissionOptions } from "./interceptors/admission.ts";
 export type { FetchVersions } from "./leader/leader-tasks.ts";
 export { Member, type MemberCallbacks } from "./member.ts";

@@ -6,6 +6,7 @@ import type { Tokens } from "@quorate/auth";
 import type { SelfReport } from "@quorate/health";
 import type { Member } from "@quorate/membership";
 import type { Clock, Log, Random, Timers } from "@quorate/platform";
+import type { HistoryIds } from "./history-ids.ts";
 import type { StateLimits } from "./proposals/memory-budget.ts";
 import type { PasswordHasher } from "./services/auth/passwords.ts";
 import type { Traffic } from "./traffic/traffic-accounting.ts";
@@ -161,12 +162,12 @@ export interface MemberOptions extends MemberSettings {
    * nothing is counted.
    */
   readonly traffic?: Traffic;
-  /**
-   * Two IDs that members and observers exchange when they connect (lifecycle/src/identity). `historyId` tells apart
-   * clusters that have the same cluster ID but different histories. `process` identifies this process. Both default to
-   * 0, which means unknown.
-   */
-  readonly identity?: { readonly historyId: bigint; readonly process: bigint } | undefined;
+  /** What members and observers tell each other and their clients (lifecycle/src/identity). Default: unknown. */
+  readonly identity?: (HistoryIds & { readonly process: bigint }) | undefined;
+  /** Called when the first entry of a leader's term is applied. */
+  readonly termBegan?: () => void;
+  /** Called when an entry of `Member.proposeHistoryNonce` is applied, before the database records that. */
+  readonly historyNonceCommitted?: (nonce: bigint) => void;
   /** Called before an observer hears that its log is not this cluster's, which makes it put its data aside. */
   readonly observerDiverged?: (hello: ObserverHello) => void;
   /** Calls `done` with a learner's health report: null if it has none, as etcd, or "unreachable". Default: learners have none. */

@@ -27,6 +27,7 @@
  */
 
 import { HeaderEncoder, RaftOp } from "@quorate/api";
+import { ClusterMemberAttrSetRequest } from "@quorate/api/messages";
 import { type Member as ClusterMember, idText, type Membership, tooOldMessage } from "@quorate/membership";
 import { StorageCorruptError } from "@quorate/mvcc";
 import { assert, Intervals, SlicedTask } from "@quorate/platform";
@@ -56,6 +57,7 @@ import type { UpstreamLink } from "./observer/replication-stream.ts";
 import { Upstream } from "./observer/upstream.ts";
 import { PeerManager, type PeerManagerCallbacks, Publisher } from "./peer-manager.ts";
 import { AppliedIndexWaiters } from "./proposals/applied-index-waiters.ts";
+import { IGNORED } from "./proposals/pending-proposals.ts";
 import { Proposals } from "./proposals/proposals.ts";
 import { SpaceQuota } from "./proposals/space-quota.ts";
 import type { QueueLimits } from "./queue-limits.ts";
@@ -174,11 +176,11 @@ export class Member implements MemberView {
   readonly #running: { stop(): void }[] = [];
   #lastLeader: NodeId = NO_NODE;
   /**
-   * True while a member that started with an empty WAL has not received any entries. It delays publishing its name to
-   * the cluster until then, so every published member has a non-empty WAL. A published member that later starts with an
-   * empty WAL must be using an old copy of its disk, and is rejected (lifecycle/src/bootstrap/discover-cluster.ts).
+   * The end of the initial log of a member that has never heard from a leader; Infinity for any other. It publishes
+   * its name only once it has applied a leader's entry. So a published member that starts without one has lost its disk,
+   * and is rejected (lifecycle/src/bootstrap/discover-cluster.ts, identity/identity-monitor.ts).
    */
-  #isUnknown = false;
+  #publishesAfterIndex = Number.POSITIVE_INFINITY;
   #isPublished = false;
   #isReady = false;
   #isStopping = false;
@@ -365,6 +367,16 @@ export class Member implements MemberView {
     this.#callbacks.flush();
   }
 
+  /**
+   * Proposes a nonce for the cluster's history (api/src/history-name.ts), unless this member has ceased to lead in
+   * `term`. The entry repeats this member's attributes, so it changes no state, whichever release applies it.
+   */
+  proposeHistoryNonce(historyNonce: bigint, term: number): void {
+    const { name, advertiseClientUrls: clientUrls } = this.options;
+    const request = { memberID: this.id, memberAttributes: { name, clientUrls }, historyNonce };
+    this.proposals.proposeOwn(RaftOp.ClusterMemberAttrSet, ClusterMemberAttrSetRequest.encode(request), IGNORED, term);
+  }
+
   /** Starts the timers. A sole voter campaigns immediately. */
   start(): void {
     const { heartbeatMs, electionTicks, advanceFirstElection, downgradeCheckMs, tokens } = this.options;
@@ -391,8 +403,10 @@ export class Member implements MemberView {
     // Shortening this member's election timeout does not disrupt an existing leader. The leader's heartbeat arrives
     // well before the shortened timeout expires, and the leader's followers would reject a vote request anyway.
     else if (advanceFirstElection) this.consensus.advanceElection(electionTicks - FIRST_ELECTION_TICKS);
-    if (this.consensus.appliedIndex > 0) this.#announce();
-    else this.#isUnknown = true;
+    const { appliedIndex, lastEntry, term } = this.consensus;
+    if (term === 1 && this.upstream === null) this.#publishesAfterIndex = lastEntry.index;
+    else if (appliedIndex === 0) this.#publishesAfterIndex = 0;
+    else this.#announce();
     this.#compactor?.start();
     this.state.followClusterVersion();
     this.state.resumeCompaction();
@@ -559,8 +573,8 @@ export class Member implements MemberView {
         if (state.hub.turnEnded()) this.watchReplay.begin();
         this.volumes.turnEnded();
         this.#compactor?.checkSpace?.();
-        if (this.#isUnknown && this.consensus.appliedIndex > 0) {
-          this.#isUnknown = false;
+        if (this.consensus.appliedIndex > this.#publishesAfterIndex) {
+          this.#publishesAfterIndex = Number.POSITIVE_INFINITY;
           this.#announce();
         }
         this.#callbacks.flush();
@@ -582,7 +596,9 @@ export class Member implements MemberView {
       termBegan: (term) => {
         this.proposals.termBegan(term);
         this.#leaderTasks.termBegan(term);
+        this.options.termBegan?.();
       },
+      historyNonceCommitted: (nonce) => this.options.historyNonceCommitted?.(nonce),
       loggedIn: (login) => this.options.tokens.loggedIn(login),
       credentialsDropped: (user) => this.#dropCredentials(user),
       permissionsChanged: () => this.#permissionsChanged(),

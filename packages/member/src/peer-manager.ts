@@ -21,7 +21,7 @@ import { ClusterMemberAttrSetRequest } from "@quorate/api/messages";
 import { type Member as ClusterMember, idText, type Membership, type MembershipChange } from "@quorate/membership";
 import { assert } from "@quorate/platform";
 import {
-  type HistoryDiverged,
+  HistoryDiverged,
   isVoteRequest,
   LogRollbackDetected,
   type Message,
@@ -216,7 +216,7 @@ export class PeerManager {
         if (isVoteRequest(message) && showsLostLog(message, consensus.lastEntry.term))
           return this.#withholdVote(message.from);
         checkForwarded(message);
-        const divergence = consensus.divergenceIn(message);
+        const divergence = this.#unknownLeaderIn(message) ?? consensus.divergenceIn(message);
         if (divergence !== null) return this.#callbacks.logDiverged(divergence);
         if (message.type === MessageType.HeartbeatResp) this.#callbacks.heartbeatResponse(message);
         try {
@@ -246,6 +246,19 @@ export class PeerManager {
       isRemoved: (id) => state.membership.isRemoved(id) && !this.#leaving.has(id),
       removedFromCluster: (by, mayBeForced) => this.#removalReported(by, mayBeForced),
     };
+  }
+
+  /**
+   * A sole member is in every quorum, so nobody else can lead without its knowledge. If somebody does, this machine has
+   * lost its disk and begun the cluster again, and Raft would take two different logs for one. Leaders that name their
+   * history never get this far, but etcd and 1.3.0 do.
+   */
+  #unknownLeaderIn({ type, from, term }: Message): HistoryDiverged | null {
+    const { consensus, state } = this.#deps;
+    if (!consensus.isLeader || (type !== MessageType.Heartbeat && type !== MessageType.App)) return null;
+
+    const isUnknown = state.membership.members().length === 1 && state.membership.member(from) === undefined;
+    return isUnknown ? new HistoryDiverged(from, term, consensus.commitIndex) : null;
   }
 
   #withholdVote(candidate: NodeId): void {

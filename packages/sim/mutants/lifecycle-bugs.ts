@@ -35,6 +35,16 @@ const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: "bootstrap-without-nonce",
+    fault:
+      "A bootstrap is identified by its cluster ID alone, so a first member that has lost its disk passes for its former self.",
+    losesData: true,
+    edits: [
+      { file: "lifecycle/src/identity/nonce-agreement.ts", find: "randomId(member.options)", put: "1n" },
+      { file: "member/src/peer-manager.ts", find: "this.#unknownLeaderIn(message) ?? ", put: "" },
+    ],
+  },
+  {
     id: "clone-admitted",
     fault: "A clone at another address starts as the member, and its peers admit any process that has the member's ID.",
     losesData: true,

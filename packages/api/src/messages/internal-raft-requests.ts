@@ -28,11 +28,14 @@ export const ClusterVersionSetRequest: MessageType<ClusterVersionSetRequest> = m
 export interface ClusterMemberAttrSetRequest {
   readonly memberID: bigint;
   readonly memberAttributes: Attributes | undefined;
+  /** The nonce that a leader proposes for its history (history-name.ts), or 0. etcd and 1.3.0 skip the field. */
+  readonly historyNonce: bigint;
 }
 export const ClusterMemberAttrSetRequest: MessageType<ClusterMemberAttrSetRequest> =
   message<ClusterMemberAttrSetRequest>("membershippb.ClusterMemberAttrSetRequest", {
     memberID: uid(1, "member_ID"),
     memberAttributes: embedded(2, () => Attributes, "member_attributes"),
+    historyNonce: uid(2000, "history_nonce"),
   });
 
 export interface DowngradeInfoSetRequest {

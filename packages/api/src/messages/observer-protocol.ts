@@ -65,6 +65,8 @@ export interface ObserverHello {
   readonly supportsWitness: boolean;
   /** The observer's revision. Earlier releases send 0. */
   readonly revision: number;
+  /** The nonce of the observer's history (history-name.ts); 0 if unknown. */
+  readonly historyNonce: bigint;
 }
 export const ObserverHello: MessageType<ObserverHello> = message("quorate.ObserverHello", {
   id: uid(1),
@@ -76,6 +78,7 @@ export const ObserverHello: MessageType<ObserverHello> = message("quorate.Observ
   process: uid(7),
   supportsWitness: bool(8, "supports_witness"),
   revision: uint64(9),
+  historyNonce: uid(10, "history_nonce"),
 });
 
 /**
@@ -209,6 +212,8 @@ export interface MemberStanding {
   readonly isDuplicate: boolean;
   /** True if the member responds to quorum reads. Earlier releases ignore them. */
   readonly servesQuorumReads: boolean;
+  /** The nonce of the member's history (history-name.ts); 0 if unknown. */
+  readonly historyNonce: bigint;
 }
 export const MemberStanding: MessageType<MemberStanding> = message("quorate.MemberStanding", {
   id: uid(1),
@@ -224,4 +229,5 @@ export const MemberStanding: MessageType<MemberStanding> = message("quorate.Memb
   historyId: uid(11, "history_id"),
   isDuplicate: bool(12, "is_duplicate"),
   servesQuorumReads: bool(13, "serves_quorum_reads"),
+  historyNonce: uid(14, "history_nonce"),
 });

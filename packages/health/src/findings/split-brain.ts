@@ -14,6 +14,8 @@ import { asWord, type Brief, type Finding, finding, replaceCommand } from "./fin
  * as after a reinstall of the machine. This error proves that the member itself is not running.
  */
 export const LONE_CLUSTER_THERE = "a new cluster of one member answers at its address";
+/** The problem of a member at whose address a process responds that has its IDs, but not this cluster's data. */
+export const OTHER_HISTORY_THERE = "a member of another history answers at its address";
 const OTHER_CLUSTER_THERE = "another cluster answers at its address";
 
 /**
@@ -31,7 +33,7 @@ export function clusterAt(member: ReportedMember, members: readonly ReportedMemb
  * recognized by not reporting `hasWrites`.
  */
 export function canRejoin(other: ForeignCluster): boolean {
-  return isLone(other) && other.hasWrites !== undefined;
+  return isLone(other) && other.hasWrites !== undefined && !other.isOtherHistory;
 }
 
 /**
@@ -53,6 +55,7 @@ export function withDisplaced<Member extends ReportedMember>(members: readonly M
   return members.map((member) => {
     const other = clusterAt(member, members);
     if (other === undefined) return member;
+    if (other.isOtherHistory) return { ...member, kind: "silent", problem: OTHER_HISTORY_THERE };
     return { ...member, kind: "silent", problem: isLone(other) ? LONE_CLUSTER_THERE : OTHER_CLUSTER_THERE };
   });
 }
@@ -108,6 +111,10 @@ function headlineOf(other: ForeignCluster): string {
     return `Possible split brain: ${server} answers at ${other.claimedUrl}, the address of a member that a recovery left out.`;
   }
   const caller = `a caller that gives its address as ${other.peerUrl}`;
+  if (other.isOtherHistory) {
+    const who = other.isCaller ? `Possible split brain: ${caller}` : `Split brain: the member at ${other.claimedUrl}`;
+    return `${who} has this cluster's ID, and data of another history.`;
+  }
   if (other.isUnknownMember)
     return `Possible split brain: ${caller} has the cluster ID of the leader at ${other.claimedUrl}, which does not know it as a member.`;
   const claimed =
@@ -141,6 +148,10 @@ function displacedFinding(
     );
   }
   const when = hasQuorum ? "The command below" : 'Once this cluster has a quorum, "quorate cluster replace"';
+  if (other.isOtherHistory) {
+    const advice = `${OTHER_HISTORY} To go on with this cluster's data, stop that member; "quorate cluster merge" on its machine lists what only it has. ${when} then lets it join again.`;
+    return about(advice, advice, replaceCommand(member, report));
+  }
   if (canRejoin(other)) {
     const voter = report.members.find(({ kind, isLearner }) => kind === "reported" && !isLearner);
     const rejoin = hasQuorum ? rejoinCommand(report, voter?.peerUrls[0], voter?.clientUrls[0]) : null;
@@ -178,6 +189,10 @@ function formerFinding(other: ForeignCluster, report: ClusterReport): Finding {
 function callerFinding(other: ForeignCluster, report: ClusterReport): Finding {
   const about = (advice: string, brief: Brief): Finding =>
     finding("split", titleOf(other, report), { advice, brief: { ...brief, title: briefTitleOf(other, report) } });
+  if (other.isOtherHistory) {
+    const advice = `${OTHER_HISTORY} Ask for the status on the machine of ${other.peerUrl} too, and stop the members of the history that you give up.`;
+    return about(advice, { advice });
+  }
   if (other.isUnknownMember || other.lineage === "successor") {
     const check = `The claim is unverified, so first run "quorate cluster status" on the machine of ${other.peerUrl}, if it is yours.`;
     const [condition, remedy, step] = other.isUnknownMember
@@ -238,6 +253,8 @@ function rejoinCommand({ members }: ClusterReport, peerUrl?: string, clientUrl?:
   return hasOwnCa(members) ? null : `"quorate cluster rejoin --endpoints=${asWord(clientUrl, "CLIENT-URL")}"`;
 }
 
+const OTHER_HISTORY =
+  "That happens when members start with empty or restored disks while others keep theirs. The two histories never mix: keep all data directories.";
 const STOP_OLD =
   "stop the old cluster's members, and keep their data directories, which may have writes that the new one lacks.";
 const RETIRE = `${STOP_OLD} Their machines can join the new cluster with another --data-dir.`;

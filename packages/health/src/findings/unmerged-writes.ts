@@ -20,10 +20,10 @@ export function unmergedWritesFindings(members: readonly ReportedMember[]): Find
   // Without that flag the command would use the default endpoint, where this cluster may not listen, and another
   // cluster may.
   const target = hasOwnCa(members) ? "" : ` --endpoints=${asWord(endpoint, "URL")}`;
-  const ofSameCluster = ({ clusterId, leftAtMs, rescue }: UnmergedWrites): UnmergedWrites[] =>
-    all.filter(
-      (each) => each.clusterId === clusterId && each.leftAtMs === leftAtMs && each.rescue.first === rescue.first,
-    );
+  const ofSameCluster = ({ clusterId, leftAtMs, nonce, rescue }: UnmergedWrites): UnmergedWrites[] =>
+    all
+      .filter((each) => each.clusterId === clusterId && each.nonce === nonce)
+      .filter((each) => each.leftAtMs === leftAtMs && each.rescue.first === rescue.first);
   const best = all.filter((each) => each === ofSameCluster(each)[0]);
   return best.map((record) => {
     const { peerUrl, rescue, cause } = record;
@@ -31,7 +31,10 @@ export function unmergedWritesFindings(members: readonly ReportedMember[]): Find
     if (cause === "split") return quarantinedFinding(records.find(({ forRoot }) => forRoot) ?? records[0]!, target);
     const holders = [...new Set(records.map((each) => each.peerUrl))].join(" and ");
     const revision = Math.max(...records.map((each) => each.revision));
-    const beside = `The old cluster kept running alongside the ${cause === "force" ? "forced" : "rescued"} one`;
+    const beside =
+      cause === "secondBootstrap"
+        ? "A machine that had lost its disk began a second cluster"
+        : `The old cluster kept running alongside the ${cause === "force" ? "forced" : "rescued"} one`;
     const title =
       cause === "secondRecovery"
         ? `Another rescue or restore made a second cluster, which has stopped. The writes that it rescued or acknowledged are missing here: its revisions up to ${revision} or later are held by ${holders}.`

@@ -94,7 +94,7 @@ test("senders cannot grow the list without limit, and malformed positions are re
 });
 
 function viewOf(history: History, clusterId = "c1"): HistoryView {
-  return { clusterId, memberId: "1", replaces: [], history, use: "used", hasLeader: true };
+  return { clusterId, memberId: "1", replaces: [], history, claim: {}, use: "used", hasLeader: true };
 }
 
 test("a second forced start records the members that the first has left behind, however short their WALs are", () => {

@@ -11,13 +11,19 @@
  */
 
 import type { DismissUnmergedRequest } from "@quorate/api/messages";
-import { compareLogEnds, type LogEnd, type RescuePoint, type UnmergedWrites } from "@quorate/health";
+import {
+  compareLogEnds,
+  type LogEnd,
+  type RescuePoint,
+  type RescueRevisions,
+  type UnmergedWrites,
+} from "@quorate/health";
 import type { MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert } from "@quorate/platform";
 import type { CachedMemberList } from "../directory/member-list-cache.ts";
 import type { HistoryView } from "../identity/history.ts";
-import { authVersionOf } from "./auth-differences.ts";
+import { authVersionOf, UNUSED_VERSION } from "./auth-differences.ts";
 import type { Lineage, LineagePoint, RescuedFork } from "./lineage.ts";
 
 /**
@@ -54,6 +60,11 @@ export interface OldCaller extends Position {
   readonly peerUrl: string;
 }
 
+/** Whose data a directory has. `nonce` is that of its history, if it records one. */
+type CopyIdentity = Pick<CachedMemberList, "clusterId" | "memberId" | "members"> & {
+  readonly nonce?: string | undefined;
+};
+
 /** The stored facts about the disaster recovery that created this cluster. */
 type Rescue = Pick<Lineage, "earlierRescues" | "fork" | "replaces" | "revisions" | "upTo">;
 
@@ -68,6 +79,9 @@ type RescuedWal = Pick<Rescue, "replaces" | "upTo"> & { readonly isForked?: true
  * cluster has members.
  */
 export const UNMERGED_MAX = 32;
+
+/** Where two clusters diverge that share only revision 1, the empty state in which every cluster starts. */
+export const EMPTY_FORK: RescueRevisions = { shared: 1, rescued: 1, first: 2, sharedAuthVersion: UNUSED_VERSION };
 
 export function positionOf({ state, consensus }: Pick<MemberView, "consensus" | "state">): Position {
   const { term, index } = consensus.lastEntry;
@@ -189,6 +203,12 @@ export function unmergedOfSecondRecovery(caller: OldCaller): UnmergedWrites | nu
   return record && { ...record, cause: "secondRecovery" };
 }
 
+/** Returns a record of all that `caller` holds, whose cluster began empty with this `nonce`; null if nothing. */
+export function unmergedOfSecondBootstrap(caller: OldCaller, nonce: string): UnmergedWrites | null {
+  const record = writesBeyond({ clusterId: caller.clusterId, upTo: { term: 0, index: 0 }, rescue: EMPTY_FORK }, caller);
+  return record && { ...record, cause: "secondBootstrap", nonce };
+}
+
 /**
  * Compares two clusters, `caller` and `own`, that were recovered separately and have now found each other. Returns true
  * if `cluster rescue` (recovery from quorum loss) built `caller` from data that might include acknowledged writes which
@@ -210,8 +230,8 @@ export function hasRescuedMore(caller: RescuedWal, own: RescuedWal): boolean {
  * Identifies the point at which a record's writes diverged. --force-new-cluster keeps the cluster ID, so one machine
  * can be left out of the same cluster twice, with different writes each time.
  */
-function forkIdOf({ upTo, rescue }: RescuePoint): string {
-  return `${upTo.term}/${upTo.index}/${rescue.first}`;
+function forkIdOf({ upTo, rescue, nonce }: UnmergedWrites): string {
+  return nonce ?? `${upTo.term}/${upTo.index}/${rescue.first}`;
 }
 
 /** True if both records describe one member's writes since one fork, though perhaps not equally many. */
@@ -272,12 +292,15 @@ export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | 
  */
 export function recordsOfCopy(
   known: readonly UnmergedWrites[],
-  { clusterId, memberId, members }: Pick<CachedMemberList, "clusterId" | "memberId" | "members">,
+  { clusterId, memberId, members, nonce }: CopyIdentity,
   currentIds: readonly string[],
   lastEntry?: LogEnd,
   forkedAt?: LogEnd,
 ): UnmergedWrites[] {
-  const records = known.filter((each) => each.clusterId === idText(clusterId));
+  const ofSameHistory = known.filter((each) => nonce !== undefined && each.nonce === nonce);
+  if (ofSameHistory.length > 0) return ofSameHistory;
+
+  const records = known.filter((each) => each.clusterId === idText(clusterId) && each.nonce === undefined);
   const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls;
   const isAt = (a: LogEnd | undefined, b: LogEnd): boolean => a !== undefined && compareLogEnds(a, b) === 0;
   // A directory that was forced after a rescue left it out has the other old members' writes only up to its fork.

@@ -14,8 +14,13 @@
 import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
 import { assert } from "@quorate/platform";
 import type { Lineage } from "../disaster-recovery/lineage.ts";
-import { hasRescuedMore, unmergedOfRival, withCaller } from "../disaster-recovery/unmerged-writes.ts";
-import { areRivals, useAgainst, yieldsTo } from "./history.ts";
+import {
+  hasRescuedMore,
+  unmergedOfRival,
+  unmergedOfSecondBootstrap,
+  withCaller,
+} from "../disaster-recovery/unmerged-writes.ts";
+import { areRivals, isSecondBootstrap, useAgainst, yieldsTo } from "./history.ts";
 import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
 
 export interface Encounter {
@@ -68,6 +73,7 @@ function judge({ own, other, lineage, peerUrl, isTrusted, isLeftOut }: Encounter
   if (!areRivals(own, other)) return { isRelated: false, loser: null, unmerged: null };
   if (!yieldsTo(other, own)) return lostIf(yieldsTo(own, other));
   assert(!yieldsTo(own, other), "two histories never both yield");
+  if (isSecondBootstrap(other, own)) return won(unmergedOfSecondBootstrap(holder, other.claim.nonce!));
   const mayHoldWrites = useAgainst(other, own) === "used" || hasRecoveredMore(other, own);
   return won(mayHoldWrites ? unmergedOfRival(own, other, holder) : null);
 }

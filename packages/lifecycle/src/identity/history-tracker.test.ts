@@ -16,7 +16,7 @@ const RESTORED: History = { id: "a1", by: "restore", atMs: 1, formerUrls: [], un
  */
 function scene(history: History | null, others: readonly (History | null)[] = []) {
   const identity = identityOn(newDisk());
-  identity.update({ history });
+  identity.update({ history, nonce: "aa" });
   const requests: string[] = [];
   const consensus = { isLeader: true, leader: 1n, appliedIndex: 5, lastEntry: { term: 2, index: 5 } };
   const auth = { revision: 1, isEnabled: false };
@@ -34,7 +34,7 @@ function scene(history: History | null, others: readonly (History | null)[] = []
   const keeper = new HistoryTracker({
     identity,
     member: () => member as unknown as Member,
-    gate: { urlWithClaimOf: (id) => (id - 2n < others.length ? `${id}` : null) },
+    gate: { claimedNonce: () => undefined, urlWithClaimOf: (id) => (id - 2n < others.length ? `${id}` : null) },
     ask: async (url) => {
       const from = { clusterId: "c", memberId: url, history: others[Number(url) - 2] } as Profile;
       return { kind: "answered", answer: { from } };

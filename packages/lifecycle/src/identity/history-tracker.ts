@@ -5,13 +5,13 @@
  * This file has three jobs:
  * 1. It completes the stored record when the member is ready.
  * 2. It reports whether clients have written since the history began.
- * 3. It obtains the record for a member that has none.
+ * 3. It obtains the record and the nonce (nonce-agreement.ts) for a member that lacks them.
  *
  * The source of a missing record depends on the member's role:
  * - A follower copies its leader's record, because its Raft log derives from the leader's.
  * - A leader assumes an ordinary bootstrap, once every other member has reported that it has no different history. So a
  *   cluster that began with etcd or an older Quorate release gets a history ID when all its members run this release.
- * - An observer takes the history ID of the member that it replicates from.
+ * - An observer takes the history ID and the nonce of the member that it replicates from.
  */
 import type { Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
@@ -20,12 +20,13 @@ import { authVersionOf } from "../disaster-recovery/auth-differences.ts";
 import { bootstrapHistory, type History, type Use } from "./history.ts";
 import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
 import type { MemberIdentity } from "./member-identity.ts";
+import { NonceAgreement } from "./nonce-agreement.ts";
 import type { PeerGate } from "./peer-gate.ts";
 
 interface HistoryTrackerOptions {
   readonly identity: MemberIdentity;
   readonly member: () => Member;
-  readonly gate: Pick<PeerGate, "urlWithClaimOf">;
+  readonly gate: Pick<PeerGate, "claimedNonce" | "urlWithClaimOf">;
   readonly ask: (url: string) => Promise<InquiryOutcome>;
 }
 
@@ -37,6 +38,7 @@ const ASK_BACKOFF = new Backoff({ minMs: 250, maxMs: 15_000 });
 const EXPIRIES_MAX = 100_000;
 
 export class HistoryTracker {
+  readonly nonce: NonceAgreement;
   readonly #options: HistoryTrackerOptions;
   #isUsed = false;
   /** All revisions since the recovery, up to this revision, are known to be lease expiries and not client writes. */
@@ -50,6 +52,7 @@ export class HistoryTracker {
 
   constructor(options: HistoryTrackerOptions) {
     this.#options = options;
+    this.nonce = new NonceAgreement({ ...options, profilesOf: (ids) => this.#profilesOf(ids) });
   }
 
   get use(): Use {
@@ -77,20 +80,39 @@ export class HistoryTracker {
   }
 
   /**
-   * Obtains the record of how this cluster began (history.ts) from other members, if this member has none. Call
+   * Obtains the record of how this cluster began (history.ts) and its nonce, if this member lacks them. Call
    * periodically while the member is ready.
    */
   async learn(): Promise<void> {
     const { identity } = this.#options;
     const member = this.#options.member();
-    const { clock, log } = member.options;
-    if (identity.record.history !== null || clock.monotonicMs() < this.#dueMs) return;
+    const { clock } = member.options;
+    const isComplete = identity.record.history !== null && this.nonce.isKnown;
+    if (isComplete || clock.monotonicMs() < this.#dueMs) return;
+    if (member.upstream !== null) return this.#copyFromSource(member);
+
     this.#dueMs = Number.POSITIVE_INFINITY;
-    const history = await (member.upstream !== null ? ofSource(member) : this.#ofOthers(member));
+    if (identity.record.history === null) this.#adopt(await this.#ofOthers(member));
+    if (!this.nonce.isKnown && !member.isStopping) await this.nonce.learn();
     this.#dueMs = clock.monotonicMs() + ASK_BACKOFF.delayMs(++this.#failureCount);
-    if (history === null || member.isStopping) return;
+  }
+
+  #adopt(history: History | null): void {
+    const { identity } = this.#options;
+    const member = this.#options.member();
+    if (history === null || identity.record.history !== null || member.isStopping) return;
     identity.update({ history });
-    log.info("this member knows its cluster's history ID now", { "history-id": history.id });
+    member.options.log.info("this member knows its cluster's history ID now", { "history-id": history.id });
+  }
+
+  /** The other fields of an observer's record are placeholders, because it needs only the ID. */
+  #copyFromSource({ upstream }: Member): void {
+    const source = upstream!.connections.find(({ status }) => status?.id === upstream!.sourceId)?.status;
+    if (!source || source.hasDiverged) return;
+
+    const { historyId, historyNonce } = source;
+    if (historyId !== 0n) this.#adopt({ id: idText(historyId), by: "bootstrap", atMs: 0, formerUrls: [] });
+    if (historyNonce !== 0n) this.nonce.adopt(idText(historyNonce));
   }
 
   async #ofOthers({ id, consensus, state }: Member): Promise<History | null> {
@@ -133,14 +155,4 @@ export class HistoryTracker {
     this.#checkedRevision = first + count - 1;
     return false;
   }
-}
-
-/**
- * Returns a history record (history.ts) for an observer, with the history ID of the member that it replicates from. The
- * other fields are placeholders, because an observer needs only the ID.
- */
-function ofSource({ upstream }: Member): History | null {
-  const id =
-    upstream!.connections.find(({ status: standing }) => standing?.id === upstream!.sourceId)?.status?.historyId ?? 0n;
-  return id === 0n ? null : { id: idText(id), by: "bootstrap", atMs: 0, formerUrls: [] };
 }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { clusterIdOf, idText } from "@quorate/membership";
 import {
   areRivals,
   bootstrapHistory,
@@ -23,7 +24,7 @@ const RESTORED: History = { id: "a1", by: "restore", atMs: 1000, formerUrls: [] 
 const FORCED: History = { id: "a2", by: "force", atMs: 2000, formerUrls: [], fork: FORK };
 
 function view(history: History | null, use: Use = "used", more: Partial<HistoryView> = {}): HistoryView {
-  return { clusterId: "c", memberId: "2", replaces: [], history, use, hasLeader: true, ...more };
+  return { clusterId: "c", memberId: "2", replaces: [], history, claim: {}, use, hasLeader: true, ...more };
 }
 
 test("a forced start or restore without client writes never stops a cluster, and yields to one that has a leader", () => {
@@ -81,4 +82,51 @@ test("a forced start after an earlier recovery counts as used against a history 
   const again = view({ ...FORCED, fork: { ...FORK, formerId: RESTORED.id } }, "unused");
   assert.deepEqual([yieldsTo(again, view(FIRST)), yieldsTo(view(FIRST), again)], [false, true]);
   assert.deepEqual([yieldsTo(again, view(RESTORED)), yieldsTo(view(RESTORED), again)], [true, false]);
+});
+
+/** Member `memberId` of a bootstrapped history, in which these members have started. */
+function bootstrapped(memberId: string, nonce: string, startedIds: string[], hasLeader = true): HistoryView {
+  return view(FIRST, "used", { memberId, claim: { nonce }, startedIds, hasLeader });
+}
+
+test("a sole member that has bootstrapped again yields to the history that knew it, with or without a leader", () => {
+  const second = bootstrapped("1", "bb", ["1"]);
+  for (const hasLeader of [true, false]) {
+    const first = bootstrapped("2", "aa", ["1", "2", "3"], hasLeader);
+    assert.deepEqual([yieldsTo(second, first), yieldsTo(first, second)], [true, false]);
+  }
+});
+
+test("several members that have bootstrapped again yield only to a leader", () => {
+  const second = bootstrapped("1", "bb", ["1", "2"]);
+  const first = bootstrapped("3", "aa", ["1", "2", "3", "4", "5"]);
+  const forgotten = { ...first, hasLeader: false };
+  assert.deepEqual(
+    [yieldsTo(second, first), yieldsTo(second, forgotten), yieldsTo(forgotten, second)],
+    [true, false, false],
+  );
+});
+
+test("of two bootstraps that have both seen the other's member start, neither yields", () => {
+  const [one, other] = [bootstrapped("1", "aa", ["1", "2", "3"]), bootstrapped("3", "bb", ["1", "2", "3"])];
+  assert.deepEqual([areRivals(one, other), yieldsTo(one, other), yieldsTo(other, one)], [true, false, false]);
+});
+
+test("a founder that has bootstrapped again yields to the cluster that has removed it", () => {
+  const clusterId = idText(clusterIdOf([1n]));
+  const second = { ...bootstrapped("1", "bb", ["1"]), clusterId };
+  const first = { ...bootstrapped("2", "aa", ["2", "3"]), clusterId };
+  assert.deepEqual([yieldsTo(second, first), yieldsTo(first, second)], [true, false]);
+});
+
+test("a restored cluster without writes does not yield to a second bootstrap of its member", () => {
+  const second = bootstrapped("1", "bb", ["1"]);
+  const restored = view(RESTORED, "unused", { claim: { nonce: "aa" }, startedIds: ["1", "2"] });
+  assert.deepEqual([yieldsTo(second, restored), yieldsTo(restored, second)], [true, false]);
+});
+
+test("a lagging member of the same history is no rival of a member that it does not know yet", () => {
+  const lagging = bootstrapped("1", "aa", ["1", "2"]);
+  assert.equal(areRivals(lagging, bootstrapped("3", "aa", ["1", "2", "3"])), false);
+  assert.equal(areRivals(lagging, view(FIRST, "used", { memberId: "3", startedIds: ["1", "2", "3"] })), false);
 });

@@ -5,11 +5,13 @@
  * Terms:
  * - A "history" is one unbroken line of Raft logs and revisions. A new one begins with every bootstrap, restore,
  *   `cluster rescue` (recovery from quorum loss) and --force-new-cluster start. The cluster ID cannot identify a
- *   history, because `snapshot restore` and --force-new-cluster keep that ID, as in etcd.
+ *   history, because `snapshot restore` and --force-new-cluster keep that ID, as in etcd, and the same flags bootstrap
+ *   the same ID again. Its ID and its nonce (nonce-agreement.ts) do.
  * - A history is "used" once clients have written to it.
  * - A history "yields" when its members stop so that the other history can continue.
  *
  * Members of different histories exchange no Raft messages. When two such members meet, {@link yieldsTo} decides:
+ * - A second bootstrap, by a machine that has lost its disk, yields to the history that the machine was a member of.
  * - If only one history is used, the unused history yields.
  * - If both are used, or neither is, the history that began earlier yields.
  *
@@ -17,11 +19,13 @@
  *
  * Invariants, which history.test.ts checks for all cases:
  * - two histories never both yield, however stale their knowledge of each other is, because a used history stays used;
- * - a history yields only to a history that has a leader, or to a later history that is used.
+ * - a history yields only to a history that has a leader, or to a later history that is used. The exception is a second
+ *   bootstrap of one member, whose peers may be unable to elect a leader without it.
  */
 import type { LogEnd } from "@quorate/health";
-import { idText } from "@quorate/membership";
+import { clusterIdOf, idText } from "@quorate/membership";
 import { assert } from "@quorate/platform";
+import type { Claim } from "./identity-header.ts";
 
 /**
  * Describes how and when a cluster's current line of Raft logs (its history) began: by a bootstrap, a restore, `cluster
@@ -102,13 +106,16 @@ export interface HistoryView {
    * cluster was first started with etcd or an older Quorate release.
    */
   readonly history: History | null;
+  readonly claim: Pick<Claim, "nonce">;
+  /** The members that have started in this history and still belong to it. 1.3.0 does not send them. */
+  readonly startedIds?: readonly string[] | undefined;
   readonly use: Use;
   readonly hasLeader: boolean;
 }
 
 /**
  * Returns the History record of a cluster that began with an ordinary bootstrap. Its ID is the cluster ID, so all
- * initial members agree on it without communicating.
+ * initial members agree on it without communicating. Only the nonce tells two bootstraps apart.
  */
 export function bootstrapHistory(clusterId: bigint): History {
   return { id: idText(clusterId), by: "bootstrap", atMs: 0, formerUrls: [] };
@@ -137,8 +144,24 @@ export function areRivals(a: HistoryView, b: HistoryView): boolean {
     if (a.replaces.includes(b.clusterId) || b.replaces.includes(a.clusterId)) return false;
     return a.history !== null && b.history !== null && a.replaces.some((id) => b.replaces.includes(id));
   }
+  if (haveOtherLogs(a, b)) return true;
   if (a.history !== null && b.history !== null) return a.history.id !== b.history.id;
   return hasForcedOut(a, b) || hasForcedOut(b, a);
+}
+
+/**
+ * True if the machine of `view` was a member of the history of `other`, lost its disk, and bootstrapped the same cluster
+ * ID again. The proof needs no clock: the other history has seen this member start, and this one has never seen the
+ * other member.
+ */
+export function isSecondBootstrap(view: HistoryView, other: HistoryView): boolean {
+  if (view.history?.by !== "bootstrap" || view.clusterId !== other.clusterId) return false;
+  return haveOtherLogs(view, other) && hasSeenStart(other, view.memberId) && !hasSeenStart(view, other.memberId);
+}
+
+/** True if this member began its cluster alone. Every history with that cluster ID has had it as a member. */
+export function isFounder(memberId: bigint, clusterId: bigint): boolean {
+  return clusterIdOf([memberId]) === clusterId;
 }
 
 /**
@@ -148,6 +171,10 @@ export function areRivals(a: HistoryView, b: HistoryView): boolean {
  */
 export function yieldsTo(own: HistoryView, other: HistoryView): boolean {
   assert(areRivals(own, other), "only a rival is yielded to");
+  if (isSecondBootstrap(other, own)) return false;
+  // One forgotten machine of a cluster that was given up must not stop the several that have replaced it.
+  if (isSecondBootstrap(own, other)) return other.hasLeader || own.startedIds?.length === 1;
+
   const isOtherLater = isLater(other.history, own.history);
   const [ownUse, otherUse] = [useAgainst(own, other), useAgainst(other, own)];
   if (ownUse === "used") return otherUse === "used" && isOtherLater;
@@ -171,6 +198,15 @@ export function useAgainst(own: HistoryView, { history }: HistoryView): Use {
 /** Returns a phrase for messages that says how a cluster began, such as "a restore". */
 export function originText({ by }: History): string {
   return by === "force" ? "a start with --force-new-cluster" : `a ${by}`;
+}
+
+/** True if the two logs did not begin with the same bootstrap or restore. */
+function haveOtherLogs({ claim: a }: HistoryView, { claim: b }: HistoryView): boolean {
+  return a.nonce !== undefined && b.nonce !== undefined && a.nonce !== b.nonce;
+}
+
+function hasSeenStart({ clusterId, startedIds = [] }: HistoryView, memberId: string): boolean {
+  return startedIds.includes(memberId) || isFounder(BigInt(`0x${memberId}`), BigInt(`0x${clusterId}`));
 }
 
 function hasForcedOut({ history }: HistoryView, { memberId }: HistoryView): boolean {

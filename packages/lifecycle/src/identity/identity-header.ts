@@ -7,7 +7,7 @@ import { nullOnError } from "@quorate/platform";
 
 /**
  * The HTTP header in which a member identifies itself to its peers. Its value is a {@link Claim} in the form "process
- * ID;address change counter;history ID;peer URL".
+ * ID;address change counter;history ID;peer URL;history nonce".
  */
 export const IDENTITY_HEADER = "x-quorate-identity";
 /**
@@ -36,14 +36,16 @@ export interface Claim extends Incarnation {
    * recovery; "" if the member does not know it.
    */
   readonly historyId: string;
+  /** The history's hexadecimal nonce (nonce-agreement.ts). Absent if the member does not know it, like 1.3.0. */
+  readonly nonce?: string | undefined;
 }
 
 /**
  * Encodes a member's identity as the value of the x-quorate-identity header. The URL is percent-encoded, because
  * headers allow only Latin-1.
  */
-export function encodeClaim({ process, number, historyId, peerUrl }: Claim): string {
-  return `${process};${number};${historyId};${encodeURIComponent(peerUrl)}`;
+export function encodeClaim({ process, number, historyId, peerUrl, nonce = "" }: Claim): string {
+  return `${process};${number};${historyId};${encodeURIComponent(peerUrl)};${nonce}`;
 }
 
 /**
@@ -51,10 +53,14 @@ export function encodeClaim({ process, number, historyId, peerUrl }: Claim): str
  * member at `peerUrl`. Fields that a later release appends are ignored.
  */
 export function decodeClaim(header: string, peerUrl: string): Claim {
-  const parts = /^([0-9a-f]{1,16});(\d{1,9});([0-9a-f]{0,16});([!-:<-~]{0,1024})(?:;|$)/.exec(header);
+  const parts = /^([0-9a-f]{1,16});(\d{1,9});([0-9a-f]{0,16});([!-:<-~]{0,1024})(?:;([0-9a-f]{1,16}))?(?:;|$)/.exec(
+    header,
+  );
   const claimedUrl = parts === null ? null : urlIn(parts[4]!);
   if (parts === null || claimedUrl === null) return { process: "", number: 0, historyId: "", peerUrl };
-  return { process: parts[1]!, number: Number(parts[2]), historyId: parts[3]!, peerUrl: claimedUrl };
+
+  const claim = { process: parts[1]!, number: Number(parts[2]), historyId: parts[3]!, peerUrl: claimedUrl };
+  return parts[5] === undefined ? claim : { ...claim, nonce: parts[5] };
 }
 
 /** Reads a percent-encoded URL; null if it is malformed. */

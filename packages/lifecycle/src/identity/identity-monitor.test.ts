@@ -55,7 +55,7 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
   const revisions = { shared: 5, rescued: 5, first: 1000, sharedAuthVersion: 2 };
   const lineage: Partial<Lineage> = { clusterId: idText(clusterId), replaces: ["c"], upTo: UP_TO, revisions };
   Object.assign(lineage, { successors: {} });
-  const members = memberIds.map((each) => ({ id: each, peerUrls: [urlOf(each)], isLearner: false }));
+  const members = memberIds.map((each) => ({ id: each, peerUrls: [urlOf(each)], clientUrls: [], isLearner: false }));
   const state = {
     membership: { clusterId, members: () => members, member: (id: bigint) => members.find((each) => each.id === id) },
     backend: {

@@ -1,5 +1,5 @@
 /**
- * Finds out whether a recovery or --force-new-cluster has left a second cluster that descends from the same data as
+ * Finds out whether a recovery, --force-new-cluster or a second bootstrap has left a second cluster in the place of
  * this member's cluster. If so, one of the two must "yield", which means that its members stop; history-comparison.ts
  * decides. This file also confirms other members' address changes.
  *
@@ -14,7 +14,8 @@
  *
  * Invariants:
  * - a member yields only on a response to its own request, never on an incoming request;
- * - a member queries a URL named by a sender only if the built-in CA authenticates both sides;
+ * - a member queries a URL named by a sender only if the built-in CA authenticates both sides, or if the member may
+ *   have lost its disk, and so knows no other URL. Raft's transport sends to such URLs too;
  * - no member yields with writes that the surviving cluster has not recorded (the simulator's check `no-silent-loss`).
  */
 import type { ObserverHello } from "@quorate/api/messages";
@@ -35,7 +36,8 @@ import {
 } from "../disaster-recovery/unmerged-writes.ts";
 import type { Interruption } from "../supervisor/actions.ts";
 import { idOf } from "./compatibility.ts";
-import { areRivals, type History, originText, useAgainst } from "./history.ts";
+import { trackFounder } from "./founder-watch.ts";
+import { areRivals, type History, isSecondBootstrap, originText, useAgainst } from "./history.ts";
 import { type Comparison, compareHistories, leavesOut, rivalAmong } from "./history-comparison.ts";
 import { HistoryTracker } from "./history-tracker.ts";
 import type {
@@ -48,6 +50,7 @@ import type {
   Sender,
 } from "./identity-protocol.ts";
 import type { MemberIdentity } from "./member-identity.ts";
+import { type NonceAgreement, startedIdsOf } from "./nonce-agreement.ts";
 import { PeerGate } from "./peer-gate.ts";
 import { disconnectedFrom, type Unfenced } from "./split-brain-detector.ts";
 
@@ -85,8 +88,8 @@ const TIMEOUT_MS_MIN = 1000;
 /** The minimum interval between requests to one URL. Peer traffic can reveal the same conflict many times a second. */
 const ASK_EVERY_MS = 1000;
 /**
- * How long a recovered cluster keeps polling the URLs of the old cluster's members. If someone has recovered a second
- * cluster from one of those members, polling is the only way for the two clusters to discover each other.
+ * How long a recovered cluster keeps polling the URLs of the old cluster's members, and any cluster that of its removed
+ * founder. If a second cluster has begun there, polling is the only way for the two clusters to discover each other.
  */
 const FORMER_MS = 7 * 24 * 60 * 60_000;
 const COPIES_MAX = 64;
@@ -95,6 +98,7 @@ const FORMER_BACKOFF = new Backoff({ minMs: 1000, maxMs: 15_000 });
 export class IdentityMonitor {
   readonly gate: PeerGate;
   readonly fence: AddressFence;
+  readonly nonce: Pick<NonceAgreement, "committed" | "termBegan">;
   readonly #options: IdentityMonitorOptions;
   readonly #tracker: HistoryTracker;
   /**
@@ -107,6 +111,8 @@ export class IdentityMonitor {
   #finalReport: Promise<unknown> = Promise.resolve();
   #isReady = false;
   #isStranded = false;
+  /** True once a running history has said that this member has never started in it. */
+  #isKnownAsNew = false;
   #formerRoundCount = 0;
   #formerDueMs = 0;
   #strandedDueMs = 0;
@@ -117,9 +123,11 @@ export class IdentityMonitor {
       isRemoved: (id) => this.#member.state.membership.isRemoved(id),
       processAt: (url, id) => this.processAt(url, idText(id)),
       metHistory: (url) => void this.#compareSoon(url),
+      mayJoinHistory: (id, claimedUrl) => this.#mayJoinHistory(id, claimedUrl),
       duplicate: (peerUrl) => options.interrupt(duplicateOf(this.#member.id, peerUrl)),
     });
     this.#tracker = new HistoryTracker({ ...options, gate: this.gate, ask: (url) => this.ask(url) });
+    this.nonce = this.#tracker.nonce;
     this.fence = new AddressFence({ ...options, gate: this.gate, processAt: (url, id) => this.processAt(url, id) });
   }
 
@@ -164,6 +172,7 @@ export class IdentityMonitor {
       isForked: lineage?.fork && true,
       isStranded: this.#isStranded || undefined,
       history: record.history,
+      startedIds: startedIdsOf(member).map(idText),
       use: this.#tracker.use,
       // Require an active connection to the leader, because a learner keeps reporting a leader that is gone.
       hasLeader: this.#isReady && (isLeader || member.network.activeSinceMs(leader) !== null),
@@ -188,7 +197,8 @@ export class IdentityMonitor {
     // Query these peers even if they were queried during startup. If one of them belongs to a second cluster with the
     // same origin, which cluster must stop depends on whether clients have written to ours, and that was unknown during
     // startup.
-    await Promise.all(urls.map((url) => this.#compare(url)));
+    // Clients are told the history when they connect, so a new member learns it first.
+    await Promise.all([...urls.map((url) => this.#compare(url)), this.#tracker.learn()]);
     this.tick();
   }
 
@@ -223,11 +233,12 @@ export class IdentityMonitor {
     void this.#checkStranded();
     if (!this.#isReady) return;
     void this.#tracker.learn();
+    this.#trackFounder();
     const nowMs = this.#member.options.clock.monotonicMs();
     if (nowMs < this.#formerDueMs) return;
     if (this.foreignClusters.length > 0) this.#formerRoundCount = 0;
     this.#formerDueMs = nowMs + FORMER_BACKOFF.delayMs(++this.#formerRoundCount);
-    for (const url of this.#formerUrls) void this.#compareSoon(url);
+    for (const url of [...this.#formerUrls, ...this.#founderUrls]) void this.#compareSoon(url);
   }
 
   /**
@@ -332,6 +343,51 @@ export class IdentityMonitor {
   }
 
   /**
+   * True while the log has only the entries of a bootstrap or restore, and no election was seen. Such a member is new,
+   * or has forgotten its votes and entries with its disk. Its start could not tell, if no peer responded then.
+   */
+  get #mayHaveLostDisk(): boolean {
+    const { term, lastEntry } = this.#member.consensus;
+    return !this.#isKnownAsNew && term === 1 && lastEntry.term === 1;
+  }
+
+  #mayJoinHistory(id: bigint, claimedUrl: string): boolean {
+    if (!this.#mayHaveLostDisk) return true;
+    void this.#compareSoon(this.#member.state.membership.member(id)?.peerUrls[0] ?? claimedUrl);
+    return false;
+  }
+
+  #checkForLostDisk(own: Profile, other: Profile): void {
+    const isOwnHistory = other.clusterId === own.clusterId && !areRivals(own, other);
+    if (!this.#mayHaveLostDisk || !isOwnHistory || other.claim.nonce === undefined) return;
+
+    if (other.startedIds?.includes(own.memberId)) this.#options.interrupt({ kind: "rolledBack" });
+    else this.#isKnownAsNew = true;
+  }
+
+  get #founderUrls(): string[] {
+    const { founder } = this.#options.identity.record;
+    if (founder?.leftAtMs === undefined) return [];
+    return this.#member.options.clock.wallMs() > founder.leftAtMs + FORMER_MS ? [] : [founder.peerUrl];
+  }
+
+  /** With the built-in CA, a second bootstrap makes a CA of its own, which neither members nor clients accept. */
+  #trackFounder(): void {
+    const { canMove, identity } = this.#options;
+    const { id: ownId, options, state, upstream } = this.#member;
+    if (canMove || upstream !== null) return;
+
+    const { clusterId } = state.membership;
+    const facts = { ownId, clusterId, members: state.membership.members(), wallMs: options.clock.wallMs() };
+    const founder = trackFounder(identity.record.founder, facts);
+    if (founder === identity.record.founder) return;
+
+    identity.update({ founder });
+    this.#formerRoundCount = 0;
+    this.#formerDueMs = 0;
+  }
+
+  /**
    * Stops this member if it has been left behind (`rivalAmong`): while it was new or down, the other members
    * abandoned its cluster for a second cluster that was recovered from the same data.
    *
@@ -389,7 +445,7 @@ export class IdentityMonitor {
     const knownUrl = this.#knownUrlOf(caller, claimedUrl);
     const comparison = this.#meet(own, caller, knownUrl ?? (isTrusted ? claimedUrl : UNLISTED), isTrusted);
     if (comparison.loser !== "own") return comparison;
-    if (this.#isLeftOutBy(own, caller)) void this.#compareSoon(claimedUrl);
+    if (this.#isLeftOutBy(own, caller) || isSecondBootstrap(own, caller)) void this.#compareSoon(claimedUrl);
     if (knownUrl !== undefined && areRivals(own, caller)) void this.#compareSoon(knownUrl);
     return comparison;
   }
@@ -464,6 +520,7 @@ export class IdentityMonitor {
     const isTrusted = outcome.kind !== "untrusted";
     const other = "answer" in outcome ? outcome.answer?.from : undefined;
     const own = this.profile;
+    if (other !== undefined && isTrusted) this.#checkForLostDisk(own, other);
     const comparison = other && this.#meet(own, other, url, isTrusted);
     const shouldStop = isTrusted ? comparison?.loser === "other" : (comparison?.isRelated ?? true);
     if (shouldStop && other?.hasLeader !== false) this.#unfenced.set(url, { isTrusted });
@@ -507,7 +564,7 @@ export class IdentityMonitor {
       );
     } else if (areRivals(own, other) && own.history?.fork?.removedIds.includes(other.memberId) !== true) {
       log.warn(
-        "another member has a different history, as after a restore or a forced start; the two do not talk",
+        "another member has a different history, as after a restore, a forced start or a lost disk; the two do not talk",
         fields,
       );
     }
@@ -537,6 +594,13 @@ function since(history: History): string {
 }
 
 function yieldText(own: Profile, other: Profile, url: string): string {
+  if (isSecondBootstrap(own, other)) {
+    return (
+      `it began a new cluster with an empty disk, but was a member of the cluster at ${url}, which has the same cluster ID and other data ` +
+      "(a separate cluster needs another --initial-cluster-token and --data-dir). " +
+      'Keep its data directory: "quorate cluster status" at that cluster tells how to merge its writes'
+    );
+  }
   if (other.replaces.includes(own.clusterId) || useAgainst(own, other) === "used") {
     assert(other.history !== null, "a used history yields only to a later one");
     return (

@@ -161,6 +161,8 @@ export function supersessionIn(text: string): Supersession | null {
   return parsed(text, shape({ clusterId: isId, memberId: either(oneOf(null), isId), atMs: isTime }));
 }
 
+/** Far more than a cluster has members. */
+const STARTED_MAX = 1024;
 /** The latest time that a Date can hold. */
 const TIME_MS_MAX = 8.64e15;
 
@@ -196,7 +198,8 @@ const isProfile: Check = shape({
   history: either(oneOf(null), isHistory),
   use: oneOf("unused", "undecided", "used"),
   hasLeader: isBoolean,
-  claim: shape({ process: isId, number: isNumber, historyId: isIdOrEmpty, peerUrl: isUrl }),
+  claim: shape({ process: isId, number: isNumber, historyId: isIdOrEmpty, nonce: optional(isId), peerUrl: isUrl }),
+  startedIds: optional(listOf(isId, STARTED_MAX)),
   position: shape({ revision: isCount, lastEntry: isLogEnd, appliedIndex: isCount, authVersion: isCount }),
   upTo: optional(isLogEnd),
   isForked: optional(oneOf(true)),

@@ -1,7 +1,7 @@
 /**
  * Holds the identity of a running member. Cluster ID and member ID are not enough, because a cloned machine or a
  * restored cluster can have the same IDs. So a member also has:
- * - a history (history.ts): the line of Raft logs that it belongs to, which changes with each recovery;
+ * - a history (history.ts): the line of Raft logs that it belongs to, which changes with each bootstrap and recovery;
  * - an incarnation (identity-header.ts): its address, with a counter that grows at each address change;
  * - a random process ID.
  *
@@ -28,11 +28,24 @@ import { type Claim, encodeClaim, type Incarnation } from "./identity-header.ts"
  */
 export type MoveStage = "claimed" | "recorded" | "listed";
 
+export interface Founder {
+  readonly peerUrl: string;
+  /** The Unix time (ms) at which this member noticed that the cluster had removed it. */
+  readonly leftAtMs?: number | undefined;
+}
+
 /** The contents of the file `member/identity`. IDs are hexadecimal. */
 export interface IdentityRecord {
   readonly clusterId: string;
   readonly memberId: string;
   readonly history: History | null;
+  /**
+   * The random part of the history's name (nonce-agreement.ts); absent until the member knows it. A start with
+   * --force-new-cluster continues the log, and so keeps it.
+   */
+  readonly nonce?: string | undefined;
+  /** The member that began the cluster alone, unless that is this one (founder-watch.ts). */
+  readonly founder?: Founder | undefined;
   /**
    * The pending new value of `history` during a --force-new-cluster start. It is kept apart because the start might be
    * interrupted before it changes the WAL. It replaces `history` once the member is ready and the start is known to
@@ -88,7 +101,8 @@ export class MemberIdentity {
     this.#deps = deps;
     this.#record = readIdentity(dataDirectory, { clusterId, memberId: parts.id }, deps);
     // Set the history only in memory here. The identity file is written when the member is ready.
-    if (parts.hasBootstrapped) this.#record = { ...this.#record, history: bootstrapHistory(clusterId) };
+    if (parts.hasBootstrapped)
+      this.#record = newIdentity({ clusterId, memberId: parts.id }, bootstrapHistory(clusterId));
   }
 
   get record(): IdentityRecord {
@@ -103,14 +117,20 @@ export class MemberIdentity {
     return BigInt(`0x${this.#record.history?.id ?? 0}`);
   }
 
+  /** The nonce of the member's history; 0 if it is unknown. */
+  get historyNonce(): bigint {
+    return BigInt(`0x${this.#record.nonce ?? 0}`);
+  }
+
   get claim(): Claim {
-    const { history, incarnation } = this.#record;
+    const { history, incarnation, nonce } = this.#record;
     // Peers reject a member as a stale copy if it sends a new URL without a higher address change counter. A member
     // configured with etcd's flags never increments that counter. So if such a member has moved in the past (the
     // counter is above 0), it keeps sending the URL that was recorded with the counter, even if its URL has changed.
     const peerUrl =
       !this.#canMove && incarnation !== null && incarnation.number > 0 ? incarnation.peerUrl : this.peerUrl;
-    return { process: idText(this.process), number: incarnation?.number ?? 0, historyId: history?.id ?? "", peerUrl };
+    const number = incarnation?.number ?? 0;
+    return { process: idText(this.process), number, historyId: history?.id ?? "", peerUrl, ...(nonce && { nonce }) };
   }
 
   /** The value of the x-quorate-identity header (IDENTITY_HEADER) that this member sends. */
@@ -234,6 +254,7 @@ function checksumOf(text: string): string {
   return crc32c(new TextEncoder().encode(text)).toString(16).padStart(8, "0");
 }
 
-function randomId({ random }: IdentityDeps): bigint {
+/** Returns 64 random bits, never 0. */
+export function randomId({ random }: Pick<IdentityDeps, "random">): bigint {
   return (BigInt(random.below(2 ** 32)) << 32n) | BigInt(random.below(2 ** 32)) | 1n;
 }

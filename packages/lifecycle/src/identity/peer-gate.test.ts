@@ -30,6 +30,7 @@ function scene(disk = newDisk()) {
       return seen.answers;
     },
     metHistory: (url) => void seen.met.push(url),
+    mayJoinHistory: () => true,
     duplicate: (url) => {
       seen.duplicateOf = url;
     },

@@ -3,13 +3,14 @@
  * this gate for each incoming Raft request and each stream that it dials.
  *
  * A peer sends three values in its identity header:
- * - its history ID, which identifies its line of Raft logs and changes with each recovery;
+ * - its history's ID and nonce, which identify its line of Raft logs and change with each bootstrap and recovery;
  * - its incarnation: its address, with a counter that grows at each address change;
  * - a random process ID, which changes at each start.
  *
  * For a peer that claims to be member A, the gate checks in this order:
- * 1. If the history ID differs from ours, the peer is rejected. The two members then work out whose cluster must stop
- *    (identity-monitor.ts).
+ * 1. If the history differs from ours, the peer is rejected. The two members then work out whose cluster must stop
+ *    (identity-monitor.ts). If the peer's history has begun and our log has not, the peer must retry while we ask it
+ *    whether we are new to it, or have lost our disk.
  * 2. If the incarnation is outdated, the peer is rejected as a duplicate of A. If it is later than the recorded one, it
  *    is recorded and replaces that one.
  * 3. If we are connected to a different process of A, the peer must retry while the gate queries A's peer URL. If the
@@ -21,6 +22,7 @@
  *
  * Invariant: this member has connections with at most one process of each other member.
  */
+import { areOtherHistories, historyName } from "@quorate/api";
 import { idText } from "@quorate/membership";
 import { assert } from "@quorate/platform";
 import { type Claim, decodeClaim, type Incarnation, isOutdated } from "./identity-header.ts";
@@ -60,6 +62,8 @@ export interface GateCallbacks {
    * a restore or --force-new-cluster.
    */
   metHistory(url: string): void;
+  /** Returns false while this member must find out whether it has had a part in the history of the peer `id`. */
+  mayJoinHistory(id: bigint, claimedUrl: string): boolean;
   /** Called when a peer has proved that this member is a clone of the member at `peerUrl`. */
   duplicate(peerUrl: string): void;
 }
@@ -70,6 +74,8 @@ export interface GateCallbacks {
  */
 interface Counterpart {
   readonly process: string;
+  /** The nonce of the history in its latest claim. */
+  nonce: string | undefined;
   /** The URL at which the process accepted a dial. */
   url: string;
   dialedCount: number;
@@ -126,6 +132,11 @@ export class PeerGate {
     return known !== undefined && known.dialedCount > 0 && known.process !== "" ? known.url : null;
   }
 
+  /** Returns the nonce of the history that member `id` has claimed, if it was admitted and knows one. */
+  claimedNonce(id: bigint): string | undefined {
+    return this.#counterparts.get(id)?.nonce;
+  }
+
   /**
    * Validates the identity of a peer request from member `id`. `header` is the request's identity header, or "" if
    * absent. `peerUrl` is the first URL in the request's X-PeerURLs header.
@@ -172,8 +183,10 @@ export class PeerGate {
    */
   dialRejected(url: string, header: string, duplicateOf: string): void {
     if (duplicateOf !== "") return this.#callbacks.duplicate(duplicateOf);
-    const { historyId } = decodeClaim(header, url);
-    if (historyId !== "" && historyId !== this.#identity.claim.historyId) this.#callbacks.metHistory(url);
+    const claim = decodeClaim(header, url);
+    // A member that does not know its history may have been left out by the one that it meets.
+    const mayBeLeftOut = this.#identity.record.history === null && claim.historyId !== "";
+    if (mayBeLeftOut || this.isOtherHistory(claim)) this.#callbacks.metHistory(url);
   }
 
   /**
@@ -195,28 +208,31 @@ export class PeerGate {
   }
 
   /** True if this member and the sender of a claim both know their histories, and those differ. */
-  isOtherHistory({ historyId }: Claim): boolean {
-    const { history } = this.#identity.record;
-    return history !== null && historyId !== "" && historyId !== history.id;
+  isOtherHistory(claim: Claim): boolean {
+    return areOtherHistories(historyName(claim), historyName(this.#identity.claim));
   }
 
   #judgeClaim(id: bigint, claim: Claim): Verdict {
     if (this.isOtherHistory(claim)) return { kind: "otherHistory" };
+    if (claim.nonce !== undefined && !this.#callbacks.mayJoinHistory(id, claim.peerUrl)) return UNDECIDED;
     const known = this.#identity.record.others[idText(id)];
     if (isOutdated(claim, known)) return { kind: "duplicate", peerUrl: known!.peerUrl };
     if (claim.number > (known?.number ?? 0) && !this.#callbacks.isRemoved(id)) this.recordMove(id, claim);
     return ADMITTED;
   }
 
-  #talkTo(id: bigint, { process }: Claim): Counterpart {
+  #talkTo(id: bigint, { process, nonce }: Claim): Counterpart {
     const known = this.#counterparts.get(id);
-    if (known?.process === process) return known;
+    if (known?.process === process) {
+      known.nonce ??= nonce;
+      return known;
+    }
     if (known !== undefined) this.#connections?.disconnect(id);
     assert((known?.dialedCount ?? 0) === 0, "no stream of the earlier process is open");
     // A sender can claim any member ID, so the size of this map must be bounded.
     if (this.#counterparts.size >= RECORDS_MAX)
       for (const [each, { dialedCount }] of this.#counterparts) if (dialedCount === 0) this.#counterparts.delete(each);
-    const counterpart = { process, url: "", dialedCount: 0, isAsked: false, duplicates: new Set<string>() };
+    const counterpart = { process, nonce, url: "", dialedCount: 0, isAsked: false, duplicates: new Set<string>() };
     this.#counterparts.set(id, counterpart);
     return counterpart;
   }

@@ -22,6 +22,7 @@ const memberOf = (n: number, hasRun = true): Member => ({
 });
 const THREE: OwnCluster = {
   clusterId: 0xan,
+  historyNonce: 7n,
   memberId: 2n,
   members: [1, 2, 3].map((n) => memberOf(n)),
   removedIds: [4n],
@@ -159,5 +160,18 @@ test("a recovered cluster and an unfenced one report each other, unless it is a 
     old.nowMs += 10_000;
     await recovered.detector.check();
     assert.deepEqual(counts(), [0, 0], why);
+  }
+});
+
+test("two clusters with one ID report each other if their histories' nonces differ, and only then", async () => {
+  for (const [historyNonce, count] of [
+    [8n, 1],
+    [7n, 0],
+    [0n, 0],
+  ] as const) {
+    const sides = meeting(THREE, { ...THREE, memberId: 1n, historyNonce });
+    await sides[0].detector.check();
+    for (const { detector } of sides)
+      assert.equal(detector.foreignClusters.filter(({ isOtherHistory }) => isOtherHistory).length, count);
   }
 });

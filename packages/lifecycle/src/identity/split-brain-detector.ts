@@ -7,8 +7,8 @@
  * 1. A member sends its summary (POST /members/summary) to the address of each disconnected peer, without certificates
  *    if necessary.
  * 2. The process at that address responds with its own summary.
- * 3. If the cluster IDs differ, each side records the other cluster. etcd's flags give a reinstalled machine its old
- *    cluster ID, so a leader also records a caller with its own cluster ID that has never been its member.
+ * 3. If the cluster IDs or the histories' nonces differ, each side records the other cluster. etcd and 1.3.0 send no
+ *    nonce, so a leader also records a caller with its own cluster ID that has never been its member.
  *
  * A recovered cluster also sends its summary to each old member that it has failed to fence. The old cluster may not
  * list the recovered member, and then has no other way to learn of the split.
@@ -35,6 +35,8 @@ export interface Summary {
    * The hexadecimal cluster ID; "" if the peer is known to belong to another cluster, but that cluster's ID is unknown.
    */
   readonly clusterId: string;
+  /** The nonce of the cluster's history (nonce-agreement.ts), if the member knows it. */
+  readonly nonce?: string;
   readonly memberCount?: number;
   readonly hasWrites?: boolean;
   /** True if disaster recovery created the described cluster to replace the one that receives this description. */
@@ -56,6 +58,8 @@ export interface CallerSummary extends Summary {
 /** The current state of this member's cluster. */
 export interface OwnCluster {
   readonly clusterId: bigint;
+  /** 0 if it is unknown. */
+  readonly historyNonce: bigint;
   readonly memberId: bigint;
   readonly members: readonly Member[];
   readonly removedIds: readonly bigint[];
@@ -167,7 +171,7 @@ export class SplitDetector {
   }
 
   /** Returns the caller's cluster; null if the call is no sign of a split. */
-  #foreignClusterOf({ isSuccessor, memberId, ...told }: CallerSummary, own: OwnCluster): ForeignCluster | null {
+  #foreignClusterOf({ isSuccessor, memberId, nonce, ...told }: CallerSummary, own: OwnCluster): ForeignCluster | null {
     const other = { ...told, isCaller: true };
     const hasSameId = told.clusterId === idText(own.clusterId);
     const id = memberId === undefined ? null : BigInt(`0x${memberId}`);
@@ -180,6 +184,7 @@ export class SplitDetector {
     }
     // A restore may not know which cluster it replaces, and no caller may make a recovered cluster look reinstalled.
     if (!hasSameId) return { ...other, ...(own.lineage && { lineage: "predecessor" }) };
+    if (isOtherNonce(nonce, own)) return { ...other, isOtherHistory: true };
     // A removed member calls until it exits, and cannot be recognized if it sends no ID.
     const mayBeRemoved = id === null ? own.removedIds.length > 0 : own.removedIds.includes(id);
     // A follower may not have heard of a new member yet.
@@ -194,9 +199,12 @@ export class SplitDetector {
     const ids = former === undefined ? { memberId: idText(own.memberId) } : { ...former, isSuccessor: true };
     const answer = await this.#options.exchange({ ...summaryOf(own), ...ids, peerUrl, claimedUrl });
     this.#asking.delete(claimedUrl);
-    const isSplit = former === undefined ? answer?.clusterId !== idText(own.clusterId) : answer?.isPredecessor;
+    const hasSameId = answer?.clusterId === idText(own.clusterId);
+    const isOtherHistory = former === undefined && hasSameId && isOtherNonce(answer.nonce, own);
+    const isSplit = former === undefined ? !hasSameId || isOtherHistory : answer?.isPredecessor;
     if (answer === null || !isSplit) return void this.#answering.delete(claimedUrl);
-    const { isSuccessor, isPredecessor: _, ...told } = answer;
+    const { isSuccessor, isPredecessor: _, nonce: _nonce, ...facts } = answer;
+    const told = { ...facts, ...(isOtherHistory && { isOtherHistory }) };
     const place = { peerUrl: claimedUrl, claimedUrl, isCaller: false, ...(former && { isFormer: true as const }) };
     const other: ForeignCluster = { ...told, ...place, ...(isSuccessor === true ? { lineage: "successor" } : {}) };
     this.#answering.set(claimedUrl, other);
@@ -223,12 +231,14 @@ export function ownClusterOf({
   state,
   consensus,
   isStopping,
-}: Pick<MemberView, "consensus" | "id" | "isStopping" | "state">): OwnCluster | null {
+  options,
+}: Pick<MemberView, "consensus" | "id" | "isStopping" | "options" | "state">): OwnCluster | null {
   if (isStopping) return null;
   const { membership, store } = state;
   const ids = { clusterId: membership.clusterId, memberId: id };
   return {
     ...ids,
+    historyNonce: options.identity?.historyNonce ?? 0n,
     members: membership.members(),
     removedIds: membership.removedIds(),
     isLeader: consensus.isLeader,
@@ -241,18 +251,29 @@ export function disconnectedFrom({ id, state, network }: Pick<MemberView, "id" |
   return state.membership.members().filter((each) => each.id !== id && network.activeSinceMs(each.id) === null);
 }
 
-function summaryOf({ clusterId, members, revision }: OwnCluster): Summary {
-  return { clusterId: idText(clusterId), memberCount: members.length, hasWrites: revision > 1 };
+function summaryOf({ clusterId, historyNonce, members, revision }: OwnCluster): Summary {
+  const summary = { clusterId: idText(clusterId), memberCount: members.length, hasWrites: revision > 1 };
+  return historyNonce === 0n ? summary : { ...summary, nonce: idText(historyNonce) };
+}
+
+function isOtherNonce(nonce: string | undefined, { historyNonce }: OwnCluster): boolean {
+  return nonce !== undefined && historyNonce !== 0n && nonce !== idText(historyNonce);
 }
 
 /** Parses a {@link Summary} from JSON; null if `text` is malformed. Unknown fields are dropped. */
 export function summaryIn(text: string): Summary | null {
-  const isSummary = shape({ clusterId: isId, memberCount: integerIn(1, MEMBER_COUNT_MAX), hasWrites: isBoolean });
+  const isSummary = shape({
+    clusterId: isId,
+    nonce: optional(isId),
+    memberCount: integerIn(1, MEMBER_COUNT_MAX),
+    hasWrites: isBoolean,
+  });
   const summary = parsed<Required<Summary>>(text, isSummary);
   if (summary === null) return null;
-  const { clusterId, memberCount, hasWrites, isSuccessor, isPredecessor } = summary;
+  const { clusterId, nonce, memberCount, hasWrites, isSuccessor, isPredecessor } = summary;
   return {
     clusterId,
+    ...(nonce && { nonce }),
     memberCount,
     hasWrites,
     isSuccessor: isSuccessor === true,

@@ -13,6 +13,7 @@ import type { UnmergedWrites } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import type { CachedMemberList } from "../directory/member-list-cache.ts";
 import { UNUSED_VERSION } from "../disaster-recovery/auth-differences.ts";
+import { EMPTY_FORK } from "../disaster-recovery/unmerged-writes.ts";
 import type { CopyContents } from "../disaster-recovery/wal-replay.ts";
 import { decodeJoinToken } from "./join-token.ts";
 
@@ -81,9 +82,7 @@ export function unmergedOfLeft(
   peerUrl: string,
   leftAtMs: number,
 ): UnmergedWrites | null {
-  // The member's old cluster and its new cluster have no history in common except revision 1, the empty state in which
-  // every cluster starts. So every later revision of the old cluster counts as unmerged.
-  const rescue = { shared: 1, rescued: 1, first: 2, sharedAuthVersion: UNUSED_VERSION };
+  const rescue = EMPTY_FORK;
   const upTo = { term: 0, index: 0 };
   const { revision = rescue.shared, lastEntry = upTo, committedAuthVersion = UNUSED_VERSION } = copy ?? {};
   const hasAuthChanges = committedAuthVersion > UNUSED_VERSION;

@@ -11,11 +11,14 @@
  * rejoins the cluster. An observer keeps running, knows the members' log positions from its replication streams, and
  * retries forever.
  */
+
+import { areOtherHistories } from "@quorate/api";
 import { idText } from "@quorate/membership";
 import { Backoff, NO_BYTES } from "@quorate/platform";
 import { Message, MessageType, NO_NODE, term } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { PeerNetworkCallbacks } from "../consensus/peer-network.ts";
+import { nameHistory } from "../history-ids.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { continuesCluster } from "./divergence-check.ts";
@@ -106,7 +109,7 @@ export class DatabaseFetch {
     const ahead = all.filter(({ status }) =>
       own === 0n || (hasWaited && status!.historyId === 0n)
         ? consensus.lastEntry.index === 0 || continuesCluster(status!, statuses, state.confState)
-        : status!.historyId === own,
+        : status!.historyId === own && !areOtherHistories(nameHistory(identity), nameHistory(status!)),
     );
     const hasLeader = all.some(({ status }) => status!.leader !== NO_NODE);
     if (ahead.length === 0 && hasLeader && !this.#awaitsHistory) {

@@ -17,6 +17,7 @@
  *   may hold back.
  */
 
+import { areOtherHistories } from "@quorate/api";
 import {
   LogPosition,
   MemberStanding,
@@ -42,6 +43,7 @@ import {
 } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { PeerNetwork } from "../consensus/peer-network.ts";
+import { nameHistory } from "../history-ids.ts";
 import type { MemberOptions, ReplicationStreamLimits } from "../member-options.ts";
 import { checkForwarded } from "../proposals/forwarded-proposals.ts";
 import type { SpaceQuota } from "../proposals/space-quota.ts";
@@ -72,7 +74,7 @@ export interface ReplicationSenderDeps extends History {
 
 /** An observer with a replication stream to this member. The observer itself supplies all fields except `silentMs`. */
 export interface ConnectedObserver
-  extends Omit<ObserverHello, "historyId" | "position" | "process" | "revision">,
+  extends Omit<ObserverHello, "historyId" | "historyNonce" | "position" | "process" | "revision">,
     ObserverProgress {
   /** The time since the observer's last message, with the resolution of a heartbeat interval. */
   readonly silentMs: number;
@@ -306,10 +308,10 @@ export class ReplicationSender {
    * - It is a clone: another process has already connected with the same observer ID. That counts only if the earlier
    *   stream is still active, because an observer that loses power and restarts also leaves its old stream open.
    */
-  #checkIdentity(session: ObserverSession, { id, historyId, process }: ObserverHello): void {
+  #checkIdentity(session: ObserverSession, claim: ObserverHello): void {
     const { electionTicks, identity, log } = this.#options;
-    const own = identity?.historyId ?? 0n;
-    if (own !== 0n && historyId !== 0n && historyId !== own) this.#markDiverged(session);
+    const { id, process } = claim;
+    if (areOtherHistories(nameHistory(identity), nameHistory(claim))) this.#markDiverged(session);
     if (this.#ticks !== session.helloTick + 2 * electionTicks) return;
     const isOriginal = ({ hello, silentTicks, isDuplicate }: ObserverSession): boolean =>
       hello?.id === id && hello.process !== process && silentTicks < electionTicks && !isDuplicate;
@@ -421,6 +423,7 @@ export class ReplicationSender {
       electionTimeoutMs: electionTicks * heartbeatMs,
       maxLearners,
       historyId: this.#options.identity?.historyId ?? 0n,
+      historyNonce: this.#options.identity?.historyNonce ?? 0n,
       isDuplicate: session.isDuplicate,
       servesQuorumReads: true,
     };

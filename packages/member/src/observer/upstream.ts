@@ -169,6 +169,7 @@ export class Upstream implements PeerNetwork {
           position: this.#position,
           version: VERSIONS.own,
           historyId: options.identity?.historyId ?? 0n,
+          historyNonce: options.identity?.historyNonce ?? 0n,
           process: options.identity?.process ?? 0n,
           supportsWitness: true,
           revision: deps.state.store.revision,

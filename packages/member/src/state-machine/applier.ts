@@ -72,6 +72,8 @@ export interface ApplierCallbacks extends AuthApplierCallbacks {
   clusterVersionSet(version: string): void;
   /** Called when the first entry of a leader's term is applied. */
   termBegan(term: number): void;
+  /** Called when an entry has a nonce for the cluster's history, which is no part of the replicated state. */
+  historyNonceCommitted?(nonce: bigint): void;
 }
 
 type AppliedCounters = Pick<MemberCounters, "applied" | "leasesGranted" | "leasesRevoked" | "leaseTtlSeconds">;
@@ -265,9 +267,10 @@ export class Applier {
         return null;
       }
       case RaftOp.ClusterMemberAttrSet: {
-        const { memberID, memberAttributes } = ClusterMemberAttrSetRequest.decode(buffer, start, end);
+        const { memberID, memberAttributes, historyNonce } = ClusterMemberAttrSetRequest.decode(buffer, start, end);
         const { name = "", clientUrls = [] } = memberAttributes ?? {};
         this.#state.membership.setAttributes(memberID, name, clientUrls);
+        if (historyNonce !== 0n) this.#callbacks.historyNonceCommitted?.(historyNonce);
         return null;
       }
       case RaftOp.AuthRoleDelete:

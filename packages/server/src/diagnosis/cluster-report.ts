@@ -2,15 +2,15 @@
  * Collects a status report on the whole cluster by querying the members at their peer ports. Members and observers use
  * the report for their periodic health diagnosis, and serve it to clients.
  */
-import { AlarmType } from "@quorate/api";
-import type { ClusterReport, ReportedMember, SelfReport } from "@quorate/health";
-import { fanOut, type MemberView } from "@quorate/member";
+import { AlarmType, areOtherHistories } from "@quorate/api";
+import { type ClusterReport, OTHER_HISTORY_THERE, type ReportedMember, type SelfReport } from "@quorate/health";
+import { fanOut, type MemberView, nameHistory } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
 import type { Clock } from "@quorate/platform";
 import type { ReportOutcome } from "../peers/peer-client.ts";
 
 export interface ClusterReportSources {
-  readonly member: Pick<MemberView, "id" | "isObserver" | "state" | "upstream">;
+  readonly member: Pick<MemberView, "id" | "isObserver" | "options" | "state" | "upstream">;
   readonly selfReport: () => SelfReport;
   /** Requests another member's report. */
   readonly askReport: (member: Member, limitMs: number) => Promise<ReportOutcome>;
@@ -77,6 +77,11 @@ async function ask(
   const askedMs = clock.monotonicMs();
   const outcome = await sources.askReport(member, limitMs);
   const roundTripMs = clock.monotonicMs() - askedMs;
+  const ownHistory = nameHistory(sources.member.options.identity);
+  if (outcome.kind === "reported" && areOtherHistories(outcome.report.history, ownHistory)) {
+    return reportedMemberOf(member, { kind: "unreachable", message: OTHER_HISTORY_THERE }, null);
+  }
+
   const reported = reportedMemberOf(member, outcome, roundTripMs);
   if (!needsTestRead(reported)) return reported;
 

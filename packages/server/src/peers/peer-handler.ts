@@ -13,7 +13,7 @@ import {
 } from "@quorate/api/messages";
 import { forPeerPort, reportText } from "@quorate/health";
 import { FEATURES, FEATURES_HEADER, headerOf, idOf, supportsWitness } from "@quorate/lifecycle/identity/compatibility";
-import { DUPLICATE_HEADER, IDENTITY_HEADER } from "@quorate/lifecycle/identity/identity-header";
+import { DUPLICATE_HEADER, decodeClaim, IDENTITY_HEADER } from "@quorate/lifecycle/identity/identity-header";
 import { type HashKv, OBSERVERS_MAX, type PeerRequests } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
 import type { LogFields } from "@quorate/platform";
@@ -32,6 +32,8 @@ import { FILES_FORMAT, ROUTES } from "./routes.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { responseFor, type StreamKind, type TransportDeps } from "./transport-deps.ts";
 import { vitalsHeaders, vitalsIn } from "./vitals-header.ts";
+
+const OTHER_HISTORY: HttpResponse = text(409, "history ID mismatch\n");
 
 export class PeerHandler {
   readonly #deps: TransportDeps;
@@ -67,7 +69,7 @@ export class PeerHandler {
       filesFormat: ({ respond }) => respond(text(200, FILES_FORMAT)),
       filesSnapshot: (call) => this.#snapshot(call),
       report: (call) => call.respond(this.#report(call)),
-      database: (call) => this.#donor.handle(call),
+      database: (call) => this.#database(call),
       checkpoint: (call) => void this.#donor.handleCheckpoint(call),
       observe: (call) => this.#observe(call),
     };
@@ -119,6 +121,12 @@ export class PeerHandler {
     // Members compare their settings, which name no key and no user.
     const { settings, security } = report;
     return json(200, JSON.stringify({ ...JSON.parse(reportText(report, false)), settings, security }));
+  }
+
+  #database(call: PeerCall): void {
+    const claim = decodeClaim(headerOf(call.request.headers, IDENTITY_HEADER), "");
+    if (this.#deps.gate?.isOtherHistory(claim)) call.respond(OTHER_HISTORY);
+    else this.#donor.handle(call);
   }
 
   #observe({ request, response, respond }: PeerCall): void {
@@ -175,7 +183,7 @@ export class PeerHandler {
     const peerUrl = headerOf(headers, "x-peerurls").split(",")[0]!;
     const verdict = gate.judgeRequest(from, headerOf(headers, IDENTITY_HEADER), peerUrl);
     if (verdict.kind === "admitted") return null;
-    if (verdict.kind === "otherHistory") return text(409, "history ID mismatch\n");
+    if (verdict.kind === "otherHistory") return OTHER_HISTORY;
     const response = text(409, "another process runs as this member\n");
     if (verdict.kind === "undecided") return response;
     return { ...response, headers: { ...response.headers, [DUPLICATE_HEADER]: encodeURIComponent(verdict.peerUrl) } };

@@ -406,6 +406,8 @@ function coreOf(
       traffic: metrics.traffic,
       observes: observerController !== null,
       identity,
+      termBegan: () => identityMonitor.nonce.termBegan(),
+      historyNonceCommitted: (nonce) => identityMonitor.nonce.committed(nonce),
       observerDiverged: (hello) => identityMonitor.observerDiverged(hello),
       fetchReport: async (learner, done) => {
         const outcome = await client.report(learner, clusterId, member.requestTimeoutMs / 2);

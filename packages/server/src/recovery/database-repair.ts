@@ -3,6 +3,8 @@
  * locks and sockets.
  */
 import { stagedIn } from "@quorate/lifecycle";
+import { encodeClaim } from "@quorate/lifecycle/identity/identity-header";
+import { readIdentity } from "@quorate/lifecycle/identity/member-identity";
 import { donorsOf, waitsForDonors } from "@quorate/lifecycle/repair/donors";
 import { DatabaseRepair, type Donor, OfflineWal, type Platform } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
@@ -34,7 +36,17 @@ export async function repairDatabase(
     return await withRepair(config, platform, async (repair, wal) => {
       const client = clientOf(config, platform);
       const versions = { serverVersion: VERSIONS.etcd, minClusterVersion: VERSIONS.minCluster };
-      const local = { ...wal.identity, ...versions, peerUrls: config.advertisePeerUrls };
+      const peerUrls = config.advertisePeerUrls;
+      const { history, nonce } = readIdentity(config.dataDirectory, wal.identity, platform);
+      // A donor looks only at the history, and refuses to send the database of another.
+      const claim = encodeClaim({
+        process: "0",
+        number: 0,
+        historyId: history?.id ?? "",
+        nonce,
+        peerUrl: peerUrls[0]!,
+      });
+      const local = { ...wal.identity, ...versions, peerUrls, claim: () => claim };
       const donorAt = (urls: readonly string[]): Donor => ({
         peerUrls: urls,
         offer: (leastIndex) => client.databaseOffer(urls, local, leastIndex),

@@ -84,10 +84,15 @@ export async function announceDivergence(config: Config, isMerged: boolean, plat
 /** Returns advice for the operator when {@link rejoin} could not readmit the member automatically. */
 export function rejoinAdvice(config: Config, cause: RejoinCause): string {
   const { name, builtInCa: ca, dataDirectory } = config;
-  const wayIn =
-    ca === null
-      ? `run "quorate cluster ${cause === "damaged" ? `replace ${name}" against them` : 'resize" with all addresses'}, and start this one as that says`
-      : JOIN_TOKEN_ADVICE;
+  const resize = '"quorate cluster resize" with all addresses';
+  const replace = `"quorate cluster replace ${name}"`;
+  const command = {
+    damaged: `${replace} against them`,
+    superseded: `${resize} (or ${replace}, if the cluster still lists it)`,
+    removed: resize,
+    cloned: resize,
+  }[cause];
+  const wayIn = ca === null ? `run ${command}, and start this one as that says` : JOIN_TOKEN_ADVICE;
   if (cause === "cloned") return `to make this machine a new member, ${wayIn}; the copy is quarantined then`;
   if (cause !== "damaged") return `to let it rejoin, ${wayIn}; its files are quarantined then`;
   const salvage = `salvage what is intact, which names what is lost and asks first: ${rescueCommandFor(config)}`;

@@ -260,6 +260,11 @@ export class RecoveryTarget {
     return idIn(path, roster) ?? idIn(dataDirectory, readCachedMemberList(dataDirectory));
   }
 
+  /** Returns the nonce of a copy's history; undefined if it records none. */
+  nonceOf({ path, roster }: Copy): string | undefined {
+    return roster === null ? undefined : readIdentity(path, roster, this.#platform).nonce;
+  }
+
   /** Returns the log position at which --force-new-cluster began a copy's history; undefined if it did not. */
   forkOf({ path, roster }: Copy): Copy["lastEntry"] | undefined {
     return roster === null ? undefined : storedFork(path, roster, this.#platform)?.fork.upTo;

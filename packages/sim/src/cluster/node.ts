@@ -73,7 +73,10 @@ export interface SimNodeListener {
    */
   readonly startsMembers?: true;
   /** The member's options about its history. By default it has {@link SimNode.historyId}. */
-  readonly historyOptions?: Pick<Member["options"], "identity" | "observerDiverged">;
+  readonly historyOptions?: Pick<
+    Member["options"],
+    "historyNonceCommitted" | "identity" | "observerDiverged" | "termBegan"
+  >;
   hostOf(node: SimNode): NodeHost;
   /** Returns the links through which the node's current process reaches the other members. */
   linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "onForcing" | "peerDeps" | "survivors">;
@@ -283,7 +286,7 @@ export class SimNode {
       ...(this.discover === null ? {} : { discover: this.discover }),
       memberOptions: {
         serverVersion: this.serverVersion,
-        identity: { historyId: this.historyId, process: 0n },
+        identity: { historyId: this.historyId, historyNonce: 0n, process: 0n },
         ...listener.historyOptions,
         applyBudget: listener.sim.config.applyBudget,
         snapshotHoldMs: listener.sim.config.snapshotHoldMs,

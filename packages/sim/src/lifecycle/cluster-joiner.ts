@@ -40,6 +40,8 @@ export class Joiner {
   refusalCount = 0;
   /** The join token that an operator has passed with --join. Null once it has been used. */
   flag: string | null = null;
+  /** The cluster that etcd's flags make the machine begin alone, in place of its usual way in. */
+  firstMember: Bootstrap | null = null;
   /** A learner requests its promotion only once this returns true. The built-in CA makes it wait for the certificate registry. */
   mayBePromoted: () => boolean = () => true;
   readonly #fleet: Fleet<JoiningMachine>;
@@ -57,6 +59,8 @@ export class Joiner {
 
   /** Determines the IDs and the initial peers of a member whose WAL has no entries. */
   async identify(stored: WalIdentity | null): Promise<Bootstrap> {
+    if (this.firstMember !== null) return this.firstMember;
+
     const { directory, admission, url, name, sim } = this.#machine;
     // The oracles of the workloads must know the first members' IDs beforehand, so those members never use the secret.
     const isListed =

@@ -2,21 +2,28 @@
  * Simulates `quorate cluster status`, using the members' status reports and the production diagnosis. Also reads the
  * data directories that the command's findings (reported problems) point to.
  */
+import { areOtherHistories } from "@quorate/api";
 import { compareLogEnds, diagnose, type Finding, type ReportedMember } from "@quorate/health";
 import type { CopyContents } from "@quorate/lifecycle/disaster-recovery/wal-replay";
-import type { Member } from "@quorate/member/testing";
+import { decodeIdentity } from "@quorate/lifecycle/identity/member-identity";
+import { nameHistory } from "@quorate/member";
+import { MEMBER_DIRECTORY, type Member } from "@quorate/member/testing";
 import { idText } from "@quorate/membership";
 import type { Store } from "@quorate/mvcc";
-import { throwIfBroken } from "@quorate/platform";
+import { readSmallFile, throwIfBroken } from "@quorate/platform";
 import { OfflineTools } from "../recovery/offline-tools.ts";
 import { openSnapshot } from "../recovery/snapshot-file.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
 
+const IDENTITY_BYTES_MAX = 64 * 1024;
+
 /** The contents of a member directory, with its whole WAL applied. */
 export interface Copy extends CopyContents {
   readonly file: Buffer;
   readonly store: Store;
+  /** The nonce of its history, if it records one. */
+  readonly nonce?: string | undefined;
 }
 
 /** A data directory in which, according to a finding, there are writes that the running cluster lacks. */
@@ -29,7 +36,8 @@ export interface UnmergedCopy extends Copy {
 export function status(deployment: Deployment, asked: Member): readonly Finding[] {
   const members = asked.state.membership.members().map((member): ReportedMember => {
     const server = deployment.machineAt(member.peerUrls)?.running;
-    const report = server?.memberId === member.id ? server.report() : null;
+    const answer = server?.memberId === member.id ? server.report() : null;
+    const report = areOtherHistories(answer?.history, nameHistory(asked.options.identity)) ? null : answer;
     const listed = { ...member, id: idText(member.id), report, etcdVersion: null, roundTripMs: null };
     if (report === null) return { ...listed, kind: "silent", problem: "connection refused" };
     return { ...listed, kind: "reported", problem: null };
@@ -62,8 +70,10 @@ export async function readAllCopies(deployment: Deployment, machine: Machine): P
 
 /** Reads a member directory in the state that it has at the time of the call. */
 export async function readCopy({ sim }: Deployment, { node }: Machine, path?: string): Promise<Copy> {
+  const identity = readSmallFile(node.disk, `${path ?? MEMBER_DIRECTORY}/identity`, IDENTITY_BYTES_MAX);
+  const nonce = identity === null ? undefined : decodeIdentity(identity)?.nonce;
   const copy = await new OfflineTools(sim, sim.prngs.get("copies")).readCopy(node.disk, node.member.options, path);
-  return { ...copy, store: openSnapshot(copy.file).store };
+  return { ...copy, nonce, store: openSnapshot(copy.file).store };
 }
 
 /** Returns the machine whose member has the most up-to-date WAL. */

@@ -68,6 +68,7 @@ export const INCIDENTS: readonly Incident[] = [
   { name: "revertedVm", weight: 1, run: revertedVm },
   { name: "revertedVmWithLoss", weight: 2, run: revertedVmWithLoss, needsOddCount: true },
   { name: "reinstalledMachine", weight: 1, run: reinstalledMachine },
+  { name: "secondBootstrap", weight: 2, run: secondBootstrap },
   { name: "corruptFiles", weight: 2, run: corruptFiles, commands: "always" },
   { name: "etcdDirectory", weight: 1, run: etcdDirectory, commands: "always", needsOddCount: true },
 ];
@@ -403,6 +404,34 @@ async function refusedMachine({ deployment, victim, others }: IncidentContext): 
   node.disk.remove(wasMemberPath(DATA));
   node.disk.syncDirectory(DATA);
   resume();
+}
+
+/**
+ * Wipes one machine's disk, and starts it with etcd's flags of a first member, which give it its old IDs. It acknowledges
+ * writes before its peers reach it, and must stop when they do.
+ */
+async function secondBootstrap(context: IncidentContext): Promise<void> {
+  const { deployment, writers, rng, victim, others, pause } = context;
+  // With the built-in CA, a second cluster has a CA and IDs of its own.
+  if (deployment.sim.config.features.has("ca")) return reinstalledMachine(context);
+
+  const { memberId, clusterId } = victim.server!;
+  const own = { id: memberId, name: victim.name, peerUrls: [victim.url], clientUrls: [], isLearner: false };
+  const heal = deployment.partition([victim]);
+  victim.powerOff();
+  deployment.sim.trace.line(victim.name, () => "IS REINSTALLED WITH THE FLAGS OF A FIRST MEMBER");
+  victim.directory.wipe();
+  victim.joiner.firstMember = { kind: "new", memberId, clusterId: BigInt(`0x${clusterId}`), members: [own], token: "" };
+  victim.powerOn();
+
+  await writers.writeUntilAcknowledged([victim]);
+  victim.joiner.firstMember = null;
+  await pause(4);
+  if (rng.oneIn(3)) restart(context, rng.pick([victim, ...others]));
+  heal();
+
+  const rule = "a second bootstrap stops once the first history reaches it";
+  await deployment.until(rule, () => victim.contents === "superseded" || victim.server!.memberId !== memberId);
 }
 
 /** Cuts the power of all machines. The first machine to restart has a corrupt WAL or database, and must wait. */

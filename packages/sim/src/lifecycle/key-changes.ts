@@ -34,7 +34,7 @@ export function changesOf(store: Store, afterRevision?: number): KeyChange[] {
 
 /**
  * Plans the merge of `copy` into `cluster`. `record` is the cluster's record of the writes that it lacks, or null for a
- * diverged member. The operator passes --create-missing if the fork is unknown, and never --overwrite.
+ * diverged member. The operator passes --create-missing if the fork is unknown or the copy began empty, and never --overwrite.
  */
 export function planMerge(copy: Store, cluster: Store, record: UnmergedWrites | null): MergeLine[] {
   const [theirs, ours] = [changesOf(copy), changesOf(cluster)];
@@ -45,7 +45,8 @@ export function planMerge(copy: Store, cluster: Store, record: UnmergedWrites | 
     lastRevision: Math.min(copy.revision, cluster.revision),
   });
   const compared = common === null || record?.cause === "secondRecovery" ? null : plan.forkAt(common);
-  const fork = record !== null && record.cause === undefined ? record.rescue : compared;
+  const hasBegunEmpty = record?.cause === "secondBootstrap";
+  const fork = record !== null && (record.cause === undefined || hasBegunEmpty) ? record.rescue : compared;
   const append = (history: plan.KeyHistory, { state, revision }: KeyChange): plan.KeyHistory => {
     const { createRevision = 0, lease = 0n, value = "" } = state ?? {};
     return plan.withVersion(history, { createRevision, lease, modRevision: revision, value: Buffer.from(value) }, fork);
@@ -55,7 +56,7 @@ export function planMerge(copy: Store, cluster: Store, record: UnmergedWrites | 
     const [empty, ownEmpty] = [plan.emptyHistory(copy.compactRevision), plan.emptyHistory(cluster.compactRevision)];
     const step = plan.mergeStepOf(a.reduce(append, empty), b.reduce(append, ownEmpty), fork);
     if (step === null) return [];
-    const isApplied = plan.isChosen(step, { overwrites: false, createsMissing: fork === null });
+    const isApplied = plan.isChosen(step, { overwrites: false, createsMissing: fork === null || hasBegunEmpty });
     return { ...step, key, last: a.at(-1), current: b.at(-1), isApplied };
   });
 }

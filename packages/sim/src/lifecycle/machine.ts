@@ -138,7 +138,12 @@ export class Machine implements SimNodeListener, HostEnvironment {
 
   get historyOptions(): NonNullable<SimNodeListener["historyOptions"]> {
     const identity = new Proxy({} as MemberIdentity, { get: (_none, name: "process") => this.server!.identity[name] });
-    return { identity, observerDiverged: (hello) => this.server!.monitor.observerDiverged(hello) };
+    return {
+      identity,
+      termBegan: () => this.server!.monitor.nonce.termBegan(),
+      historyNonceCommitted: (nonce) => this.server!.monitor.nonce.committed(nonce),
+      observerDiverged: (hello) => this.server!.monitor.observerDiverged(hello),
+    };
   }
 
   linksOf(node: SimNode): ReturnType<SimNodeListener["linksOf"]> {

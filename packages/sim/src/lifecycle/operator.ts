@@ -179,7 +179,8 @@ export class Operator {
     const records = survivors.flatMap(({ directory }) => directory.unmerged);
     const members = survivors.flatMap(({ running }) => running?.member.state.membership.members() ?? []);
     const currentIds = members.map(({ id }) => idText(id));
-    const recordsOf = ({ roster, lastEntry }: UnmergedCopy) => recordsOfCopy(records, roster!, currentIds, lastEntry);
+    const recordsOf = ({ roster, nonce, lastEntry }: UnmergedCopy) =>
+      recordsOfCopy(records, { ...roster!, nonce }, currentIds, lastEntry);
     const isDiverged = finding.memberId !== undefined;
     const isMeant = (each: UnmergedCopy): boolean =>
       isDiverged ? finding.memberId === idText(each.roster!.memberId) : recordsOf(each).length > 0;

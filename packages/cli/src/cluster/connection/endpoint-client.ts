@@ -5,7 +5,7 @@
 
 import { connect, isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { CERTIFICATE_REFUSED, KNOWS_UNFIT, UNFIT_EXPLANATION } from "@quorate/api";
+import { CERTIFICATE_REFUSED, HISTORY, KNOWS_UNFIT, UNFIT_EXPLANATION } from "@quorate/api";
 import type { Init } from "@quorate/api/messages";
 import { isUnfit, type Method, messageOf, methods } from "@quorate/client/cluster";
 import { nodePlatform } from "@quorate/client/machine";
@@ -154,6 +154,8 @@ export class Endpoint {
   certificateUntilMs: number | null = null;
   /** True once the member has refused a call because it is unfit. */
   hasRedirected = false;
+  /** The name of the member's history, from its last response to Status; "" if it has given none. */
+  history = "";
   readonly #client: RpcClient;
   readonly #time: Clock & Timers;
   readonly #user: Credentials["user"];
@@ -295,7 +297,8 @@ export class Endpoint {
   ): Promise<Response> {
     const deadlineMs = this.#time.monotonicMs() + this.#choiceMs + timeoutMs;
     return new Promise((resolve, reject) => {
-      this.#client.unary(method.path, method.request.encode(request), { deadlineMs, metadata }, (error, response) => {
+      const message = method.request.encode(request);
+      const call = this.#client.unary(method.path, message, { deadlineMs, metadata }, (error, response) => {
         if (error !== null) {
           if (isUnfit(error)) this.hasRedirected = true;
           const text = isTimeout(error)
@@ -304,6 +307,7 @@ export class Endpoint {
           reject(new Error(text, { cause: error }));
           return;
         }
+        this.history = call.headers?.get(HISTORY) ?? this.history;
         try {
           resolve(method.response.decode(response!, 0, response!.length));
         } catch (problem) {

@@ -186,7 +186,8 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
         if (records.length === 0) continue;
         const copy = await orSkip(`${each} is left out, because it cannot be read`, () => recoveryTarget.read(each));
         if (!copy?.roster) continue;
-        const own = recordsOfCopy(records, copy.roster, [], copy.lastEntry, recoveryTarget.forkOf(copy));
+        const identity = { ...copy.roster, nonce: recoveryTarget.nonceOf(copy) };
+        const own = recordsOfCopy(records, identity, [], copy.lastEntry, recoveryTarget.forkOf(copy));
         if (own.some((record) => coverageOf(copy.lastEntry, record) !== "none"))
           return await mergeFrom(copy, context, target, values);
       }
@@ -216,10 +217,11 @@ async function mergeFrom(
   const clusterId = copy.roster === null ? null : idText(copy.roster.clusterId);
   const currentIds = target.report.members.map(({ id }) => id);
   const candidates = target.records.filter((each) => mayBeOfCopy(each, { ...copy, path: realpathSync(copy.path) }));
+  const identity = copy.roster && { ...copy.roster, nonce: recoveryTarget.nonceOf(copy) };
   const records =
-    copy.roster === null
+    identity === null
       ? []
-      : recordsOfCopy(candidates, copy.roster, currentIds, copy.lastEntry, recoveryTarget.forkOf(copy));
+      : recordsOfCopy(candidates, identity, currentIds, copy.lastEntry, recoveryTarget.forkOf(copy));
   const [record] = records;
   const points = target.report.members.map(({ report }) => report?.rescuedFrom);
   const point: RescuePoint | undefined = record ?? points.find((each) => each?.clusterId === clusterId);
@@ -243,7 +245,7 @@ async function mergeFrom(
     copy,
     cluster,
     scratchPath: recoveryTarget.freePath(),
-    rescue: record?.cause === undefined ? point?.rescue : undefined,
+    rescue: record?.cause === undefined || record.cause === "secondBootstrap" ? point?.rescue : undefined,
     isSameCluster,
     afterRevision: afterRevision === undefined ? undefined : Number(afterRevision),
     overwrites: values.overwrite === true,

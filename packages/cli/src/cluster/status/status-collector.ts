@@ -11,7 +11,7 @@
  * endpoints. One such observer is then also asked for the status of members that this command cannot reach.
  */
 
-import { ERRORS } from "@quorate/api";
+import { areOtherHistories, ERRORS } from "@quorate/api";
 import type { Member, MemberListResponse, StatusResponse } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
 import {
@@ -26,6 +26,7 @@ import {
   finding,
   inconclusiveAdvice,
   nameOf,
+  OTHER_HISTORY_THERE,
   type SelfReport,
   withClosedClientPorts,
   withDisplaced,
@@ -123,11 +124,11 @@ async function collectOnce(options: CollectOptions): Promise<CollectedStatus> {
       .map(({ endpoint, problem }) => ({ endpoint: endpoint.text, problem: problem! }));
     const best = mostUpToDate(results);
     if (best === undefined) return { report: null, unreachable: silent, foreign: [], differing: [] };
-    const own = results.filter((result) => clusterIdOf(result) === clusterIdOf(best));
+    const own = results.filter((result) => isSameCluster(result, best));
     const [memberResults, observers] = await Promise.all([
       Promise.all(
         best.members!.members.map((member) =>
-          queryMember(member, clusterIdOf(best), results, (address) => connect(address, best.endpoint))
+          queryMember(member, best, results, (address) => connect(address, best.endpoint))
             .then(withReport)
             .then((result) => (options.testsReads ? withTestRead(result) : result)),
         ),
@@ -267,15 +268,13 @@ async function observersAmong(
  */
 async function queryMember(
   member: Member,
-  clusterId: bigint | null,
+  best: EndpointResult,
   results: readonly EndpointResult[],
   connect: (address: Address) => Endpoint,
 ): Promise<MemberResult> {
   // With etcd's flags a member's ID is derived from its peer URL, so a member of another cluster at the same address
   // may have the same ID.
-  const known = results.find(
-    (result) => result.status?.header?.memberId === member.ID && clusterIdOf(result) === clusterId,
-  );
+  const known = results.find((result) => result.status?.header?.memberId === member.ID && isSameCluster(result, best));
   if (known !== undefined) return { member, response: { at: known.endpoint, status: known.status! } };
   if (member.clientURLs.length === 0) return { member, response: { problem: "it has never started" } };
   const problems: string[] = [];
@@ -294,7 +293,9 @@ async function queryMember(
       });
       const answered = status.header?.memberId ?? 0n;
       if (answered !== member.ID) throw new Error(`${url} is answered by member ${idText(answered)}`);
-      if (status.header?.clusterId !== clusterId) throw new Error(`${url} is answered by a member of another cluster`);
+      if (status.header?.clusterId !== clusterIdOf(best))
+        throw new Error(`${url} is answered by a member of another cluster`);
+      if (areOtherHistories(at.history, best.endpoint.history)) throw new Error(OTHER_HISTORY_THERE);
       return { member, response: { at, status } };
     } catch (error) {
       problems.push((error as Error).message);
@@ -541,6 +542,10 @@ export function statusOf(endpoint: Endpoint): Promise<StatusResponse> {
 
 function clusterIdOf({ members, status }: EndpointResult): bigint | null {
   return members?.header?.clusterId ?? status?.header?.clusterId ?? null;
+}
+
+function isSameCluster(one: EndpointResult, other: EndpointResult): boolean {
+  return clusterIdOf(one) === clusterIdOf(other) && !areOtherHistories(one.endpoint.history, other.endpoint.history);
 }
 
 function idsOf({ members }: EndpointResult): string {

@@ -223,6 +223,7 @@ function jsonOf(
   return {
     health,
     clusterId: report?.clusterId ?? null,
+    history: report?.members.find((member) => member.report?.history !== undefined)?.report?.history ?? null,
     leader: (report && leaderOf(report)?.id) ?? null,
     quorum,
     members: members ?? [],

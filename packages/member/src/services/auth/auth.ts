@@ -11,7 +11,7 @@
  * for a login only the user's name.
  */
 
-import { type ErrorKind, RaftOp } from "@quorate/api";
+import { type ErrorKind, HISTORY, RaftOp } from "@quorate/api";
 import {
   AuthDisableResponse,
   AuthEnableResponse,
@@ -40,6 +40,7 @@ import {
 } from "@quorate/api/messages";
 import { type Listing, type Login, NAME_BYTES_MAX, type StoredPassword } from "@quorate/auth";
 import type { Method, ServerCall } from "@quorate/rpc";
+import { nameHistory } from "../../history-ids.ts";
 import { afterRead, headerOf, proposeFor, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { LIST_ITEMS_PER_SLICE, respondList } from "../../responses/large-response.ts";
@@ -60,9 +61,10 @@ export function authMethods(member: MemberView): [string, Method][] {
   return [
     change("AuthEnable", RaftOp.AuthEnable, AuthEnableResponse),
     change("AuthDisable", RaftOp.AuthDisable, AuthDisableResponse),
-    proposing("AuthStatus", RaftOp.AuthStatus, (call, { isAuthEnabled: enabled, authRevision }) =>
-      respond(call, AuthStatusResponse, { header: headerOf(member), enabled, authRevision }),
-    ),
+    proposing("AuthStatus", RaftOp.AuthStatus, (call, { isAuthEnabled: enabled, authRevision }) => {
+      call.sendHeader(HISTORY, nameHistory(member.options.identity));
+      respond(call, AuthStatusResponse, { header: headerOf(member), enabled, authRevision });
+    }),
     unary(pathOf("Authenticate"), AuthenticateRequest, (call, request) =>
       new LoginAttempt(member, call, request).begin(),
     ),

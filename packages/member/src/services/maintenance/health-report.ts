@@ -3,6 +3,7 @@
  * quorate.Diagnosis/Report, and other members from the peer port. The report is rebuilt for every request, so every
  * field must be cheap to compute.
  */
+
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import {
   type ClusterReport,
@@ -15,6 +16,7 @@ import {
 import { idText, VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { Method } from "@quorate/rpc";
+import { nameHistory } from "../../history-ids.ts";
 import { callerOf } from "../../interceptors/caller-identity.ts";
 import { headerOf, respond, scheduled, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
@@ -35,6 +37,7 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
   return {
     id: idText(id),
     version: VERSIONS.own,
+    history: nameHistory(options.identity),
     leader: leader === NO_NODE ? null : idText(leader),
     term,
     committedIndex: commitIndex,

@@ -3,7 +3,7 @@
  * downgrades. Snapshot is in snapshot.ts.
  */
 
-import { AlarmType, DowngradeAction, type ErrorKind, RaftOp } from "@quorate/api";
+import { AlarmType, DowngradeAction, type ErrorKind, HISTORY, RaftOp } from "@quorate/api";
 import {
   AlarmRequest,
   AlarmResponse,
@@ -34,6 +34,7 @@ import {
 import { NO_NODE } from "@quorate/raft";
 import { type Method, type ServerCall, StatusCode } from "@quorate/rpc";
 import { hashKv, hashTables } from "../../corruption/hashes.ts";
+import { nameHistory } from "../../history-ids.ts";
 import { afterRead, headerOf, proposeFor, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import type { HashKv } from "../../peers/peer-requests.ts";
@@ -80,6 +81,7 @@ function respondStatus(member: MemberView, call: ServerCall): void {
     errors.push(`${whose}alarm:${ALARM_NAMES.get(alarm) ?? alarm}`);
   }
   if (member.areFilesGone) errors.push(FILES_GONE);
+  call.sendHeader(HISTORY, nameHistory(member.options.identity));
   if (member.state.corruption.text !== null) errors.push(`etcdserver: ${member.state.corruption.text}`);
   respond(call, StatusResponse, {
     header: headerOf(member),
