@@ -112,9 +112,10 @@ test("one of three members that has lost its disk does not vote, although no pee
     await a.calls.put("owner", "alice");
     await Promise.all([a, b].map((each) => each.end("SIGKILL")));
 
+    const earlierLength = a.log.length;
     a.wipe();
     await a.start();
-    await until("the member has bootstrapped", () => /is starting a new election/.test(a.log));
+    await until("the member has bootstrapped", () => /is starting a new election/.test(a.log.slice(earlierLength)));
     await c.start();
     await until("the member exits", () => a.hasExited);
     assert.match(a.log, /log lacks entries that it had confirmed/);

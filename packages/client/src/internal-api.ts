@@ -8,4 +8,5 @@ export { type KeyRange, KeySpace, prefixRange } from "./keys/key-space.ts";
 export { oneOf } from "./keys/options.ts";
 export { grantLease, type Lease } from "./lease/lease.ts";
 export { identifyErrors, isBytes } from "./realms.ts";
+export type { StoreHeader } from "./watch/store-identity.ts";
 export { type Receiver, Subscription } from "./watch/subscription.ts";

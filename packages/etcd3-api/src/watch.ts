@@ -4,7 +4,13 @@
  */
 import { EventEmitter } from "node:events";
 import { Event, ResponseHeader } from "@quorate/api/messages";
-import { ClosedError, type Receiver, type StoreError, Subscription } from "@quorate/client/internal-api";
+import {
+  ClosedError,
+  type Receiver,
+  type StoreError,
+  type StoreHeader,
+  Subscription,
+} from "@quorate/client/internal-api";
 import { ClientClosedError, castGrpcErrorMessage, EtcdWatchStreamEnded } from "./errors.ts";
 import { fromWire } from "./message-conversion.ts";
 import { emitSafely, type Pool } from "./pool.ts";
@@ -212,7 +218,7 @@ export class Watcher extends EventEmitter {
 class NotifyingSubscription extends Subscription {
   told: { connected(header: ResponseHeader): void; disconnected(): void } | null = null;
 
-  override created(header: ResponseHeader): boolean {
+  override created(header: StoreHeader): boolean {
     const shouldContinue = super.created(header);
     if (shouldContinue) this.told?.connected(header);
     return shouldContinue;

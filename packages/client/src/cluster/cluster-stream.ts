@@ -81,6 +81,11 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     return this.#member?.endpoint.url ?? "";
   }
 
+  /** The name of the member's history; "" until a member is found, and if it has given none. */
+  get history(): string {
+    return this.#member?.history ?? "";
+  }
+
   send(request: Init<Request>): void {
     const message = this.#method.request.encode(request);
     const rejection = requestSizeError(message, this.#members);

@@ -4,6 +4,7 @@
  * the client calls a discovered server only if two checks pass. The server must have the expected cluster and member
  * IDs. It must also know the {@link MarkerLease}, a lease that this client created to recognize its own store.
  */
+import { areOtherHistories } from "@quorate/api";
 import type { Clock, Random } from "@quorate/platform";
 import type { ClientPlatform } from "./client-platform.ts";
 import type { Credentials } from "./credentials.ts";
@@ -17,6 +18,8 @@ export interface Identity {
   readonly endpoint: Endpoint;
   readonly clusterId: bigint;
   readonly memberId: bigint;
+  /** The name of the member's history, if it has given one. */
+  readonly history?: string;
 }
 
 /** A discovered endpoint, and the member that advertises it. */
@@ -37,6 +40,7 @@ export class EndpointDirectory {
   /** The endpoints that the client has failed over from, the most recent one last. */
   #left: readonly Endpoint[] = [];
   #clusterId = 0n;
+  #history: string | undefined;
 
   constructor(given: readonly Endpoint[], random: Random) {
     // Shuffle, so that clients with the same list spread over the members, also after a failover.
@@ -93,10 +97,14 @@ export class EndpointDirectory {
    * Throws if the server at `endpoint` is not the expected member, or belongs to an unexpected cluster. An unexpected
    * cluster ID has two possible causes: the whole cluster was recreated at the same endpoints, or this one member has
    * moved to another cluster. So a new cluster ID is accepted only if all other endpoints have failed
-   * (`isLastCandidate`).
+   * (`isLastCandidate`). The same goes for another history under the same cluster ID.
    */
-  check({ endpoint, clusterId, memberId }: Identity, isLastCandidate: boolean): void {
+  check({ endpoint, clusterId, memberId, history }: Identity, isLastCandidate: boolean): void {
     const isSameCluster = !this.knowsCluster || clusterId === this.#clusterId;
+    if (isSameCluster && !isLastCandidate && areOtherHistories(history, this.#history)) {
+      throw new Error("has another history than the members before it, as after a restore or a lost disk");
+    }
+
     if (this.isGiven(endpoint)) {
       if (isSameCluster || (isLastCandidate && this.#own.has(endpoint.url))) return;
       throw new Error(`belongs to cluster ${hex(clusterId)}, not to ${hex(this.#clusterId)} as the members before it`);
@@ -107,7 +115,8 @@ export class EndpointDirectory {
   }
 
   /** Records that the member at `endpoint` has become the current member, which receives the client's calls. */
-  found({ endpoint, clusterId }: Identity): void {
+  found({ endpoint, clusterId, history }: Identity): void {
+    this.#history = history;
     if (clusterId !== this.#clusterId) {
       this.#own.clear();
       this.#clusterId = clusterId;

@@ -4,7 +4,7 @@
  * writes to a member that would lose them.
  */
 import { Duplex } from "node:stream";
-import { KNOWS_UNFIT } from "@quorate/api";
+import { HISTORY, KNOWS_UNFIT } from "@quorate/api";
 import type { Init, ResponseHeader } from "@quorate/api/messages";
 import { ioTimeout, NO_BYTES, type Timer } from "@quorate/platform";
 import { type CallOptions, type ClientCall, type Metadata, RpcClient, RpcError, StatusCode } from "@quorate/rpc";
@@ -36,6 +36,8 @@ export class Member {
    */
   clusterId = 0n;
   memberId = 0n;
+  /** The name of the member's history, from the same response; "" if it has given none, as etcd. */
+  history = "";
   /** True if the connection was lost. Its calls have failed, or are about to. */
   isLost = false;
   /** The highest revision that this member has reported. */
@@ -109,6 +111,7 @@ export class Member {
     try {
       this.#readinessProbe = new ReadinessProbe(this.rpc, this.#platform, takesAny);
       header = (await this.#readinessProbe.answer).header;
+      this.history = this.#readinessProbe.history;
     } catch (error) {
       const rejection = error as RpcError;
       // etcd before 3.5 does not implement AuthStatus, but is still a usable member.
@@ -215,6 +218,7 @@ class ReadinessProbe {
   readonly answer: Promise<{ readonly header?: ResponseHeader | undefined }>;
   /** The last transient rejection from the member. */
   notReadyReason: Error | null = null;
+  history = "";
   readonly #rpc: RpcClient;
   readonly #platform: ClientPlatform;
   readonly #takesAny: boolean;
@@ -248,6 +252,7 @@ class ReadinessProbe {
     const options = { metadata: this.#takesAny ? [] : HAS_LEADER, deadlineMs: this.#deadlineMs };
     const call = this.#rpc.unary(path, NO_BYTES, options, (error, response) => {
       if (!this.#calls.delete(call)) return;
+      this.history = call.headers?.get(HISTORY) ?? "";
       if (error !== null && retryDecisionFor(error).mayRetrySameMember && this.#msLeft > REFUSED_MS) {
         this.notReadyReason = error;
         if (this.#calls.size === 0) this.#askAfter(REFUSED_MS);

@@ -33,6 +33,8 @@ export interface CallLimits extends WaitLimits {
    * a "no leader" error. This works only if the client accepts leaderless members (the option `takesAny`).
    */
   readonly mayLackLeader?: boolean | undefined;
+  /** Called with the member whose response the call is about to return. */
+  readonly answeredBy?: ((member: Member) => void) | undefined;
 }
 
 /** The parts of a Method that are still needed after the request is encoded. */
@@ -177,6 +179,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
     if (isWithin !== true) return isWithin === false ? this.#next() : this.#failed(isWithin);
     this.#members.saw(this.#member!, (answer as { readonly header?: ResponseHeader }).header?.revision ?? 0);
     stopListening(this.#limits.signal, this);
+    this.#limits.answeredBy?.(this.#member!);
     this.#resolve(answer);
   };
 

@@ -15,13 +15,13 @@ import {
 import { Wait } from "../cluster/abortable-wait.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream } from "../cluster/cluster-stream.ts";
-import { range, rangeStream } from "../cluster/rpc-methods.ts";
+import { rangeStream } from "../cluster/rpc-methods.ts";
 import { UNBOUNDED } from "../cluster/staleness-bounds.ts";
 import type { CallLimits } from "../cluster/unary-call.ts";
 import { CompactedError, StoreError } from "../errors.ts";
 import type { ByteRange } from "../keys/key-space.ts";
 import { Deadline, type ReadOptions, readLimitsOf } from "../keys/options.ts";
-import { isBefore, isOtherCluster } from "../watch/subscription.ts";
+import { isBefore, isOtherStore, readFromStore, type StoreHeader } from "../watch/store-identity.ts";
 
 export interface RangeReaderOptions extends ReadOptions {
   /** The revision to read; 0: the store's revision when the first chunk is read. */
@@ -54,7 +54,7 @@ export class RangeReader {
    * The header of the last response. The next header is compared with it to detect that the store was restored or
    * recreated.
    */
-  #store: ResponseHeader | null = null;
+  #store: StoreHeader | null = null;
   /** The revision of all chunks; 0 before the first chunk. */
   revision: number;
   isAtEnd = false;
@@ -118,9 +118,9 @@ export class RangeReader {
       ? { ...first, timeoutMs: deadline.limits.timeout, bound: first.bound && UNBOUNDED }
       : first;
     const request = { ...this.#request(), limit: this.#limit, serializable: limits.isSerializable };
-    const { header, kvs, more } = await this.#cluster.call(range, request, limits);
-    this.#answeredBy(header!);
-    if (this.revision === 0) this.revision = header!.revision;
+    const { header, kvs, more } = await readFromStore(this.#cluster, request, limits);
+    this.#answeredBy(header);
+    if (this.revision === 0) this.revision = header.revision;
     this.#isBegun = true;
     let sizeBytes = 0;
     for (const kv of kvs) sizeBytes += kv.key.length + kv.value.length;
@@ -133,7 +133,9 @@ export class RangeReader {
     this.#stream ??= new RangeStream(this.#cluster, this.#request());
     const { signal, timeout } = deadline.limits;
     const { kvs, header } = await this.#stream.next({ signal, timeoutMs: timeout });
-    if (header !== undefined) this.#answeredBy(header);
+    // Only the last message has a header, but the member's history is known from the first.
+    const known = header ?? this.#store;
+    if (known !== null) this.#answeredBy({ ...known, history: this.#stream.history });
     return this.#passed(kvs, header !== undefined);
   }
 
@@ -141,11 +143,11 @@ export class RangeReader {
    * Throws if `header` shows that the store was restored or recreated since the last response. The revision being read
    * would then have different keys.
    */
-  #answeredBy(header: ResponseHeader): void {
+  #answeredBy(header: StoreHeader): void {
     // A lower Raft term than before means that the store was restored or recreated. That does not hold for a
     // serializable read, which a lagging member with a lower term may serve.
     const isReplaced = !this.#limits.isSerializable && isBefore(header, this.#store);
-    if (isReplaced || isOtherCluster(header, this.#store)) {
+    if (isReplaced || isOtherStore(header, this.#store)) {
       throw new CompactedError("the store was replaced", { code: "OUT_OF_RANGE" });
     }
     this.#store = header;
@@ -237,6 +239,10 @@ class RangeStream {
     this.#waitingBytes -= next.sizeBytes;
     if (this.#waitingBytes < WAITING_BYTES_MAX) this.#stream.resume();
     return next;
+  }
+
+  get history(): string {
+    return this.#stream.history;
   }
 
   close(): void {

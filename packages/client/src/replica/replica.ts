@@ -11,7 +11,6 @@
 import type { Event as EventMessage } from "@quorate/api/messages";
 import type { Timer } from "@quorate/platform";
 import { type Abortable, listen, stopListening, Wait } from "../cluster/abortable-wait.ts";
-import { range } from "../cluster/rpc-methods.ts";
 import type { CallLimits } from "../cluster/unary-call.ts";
 import type { ClientCore } from "../core.ts";
 import { ClosedError } from "../errors.ts";
@@ -37,6 +36,7 @@ import {
 import { checkOptions } from "../keys/unknown-options.ts";
 import { INSPECT } from "../visible-fields.ts";
 import { type Changes, Feed, type FeedReceiver } from "../watch/resyncing-feed.ts";
+import { readFromStore } from "../watch/store-identity.ts";
 import { Backlog, type Event, eventOf, type PutEvent, Reader, type WatchEvent } from "../watch/watch.ts";
 
 /** The options of `store.replica`. */
@@ -415,10 +415,10 @@ export class Replica<Value = string> extends MapOfValues implements ReadonlyMap<
     for (;;) {
       const shown = this.#revision;
       const listings = this.#listings;
-      const { header } = await this.#core.cluster.call(range, { key: this.#keys.key, keysOnly: true }, limits);
+      const { header } = await readFromStore(this.#core.cluster, { key: this.#keys.key, keysOnly: true }, limits);
       if (listings !== this.#listings) continue;
-      const { revision } = header!;
-      return revision < shown || !this.#feed.isIn(header!) ? Number.POSITIVE_INFINITY : revision;
+      const { revision } = header;
+      return revision < shown || !this.#feed.isIn(header) ? Number.POSITIVE_INFINITY : revision;
     }
   }
 

@@ -6,16 +6,16 @@
  *     initial listing ──▶ watching ──▶ compacted ──▶ listing again ──▶ watching
  */
 import { type Bound, EventType, keyAfter } from "@quorate/api";
-import type { Event, KeyValue, ResponseHeader } from "@quorate/api/messages";
+import type { Event, KeyValue } from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/platform";
 import { pause } from "../cluster/abortable-wait.ts";
 import { toStoreError } from "../cluster/error-mapping.ts";
-import { range } from "../cluster/rpc-methods.ts";
 import { futureRevision, UNBOUNDED } from "../cluster/staleness-bounds.ts";
 import type { ClientCore } from "../core.ts";
 import { CompactedError, type StoreError } from "../errors.ts";
 import type { ByteRange } from "../keys/key-space.ts";
-import { isBefore, isOtherCluster, type Receiver, Subscription } from "./subscription.ts";
+import { isBefore, isOtherStore, readFromStore, type StoreHeader } from "./store-identity.ts";
+import { type Receiver, Subscription } from "./subscription.ts";
 
 /** Events that arrived together. */
 export interface Changes {
@@ -70,7 +70,7 @@ export interface FeedOptions {
 /** A revision, with the response header that identifies the store in which it was read. */
 interface Position {
   readonly revision: number;
-  readonly store: ResponseHeader | null;
+  readonly store: StoreHeader | null;
 }
 
 const { PUT, DELETE } = EventType;
@@ -146,7 +146,7 @@ export class Feed implements Receiver {
    * False if the response `header` certainly comes from a different store (restored or recreated) than the changes
    * delivered so far.
    */
-  isIn(header: ResponseHeader): boolean {
+  isIn(header: StoreHeader): boolean {
     return this.#subscription.isIn(header);
   }
 
@@ -167,14 +167,14 @@ export class Feed implements Receiver {
     this.#receiver.progressed(revision, false);
   }
 
-  lost(error: CompactedError, isOtherStore: boolean): void {
+  lost(error: CompactedError, isReplaced: boolean): void {
     if (this.#known === null) {
       this.failed(error);
       return;
     }
     // The revisions of a restored or recreated store are not comparable with the known revisions, so every key counts
     // as changed.
-    if (isOtherStore) for (const key of this.#known.keys()) this.#known.set(key, 0);
+    if (isReplaced) for (const key of this.#known.keys()) this.#known.set(key, 0);
     void this.#list(() => this.#compare());
   }
 
@@ -282,14 +282,14 @@ export class Feed implements Receiver {
   ): Promise<Position> {
     let { key } = this.#keys;
     let revision = at;
-    let store: ResponseHeader | null = null;
+    let store: StoreHeader | null = null;
     for (;;) {
       const request = { ...this.#keys, key, revision, limit: PAGE_SIZE, keysOnly };
-      const { header, kvs, more } = await this.#core.cluster.call(range, request);
-      if (isOtherCluster(header!, store) || isBefore(header!, store)) {
+      const { header, kvs, more } = await readFromStore(this.#core.cluster, request);
+      if (isOtherStore(header, store) || isBefore(header, store)) {
         throw new CompactedError("the store was replaced while its keys were listed", { code: "OUT_OF_RANGE" });
       }
-      store = header!;
+      store = header;
       if (revision === 0) revision = store.revision;
       if (this.#isClosed) return { revision, store };
       for (const kv of kvs) each(kv);

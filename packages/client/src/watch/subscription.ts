@@ -14,11 +14,11 @@
  * subscription skips the events before the position.
  */
 import { TOO_MANY_WATCH_EVENTS, watchCancelReasons } from "@quorate/api";
-import type { Event, Init, ResponseHeader, WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
-import { range } from "../cluster/rpc-methods.ts";
+import type { Event, Init, WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
 import { UNBOUNDED } from "../cluster/staleness-bounds.ts";
 import { AccessError, CompactedError, StoreError, TimeoutError, UnavailableError } from "../errors.ts";
 import type { ByteRange } from "../keys/key-space.ts";
+import { isBefore, isOtherStore, readFromStore, type StoreHeader } from "./store-identity.ts";
 import type { Subscriber, Watcher, WatchStreams } from "./watch-streams.ts";
 
 export interface Receiver {
@@ -30,10 +30,10 @@ export interface Receiver {
   /** Called when all events up to `revision` have been delivered. */
   progressed(revision: number): void;
   /**
-   * Called when the history from the next revision to deliver is unavailable. `isOtherStore` is true if the reason is
+   * Called when the history from the next revision to deliver is unavailable. `isReplaced` is true if the reason is
    * that the store was restored or recreated.
    */
-  lost(error: CompactedError, isOtherStore: boolean): void;
+  lost(error: CompactedError, isReplaced: boolean): void;
   failed(error: StoreError): void;
 }
 
@@ -74,10 +74,10 @@ export class Subscription implements Subscriber {
   /** The number of events of revision `#next` that the current watcher has received. */
   #told = 0;
   /**
-   * The response header (cluster ID and Raft term) that identifies the store from which the resume revision `#next`
+   * The response header (cluster ID, history and Raft term) that identifies the store from which the resume revision `#next`
    * came. It is used to detect a restored or recreated store. Null if the caller chose that revision.
    */
-  #store: ResponseHeader | null = null;
+  #store: StoreHeader | null = null;
   /** True if the next watcher starts one revision early, and skips that revision's events. */
   #overlaps = false;
   #tokensRefused = 0;
@@ -141,7 +141,7 @@ export class Subscription implements Subscriber {
    * Sets the next revision to deliver. `store` is a response header that identifies the store to which the revision
    * belongs.
    */
-  moveTo(next: number, store: ResponseHeader | null): void {
+  moveTo(next: number, store: StoreHeader | null): void {
     this.#next = next;
     this.#passed = 0;
     this.#store = store;
@@ -155,8 +155,8 @@ export class Subscription implements Subscriber {
    * False if the response `header` certainly comes from a different store (restored or recreated) than the events
    * delivered so far.
    */
-  isIn(header: ResponseHeader): boolean {
-    return !isOtherCluster(header, this.#store) && !isBefore(header, this.#store);
+  isIn(header: StoreHeader): boolean {
+    return !isOtherStore(header, this.#store) && !isBefore(header, this.#store);
   }
 
   // Callbacks for the watch stream (watch-streams.ts).
@@ -170,7 +170,7 @@ export class Subscription implements Subscriber {
    * Handles the "created" response. Returns false, and closes the watcher, if its member or its start revision is
    * unsuitable.
    */
-  created(header: ResponseHeader): boolean {
+  created(header: StoreHeader): boolean {
     this.#tokensRefused = 0;
     this.#told = 0;
     const isEarly = this.#awaitsStart && header.revision < this.#next - 1;
@@ -192,7 +192,7 @@ export class Subscription implements Subscriber {
       this.#isBeginning = true;
       this.#store = header;
       this.#receiver.progressed(header.revision);
-    } else if (isOtherCluster(header, this.#store)) {
+    } else if (isOtherStore(header, this.#store)) {
       this.stop();
       this.#lost(header);
       return false;
@@ -336,13 +336,13 @@ export class Subscription implements Subscriber {
   async #checkStore(): Promise<void> {
     try {
       const limits = this.#next === 0 ? { bound: { ...UNBOUNDED, minRevision: this.#minRevision } } : {};
-      const { header } = await this.#streams.cluster.call(range, { key: this.#keys.key, keysOnly: true }, limits);
+      const { header } = await readFromStore(this.#streams.cluster, { key: this.#keys.key, keysOnly: true }, limits);
       if (!this.#isRunning || this.#watcher !== null) return;
-      this.#pastRevision = Math.min(this.#pastRevision, header!.revision);
-      const isOlder = header!.revision < this.#next - 1 || isBefore(header!, this.#store);
-      if (isOlder || isOtherCluster(header!, this.#store)) {
+      this.#pastRevision = Math.min(this.#pastRevision, header.revision);
+      const isOlder = header.revision < this.#next - 1 || isBefore(header, this.#store);
+      if (isOlder || isOtherStore(header, this.#store)) {
         this.#isRunning = false;
-        this.#lost(header!);
+        this.#lost(header);
       } else this.#watch();
     } catch (error) {
       if (!this.#isRunning || this.#watcher !== null) return;
@@ -353,7 +353,7 @@ export class Subscription implements Subscriber {
     }
   }
 
-  #lost({ revision }: ResponseHeader): void {
+  #lost({ revision }: StoreHeader): void {
     const text = `revision ${this.#next} does not follow on what is stored, which is at ${revision}: the store was restored or recreated`;
     this.#receiver.lost(new CompactedError(text, { code: "OUT_OF_RANGE" }), true);
   }
@@ -364,19 +364,6 @@ const STALE_TOKEN: ReadonlySet<string> = new Set([
   watchCancelReasons.AuthOldRevision,
   watchCancelReasons.UserEmpty,
 ]);
-
-/** True if `header` has a different cluster ID than `store`. */
-export function isOtherCluster({ clusterId }: ResponseHeader, store: ResponseHeader | null): boolean {
-  return store !== null && store.clusterId !== clusterId;
-}
-
-/**
- * True if `header` has a lower Raft term than `store`, an earlier response header. A lower term means that the member
- * is lagging or, for a linearizable read, that the store was restored or recreated.
- */
-export function isBefore({ raftTerm }: ResponseHeader, store: ResponseHeader | null): boolean {
-  return store !== null && raftTerm < store.raftTerm;
-}
 
 function revisionOf(events: readonly Event[], index: number): number {
   return events[index]?.kv?.modRevision ?? 0;

@@ -17,6 +17,7 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream, StreamHandler } from "../cluster/cluster-stream.ts";
 import { status, watch } from "../cluster/rpc-methods.ts";
 import { AccessError, ClosedError, type StoreError } from "../errors.ts";
+import type { StoreHeader } from "./store-identity.ts";
 
 export class WatchStreams {
   readonly cluster: Pick<Cluster, "call" | "seenRevision" | "stream" | "platform">;
@@ -274,7 +275,7 @@ class SharedStream implements StreamHandler {
       watcher!.createdRevision = header!.revision;
       watcher!.staleAnswers = this.#owed + this.#owedBefore;
       this.#created.set(watchId, watcher!);
-      subscriber.created(header!);
+      subscriber.created({ ...header!, history: this.#call.history });
     }
     if (!this.#isOver) this.#createNext();
   }
@@ -388,7 +389,7 @@ class SharedStream implements StreamHandler {
  */
 export interface Subscriber {
   readonly request: Init<WatchCreateRequest>;
-  created(header: ResponseHeader): void;
+  created(header: StoreHeader): void;
   /** The member rejected the create request. */
   refused(response: WatchResponse, endpoint: string): void;
   /** `sizeBytes` is the size of the message. */
