@@ -26,8 +26,11 @@ export function loopbackProbesOf(
 ): LoopbackProbes | null {
   if (builtInCa === null || !tls.requireClientCertificate) return null;
 
-  const directory = resolve(dataDirectory);
   const acceptsOwnCertificate = builtInCa.impliedFlags.includes("trusted-ca-file");
+  const isSetUpByHand = !acceptsOwnCertificate && !builtInCa.impliedFlags.includes("listen-client-urls");
+  if (isSetUpByHand) return null;
+
+  const directory = resolve(dataDirectory);
   const headers = acceptsOwnCertificate ? { [DATA_DIRECTORY_HEADER]: encodeURIComponent(directory) } : {};
   const howToGetOne = acceptsOwnCertificate
     ? `Run quorate's commands, such as "quorate console", as a user who can read ${directory}, for example with sudo. ` +
