@@ -6,7 +6,7 @@
 import { isCorruption } from "@quorate/lifecycle";
 import { wasMemberPath } from "@quorate/lifecycle/bootstrap/former-member";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
-import { HistoryDiverged, LogRollbackDetected } from "@quorate/raft";
+import { HistoryDiverged, LogRollbackDetected, NO_NODE } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
 import { DATA } from "../cluster/supervisor-host.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -430,8 +430,18 @@ async function secondBootstrap(context: IncidentContext): Promise<void> {
   if (rng.oneIn(3)) restart(context, rng.pick([victim, ...others]));
   heal();
 
-  const rule = "a second bootstrap stops once the first history reaches it";
-  await deployment.until(rule, () => victim.contents === "superseded" || victim.server!.memberId !== memberId);
+  const hasStopped = (): boolean => victim.contents === "superseded" || victim.server!.memberId !== memberId;
+  const followsOther = (): boolean => ![NO_NODE, memberId].includes(victim.running?.member.consensus.leader ?? NO_NODE);
+  await deployment.until(
+    "a second bootstrap stops once the first history reaches it",
+    () => hasStopped() || followsOther(),
+  );
+  if (hasStopped()) return;
+  throw deployment.sim.verdict.violate(
+    "no-split-brain",
+    "a second bootstrap takes no part in the first history",
+    deployment.describe(),
+  );
 }
 
 /** Cuts the power of all machines. The first machine to restart has a corrupt WAL or database, and must wait. */
