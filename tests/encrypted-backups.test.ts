@@ -156,10 +156,14 @@ describe("an encrypted backup", () => {
       /is encrypted with age: name the file with its private key in --identity/,
     );
     // The backup has the author of the first deletion, and is older than the second.
-    const byAuthor = await run(`${undeleting} --identity=key.txt --by=127.0.0.1`);
-    assert.match(byAuthor.stdout, /^ +4 .* 127\.0\.0\.1 +delete +1 +gone$.*^Put back 1 key/ms);
-    assert.match(byAuthor.stderr, /the backups do not record who made each of those deletions/);
-    assert.match(await succeed(`${undeleting} --identity=stranger.txt --identity=key.txt`), /Put back 1 key/);
+    const byAuthor = `${undeleting} --identity=key.txt --by=127.0.0.1`;
+    const held = await run(byAuthor);
+    assert.match(held.stdout, /^ +4 .* 127\.0\.0\.1 +delete +1 +gone$.*^Left alone: 1 key/ms);
+    assert.match(held.stderr, /the backups do not record who made each of those deletions/);
+    assert.match(await succeed(`${byAuthor} --allow-incomplete`), /Put back 1 key/);
+
+    const all = `${undeleting} --identity=stranger.txt --identity=key.txt --allow-incomplete`;
+    assert.match(await succeed(all), /Put back 1 key/);
     await member.end("SIGKILL");
     assert.deepEqual(plaintextCopies(), []);
   });

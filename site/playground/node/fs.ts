@@ -21,6 +21,8 @@ export {
   CONSTANTS as constants,
   missing as accessSync,
   missing as closeSync,
+  missing as fchmodSync,
+  missing as fstatSync,
   missing as readdirSync,
   missing as readFileSync,
   missing as readlinkSync,
