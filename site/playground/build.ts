@@ -56,7 +56,10 @@ function nodeReplacements(): Plugin {
     name: "node-replacements",
     setup(build) {
       build.onResolve({ filter: /./ }, ({ path, kind, importer }) => {
-        const isOfHistory = /\/cli\/src\/(history\/|desired-state\/|cluster\/confirmation-prompt)/.test(importer);
+        const isOfHistory =
+          /\/cli\/src\/(history\/|desired-state\/|cluster\/confirmation-prompt|cluster\/connection\/loopback-port)/.test(
+            importer,
+          );
         const isAbsent = isOfHistory && (kind === "dynamic-import" || ABSENT.test(path));
         return isAbsent ? { path: join(HERE, "node/absent.ts") } : undefined;
       });
