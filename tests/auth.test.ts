@@ -214,6 +214,13 @@ describe("auth, by etcdctl", { skip: without("etcdctl"), timeout: 300_000 }, () 
     assert.equal(await asRoot(["user", "revoke-role", "root", "root"]), MANAGEMENT);
   });
 
+  it("a user that was added with --no-password cannot get one", { skip: isEtcd }, async () => {
+    assert.match(
+      await asRoot(["user", "passwd", "cn", "--interactive=false"], "new\n"),
+      /cannot get one: delete the user/,
+    );
+  });
+
   it("a password change takes effect immediately", async () => {
     assert.equal(await asRoot(["user", "passwd", "u", "--interactive=false"], "new\n"), "Password updated\n");
     assert.equal(await as("u", ["get", "a"]), FAILED);

@@ -104,6 +104,8 @@ export class AuthDifferentialRunner {
   readonly #connections: Pair<Connection>;
   /** The last token that each server gave, by user. */
   readonly #tokens = new Map<string, Pair<string>>();
+  /** The users that were last added with `noPassword`. */
+  readonly #certificateOnly = new Set<string>();
   readonly #steps: Steps;
   #version = "";
   /**
@@ -201,6 +203,10 @@ export class AuthDifferentialRunner {
       [
         8,
         () => {
+          // etcd reports success for a password that never works, and Quorate refuses it.
+          if (this.#certificateOnly.has(name))
+            return auth("UserGet", AuthUserGetRequest, AuthUserGetResponse, { name });
+
           // Keep root's password, so that the runner can log in again.
           const password = name === ROOT ? "one" : seeded.pick(PASSWORDS);
           const request = { name, password };
@@ -397,6 +403,12 @@ export class AuthDifferentialRunner {
           name,
           responses.map((each) => (each as AuthenticateResponse).token) as unknown as Pair<string>,
         );
+        return;
+      }
+      case AuthUserAddResponse: {
+        const { name, options } = op.request as Partial<AuthUserAddRequest> & { name: string };
+        if (options?.noPassword === true) this.#certificateOnly.add(name);
+        else this.#certificateOnly.delete(name);
         return;
       }
       case AuthUserChangePasswordResponse:

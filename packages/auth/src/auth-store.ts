@@ -270,6 +270,11 @@ export class AuthStore {
     return this.#users.get(name)?.password ?? null;
   }
 
+  /** True if the user was added with `noPassword`, and so never gets a password. */
+  isCertificateOnly(name: string): boolean {
+    return this.#users.get(name)?.options?.noPassword === true;
+  }
+
   /**
    * The number of users per bcrypt prefix, such as "$2a$10$". The prefix determines how long verifying a password
    * takes.

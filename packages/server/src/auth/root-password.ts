@@ -43,7 +43,7 @@ export async function enableAuthentication(member: Member, password: string, log
     });
   const root = { name: "root", password };
   for (let attempt = 1; !member.isStopping; attempt++) {
-    // A user that was added with --no-password keeps none when its password is changed.
+    // A user that was added with --no-password cannot get one.
     if (member.state.auth.passwordHashOf("root")?.length === 0)
       await call("UserDelete", messages.AuthUserDeleteRequest, { name: "root" });
     let error = await call("UserAdd", messages.AuthUserAddRequest, root);

@@ -9,6 +9,8 @@ import { ERRORS, PermissionType } from "@quorate/api";
 import {
   AuthDisableRequest,
   AuthDisableResponse,
+  AuthEnableRequest,
+  AuthEnableResponse,
   AuthenticateRequest,
   AuthRoleGetRequest,
   AuthRoleGetResponse,
@@ -232,6 +234,44 @@ test("a client-supplied hash is used if no password is sent; with neither, the u
   change({ name: "u" });
   assert.throws(() => users.logIn("u", ""), { message: ERRORS.AuthFailed.message });
   assert.throws(() => change({ name: "u", hashedPassword: "not base64" }), { message: ERRORS.NoPasswordUser.message });
+});
+
+test("a password that would never work is refused, and changes nothing", async () => {
+  const { simulated, users } = await withUser();
+  users.call("UserAdd", AuthUserAddRequest, { name: "cn", options: { noPassword: true } }, AuthUserAddResponse);
+  const { revision } = simulated.member.state.auth;
+
+  for (const request of [{ password: "new" }, { hashedPassword: btoa("plain:new") }]) {
+    const change = { name: "cn", ...request };
+    assert.throws(
+      () => users.call("UserChangePassword", AuthUserChangePasswordRequest, change, AuthUserChangePasswordResponse),
+      /added with --no-password and cannot get one/,
+    );
+  }
+  assert.equal(simulated.member.state.auth.revision, revision);
+});
+
+test("root may be without a password only where a certificate can name it", async () => {
+  for (const trustsCertificateNames of [false, true]) {
+    const expect = (act: () => unknown): void =>
+      trustsCertificateNames ? assert.doesNotThrow(act) : assert.throws(act, /root needs a password/);
+
+    for (const noPassword of [false, true]) {
+      const simulated = new SimulatedMember();
+      await simulated.boot({ trustsCertificateNames });
+      const users = new AuthClient(simulated);
+      users.call("UserAdd", AuthUserAddRequest, { name: "root", options: { noPassword } }, AuthUserAddResponse);
+      users.grant("root", "root");
+      expect(() => users.call("AuthEnable", AuthEnableRequest, {}, AuthEnableResponse));
+      assert.equal(simulated.member.state.auth.isEnabled, trustsCertificateNames);
+    }
+
+    const { users } = await withUser({ trustsCertificateNames });
+    const removal = { name: "root" };
+    expect(() =>
+      users.call("UserChangePassword", AuthUserChangePasswordRequest, removal, AuthUserChangePasswordResponse),
+    );
+  }
 });
 
 test("deleting the user, changing the password or disabling auth revokes tokens; other changes do not", async () => {

@@ -9,11 +9,15 @@
  * Passwords are hashed and checked before anything is proposed, because applying an entry must not wait for bcrypt. A
  * plaintext password exists only in its request and in the worker thread that hashes it. The WAL gets only hashes, and
  * for a login only the user's name.
+ *
+ * Two kinds of request are refused before they are proposed, because applying them succeeds on every version and on
+ * etcd: a password that would never work, and a change after which root could not log in.
  */
 
 import { type ErrorKind, HISTORY, RaftOp } from "@quorate/api";
 import {
   AuthDisableResponse,
+  AuthEnableRequest,
   AuthEnableResponse,
   AuthenticateRequest,
   AuthenticateResponse,
@@ -59,7 +63,7 @@ export function authMethods(member: MemberView): [string, Method][] {
   const change = (method: string, op: AuthOp, type: HeaderOnly) =>
     unary(pathOf(method), AUTH_REQUEST_TYPES[op], (call, request) => operate(member, call, op, request, type));
   return [
-    change("AuthEnable", RaftOp.AuthEnable, AuthEnableResponse),
+    unary(pathOf("AuthEnable"), AuthEnableRequest, (call) => afterRead(member, call, () => enable(member, call))),
     change("AuthDisable", RaftOp.AuthDisable, AuthDisableResponse),
     proposing("AuthStatus", RaftOp.AuthStatus, (call, { isAuthEnabled: enabled, authRevision }) => {
       call.sendHeader(HISTORY, nameHistory(member.options.identity));
@@ -70,7 +74,7 @@ export function authMethods(member: MemberView): [string, Method][] {
     ),
     unary(pathOf("UserAdd"), AuthUserAddRequest, (call, request) => addUser(member, call, request)),
     unary(pathOf("UserChangePassword"), AuthUserChangePasswordRequest, (call, request) => {
-      changePassword(member, call, request);
+      afterRead(member, call, () => changePassword(member, call, request));
     }),
     change("UserDelete", RaftOp.AuthUserDelete, AuthUserDeleteResponse),
     proposing("UserGet", RaftOp.AuthUserGet, (call, { names }) =>
@@ -128,6 +132,21 @@ function operate(member: MemberView, call: ServerCall, op: AuthOp, request: obje
   );
 }
 
+const ROOT = "root";
+const ROOT_LOCKED_OUT =
+  "etcdserver: root needs a password, because this member accepts no client certificate in its place";
+const CERTIFICATE_ONLY =
+  "etcdserver: this user was added with --no-password and cannot get one: delete the user, and add it with a password";
+
+/** Proposes to enable authentication, unless root could never log in. */
+function enable(member: MemberView, call: ServerCall): void {
+  const { auth } = member.state;
+  const lacksPassword = auth.passwordHashOf(ROOT)?.length === 0;
+  const locksRootOut = !auth.isEnabled && lacksPassword && !member.options.trustsCertificateNames;
+  if (locksRootOut) failWith(call, "InvalidAuthManagement", ROOT_LOCKED_OUT);
+  else operate(member, call, RaftOp.AuthEnable, {}, AuthEnableResponse);
+}
+
 /** Proposes a new user. With `noPassword` a password in the request is ignored. */
 function addUser(member: MemberView, call: ServerCall, { name, password, options }: AuthUserAddRequest): void {
   if (isNameTooLong(name)) return failWith(call, "RequestTooLarge");
@@ -150,6 +169,13 @@ function changePassword(
   call: ServerCall,
   { name, password, hashedPassword }: AuthUserChangePasswordRequest,
 ): void {
+  const { auth } = member.state;
+  const isRemoval = password === "" && hashedPassword === "";
+  if (!isRemoval && auth.isCertificateOnly(name)) return failWith(call, "InvalidAuthManagement", CERTIFICATE_ONLY);
+
+  const locksRootOut = isRemoval && name === ROOT && auth.isEnabled && !member.options.trustsCertificateNames;
+  if (locksRootOut) return failWith(call, "InvalidAuthManagement", ROOT_LOCKED_OUT);
+
   const change = (newHash: string): void => {
     const request: Init<AuthUserChangePasswordRequest> = { name, hashedPassword: newHash };
     operate(member, call, RaftOp.AuthUserChangePassword, request, AuthUserChangePasswordResponse);
