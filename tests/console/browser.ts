@@ -304,6 +304,11 @@ export class Page {
     }
   }
 
+  /** True if the browser would ask before it reloads or closes the page. */
+  asksBeforeLeaving(): Promise<boolean> {
+    return this.run(`!dispatchEvent(new Event("beforeunload", { cancelable: true }))`);
+  }
+
   /** Ignores page errors that match `pattern`, such as failed requests to a member that the test has killed. */
   expectError(pattern: RegExp): void {
     this.#expected.push(pattern);

@@ -165,6 +165,19 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
 });
 
 describe("the page about the load", { skip: without("chromium"), timeout: 300_000 }, () => {
+  it("counts read-only transactions as reads", () =>
+    shared.with(async (cluster) => {
+      const { clientUrl } = await cluster.leader();
+      const body = JSON.stringify({ success: [{ request_range: { key: btoa("a") } }] });
+      await withPage(async (page) => {
+        await page.open(`${clientUrl}/ui/#/load`);
+        await page.until("there are reads, and no writes", async () => {
+          await (await fetch(`${clientUrl}/v3/kv/txn`, { method: "POST", body })).text();
+          return /Reads\s+[1-9][\d.]*\s+Writes\s+0\s/.test(await page.text());
+        });
+      });
+    }));
+
   it("shows recent figures as text next to the charts", () =>
     shared.with(async (cluster) => {
       await withPage(async (page) => {

@@ -424,6 +424,21 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
     });
   });
 
+  it("takes a collapsed prefix out of the tree when its last key is deleted", async () => {
+    await put("collapsed/a", "x");
+    await put("collapsed-sibling", "x");
+    await withPage(async (page) => {
+      await openKeys(page);
+      await page.untilText("collapsed/");
+      // The page has read the visible rows again once it shows this key.
+      await put("collapsed-later", "x");
+      await page.untilText(/^collapsed-later$/m);
+      await page.untilNoText(/^new$/m);
+      await call("kv/deleterange", { key: btoa("collapsed/a") });
+      await page.untilNoText("collapsed/");
+    });
+  });
+
   it("says what a user may not read, and links to what the user may read", async () => {
     await put("mine/a", "1");
     await put("theirs/a", "1");

@@ -129,10 +129,11 @@ describe("a remote cluster's console", { skip: without("chromium") }, () => {
         const [response] = await once(requestTls(`https://${secure}/v3/auth/user/list`, options).end("{}"), "response");
         assert.match(await text(response as IncomingMessage), /invalid auth token|user name is empty/);
       }
-      // After a logout, the certificate's user may list keys, but a watch needs a login.
+      // After a logout, the certificate's user may list keys, but a value needs a login.
       await page.click("Log out", "button");
       await page.click("Keys", "link");
-      await page.untilText(/You must log in to see this[\s\S]*written-meanwhile/);
+      await page.click("written-meanwhile", "link");
+      await page.untilText("You must log in to see this");
       await page.click("Users and roles", "link");
       await page.click("Log in", "button");
       await page.type("User", "root");

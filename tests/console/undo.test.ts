@@ -176,6 +176,45 @@ describe("the console's undo", { skip: without("chromium", "bash") }, () => {
     });
   });
 
+  it("resumes after the user has followed its error's link", async () => {
+    for (const name of ["a", "b"]) await api.put(`away/${name}`, name);
+    await withPage(async (page) => {
+      await deleteBelow(page, "away/");
+      await interceptOnce(page, "/v3/kv/txn", 2, LOSE_REQUEST);
+      await page.click("Undo", "button");
+      await page.click("View the cluster status", "link");
+      await page.untilText("The cluster is healthy");
+      assert.equal(await page.asksBeforeLeaving(), true);
+
+      await page.click("Keys", "link");
+      await page.click("Try again", "button");
+      await page.untilText("Put back 2 keys under away/.");
+      assert.deepEqual(await api.list("away/"), ["away/a=a", "away/b=b"]);
+      assert.equal(await page.asksBeforeLeaving(), false);
+    });
+  });
+
+  it("keeps offering every deletion until it is dismissed", async () => {
+    const keys = ["a", "b", "c", "d"].map((name) => `several/${name}`);
+    for (const key of keys) await api.put(key, "");
+    await withPage(async (page) => {
+      for (const key of keys) await deleteKey(page, key);
+      await page.click("Show earlier deletions (1)", "button");
+      await page.untilText("Deleted the key several/a. Undo");
+    });
+  });
+
+  it("is offered for a key whose deletion got no response", async () => {
+    await api.put("unanswered/a", "1");
+    await withPage(async (page) => {
+      await openKeys(page);
+      await interceptOnce(page, "/v3/kv/txn", 1, LOSE_RESPONSE);
+      await deleteKey(page, "unanswered/a");
+      await page.click("Undo", "button");
+      await page.untilText("Put back the key unanswered/a.");
+    });
+  });
+
   it("undoes a deletion of 200 keys", async () => {
     await api.putMany("limit/", 200);
     await withPage(async (page) => {

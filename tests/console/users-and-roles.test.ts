@@ -54,6 +54,37 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
       await page.untilText(/Effective permissions\s+read and write\s+\/app\/…/);
     }));
 
+  it("allows more without taking anything away, up to every key", () =>
+    withPage(async (page) => {
+      const choose = (position: number, value: string): Promise<void> =>
+        page.run(`(select => {
+          select.value = "${value}";
+          select.dispatchEvent(new Event("change"));
+        })(document.querySelectorAll(".grant select")[${position}])`);
+      await api.call("/v3/auth/role/add", { name: "more" });
+      const range = { key: btoa("/more/"), range_end: btoa("/more0") };
+      await api.call("/v3/auth/role/grant", { name: "more", perm: { permType: "READ", ...range } });
+
+      await page.open(`${url}/role/more`);
+      await page.type("Begin with", "/more/");
+      await choose(0, "write");
+      await page.click("Allow it", "button");
+      await page.untilText("read and write /more/…");
+
+      await choose(0, "read");
+      await choose(1, "all");
+      await page.click("Allow it", "button");
+      await page.untilText("read every key");
+      const { perm } = await api.call("/v3/auth/role/get", { role: "more" });
+      assert.deepEqual(perm, [
+        { key: btoa("\0"), range_end: btoa("\0") },
+        { permType: "READWRITE", ...range },
+      ]);
+
+      await page.click("Revoke read every key", "button");
+      await page.untilNoText("read every key");
+    }));
+
   it("turns authentication on: adds root, and logs the user in", () =>
     withPage(async (page) => {
       // The page may request the user list just before its login completes.
@@ -123,5 +154,62 @@ describe("the page about users and roles", { skip: without("chromium") }, () => 
       await page.click("Disable authentication", "button");
       await page.untilText("Authentication is off");
       await api.put("/app/a", "");
+    }));
+});
+
+describe("a user without a password", { skip: without("chromium") }, () => {
+  async function withMember(use: (page: Page, api: JsonApi, url: string) => Promise<void>): Promise<void> {
+    const member = await ServerProcess.quorate();
+    try {
+      await withPage((page) => {
+        page.expectError(REFUSED);
+        return use(page, new JsonApi(member.endpoint), `http://${member.endpoint}/ui/#/access`);
+      });
+    } finally {
+      await member.dispose();
+    }
+  }
+
+  async function turnOn(page: Page, url: string): Promise<void> {
+    await page.open(url);
+    await page.click("Turn it on …", "button");
+    await page.type("Password for root", "secret");
+    await page.click("Turn it on", "button");
+  }
+
+  async function changePassword(page: Page, url: string, name: string): Promise<void> {
+    await page.open(`${url}/user/${name}`);
+    await page.click("Change the password …", "button");
+    await page.type("New password", "later");
+    await page.press("Enter");
+  }
+
+  it("can get one that works, if the console has added the user", () =>
+    withMember(async (page, api, url) => {
+      for (const name of ["root", "ann"]) {
+        await page.open(url);
+        await page.click("New user …", "button");
+        await page.type("Name", name);
+        await page.press("Enter");
+        await page.untilText(`User ${name}`);
+      }
+      await changePassword(page, url, "ann");
+      await page.untilText("The password is changed.");
+
+      await turnOn(page, url);
+      await page.untilText("root Log out");
+      await api.call("/v3/auth/authenticate", { name: "ann", password: "later" });
+    }));
+
+  it("is refused one, and locks nobody out, if it was added with --no-password", () =>
+    withMember(async (page, api, url) => {
+      await api.call("/v3/auth/user/add", { name: "root", options: { no_password: true } });
+      await changePassword(page, url, "root");
+      await page.untilText("This user was added with --no-password and cannot get one");
+      await page.press("Escape");
+
+      await turnOn(page, url);
+      await page.untilText("This user was added with --no-password and cannot get one");
+      await api.put("still-open", "");
     }));
 });

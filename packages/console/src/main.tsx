@@ -78,8 +78,13 @@ const PAGES: readonly [Section, ...Section[]] = [
   { name: "load", title: "Load", View: LoadPage },
 ];
 
+const thisPage = new Page();
+addEventListener("beforeunload", (event) => {
+  if (thisPage.hasUnfinishedWork) event.preventDefault();
+});
+
 render(
-  <PageContext.Provider value={new Page()}>
+  <PageContext.Provider value={thisPage}>
     <Shell />
   </PageContext.Provider>,
   document.body,

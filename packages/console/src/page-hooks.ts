@@ -1,14 +1,16 @@
 /**
- * State that lives as long as the browser tab, and hooks that keep components up to date by polling or watching the
- * member while the tab is visible.
+ * State that lives as long as the browser tab, and hooks that keep components up to date while the tab is visible.
+ *
+ * They poll, and never watch. A browser has six connections per host for all its windows, and each watch would hold one.
+ * A silent watch also looks the same whether nothing changes or the member hangs.
  */
 import type { ClusterReport } from "@quorate/health";
 import { createContext } from "preact";
 import { useCallback, useContext, useEffect, useRef, useState } from "preact/hooks";
+import { Deletions } from "./keys/deletions.ts";
 import { Drafts } from "./keys/drafts.ts";
 import { Samples } from "./load/metric-samples.ts";
-import { CallError, isRefusal, type LoginState, Member } from "./member/api-client.ts";
-import { jsonRangeOf, type KeyRange } from "./member/bytes.ts";
+import { CallError, isRefusal, type LoginState, Member, overdueError } from "./member/api-client.ts";
 import { PageState } from "./member/page-state.ts";
 
 export class Page {
@@ -16,6 +18,7 @@ export class Page {
   /** The number of components that are still waiting for their first response. */
   readonly firstLoads: PageState<number> = new PageState(0);
   readonly drafts: Drafts = new Drafts();
+  readonly deletions: Deletions = new Deletions();
   /**
    * The load metric samples, kept here so that the charts still have their data when the user returns to the "Load"
    * page.
@@ -26,6 +29,11 @@ export class Page {
    * member that serves the console fails while another page is open.
    */
   readonly reports: PageState<SeenReports> = new PageState<SeenReports>({ user: null, seen: [] });
+
+  /** True if closing or reloading the tab would lose something that the user has begun. */
+  get hasUnfinishedWork(): boolean {
+    return !this.drafts.isEmpty || this.deletions.hasUnfinishedUndo;
+  }
 }
 
 /** The latest cluster reports, newest last, and the user who loaded them. */
@@ -50,7 +58,7 @@ export interface Live<Value> {
    * The last successfully loaded value, which is kept while later attempts fail. Undefined until the first response.
    */
   readonly value: Value | undefined;
-  /** Why the latest attempt failed; null if it did not. */
+  /** Why `value` is not current: the latest attempt has failed, or is overdue. Otherwise null. */
   readonly error: Error | null;
   /** Reloads immediately, for example after a write. */
   readonly refresh: () => void;
@@ -117,63 +125,35 @@ export function useLiveInFrame<Value>(
   inputs: readonly unknown[] = [],
 ): Live<Value> {
   const { session } = useSession();
-  const next = (signal: AbortSignal): Promise<void> => pause(everyMs, signal);
-  return useRounds(
-    async (member, signal) => ({ value: await load(member, signal), next }),
-    () => everyMs,
-    [everyMs, session?.token, ...inputs],
-  );
+  return useRounds(load, () => everyMs, [everyMs, session?.token, ...inputs]);
 }
 
-export interface Followed<Value> {
-  readonly value: Value;
-  /** The revision at which `value` was read from `ranges`. */
-  readonly revision: number;
-  readonly ranges: readonly KeyRange[];
-}
-
-/** `PAUSE_MS` is the minimum delay between two reads. `RETRY_MS` is the delay after a failed read. */
-const PAUSE_MS = 1000;
+/** The delays between two reads of keys: after a success, a failure, and a permission error, which is likely to last. */
+const FOLLOW_MS = 1000;
 const RETRY_MS = 3000;
-/** The retry delay after a permission error, which is unlikely to resolve soon. */
 const REFUSED_MS = 30_000;
 
-/**
- * A hook that keeps keys up to date with a watch. `load` reads the keys and returns the ranges to watch. At the first
- * change in those ranges, the hook cancels the watch and reloads the keys, at most once per second. A thousand changes
- * per second therefore cost no more than one. Each watch starts just after the revision that was read, so no change is
- * missed, even after an interruption.
- *
- *     read ──▶ watch from the next revision on ──▶ first change ──▶ a second has passed ──▶ read …
- */
-export function useFollowed<Value>(load: Load<Followed<Value>>, inputs: readonly unknown[]): Live<Value> {
-  const { member } = usePage();
-  return useRounds(
-    async (_, signal) => {
-      const { value, revision, ranges } = await load(member, signal);
-      const next = async (signal: AbortSignal): Promise<void> => {
-        // Without a leader, poll instead of watching, to detect when the cluster recovers.
-        const changed = member.areReadsStale.value ? null : untilChanged(member, ranges, revision, signal);
-        await Promise.all([pause(PAUSE_MS, signal), changed]);
-      };
-      return { value, next };
-    },
-    (error) => {
-      // After a 401, do not retry: the login dialog has already been shown, and a retry would reopen it.
-      if (error instanceof CallError && error.status === 401) return Number.POSITIVE_INFINITY;
-      return isRefusal(error) ? REFUSED_MS : RETRY_MS;
-    },
-    inputs,
-  );
+/** A hook that keeps keys up to date. Unlike {@link useLive}, it slows down after an error. */
+export function useFollowed<Value>(load: Load<Value>, inputs: readonly unknown[]): Live<Value> {
+  const delayMs = (error: Error | null): number => {
+    if (error === null) return FOLLOW_MS;
+    // After a 401, do not retry: the login dialog has already been shown, and a retry would reopen it.
+    if (error instanceof CallError && error.status === 401) return Number.POSITIVE_INFINITY;
+    return isRefusal(error) ? REFUSED_MS : RETRY_MS;
+  };
+  return useRounds(load, delayMs, inputs);
 }
 
+/** What a page shows stops being current when the answer that renews it takes this long. */
+export const OVERDUE_MS = 5000;
+
 /**
- * A hook that calls `load` repeatedly while the page is visible. `load` returns a promise `next`, which resolves when
- * the next call is due. After a failure, `retryMs` returns the delay before the next call.
+ * A hook that calls `load` repeatedly while the page is visible. `delayMs` gets the error of a call, or null, and returns
+ * the delay before the next one. An overdue call is reported as an error, and may still succeed.
  */
 function useRounds<Value>(
-  load: Load<{ readonly value: Value; readonly next: (signal: AbortSignal) => Promise<void> }>,
-  retryMs: (error: Error) => number,
+  load: Load<Value>,
+  delayMs: (error: Error | null) => number,
   inputs: readonly unknown[],
 ): Live<Value> {
   const { member } = usePage();
@@ -185,17 +165,19 @@ function useRounds<Value>(
   useEffect(() => {
     let looking: AbortController | null = null;
     const run = async (signal: AbortSignal): Promise<void> => {
+      const report = (change: { value?: Value; error: Error | null }): void => {
+        if (!signal.aborted) setState((before) => ({ ...before, ...change }));
+      };
       while (!signal.aborted) {
-        try {
-          const { value, next } = await latest.current(member, signal);
-          if (signal.aborted) return;
-          setState({ value, error: null });
-          await next(signal);
-        } catch (error) {
-          if (signal.aborted) return;
-          setState((before) => ({ ...before, error: error as Error }));
-          await pause(retryMs(error as Error), signal);
-        }
+        const overdue = setInterval(() => report({ error: overdueError() }), OVERDUE_MS);
+        const outcome = await latest.current(member, signal).then(
+          (value) => ({ value, error: null }),
+          (error: Error) => ({ error }),
+        );
+        clearInterval(overdue);
+
+        report(outcome);
+        await pause(delayMs(outcome.error), signal);
       }
     };
     const turn = (): void => {
@@ -205,6 +187,8 @@ function useRounds<Value>(
       } else if (looking === null) {
         looking = new AbortController();
         void run(looking.signal);
+        // What was loaded before the page was hidden has aged.
+        setState((before) => ({ ...before }));
       }
     };
     document.addEventListener("visibilitychange", turn);
@@ -215,37 +199,6 @@ function useRounds<Value>(
     };
   }, [round, ...inputs]);
   return { ...state, refresh };
-}
-
-interface WatchAnswer {
-  readonly events?: readonly unknown[];
-  readonly canceled?: boolean;
-  readonly compact_revision?: string;
-  readonly cancel_reason?: string;
-}
-
-/** Resolves on the first change after `revision`, or when the connection closes. */
-async function untilChanged(
-  member: Member,
-  ranges: readonly KeyRange[],
-  revision: number,
-  signal: AbortSignal,
-): Promise<void> {
-  if (ranges.length === 0) return pause(RETRY_MS, signal);
-  const watch = new AbortController();
-  let refusal: string | null = null;
-  const requests = ranges.map((range) => ({ create_request: { ...jsonRangeOf(range), start_revision: revision + 1 } }));
-  try {
-    await member.follow<WatchAnswer>("/v3/watch", requests, AbortSignal.any([signal, watch.signal]), (answer) => {
-      const { events = [], canceled = false, compact_revision = "0", cancel_reason = "" } = answer;
-      if (canceled && compact_revision === "0") refusal = cancel_reason;
-      if (canceled || events.length > 0) watch.abort();
-    });
-  } catch (error) {
-    if (!watch.signal.aborted) throw error;
-  }
-  // As in etcd, the reason wraps the error's message in Go's text for a gRPC status.
-  if (refusal !== null) throw new CallError(200, 2, `${refusal}`.replace(/^rpc error: code = \w+ desc = /, ""));
 }
 
 /** Sleeps for `durationMs`, resolving early if `signal` aborts. */

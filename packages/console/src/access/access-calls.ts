@@ -3,7 +3,7 @@
 import { CallError, isDenied, isFromLearner, type Member } from "../member/api-client.ts";
 import { bytesOfBase64, jsonRangeOf, type KeyRange } from "../member/bytes.ts";
 import { CERTIFICATE_TOKEN } from "../member/local-proxy.ts";
-import { ALL_KEYS, type Permission } from "./permissions.ts";
+import { ALL_KEYS, type Permission, widened } from "./permissions.ts";
 
 /** The user and the role that may do everything. */
 export const ROOT = "root";
@@ -76,18 +76,19 @@ async function nullIf<Answer>(request: Promise<Answer>, message: string): Promis
 
 /** Changes users or roles. `method` is an auth API method such as "user/add", and `request` holds its fields. */
 export async function manage(member: Member, method: string, request: object): Promise<void> {
-  await member.call(`/v3/auth/${method}`, request).catch((error: Error) => {
+  await member.write(`/v3/auth/${method}`, request).catch((error: Error) => {
     throw refusedText(error);
   });
 }
 
-/** Adds a user. With an empty `password`, the user can log in only with a client certificate. */
+/** Adds a user. With an empty `password`, the user can log in only with a client certificate, until it gets one. */
 export function addUser(member: Member, name: string, password: string): Promise<void> {
-  return manage(member, "user/add", { name, password, options: { no_password: password === "" } });
+  return manage(member, "user/add", { name, password });
 }
 
-/** Grants a permission, replacing any that the role had for exactly this range. */
-export function grant(member: Member, role: string, { canRead, canWrite, ...range }: Permission): Promise<void> {
+/** Adds a permission to a role. The API replaces a permission for the same range, so the role's own is sent along. */
+export async function grant(member: Member, role: string, added: Permission): Promise<void> {
+  const { canRead, canWrite, ...range } = widened(added, (await readRole(member, role)) ?? []);
   const permType: PermissionType = canRead && canWrite ? "READWRITE" : canWrite ? "WRITE" : "READ";
   return manage(member, "role/grant", { name: role, perm: { permType, ...jsonRangeOf(range) } });
 }

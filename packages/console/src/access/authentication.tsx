@@ -72,8 +72,8 @@ interface Found {
 }
 
 /**
- * The dialog that enables authentication. Ensures first that root can log in, and warns which clients will be locked
- * out.
+ * The dialog that enables authentication. It always sets root's password, because none can be checked while
+ * authentication is off, and says which clients will be locked out.
  */
 function TurnOn({ onClose }: { onClose: () => void }) {
   const { value: found = null, error } = useLoaded(look);
@@ -82,15 +82,13 @@ function TurnOn({ onClose }: { onClose: () => void }) {
     // Read the state again, because this may be a retry after a partial failure.
     const { hasRoot, hasRootRole } = await look(member);
     if (!hasRoot) await addUser(member, ROOT, password);
-    else if (password !== "") await manage(member, "user/changepw", { name: ROOT, password });
+    else await manage(member, "user/changepw", { name: ROOT, password });
     if (!hasRootRole) await manage(member, "user/grant", { user: ROOT, role: ROOT });
     await turnAuthentication(member, true);
-    const askToLogIn = (): void => member.askToLogIn(true);
-    if (password === "") askToLogIn();
-    else await logIn(member, ROOT, password).catch(askToLogIn);
+    await logIn(member, ROOT, password).catch(() => member.askToLogIn(true));
     return "";
   };
-  const isReady = found !== null && (found.hasRoot || password !== "");
+  const isReady = found !== null && password !== "";
   return (
     <Confirmation title="Turn authentication on" button="Turn it on" isReady={isReady} run={run} onClose={onClose}>
       <ErrorNotice error={error} />
@@ -105,11 +103,7 @@ function TurnOn({ onClose }: { onClose: () => void }) {
             <p>{usersText(found.userCount)}</p>
           </div>
           <input type="hidden" name="username" autocomplete="username" value={ROOT} />
-          <NewPassword
-            label={found.hasRoot ? "New password for root (empty: keeps the one it has)" : "Password for root"}
-            value={password}
-            onInput={setPassword}
-          />
+          <NewPassword label="Password for root" value={password} onInput={setPassword} />
           <p class="faint">{rootText(found)}</p>
         </div>
       )}
@@ -135,6 +129,6 @@ function usersText(count: number): string {
 
 function rootText({ hasRoot, hasRootRole }: Found): string {
   if (!hasRoot) return "The user root, who may do everything, does not exist yet and is added now.";
-  const role = hasRootRole ? "" : "The user root is also given the role root, without which it may not do everything. ";
-  return `${role}If nobody knows the password of root, nobody can manage users or turn authentication off again.`;
+  const role = hasRootRole ? "" : " It is also given the role root, without which it may not do everything.";
+  return `The user root gets this password, in place of any that it has.${role}`;
 }

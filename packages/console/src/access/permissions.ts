@@ -17,7 +17,8 @@ export type RangeKind = Described["kind"];
 const EMPTY: Uint8Array = new Uint8Array();
 const ZERO: Uint8Array = new Uint8Array(1);
 
-export const ALL_KEYS: Permission = { key: EMPTY, end: ZERO, canRead: true, canWrite: true };
+/** It begins at the smallest possible key, because the API rejects an empty one. */
+export const ALL_KEYS: Permission = { key: ZERO, end: ZERO, canRead: true, canWrite: true };
 
 export function describe({ key, end }: KeyRange): Described {
   const text = textOfKey(key);
@@ -43,6 +44,15 @@ export function rangeOf(kind: RangeKind, text: string, endText = ""): KeyRange |
   return compareBytes(key, end) < 0 ? { key, end } : null;
 }
 
+/** Returns `permission` with the access that `others` give to exactly the same range. */
+export function widened(permission: Permission, others: readonly Permission[]): Permission {
+  const { key, end } = permission;
+  const same = [permission, ...others].filter(
+    (each) => compareBytes(each.key, key) === 0 && compareBytes(each.end, end) === 0,
+  );
+  return { key, end, canRead: same.some((each) => each.canRead), canWrite: same.some((each) => each.canWrite) };
+}
+
 /**
  * Merges the permissions of several roles. The result has one entry per key range, with the union of the roles' access.
  * A range is omitted if a larger range covers it with at least the same access.
@@ -51,10 +61,7 @@ export function combined(permissions: readonly Permission[]): readonly Permissio
   const byRange = new Map<string, Permission>();
   for (const each of permissions) {
     const range = `${each.key.join()};${each.end.join()}`;
-    const known = byRange.get(range);
-    const canRead = each.canRead || known?.canRead === true;
-    const canWrite = each.canWrite || known?.canWrite === true;
-    byRange.set(range, { key: each.key, end: each.end, canRead, canWrite });
+    byRange.set(range, widened(each, [byRange.get(range) ?? each]));
   }
   const distinct = [...byRange.values()];
   return distinct

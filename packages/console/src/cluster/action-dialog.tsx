@@ -52,7 +52,7 @@ function Lead({ member, report, onClose }: MemberActionProps) {
       why="Only the leader can transfer leadership, and this page is connected to another member."
       words={`move-leader ${member.id}`}
       run={async (caller) => {
-        await caller.call("/v3/maintenance/transfer-leadership", { targetID: decimalOf(member.id) });
+        await caller.write("/v3/maintenance/transfer-leadership", { targetID: decimalOf(member.id) });
         return `${name} leads now.`;
       }}
       onClose={onClose}
@@ -77,7 +77,7 @@ function Defragment({ member, report, onClose }: MemberActionProps) {
       why="Each member defragments its own database, and this page is connected to another member."
       words="defrag"
       run={async (caller) => {
-        await caller.call("/v3/maintenance/defragment");
+        await caller.write("/v3/maintenance/defragment");
         return `${name} has been defragmented.`;
       }}
       onClose={onClose}
@@ -102,7 +102,7 @@ function Disarm({ alarms, report, onClose }: DisarmProps) {
   const which = alarms.length === 1 ? "alarm" : "alarms";
   const run = async (caller: Member): Promise<string> => {
     for (const { memberId } of alarms) {
-      await caller.call("/v3/maintenance/alarm", { action: "DEACTIVATE", memberID: decimalOf(memberId), alarm: type });
+      await caller.write("/v3/maintenance/alarm", { action: "DEACTIVATE", memberID: decimalOf(memberId), alarm: type });
     }
     return alarms.length === 1 ? "The alarm is disarmed." : "The alarms are disarmed.";
   };

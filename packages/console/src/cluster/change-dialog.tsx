@@ -61,7 +61,7 @@ export function ChangeDialog({ kind, member, report, earlier, onLead, onClose }:
   }
   const able = report.members.filter((each) => each.kind !== "silent" && !each.isLearner && each.id !== member.id);
   const run = async (caller: Member): Promise<string> => {
-    await caller.call(`/v3/cluster/member/${kind}`, { ID: decimalOf(member.id) });
+    await caller.write(`/v3/cluster/member/${kind}`, { ID: decimalOf(member.id) });
     return isRemoval ? `${name} was removed.` : `${name} votes now.`;
   };
   return (

@@ -22,7 +22,7 @@ import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { isUnanswered } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
 import { consoleUrlOf, isBehindLocalProxy } from "../member/local-proxy.ts";
-import { useLive, usePage, useSession } from "../page-hooks.ts";
+import { OVERDUE_MS, useLive, usePage, useSession } from "../page-hooks.ts";
 import type { PageProps } from "../routing.ts";
 import { type Action, ActionDialog } from "./action-dialog.tsx";
 import { MemberCard } from "./member-card.tsx";
@@ -68,24 +68,31 @@ export function ClusterPage(_: PageProps) {
   const user = userOfCommands(session);
   const leader = leaderOf(report);
   const members = report.members.toSorted(byName);
+  // The reports outlive this page, so the latest may be from an earlier visit.
+  const isCurrent = error === null && performance.now() - atMs < EVERY_MS + OVERDUE_MS;
   return (
     <div class="stack">
-      {error === null ? (
+      {isCurrent ? (
         <section class={`card verdict ${health}`} aria-live="polite">
           <h1>{HEADLINES[health]}</h1>
           {health !== "down" && <p>{`${leadership} ${backupsText(report.members)}`.trim()}</p>}
+        </section>
+      ) : error === null ? (
+        <section class="card verdict" aria-live="polite">
+          <h1>Checking the cluster …</h1>
+          <p>Below is the last known state.</p>
         </section>
       ) : isUnanswered(error) && !isBehindLocalProxy() ? (
         <LostMember report={report} />
       ) : (
         <ErrorNotice error={error} />
       )}
-      {error === null && <AtLearner report={report} />}
+      {isCurrent && <AtLearner report={report} />}
       {action.done}
       {cardsOf(findings).map((those) => (
         <FindingCard key={those[0]!.title} findings={those} members={members} user={user} onAction={action.ask} />
       ))}
-      <div class={`grid members ${error === null ? "" : "stale"}`}>
+      <div class={`grid members ${isCurrent ? "" : "stale"}`}>
         {members.map((member) => (
           <MemberCard
             key={member.id}
@@ -97,8 +104,8 @@ export function ClusterPage(_: PageProps) {
           />
         ))}
       </div>
-      {error === null && <WitnessCard report={{ ...report, members }} />}
-      {error === null && <ObserverList observers={observersOf(report)} report={report} />}
+      {isCurrent && <WitnessCard report={{ ...report, members }} />}
+      {isCurrent && <ObserverList observers={observersOf(report)} report={report} />}
       {action.asked !== null && (
         <ActionDialog
           action={action.asked}

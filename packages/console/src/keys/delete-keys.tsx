@@ -12,6 +12,7 @@ import { keyAfter, keyOfText } from "../member/bytes.ts";
 import { useLoaded } from "../page-hooks.ts";
 import { countKeys, type KeyRecord, listKeys, rangeBelow, removeKey, removeRange } from "./key-calls.ts";
 import type { DeletedBatch, Deletion } from "./undo.ts";
+import { readLastVersion } from "./versions.ts";
 
 interface DeleteKeyProps {
   readonly text: string;
@@ -20,14 +21,12 @@ interface DeleteKeyProps {
   readonly onClose: () => void;
 }
 
-/** Deletes one key, unless it has been modified since it was displayed. */
-export function DeleteKey({ text, record, onDeleted, onClose }: DeleteKeyProps) {
+/** Deletes one key, unless it has been modified since the dialog opened. */
+export function DeleteKey({ text, record: current, onDeleted, onClose }: DeleteKeyProps) {
+  const [record] = useState(current);
   const run = async (member: Member): Promise<string> => {
-    const { key, modRevision } = record;
-    const revision = await removeKey(member, key, modRevision);
-    if (revision === null)
-      throw new Error("somebody else has just changed this key, and it is still there; close this and look at it");
-
+    const { key } = record;
+    const revision = await removeAndConfirm(member, record);
     const batch = { range: { key, end: new Uint8Array() }, revision, count: 1 };
     onDeleted({ name: key, isPrefix: false, batches: [batch], doubtfulSince: null });
     return "";
@@ -47,6 +46,25 @@ export function DeleteKey({ text, record, onDeleted, onClose }: DeleteKeyProps) 
       </p>
     </Confirmation>
   );
+}
+
+/**
+ * Deletes the key, and resolves with the revision of its deletion. Without a success, it asks the key's history: the
+ * response may have been lost, and a browser may then send the request again by itself.
+ */
+async function removeAndConfirm(member: Member, { key, modRevision }: KeyRecord): Promise<number> {
+  let failure = new Error("somebody else has just changed this key, and it is still there; close this and look at it");
+  try {
+    const revision = await removeKey(member, key, modRevision);
+    if (revision !== null) return revision;
+  } catch (error) {
+    if (!mayBeApplied(error as Error)) throw error;
+    failure = error as Error;
+  }
+
+  const last = await readLastVersion(member, key).catch(() => null);
+  if (last?.version === 0) return last.revision;
+  throw failure;
 }
 
 /** The number of keys deleted per request. Much larger batches would stall other clients. */

@@ -6,16 +6,49 @@ import { TruncatedList } from "../components/lists.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { countText, keyCountText } from "../components/number-format.ts";
 import { textOfKey } from "../member/bytes.ts";
-import { useAttempt } from "../page-hooks.ts";
+import { usePage, useSession } from "../page-hooks.ts";
+import type { UndoableDeletion } from "./deletions.ts";
 import { PrefixCommand } from "./prefix-command.tsx";
-import { type Deletion, deletedCountOf, obstacleOf, type UndoProgress, undeleteFlagOf, undo } from "./undo.ts";
+import { deletedCountOf, obstacleOf, type UndoProgress, undeleteFlagOf } from "./undo.ts";
 
 const NAMED_MAX = 20;
+/** Deletions before these latest ones are folded away, unless their undo has begun. */
+const UNFOLDED_COUNT = 3;
 
-export function DeletionNotice({ deletion, onDismiss }: { deletion: Deletion; onDismiss: () => void }) {
-  const [progress, setProgress] = useState<UndoProgress | null>(null);
-  const { attempt, isBusy, error } = useAttempt();
-  const isFinished = progress !== null && !isBusy && error === null;
+/** The notices of the deletions that the user has not dismissed. */
+export function DeletionNotices() {
+  const { lastUser } = useSession();
+  const [showsAll, setShowsAll] = useState(false);
+  const own = usePage()
+    .deletions.all.use()
+    .filter(({ user }) => user === null || user === lastUser);
+  const shown = own.filter(({ state }, i) => showsAll || i < UNFOLDED_COUNT || state.value.kind !== "offered");
+  return (
+    <>
+      {shown.map((each) => (
+        <DeletionNotice key={each} undoable={each} />
+      ))}
+      {shown.length < own.length && (
+        <p class="deletion">
+          <Button
+            text={`Show earlier deletions (${countText(own.length - shown.length)})`}
+            class="quiet"
+            onClick={() => setShowsAll(true)}
+          />
+        </p>
+      )}
+    </>
+  );
+}
+
+function DeletionNotice({ undoable }: { undoable: UndoableDeletion }) {
+  const { member, deletions } = usePage();
+  const { deletion } = undoable;
+  const progress = undoable.progress.use();
+  const state = undoable.state.use();
+  const isBusy = state.kind === "running";
+  const isFinished = state.kind === "finished";
+  const error = state.kind === "failed" ? state.error : null;
 
   const element = useRef<HTMLElement>(null);
   useEffect(() => element.current?.scrollIntoView({ block: "nearest" }), []);
@@ -52,7 +85,8 @@ export function DeletionNotice({ deletion, onDismiss }: { deletion: Deletion; on
       );
     return progress.doubtful === null ? <>Did not put back {keys}.</> : <>Tried to put back {keys}.</>;
   };
-  const start = (): Promise<void> => attempt((member) => undo(member, deletion.batches[0]!, progress, setProgress));
+  const start = (): Promise<void> => undoable.undo(member);
+  const onDismiss = (): void => deletions.dismiss(undoable);
 
   return (
     <section ref={element} class="deletion" aria-label={`The deletion of ${text}`}>

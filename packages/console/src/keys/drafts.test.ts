@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { type Draft, Drafts } from "./drafts.ts";
+import { Drafts, draftOf } from "./drafts.ts";
 
-const draft: Draft = { base: null, edited: { form: "text", text: "mine" }, file: null, timeToLive: "" };
+const draft = draftOf(null);
 
 describe("unsaved drafts", () => {
-  it("survive a new login of the same user, and are hidden from other users", () => {
+  it("survive any login, and are hidden from other users", () => {
     const drafts = new Drafts();
     drafts.of("ann").set("a", draft);
     assert.equal(drafts.of(null).size, 0);
     assert.equal(drafts.of("ann").get("a"), draft);
     assert.equal(drafts.of("bob").size, 0);
-    assert.equal(drafts.of("ann").size, 0);
+    assert.equal(drafts.of("ann").get("a"), draft);
   });
 
   it("pass to the user who logs in while editing", () => {
@@ -19,5 +19,17 @@ describe("unsaved drafts", () => {
     drafts.of(null).set("a", draft);
     assert.equal(drafts.of("ann").get("a"), draft);
     assert.equal(drafts.of(null).size, 0);
+  });
+
+  it("do not replace each other at a login", () => {
+    const drafts = new Drafts();
+    const anonymous = draftOf(null);
+    drafts.of("ann").set("a", draft);
+    drafts.of(null).set("a", anonymous);
+    assert.equal(drafts.of("ann").get("a"), draft);
+
+    drafts.of("ann").delete("a");
+    assert.equal(drafts.isEmpty, false);
+    assert.equal(drafts.of("ann").get("a"), anonymous);
   });
 });

@@ -1,7 +1,9 @@
 /**
  * Drafts: unsaved edits of values. Drafts are kept after the editor closes, because the user may visit another page or
- * have to log in again. If a different user logs in, that user cannot see them.
+ * have to log in again. If a different user logs in, that user cannot see them. Only saving or
+ * discarding ends a draft.
  */
+import { compareBytes } from "../member/bytes.ts";
 import type { KeyRecord } from "./key-calls.ts";
 import { bytesOfHex, hexText, readValue } from "./value/value.ts";
 import type { Version } from "./versions.ts";
@@ -15,20 +17,49 @@ export interface Draft {
   readonly edited: EditedValue;
   /** An uploaded file or a restored version that is too large to edit. It is saved instead of the editor's text. */
   readonly file: Uint8Array | null;
-  /** The TTL for a new key, as the user typed it. */
+  /** The TTL of a new lease for the key, as the user typed it. */
   readonly timeToLive: string;
   /** The old version whose value this is. Absent unless the user restores one, and once the user changes the value. */
-  readonly restored?: Pick<Version, "revision" | "isLeased">;
+  readonly restored?: Pick<Version, "revision">;
+  /** True if the version that the draft began with, or restores, had a lease. */
+  readonly hadLease: boolean;
+  /** The saves that were sent for this draft. Each may have been applied, whatever its response said. */
+  readonly sent: readonly SentSave[];
+}
+
+interface SentSave {
+  readonly value: Uint8Array;
+  /** The mod revision that the save replaces; 0 if it creates the key. */
+  readonly overRevision: number;
+  readonly isLeased: boolean;
+}
+
+/** True if `record` is what one of the draft's saves has written, or cannot be told from it. */
+export function isOwnWrite({ sent }: Draft, record: KeyRecord): boolean {
+  return sent.some(
+    ({ value, overRevision, isLeased }) =>
+      record.modRevision > overRevision &&
+      isLeased === (record.lease !== null) &&
+      compareBytes(record.value, value) === 0,
+  );
 }
 
 /** Returns a draft that begins with the value of `base`, or empty for a new key. */
 export function draftOf(base: KeyRecord | null): Draft {
-  return { base, edited: editedForm(base?.value ?? new Uint8Array()), file: null, timeToLive: "" };
+  return {
+    base,
+    edited: editedForm(base?.value ?? new Uint8Array()),
+    file: null,
+    timeToLive: "",
+    hadLease: base?.lease != null,
+    sent: [],
+  };
 }
 
 /** Returns a draft that replaces `base` with the value of an old version. */
 export function restoringDraftOf(base: KeyRecord | null, { value, revision, isLeased }: Version): Draft {
-  return { ...withValue(draftOf(base), value), restored: { revision, isLeased } };
+  const draft = withValue(draftOf(base), value);
+  return { ...draft, restored: { revision }, hadLease: draft.hadLease || isLeased };
 }
 
 /** Returns the draft with these bytes as its value. */
@@ -38,25 +69,31 @@ export function withValue(draft: Draft, value: Uint8Array): Draft {
 }
 
 /** Returns the draft with this text as its value. */
-export function withEdited({ base, timeToLive }: Draft, edited: EditedValue): Draft {
-  return { base, edited, file: null, timeToLive };
+export function withEdited({ base, timeToLive, hadLease, sent }: Draft, edited: EditedValue): Draft {
+  return { base, edited, file: null, timeToLive, hadLease, sent };
 }
 
 export class Drafts {
-  #user: string | null = null;
-  readonly #ofUser: Map<string, Draft> = new Map();
-  /** Drafts that were written while nobody was logged in. */
-  readonly #ofNobody: Map<string, Draft> = new Map();
+  /** The drafts by user. Those of null were written while nobody was logged in. */
+  readonly #byUser: Map<string | null, Map<string, Draft>> = new Map();
+
+  get isEmpty(): boolean {
+    return [...this.#byUser.values()].every(({ size }) => size === 0);
+  }
 
   /** Returns the drafts of `user`, indexed by the text of the edited key. `user` is null if nobody is logged in. */
   of(user: string | null): Map<string, Draft> {
-    if (user === null) return this.#ofNobody;
-    if (this.#user !== user) this.#ofUser.clear();
-    this.#user = user;
-    // Move drafts written before the login to this user, so that a user who had to log in while editing keeps them.
-    for (const [text, draft] of this.#ofNobody) this.#ofUser.set(text, draft);
-    this.#ofNobody.clear();
-    return this.#ofUser;
+    const drafts = this.#byUser.get(user) ?? new Map<string, Draft>();
+    this.#byUser.set(user, drafts);
+
+    // A user who had to log in while editing keeps the drafts. One for a key that has a draft waits for that to end.
+    const anonymous = this.#byUser.get(null);
+    for (const [text, draft] of anonymous ?? []) {
+      if (drafts.has(text)) continue;
+      drafts.set(text, draft);
+      anonymous?.delete(text);
+    }
+    return drafts;
   }
 }
 

@@ -2,6 +2,9 @@
  * The editor for creating or changing a key: edit, review the diff, save. Saving is a compare-and-swap on the revision
  * that the user reviewed. After a concurrent write, both changes are shown and neither is lost. Restoring an old version
  * is an edit that begins at the review.
+ *
+ * Only a success is taken from a save's response. After anything else the stored key decides, because a response can be
+ * lost, and a browser may then send the request again by itself, which fails the comparison.
  */
 
 import { sizeText } from "@quorate/platform/formats";
@@ -12,7 +15,7 @@ import { grantLease, revokeLease } from "../leases/lease-calls.ts";
 import type { Member } from "../member/api-client.ts";
 import { compareBytes, textOfKey } from "../member/bytes.ts";
 import { useAttempt } from "../page-hooks.ts";
-import { bytesOfEdited, type Draft, EDITED_BYTES_MAX, secondsOf, withEdited, withValue } from "./drafts.ts";
+import { bytesOfEdited, type Draft, EDITED_BYTES_MAX, isOwnWrite, secondsOf, withEdited, withValue } from "./drafts.ts";
 import { type KeyRecord, writeKey } from "./key-calls.ts";
 import { DiffView } from "./value/diff-view.tsx";
 import { DecodedDiff, type DecodedDiffProps, useDecoder } from "./value/object-views.tsx";
@@ -25,10 +28,10 @@ interface EditKeyProps {
   readonly draft: Draft;
   /** The key's current record; null if it does not exist. */
   readonly current: KeyRecord | null;
-  readonly onChange: (draft: Draft) => void;
-  /** Called with the new revision after a save, or with null if the draft is discarded. */
-  readonly onEnd: (revision: number | null) => void;
-  /** Called when saving fails because the key has changed since `current` was read. */
+  /** Called with null if the draft is discarded. */
+  readonly onChange: (draft: Draft | null) => void;
+  readonly onSaved: (draft: Draft, revision: number) => void;
+  /** Called after a save without a success, when `current` has to be read again. */
   readonly onOutdated: () => void;
 }
 
@@ -44,8 +47,8 @@ function RestoreDiff(props: DecodedDiffProps) {
   return <DecodedDiff {...props} hasManagedFields />;
 }
 
-export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, onOutdated }: EditKeyProps) {
-  const { base, file, edited, timeToLive, restored } = draft;
+export function EditKey({ keyBytes, fileName, draft, current, onChange, onSaved, onOutdated }: EditKeyProps) {
+  const { base, file, edited, timeToLive, restored, hadLease } = draft;
   /**
    * The stored version of the key that the user's edit is compared with in the review step. Null while the user is
    * still editing.
@@ -54,11 +57,6 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
     restored === undefined ? null : { record: base },
   );
   const { attempt, isBusy, error } = useAttempt();
-  useEffect(() => {
-    const ask = (event: BeforeUnloadEvent): void => event.preventDefault();
-    addEventListener("beforeunload", ask);
-    return () => removeEventListener("beforeunload", ask);
-  }, []);
   const value = useMemo(() => file ?? bytesOfEdited(edited), [file, edited]);
 
   const isReviewingRestore = restored !== undefined && compared !== null;
@@ -73,10 +71,20 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
     [isWriting, lacksDiff],
   );
 
-  const isOvertaken = current?.modRevision !== base?.modRevision;
+  const isOwn = current !== null && isOwnWrite(draft, current);
+  const isOvertaken = !isOwn && current?.modRevision !== base?.modRevision;
   const isNew = current === null && base === null;
   const isSeen = isNew || (compared !== null && compared.record?.modRevision === current?.modRevision);
-  const isUnchanged = current !== null && value !== null && compareBytes(value, current.value) === 0;
+  const isStored = current !== null && value !== null && compareBytes(value, current.value) === 0;
+  useEffect(() => {
+    if (!isOwn) return;
+    if (isStored) return onSaved(draft, current.modRevision);
+
+    // The user has gone on typing, and that is now a change of the saved value.
+    onChange({ ...draft, base: current, sent: [] });
+    setCompared(null);
+  }, [isOwn]);
+
   const seconds = timeToLive.trim() === "" ? null : secondsOf(timeToLive);
   const problem =
     value === null
@@ -84,26 +92,30 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
       : seconds === null && timeToLive.trim() !== ""
         ? "Write the time to live like 30s, 5m or 1h 30m."
         : null;
-  const dropsLease = restored?.isLeased === true && (current === null ? seconds === null : current.lease === null);
+  const isUnchanged = isStored && seconds === null;
+  const willBeLeased = seconds !== null || current?.lease != null;
+  const dropsLease = hadLease && !willBeLeased;
+  const gainsLease = seconds === null && current?.lease != null && current.lease !== base?.lease;
   const Diff = restored === undefined ? EditDiff : RestoreDiff;
   const canSubmit = !isBusy && problem === null && !isUnchanged && !lacksDiff;
 
   const submitText = (): string => {
     if (!isSeen) return "Review changes";
-    if (isOvertaken) return "Overwrite with mine";
+    if (isOvertaken) return current === null ? "Create it again" : "Overwrite with mine";
     if (restored !== undefined) return `Restore revision ${restored.revision}`;
     return isNew ? "Create" : "Save";
   };
   const save = async (member: Member): Promise<void> => {
-    const revision = await store(
-      member,
-      keyBytes,
-      value!,
-      current?.modRevision ?? 0,
-      current === null ? seconds : null,
-    );
+    const overRevision = current?.modRevision ?? 0;
+    const sending = { ...draft, sent: [...draft.sent, { value: value!, overRevision, isLeased: willBeLeased }] };
+    onChange(sending);
+
+    const revision = await store(member, keyBytes, value!, overRevision, seconds).catch((error: Error) => {
+      onOutdated();
+      throw error;
+    });
     if (revision === null) onOutdated();
-    else onEnd(revision);
+    else onSaved(sending, revision);
   };
   const submit = submitting(() => {
     // Ctrl+Enter submits the form even if its button is disabled.
@@ -124,7 +136,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
       {isOvertaken && (
         <Notice kind="warning">
           {current === null
-            ? "Somebody else has deleted this key since you began. To save creates it again."
+            ? `This key has ${base?.lease == null ? "been deleted" : "expired or been deleted"} since you began. To save creates it again.`
             : base === null
               ? "Somebody else has created this key since you began."
               : `Somebody else has changed this key since you began: revision ${base.modRevision} became ${current.modRevision}.`}{" "}
@@ -161,7 +173,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
       ) : (
         <ValueEditor draft={draft} fileName={fileName} onChange={onChange} />
       )}
-      {current === null && compared === null && (
+      {(current === null || dropsLease || timeToLive !== "") && (
         <TextField
           label="Time to live (the key is deleted after it; empty: never)"
           class="time-to-live"
@@ -174,8 +186,12 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
         <Notice kind="warning">The value was JSON, and yours is not. Its readers may not expect that.</Notice>
       )}
       {dropsLease && (
-        <Notice kind="warning">That version had a lease. The restored key has none, and never expires.</Notice>
+        <Notice kind="warning">
+          {restored === undefined ? "The key had a lease. Yours" : "That version had a lease. The restored key"} has
+          none, and never expires. Give it a time to live if it should.
+        </Notice>
       )}
+      {gainsLease && <Notice kind="warning">The key has got a lease since you began. Yours expires with it.</Notice>}
       {problem !== null && <Notice kind="warning">{problem}</Notice>}
       <ErrorNotice error={error} action={`change the key ${textOfKey(keyBytes)}`} />
       <div class="row">
@@ -183,7 +199,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
           {submitText()}
         </button>
         {compared !== null && <Button text="Continue editing" onClick={() => setCompared(null)} />}
-        <Button text="Discard" class="quiet push" onClick={() => onEnd(null)} />
+        <Button text="Discard" class="quiet push" onClick={() => onChange(null)} />
       </div>
     </form>
   );

@@ -40,7 +40,9 @@ export function KeyBrowser({ openKey, past, onNew, onExport, onDelete }: KeyBrow
   const [search, setSearch] = useState("");
   const [separator, setSeparator] = useState<string>("/");
   const [, redraw] = useState({});
-  const { member } = usePage();
+  const { member, deletions } = usePage();
+  // Substring matches are too expensive to poll, so the search is repeated only after a deletion on this page.
+  const lastDeletion = deletions.all.use()[0];
   const { moment, revision } = past ?? { moment: "", revision: 0 };
   const list = (request: ListRequest, signal?: AbortSignal) => listKeys(member, { ...request, revision }, signal);
   const tree = useMemo(() => new KeyTree(separator, list, () => redraw({})), [separator, revision]);
@@ -68,7 +70,7 @@ export function KeyBrowser({ openKey, past, onNew, onExport, onDelete }: KeyBrow
       clearTimeout(timer);
       controller.abort();
     };
-  }, [tree, search]);
+  }, [tree, search, search === "" ? null : lastDeletion]);
   useEffect(() => void tree.reveal(keyOfText(openKey)), [tree, openKey]);
 
   useEffect(() => {
@@ -90,7 +92,7 @@ export function KeyBrowser({ openKey, past, onNew, onExport, onDelete }: KeyBrow
     timer.current = setTimeout(() => setShownIds(`${rows[0]?.id}\n${rows.at(-1)?.id}\n${rows.length}`), SCROLLING_MS);
   }, []);
   const { error } = useFollowed(
-    // Past revisions are immutable, so their rows are neither refreshed nor watched.
+    // Past revisions are immutable, so their rows are not refreshed.
     (_, signal) =>
       refreshVisible(
         tree,

@@ -154,6 +154,20 @@ export async function readKey(
   return { record: found.records[0] ?? null, revision: found.revision };
 }
 
+/** Reads the revision of a key's last write, without its value. Resolves with undefined if the key does not exist. */
+export async function readModRevision(
+  member: Member,
+  key: Uint8Array,
+  signal: AbortSignal,
+): Promise<number | undefined> {
+  const { records } = await member.readWithFallback(
+    (serializable, signal) =>
+      readRange(member, { key, end: new Uint8Array() }, { keys_only: true, serializable }, signal),
+    signal,
+  );
+  return records[0]?.modRevision;
+}
+
 interface JsonMoment {
   readonly header: { readonly revision: string };
   readonly revision_before?: string;

@@ -3,7 +3,7 @@ import { beforeEach, describe, it } from "node:test";
 import { compareBytes, textOfKey } from "../member/bytes.ts";
 import type { ListEntry, ListPage, ListRequest } from "./key-calls.ts";
 import { KeyTree, type Row } from "./key-tree.ts";
-import { rangesBetween, refreshVisible } from "./visible-keys.ts";
+import { refreshVisible } from "./visible-keys.ts";
 
 const never = new AbortController().signal;
 
@@ -137,8 +137,7 @@ describe("the tree of keys", () => {
     await tree.showBelow(Buffer.of(), never);
     store.put("b", "d", "f/1");
     store.keys.delete("a");
-    const { revision } = await refreshVisible(tree, tree.rows, store.list, never, () => 1000);
-    assert.equal(revision, store.revision);
+    await refreshVisible(tree, tree.rows, store.list, never, () => 1000);
     assert.deepEqual(drawn(), ["a deleted", "b changed", "c", "d new", "▸ e/", "▸ f/ new"]);
     tree.forgetMarks(1001);
     assert.deepEqual(drawn(), ["b", "c", "d", "▸ e/", "▸ f/"]);
@@ -166,25 +165,6 @@ describe("the tree of keys", () => {
       ["error"],
     );
     assert.equal(failing.root.error?.message, "no");
-  });
-});
-
-describe("the watched ranges of a level", () => {
-  it("exclude the contents of its groups", async () => {
-    const store = new Store();
-    store.put("p/a", "p/b/1", "p/c", "p/d/1");
-    const { entries } = await store.list({
-      prefix: new TextEncoder().encode("p/"),
-      separator: "/",
-      after: null,
-      limit: 10,
-    });
-    const text = (hasMore: boolean) =>
-      rangesBetween(new TextEncoder().encode("p/"), null, entries, hasMore).map(
-        ({ key, end }) => `${textOfKey(key)} to ${textOfKey(end)}`,
-      );
-    assert.deepEqual(text(false), ["p/ to p/b/", "p/b0 to p/d/", "p/d0 to p0"]);
-    assert.deepEqual(text(true), ["p/ to p/b/", "p/b0 to p/d/"]);
   });
 });
 

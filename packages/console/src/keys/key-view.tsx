@@ -7,14 +7,14 @@ import { Button, Fact, focusIfLost, Link } from "../components/controls.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { countText, ttlText } from "../components/number-format.ts";
 import { readLease } from "../leases/lease-calls.ts";
-import { keyAfter, keyOfText } from "../member/bytes.ts";
+import { keyOfText } from "../member/bytes.ts";
 import { useFollowed, useLive, usePage, useSession } from "../page-hooks.ts";
 import { hrefOf } from "../routing.ts";
 import { DeleteKey } from "./delete-keys.tsx";
 import { type Draft, draftOf, restoringDraftOf } from "./drafts.ts";
 import { EditKey } from "./edit-key.tsx";
 import { HistoryView } from "./history.tsx";
-import { type KeyRecord, readKey } from "./key-calls.ts";
+import { type KeyRecord, readKey, readModRevision } from "./key-calls.ts";
 import type { Past } from "./point-in-time.ts";
 import type { Deletion } from "./undo.ts";
 import { ObjectFact, StoredValue } from "./value/object-views.tsx";
@@ -23,7 +23,7 @@ import { KIND_NAMES, readValue } from "./value/value.ts";
 interface Seen {
   /** The key's record at the point in time being viewed. */
   readonly record: KeyRecord | null;
-  /** The key's record at `revision`, the store's latest revision. */
+  /** The key's record at `revision`, when the view last found it changed. */
   readonly current: KeyRecord | null;
   readonly revision: number;
 }
@@ -45,12 +45,16 @@ export function KeyView({ text, past, onDeleted }: KeyViewProps) {
   const [tab, setTab] = useState<"value" | "history">("value");
   const [isDeleting, setDeleting] = useState(false);
   const key = keyOfText(text);
+  const seen = useRef<Seen | null>(null);
   const { value, error, refresh } = useFollowed(
     async (member, signal) => {
+      const known = seen.current;
+      if (known !== null && (await readModRevision(member, key, signal)) === known.current?.modRevision) return known;
+
       const { record: current, revision } = await readKey(member, key, signal);
       const record = past === null ? current : (await readKey(member, key, signal, past.revision)).record;
-      const seen: Seen = { record, current, revision };
-      return { value: seen, revision, ranges: [{ key, end: keyAfter(key) }] };
+      seen.current = { record, current, revision };
+      return seen.current;
     },
     [text],
   );
@@ -66,9 +70,10 @@ export function KeyView({ text, past, onDeleted }: KeyViewProps) {
     else drafts.set(text, draft);
     redraw({});
   };
-  /** Reloads the key after the user's own write, without showing the notice that the key has changed. */
-  const own = (revision: number | null): void => {
-    if (revision !== null) first.current = revision;
+  /** Ends a draft that is saved, unless the user has gone on typing. The key is then not marked as just changed. */
+  const saved = (savedDraft: Draft, revision: number): void => {
+    if (drafts.get(text) === savedDraft) setDraft(null);
+    first.current = revision;
     refresh();
   };
   const fileName = text.split("/").at(-1) || "value";
@@ -131,10 +136,7 @@ export function KeyView({ text, past, onDeleted }: KeyViewProps) {
           draft={draft}
           current={record}
           onChange={setDraft}
-          onEnd={(revision) => {
-            setDraft(null);
-            own(revision);
-          }}
+          onSaved={saved}
           onOutdated={refresh}
         />
       ) : shown === null ? (
@@ -230,12 +232,12 @@ function Missing({ wasThere, onCreate }: { wasThere: boolean; onCreate: () => vo
 
 /** The lease that a key is attached to, with the time that it has left. */
 function LeaseFact({ id }: { id: string }) {
-  const { value } = useLive((member, signal) => readLease(member, id, signal, false), 1000, [id]);
+  const { value, error } = useLive((member, signal) => readLease(member, id, signal, false), 1000, [id]);
   return (
     <>
       <Link class="mono" to={hrefOf("leases", id)} text={id} />
       {value === null && " has expired or was revoked"}
-      {value != null && `, which expires in ${ttlText(value.secondsLeft)} if nobody renews it`}
+      {value != null && error === null && `, which expires in ${ttlText(value.secondsLeft)} if nobody renews it`}
     </>
   );
 }

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { Command, curl, userOfCommands } from "../components/command.tsx";
-import { Button, TextField } from "../components/controls.tsx";
+import { Button, Link, TextField } from "../components/controls.tsx";
 import { Confirmation, useConfirmation } from "../components/dialog.tsx";
 import { Empty, ErrorNotice, Notice } from "../components/notice.tsx";
 import type { Member } from "../member/api-client.ts";
@@ -11,7 +11,7 @@ import { isBehindLocalProxy } from "../member/local-proxy.ts";
 import { usePage, useSession } from "../page-hooks.ts";
 import { goTo, hrefOf, type PageProps } from "../routing.ts";
 import { DeleteBelow } from "./delete-keys.tsx";
-import { DeletionNotice } from "./deletion-notice.tsx";
+import { DeletionNotices } from "./deletion-notice.tsx";
 import { draftOf } from "./drafts.ts";
 import { ExportKeys } from "./export-keys.tsx";
 import { KeyBrowser } from "./key-browser.tsx";
@@ -25,20 +25,15 @@ type Asked = { readonly what: "new" | "delete"; readonly prefix: string } | { re
 
 /** How far in the past the time picker starts. */
 const FIRST_OFFER_MS = 5 * 60_000;
-/** How many of the last deletions keep their notice. */
-const DELETIONS_MAX = 3;
 
 export function KeysPage({ place, moment }: PageProps) {
-  const { session } = useSession();
-  const [deletions, setDeletions] = useState<readonly Deletion[]>([]);
-  const add = (deletion: Deletion): void => setDeletions((before) => [deletion, ...before].slice(0, DELETIONS_MAX));
-  const dismiss = (deletion: Deletion): void => setDeletions((before) => before.filter((each) => each !== deletion));
+  const { session, lastUser } = useSession();
+  const { deletions } = usePage();
+  const add = (deletion: Deletion): void => deletions.add(deletion, lastUser);
   return (
     <>
-      {deletions.map((each) => (
-        <DeletionNotice key={each} deletion={each} onDismiss={() => dismiss(each)} />
-      ))}
-      {/* Remount on each login, to read and watch the keys again. Unsaved edits survive as drafts. */}
+      <DeletionNotices />
+      {/* Remount on each login, to read the keys again. Unsaved edits survive as drafts. */}
       <Keys key={session?.token} place={place} moment={moment} onDeleted={add} />
     </>
   );
@@ -59,8 +54,10 @@ function Keys({ place, moment, onDeleted }: PageProps & { readonly onDeleted: (d
   const hasKeys = past !== undefined && (error === null || past?.moment === moment);
   const close = (): void => setAsked(null);
   const exporting = useConfirmation<string>(close);
+  const ownDrafts = drafts.of(session?.user ?? null);
+  const otherDrafts = [...ownDrafts.keys()].filter((name) => name !== text || moment !== "");
   const write = (name: string): void => {
-    drafts.of(session?.user ?? null).set(name, draftOf(null));
+    if (!ownDrafts.has(name)) ownDrafts.set(name, draftOf(null));
     close();
     goTo("keys", name);
   };
@@ -70,6 +67,16 @@ function Keys({ place, moment, onDeleted }: PageProps & { readonly onDeleted: (d
         <Notice kind="warning">
           The cluster is unavailable. This is one member's local data, which may be stale. Writes wait until the cluster
           recovers. <a href={hrefOf("cluster")}>View the cluster status</a>
+        </Notice>
+      )}
+      {otherDrafts.length > 0 && (
+        <Notice kind="info">
+          <div class="row">
+            Not saved yet:
+            {otherDrafts.map((name) => (
+              <Link key={name} class="mono key-name" to={hrefOf("keys", name)} text={name} />
+            ))}
+          </div>
         </Notice>
       )}
       <header class="row">

@@ -72,7 +72,7 @@ export async function grantLease(member: Member, seconds: number): Promise<strin
 /** Revokes a lease. It is not an error if the lease no longer exists. */
 export async function revokeLease(member: Member, id: string): Promise<void> {
   try {
-    await member.call("/v3/lease/revoke", { ID: decimalOfId(id) });
+    await member.write("/v3/lease/revoke", { ID: decimalOfId(id) });
   } catch (error) {
     if (!(error instanceof CallError && error.code === NOT_FOUND)) throw error;
   }

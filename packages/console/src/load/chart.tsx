@@ -2,10 +2,10 @@
 import "uplot/dist/uPlot.min.css";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import type { Sample } from "./metric-samples.ts";
+import type { Point, Sample } from "./metric-samples.ts";
 
 /** The field of a sample that a line plots. */
-export type Figure = Exclude<keyof Sample, "at">;
+export type Figure = Exclude<keyof Sample, "at" | "since">;
 
 interface Line {
   readonly label: string;
@@ -18,7 +18,7 @@ export interface ChartProps {
   readonly textOf: (value: number) => string;
   /** The allowed y-axis tick intervals, ascending. Default: round decimal numbers. */
   readonly steps?: readonly number[] | undefined;
-  readonly samples: readonly Sample[];
+  readonly points: readonly Point[];
 }
 
 const HEIGHT = 150;
@@ -27,7 +27,7 @@ const SHOWN_SECONDS_MAX = 300;
 /** The allowed x-axis tick intervals, in seconds. */
 const TIME_STEPS: readonly number[] = [20, 30, 60, 120];
 
-export function Chart({ title, lines, textOf, steps, samples }: ChartProps) {
+export function Chart({ title, lines, textOf, steps, points }: ChartProps) {
   const box = useRef<HTMLDivElement>(null);
   const legend = useRef<HTMLDListElement>(null);
   const plot = useRef<uPlot | null>(null);
@@ -44,21 +44,21 @@ export function Chart({ title, lines, textOf, steps, samples }: ChartProps) {
     };
   }, []);
   useEffect(() => {
-    const times = samples.map(({ at }) => at);
-    plot.current?.setData([times, ...lines.map(({ of }) => samples.map((sample) => sample[of]))]);
-  }, [samples]);
-  const shown = samples[pointed ?? samples.length - 1];
+    const times = points.map(({ at }) => at);
+    plot.current?.setData([times, ...lines.map(({ of }) => points.map(({ sample }) => sample?.[of] ?? null))]);
+  }, [points]);
+  const shown = points[pointed ?? points.length - 1]?.sample ?? null;
   return (
     <section class="card chart">
       <h2>{title}</h2>
       <dl ref={legend}>
         {lines.map(({ label, of }, i) => {
-          const value = shown === undefined ? null : shown[of];
+          const value = shown?.[of] ?? null;
           return (
             <div key={label} class={`line-${i}`}>
               <dt>{label}</dt>
               {value === null ? (
-                <dd class="none">{shown === undefined ? "…" : "none lately"}</dd>
+                <dd class="none">{shown === null ? "unknown" : "none lately"}</dd>
               ) : (
                 <dd>{textOf(value)}</dd>
               )}

@@ -16,7 +16,7 @@ const DECIMAL_STEPS: readonly number[] = Array.from(
 const PERCENT_STEPS: readonly number[] = DECIMAL_STEPS.map((each) => each / 100);
 const BINARY_STEPS: readonly number[] = Array.from({ length: 45 }, (_, i) => 2 ** i);
 
-const CHARTS: readonly Omit<ChartProps, "samples">[] = [
+const CHARTS: readonly Omit<ChartProps, "points">[] = [
   {
     title: "Requests per second",
     textOf: rateText,
@@ -59,7 +59,7 @@ const CHARTS: readonly Omit<ChartProps, "samples">[] = [
   },
 ];
 
-function latencies(title: string, median: Figure, slowest: Figure): Omit<ChartProps, "samples"> {
+function latencies(title: string, median: Figure, slowest: Figure): Omit<ChartProps, "points"> {
   const lines = [
     { label: "Median", of: median },
     { label: "99th percentile", of: slowest },
@@ -69,10 +69,15 @@ function latencies(title: string, median: Figure, slowest: Figure): Omit<ChartPr
 
 export function LoadPage(_: PageProps) {
   const { samples } = usePage();
-  const { value = samples.list, error } = useLive(async (member, signal) => {
-    samples.add(await (await member.ask("/metrics", null, signal)).text(), Date.now() / 1000);
-    return samples.list;
+  const { error } = useLive(async (member, signal) => {
+    try {
+      samples.add(await (await member.ask("/metrics", null, signal)).text(), Date.now() / 1000);
+    } catch (error) {
+      if (!signal.aborted) samples.interrupt();
+      throw error;
+    }
   }, EVERY_MS);
+  const points = samples.pointsAt(Date.now() / 1000);
   return (
     <div class="stack">
       <header>
@@ -82,7 +87,7 @@ export function LoadPage(_: PageProps) {
       <ErrorNotice error={error} />
       <div class="grid">
         {CHARTS.map((chart) => (
-          <Chart key={chart.title} {...chart} samples={value} />
+          <Chart key={chart.title} {...chart} points={points} />
         ))}
       </div>
     </div>

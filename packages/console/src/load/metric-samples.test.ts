@@ -5,16 +5,20 @@ import { Samples } from "./metric-samples.ts";
 
 interface Counted {
   readonly puts: number;
+  readonly readOnlyTxns?: number;
   /** Syncs that took at most 1 ms, at most 2 ms, and any time. */
   readonly syncs: readonly [number, number, number];
   readonly processorSeconds: number;
 }
 
-function text({ puts, syncs, processorSeconds }: Counted): string {
+function text({ puts, readOnlyTxns = 0, syncs, processorSeconds }: Counted): string {
   const [one, two, all] = syncs;
   return [
     "# HELP grpc_server_handled_total Calls.",
     `grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV"} ${puts}`,
+    `grpc_server_handled_total{grpc_code="OK",grpc_method="Txn",grpc_service="etcdserverpb.KV"} ${readOnlyTxns}`,
+    `etcd_server_request_duration_seconds_count{type="Put",success="true"} ${puts}`,
+    `etcd_server_request_duration_seconds_count{type="ReadonlyTxn",success="true"} ${readOnlyTxns}`,
     'grpc_server_handled_total{grpc_code="OK",grpc_method="Status",grpc_service="a \\"b\\" c"} 7',
     `etcd_disk_wal_fsync_duration_seconds_bucket{le="0.001"} ${one}`,
     `etcd_disk_wal_fsync_duration_seconds_bucket{le="0.002"} ${two}`,
@@ -61,4 +65,36 @@ test("a member restart or a hidden page leaves a gap; five minutes of samples ar
   );
   for (let seconds = 1104; seconds <= 1604; seconds += 2) at(seconds);
   assert.deepEqual([samples.list[0]!.at, samples.list.length], [1306, 150]);
+});
+
+test("read-only transactions are reads", () => {
+  const samples = new Samples();
+  samples.add(text({ puts: 0, syncs: [0, 0, 0], processorSeconds: 1 }), 1000);
+  samples.add(text({ puts: 2, readOnlyTxns: 100, syncs: [0, 0, 0], processorSeconds: 1 }), 1002);
+  const { readsPerSecond, writesPerSecond, othersPerSecond } = samples.list[0]!;
+  assert.deepEqual([readsPerSecond, writesPerSecond, othersPerSecond], [50, 1, 0]);
+});
+
+test("the lines break at an outage, and end in a figure only while it is current", () => {
+  const samples = new Samples();
+  const scrape = (...times: number[]): void => {
+    for (const at of times) samples.add(text({ puts: 0, syncs: [0, 0, 0], processorSeconds: at }), at);
+  };
+  const drawn = (now: number): string =>
+    samples
+      .pointsAt(now)
+      .map(({ at, sample }) => (sample === null ? `(${at})` : at))
+      .join(" ");
+
+  scrape(0, 2, 4);
+  assert.equal(drawn(5), "2 4");
+  assert.equal(drawn(60), "2 4 (60)");
+
+  scrape(120, 122);
+  assert.equal(drawn(122), "2 4 (120) 122");
+
+  samples.interrupt();
+  assert.equal(drawn(124), "2 4 (120) 122 (124)");
+  scrape(126, 128);
+  assert.equal(drawn(128), "2 4 (120) 122 (126) 128");
 });

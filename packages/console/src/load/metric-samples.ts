@@ -4,6 +4,8 @@
 export interface Sample {
   /** The time of the sample, in seconds since the Unix epoch. */
   readonly at: number;
+  /** The time of the scrape before. If that is not the previous sample's time, nothing is known in between. */
+  readonly since: number;
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
   readonly othersPerSecond: number;
@@ -21,6 +23,12 @@ export interface Sample {
   readonly processors: number;
 }
 
+/** A moment on the charts; `sample` is null if nothing is known about it. */
+export interface Point {
+  readonly at: number;
+  readonly sample: Sample | null;
+}
+
 const HANDLED = "grpc_server_handled_total";
 const REQUESTS = "etcd_server_request_duration_seconds";
 const SYNCS = "etcd_disk_wal_fsync_duration_seconds";
@@ -32,6 +40,7 @@ const PROCESSOR = "process_cpu_seconds_total";
 const NAMES: ReadonlySet<string> = new Set([
   HANDLED,
   `${REQUESTS}_bucket`,
+  `${REQUESTS}_count`,
   `${SYNCS}_bucket`,
   WATCHERS,
   CONNECTIONS,
@@ -40,16 +49,39 @@ const NAMES: ReadonlySet<string> = new Set([
   PROCESSOR,
 ]);
 
-const READS: readonly (string | undefined)[] = ["Range", "RangeStream", "ReadonlyTxn"];
+/** Types of the request histogram. Unlike the counters by method, it tells read-only transactions from the others. */
+const READS: readonly (string | undefined)[] = ["Range", "ReadonlyTxn"];
 const WRITES: readonly (string | undefined)[] = ["Put", "DeleteRange", "Txn"];
 const KEPT_SECONDS = 300;
-/** Scrapes further apart than this yield no sample, because the page was hidden in between. */
-const GAP_SECONDS = 10;
+/** Scrapes further apart than this yield no sample: the page was hidden, or the member did not answer. */
+const GAP_SECONDS = 7;
 
 /** The samples of the last five minutes. */
 export class Samples {
   list: readonly Sample[] = [];
   #last: { readonly at: number; readonly metrics: Metrics } | null = null;
+
+  /** Notes a failed scrape, so that no sample spans the outage. */
+  interrupt(): void {
+    this.#last = null;
+  }
+
+  /**
+   * Returns what the charts draw at the time `now`. A point without a sample breaks their lines. The last point is such a
+   * one unless the latest sample is current.
+   */
+  pointsAt(now: number): readonly Point[] {
+    const points: Point[] = [];
+    for (const sample of this.list) {
+      const previous = points.at(-1);
+      if (previous !== undefined && previous.at !== sample.since) points.push({ at: sample.since, sample: null });
+      points.push({ at: sample.at, sample });
+    }
+
+    const latest = this.list.at(-1);
+    const isCurrent = latest !== undefined && latest.at === this.#last?.at && now - latest.at < GAP_SECONDS;
+    return isCurrent ? points : [...points, { at: now, sample: null }];
+  }
 
   /** Adds a scrape of /metrics. The first scrape yields no sample. */
   add(text: string, at: number): void {
@@ -59,23 +91,28 @@ export class Samples {
     if (last === null || at <= last.at || at - last.at > GAP_SECONDS) return;
     // A restart resets the member's counters, so skip this interval.
     if (sumOf(metrics, PROCESSOR) < sumOf(last.metrics, PROCESSOR)) return;
-    const sample = sampleOf(last.metrics, metrics, at, at - last.at);
+    const sample = sampleOf(last.metrics, metrics, { since: last.at, at });
     this.list = [...this.list.filter((each) => each.at > at - KEPT_SECONDS), sample];
   }
 }
 
-function sampleOf(before: Metrics, after: Metrics, at: number, seconds: number): Sample {
+function sampleOf(before: Metrics, after: Metrics, { since, at }: Pick<Sample, "since" | "at">): Sample {
   const rate = (name: string, isWanted?: (labels: Series["labels"]) => boolean): number =>
-    Math.max(0, sumOf(after, name, isWanted) - sumOf(before, name, isWanted)) / seconds;
-  const isRead = ({ grpc_method }: Series["labels"]): boolean => READS.includes(grpc_method);
-  const isWrite = ({ grpc_method }: Series["labels"]): boolean => WRITES.includes(grpc_method);
+    Math.max(0, sumOf(after, name, isWanted) - sumOf(before, name, isWanted)) / (at - since);
+  const rateOfTypes = (types: readonly (string | undefined)[]): number =>
+    rate(`${REQUESTS}_count`, ({ type }) => types.includes(type));
   const quantile = (part: number, types: readonly (string | undefined)[]): number | null =>
     quantileBetween(before, after, REQUESTS, part, ({ type }) => types.includes(type));
+
+  // The histogram leaves out streams.
+  const readsPerSecond = rateOfTypes(READS) + rate(HANDLED, ({ grpc_method }) => grpc_method === "RangeStream");
+  const writesPerSecond = rateOfTypes(WRITES);
   return {
     at,
-    readsPerSecond: rate(HANDLED, isRead),
-    writesPerSecond: rate(HANDLED, isWrite),
-    othersPerSecond: rate(HANDLED, (labels) => !isRead(labels) && !isWrite(labels)),
+    since,
+    readsPerSecond,
+    writesPerSecond,
+    othersPerSecond: Math.max(0, rate(HANDLED) - readsPerSecond - writesPerSecond),
     readMedian: quantile(0.5, READS),
     read99th: quantile(0.99, READS),
     writeMedian: quantile(0.5, WRITES),

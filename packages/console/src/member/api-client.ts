@@ -110,32 +110,13 @@ export class Member {
     }
   }
 
-  /**
-   * Calls a streaming method, and passes each response to `received` until the stream closes or `signal` aborts.
-   * `request` may be an array if the method is client-streaming.
-   */
-  async follow<Answer>(
-    path: string,
-    request: Request | readonly Request[],
-    signal: AbortSignal,
-    received: (answer: Answer) => void,
-  ): Promise<void> {
-    await readLines(await this.ask(path, request, signal), (line) => {
-      const { result, error } = JSON.parse(line) as { result: Answer; error?: { code: number; message: string } };
-      if (error !== undefined) throw new CallError(200, error.code, reworded(error.message));
-      received(result);
-      return true;
-    });
-  }
-
-  /** Sends a GET if `request` is null, otherwise a POST. Several requests are sent as newline-delimited JSON. */
-  async ask(path: string, request: Request | readonly Request[] | null, signal?: AbortSignal): Promise<Response> {
-    const lines = [request].flat().map((each) => JSON.stringify(each));
+  /** Sends a GET if `request` is null, otherwise a POST. */
+  async ask(path: string, request: Request | null, signal?: AbortSignal): Promise<Response> {
     const { session } = this.logIns.value;
     const response = await fetch(path.startsWith("/") ? `..${path}` : path, {
       method: request === null ? "GET" : "POST",
       headers: { accept: "application/json", ...(session === null ? {} : { authorization: session.token }) },
-      body: request === null ? null : lines.join("\n"),
+      body: request === null ? null : JSON.stringify(request),
       signal: signal ?? null,
       // This setting makes the browser send its client certificate, and any credentials that a proxy requires.
       credentials: "same-origin",
@@ -185,10 +166,12 @@ export class Member {
 
   /**
    * Sends a write. Success proves that the cluster is available, so {@link readWithFallback} returns to linearizable
-   * reads.
+   * reads. If no answer comes, the error says that the outcome is unknown.
    */
-  async write<Answer>(path: string, request: Request, signal?: AbortSignal): Promise<Answer> {
-    const answer = await this.call<Answer>(path, request, signal);
+  async write<Answer>(path: string, request: Request = {}): Promise<Answer> {
+    const answer = await this.call<Answer>(path, request).catch((error: Error) => {
+      throw withUnknownOutcome(error);
+    });
     this.#isLocalOnly = false;
     this.areReadsStale.set(false);
     return answer;
@@ -231,6 +214,20 @@ function unreachable(cause: unknown): never {
   if (cause instanceof DOMException && cause.name === "AbortError") throw cause;
   const silent = isBehindLocalProxy() ? 'the member or the command "quorate console"' : "the member";
   throw new CallError(0, UNAVAILABLE, `${silent} does not answer`);
+}
+
+function withUnknownOutcome(error: Error): Error {
+  // `quorate console` words its own errors, because it knows whether it has sent the request.
+  const isFromProxy = error instanceof CallError && error.status !== 0 && isBehindLocalProxy();
+  if (!(error instanceof CallError) || !isUnanswered(error) || error.message === UNFIT || isFromProxy) return error;
+
+  const reason = error.code === DEADLINE_EXCEEDED ? "the request timed out" : error.message;
+  return new CallError(error.status, error.code, `${reason}, so it is unknown whether the change was made`);
+}
+
+/** Returns the error that a page shows while the answer that would renew it is overdue. */
+export function overdueError(): CallError {
+  return new CallError(0, UNAVAILABLE, "the member has not answered for a while, so this may be out of date");
 }
 
 /** The error of a call that the member rejected, or that could not reach the member (`status` 0). */

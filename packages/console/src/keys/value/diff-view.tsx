@@ -1,20 +1,25 @@
-/** A side-by-side diff of two values. On narrow screens the two sides are interleaved line by line. */
+/** A side-by-side diff of two values. On narrow screens the two sides are interleaved line by line. It folds only what is the same. */
 
+import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { Button } from "../../components/controls.tsx";
 import { countText } from "../../components/number-format.ts";
-import { compareLines, differingBytes, foldSame, type Line, type LinePair, sharedEnds } from "./diff.ts";
-import { hexLines, layOutJson, readValue } from "./value.ts";
+import {
+  compareCharacters,
+  compareInPlace,
+  compareLines,
+  differingBytes,
+  foldSame,
+  type Line,
+  type LinePair,
+} from "./diff.ts";
+import { hexLines, isCompactJson, layOutJson, readValue } from "./value.ts";
 
 /** The number of diff rows rendered initially, and added each time the user asks for more. */
 const ROWS = 300;
-/** The maximum displayed length of a line. A longer line is truncated to the changed part and some context. */
-const LINE_CHARACTERS = 2000;
-const AROUND_CHARACTERS = 200;
-/** The number of bytes of two binary values that are compared as hex dumps, starting at the first difference. */
-const BYTES = 2048;
 /** The line length above which a JSON value is pretty-printed before it is compared. */
 const LONG_LINE = 80;
+const BYTES_PER_LINE = 8;
 
 interface DiffViewProps {
   readonly left: Uint8Array;
@@ -33,6 +38,8 @@ export function DiffView({ left, right, leftTitle, rightTitle }: DiffViewProps) 
   const [count, setCount] = useState(ROWS);
   const isSame = rows.every((row) => typeof row === "number" || row.isSame);
   if (isSame) return <p class="empty">{note ?? "Both are the same."}</p>;
+
+  const unseenCount = rows.slice(count).filter((row) => typeof row !== "number" && !row.isSame).length;
   return (
     <div class="difference">
       {note !== null && <p class="faint">{note}</p>}
@@ -51,54 +58,46 @@ export function DiffView({ left, right, leftTitle, rightTitle }: DiffViewProps) 
           ),
         )}
       </div>
-      {rows.length > count && (
-        <Button text={`Show more of ${countText(rows.length)} lines`} onClick={() => setCount(count + 4 * ROWS)} />
+      {unseenCount > 0 && (
+        <Button
+          text={`Show more changed lines (${countText(unseenCount)})`}
+          onClick={() => setCount(count + 4 * ROWS)}
+        />
       )}
     </div>
   );
 }
 
 function Pair({ left, right, isSame }: LinePair) {
-  const ends = left === null || right === null || isSame ? null : sharedEnds(left.text, right.text);
+  const pieces = useMemo(() => compareCharacters(left?.text ?? "", right?.text ?? ""), [left, right]);
+  const isMarked = left !== null && right !== null;
+  const contentsOf = (side: "left" | "right") =>
+    pieces.map((piece) => (piece.isSame || !isMarked ? piece[side] : <mark>{piece[side]}</mark>));
   return (
     <div class={`difference-pair ${isSame ? "same" : ""}`}>
-      <Side line={left} ends={ends} change={isSame ? null : "removed"} />
-      <Side line={right} ends={ends} change={isSame ? null : "added"} />
+      <Side line={left} change={isSame ? null : "removed"}>
+        {contentsOf("left")}
+      </Side>
+      <Side line={right} change={isSame ? null : "added"}>
+        {contentsOf("right")}
+      </Side>
     </div>
   );
 }
 
 interface SideProps {
   readonly line: Line | null;
-  /** The lengths of the prefix and suffix that this line shares with the opposite line. */
-  readonly ends: { readonly start: number; readonly end: number } | null;
   readonly change: "removed" | "added" | null;
+  readonly children: ComponentChildren;
 }
 
-function Side({ line, ends, change }: SideProps) {
+function Side({ line, change, children }: SideProps) {
   if (line === null) return <div class="difference-side none" />;
-  const { number, text } = line;
-  const { start, end } = ends ?? { start: 0, end: 0 };
-  const from = text.length > LINE_CHARACTERS ? Math.max(0, start - AROUND_CHARACTERS) : 0;
-  const to = text.length > LINE_CHARACTERS ? Math.min(text.length, from + LINE_CHARACTERS) : text.length;
-  const middleEnd = Math.max(start, text.length - end);
   return (
     <div class={`difference-side ${change ?? ""}`}>
-      <span class="difference-number">{number}</span>
+      <span class="difference-number">{line.number}</span>
       <span class="difference-sign">{change === null ? " " : change === "removed" ? "−" : "+"}</span>
-      <span class="difference-line">
-        {from > 0 && "…"}
-        {ends === null ? (
-          text.slice(from, to)
-        ) : (
-          <>
-            {text.slice(from, start)}
-            <mark>{text.slice(start, Math.min(middleEnd, to))}</mark>
-            {text.slice(middleEnd, to)}
-          </>
-        )}
-        {to < text.length && "…"}
-      </span>
+      <span class="difference-line">{children}</span>
     </div>
   );
 }
@@ -106,16 +105,15 @@ function Side({ line, ends, change }: SideProps) {
 function compare(left: Uint8Array, right: Uint8Array): Comparison {
   const [a, b] = [readValue(left), readValue(right)];
   if (a.text === null || b.text === null) {
-    const { sentence, first } = differingBytes(left, right);
-    const lines = (value: Uint8Array): string => hexLines(value.subarray(first, first + BYTES), 8, first).join("\n");
-    return { note: sentence, rows: foldSame(compareLines(lines(left), lines(right))) };
+    const pairs = compareInPlace(hexLines(left, BYTES_PER_LINE), hexLines(right, BYTES_PER_LINE));
+    return { note: differingBytes(left, right), rows: foldSame(pairs) };
   }
-  const hasLongLines = [a.text, b.text].some((text) => text.split("\n").some(({ length }) => length > LONG_LINE));
-  if (hasLongLines && a.kind === "json" && b.kind === "json") {
+
+  // The layout discards white space, so it would hide changes of JSON that has any.
+  const isLongJson = a.kind === "json" && b.kind === "json" && Math.max(a.text.length, b.text.length) > LONG_LINE;
+  if (isLongJson && isCompactJson(a.text) && isCompactJson(b.text) && a.text !== b.text) {
     const pairs = compareLines(layOutJson(a.text), layOutJson(b.text));
-    if (pairs.some(({ isSame }) => !isSame)) {
-      return { note: "The JSON is laid out in lines here, to compare it.", rows: foldSame(pairs) };
-    }
+    return { note: "The JSON is laid out in lines here, to compare it.", rows: foldSame(pairs) };
   }
   return { note: null, rows: foldSame(compareLines(a.text, b.text)) };
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { compareLines, differingBytes, foldSame, type LinePair, sharedEnds } from "./diff.ts";
+import { compareCharacters, compareLines, differingBytes, foldSame, type LinePair } from "./diff.ts";
 
 function drawn(pairs: readonly (LinePair | number)[]): string[] {
   return pairs.map((pair) => {
@@ -62,23 +62,35 @@ describe("two texts side by side", () => {
   });
 
   it("say which part of a line differs, in whole characters", () => {
-    assert.deepEqual(sharedEnds("port: 80", "port: 8080"), { start: 8, end: 0 });
-    assert.deepEqual(sharedEnds("a 1 b", "a 22 b"), { start: 2, end: 2 });
-    assert.deepEqual(sharedEnds("\u{1f600}", "\u{1f601}"), { start: 0, end: 0 });
+    assert.deepEqual(changesOf("port: 80", "port: 8080"), [" > 80"]);
+    assert.deepEqual(changesOf("a 1 b", "a 22 b"), ["1 > 22"]);
+    assert.deepEqual(changesOf("\u{1f600}", "\u{1f601}"), ["\u{1f600} > \u{1f601}"]);
+  });
+
+  it("show every change in a long line, and fold only what is the same", () => {
+    const same = "x".repeat(3000);
+    const [left, right] = [`1${same}2${same}3`, `7${same}88${same}`];
+    assert.deepEqual(changesOf(left, right), ["1 > 7", "2 > 88", "3 > "]);
+    assert.match(compareCharacters(left, right)[1]!.left, /^x{200} … 2,600 characters the same … x{200}$/);
+
+    const [before, after] = ["a".repeat(5000), "b".repeat(5000)];
+    assert.deepEqual(changesOf(before, after), [`${before} > ${after}`]);
   });
 });
 
 describe("two values of bytes", () => {
   it("differ by a number of bytes", () => {
     const bytes = new Uint8Array(100);
-    assert.equal(differingBytes(bytes, bytes.with(40, 1)).sentence, "1 byte differs, from byte 40 on.");
-    assert.deepEqual(differingBytes(bytes, bytes.slice(0, 90)), {
-      sentence: "10 bytes differ, from byte 90 on.",
-      first: 80,
-    });
-    assert.equal(differingBytes(bytes, bytes).sentence, "No byte differs.");
+    assert.equal(differingBytes(bytes, bytes.with(40, 1)), "1 byte differs, from byte 40 on.");
+    assert.equal(differingBytes(bytes, bytes.slice(0, 90)), "10 bytes differ, from byte 90 on.");
+    assert.equal(differingBytes(bytes, bytes), "No byte differs.");
   });
 });
+
+function changesOf(left: string, right: string): string[] {
+  const changed = compareCharacters(left, right).filter(({ isSame }) => !isSame);
+  return changed.map((piece) => `${piece.left} > ${piece.right}`);
+}
 
 function linesOf(text: string): string[] {
   return text === "" ? [] : text.split("\n");

@@ -129,8 +129,71 @@ export function foldSame(pairs: readonly LinePair[]): readonly (LinePair | numbe
   return folded;
 }
 
+/** A stretch of a line, which is either changed or the same on both sides. */
+export interface Piece {
+  readonly left: string;
+  readonly right: string;
+  readonly isSame: boolean;
+}
+
+/** The number of unchanged characters that are shown on each side of a change. */
+const AROUND_CHARACTERS = 200;
+/** Changes with fewer unchanged characters between them are one piece. */
+const APART_CHARACTERS = 40;
+
+/** Splits two lines into pieces. Long unchanged pieces are shortened, and changed ones never. */
+export function compareCharacters(left: string, right: string): readonly Piece[] {
+  const { start, end } = sharedEnds(left, right);
+  const a = [...left.slice(start, left.length - end)];
+  const b = [...right.slice(start, right.length - end)];
+  const isWorthSplitting = Math.min(a.length, b.length) > AROUND_CHARACTERS;
+  const runs = isWorthSplitting ? sharedRuns(a, b).filter(({ length }) => length >= APART_CHARACTERS) : [];
+
+  const pieces = [samePiece(left.slice(0, start))];
+  let aFrom = 0;
+  let bFrom = 0;
+  for (const { aAt, bAt, length } of [...runs, { aAt: a.length, bAt: b.length, length: 0 }]) {
+    pieces.push({ left: a.slice(aFrom, aAt).join(""), right: b.slice(bFrom, bAt).join(""), isSame: false });
+    pieces.push(samePiece(a.slice(aAt, aAt + length).join("")));
+    aFrom = aAt + length;
+    bFrom = bAt + length;
+  }
+  pieces.push(samePiece(left.slice(left.length - end)));
+  return pieces.filter((piece) => piece.left !== "" || piece.right !== "");
+}
+
+function samePiece(whole: string): Piece {
+  const hiddenCount = whole.length - 2 * AROUND_CHARACTERS;
+  if (hiddenCount < AROUND_CHARACTERS) return { left: whole, right: whole, isSame: true };
+
+  const fold = ` … ${countText(hiddenCount)} characters the same … `;
+  const text = whole.slice(0, AROUND_CHARACTERS) + fold + whole.slice(-AROUND_CHARACTERS);
+  return { left: text, right: text, isSame: true };
+}
+
+/** Returns the stretches that both sides have, in order. */
+function sharedRuns(a: readonly string[], b: readonly string[]): { aAt: number; bAt: number; length: number }[] {
+  const runs: { aAt: number; bAt: number; length: number }[] = [];
+  for (const [aAt, bAt] of sharedLines(a, b)) {
+    const last = runs.at(-1);
+    const continuesLast = last !== undefined && last.aAt + last.length === aAt && last.bAt + last.length === bAt;
+    if (continuesLast) last.length++;
+    else runs.push({ aAt, bAt, length: 1 });
+  }
+  return runs;
+}
+
+/** Pairs lines by their position, for lines that begin with their offset. */
+export function compareInPlace(a: readonly string[], b: readonly string[]): readonly LinePair[] {
+  return Array.from({ length: Math.max(a.length, b.length) }, (_, i) => ({
+    left: i < a.length ? lineOf(a, i) : null,
+    right: i < b.length ? lineOf(b, i) : null,
+    isSame: a[i] === b[i],
+  }));
+}
+
 /** Returns the lengths of the common prefix and the common suffix of two lines. */
-export function sharedEnds(a: string, b: string): { readonly start: number; readonly end: number } {
+function sharedEnds(a: string, b: string): { readonly start: number; readonly end: number } {
   const shorter = Math.min(a.length, b.length);
   let start = 0;
   while (start < shorter && a[start] === b[start]) start++;
@@ -142,20 +205,14 @@ export function sharedEnds(a: string, b: string): { readonly start: number; read
   return { start, end };
 }
 
-interface ByteDifference {
-  readonly sentence: string;
-  /** The offset of the first differing byte, rounded down to a multiple of 16. */
-  readonly first: number;
-}
-
-/** Summarizes how two binary values differ, and returns the offset at which to start displaying them. */
-export function differingBytes(left: Uint8Array, right: Uint8Array): ByteDifference {
+/** Says in a sentence how two binary values differ. */
+export function differingBytes(left: Uint8Array, right: Uint8Array): string {
   const shorter = Math.min(left.length, right.length);
   let start = 0;
   while (start < shorter && left[start] === right[start]) start++;
-  if (start === left.length && start === right.length) return { sentence: "No byte differs.", first: 0 };
+  if (start === left.length && start === right.length) return "No byte differs.";
   let count = Math.abs(left.length - right.length);
   for (let i = start; i < shorter; i++) if (left[i] !== right[i]) count++;
   const bytes = count === 1 ? "1 byte differs" : `${countText(count)} bytes differ`;
-  return { sentence: `${bytes}, from byte ${countText(start)} on.`, first: start - (start % 16) };
+  return `${bytes}, from byte ${countText(start)} on.`;
 }

@@ -58,7 +58,7 @@ describe("a value", () => {
   });
 
   it("is shown as a hex dump with its text", () => {
-    assert.deepEqual(hexLines(bytes("Hello\n"), 4, 16), ["00000010  48 65 6c 6c  Hell", "00000014  6f 0a        o·"]);
+    assert.deepEqual(hexLines(bytes("Hello\n"), 4), ["00000000  48 65 6c 6c  Hell", "00000004  6f 0a        o·"]);
     assert.deepEqual(bytesOfHex("48 6\n5"), bytes("He"));
     assert.deepEqual([bytesOfHex("486"), bytesOfHex("zz")], [null, null]);
   });

@@ -64,6 +64,11 @@ function isYaml(text: string): boolean {
  */
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 
+/** True if `text`, which must be valid JSON, has no white space between its tokens. */
+export function isCompactJson(text: string): boolean {
+  return text.replace(TOKENS, "") === "";
+}
+
 /** Pretty-prints `text`, which must be valid JSON. */
 export function layOutJson(text: string): string {
   const pieces: string[] = [];
@@ -81,15 +86,12 @@ export function layOutJson(text: string): string {
   return pieces.join("");
 }
 
-/**
- * Formats a hex dump with `perLine` bytes per line: `00000010 48 65 6c 6c 6f Hello`. `first` is the offset of the first
- * byte.
- */
-export function hexLines(bytes: Uint8Array, perLine: number, first: number = 0): string[] {
+/** Formats a hex dump with `perLine` bytes per line: `00000010 48 65 6c 6c 6f Hello`. */
+export function hexLines(bytes: Uint8Array, perLine: number): string[] {
   const lines: string[] = [];
   for (let at = 0; at < bytes.length; at += perLine) {
     const line = bytes.subarray(at, at + perLine);
-    const place = (first + at).toString(16).padStart(8, "0");
+    const place = at.toString(16).padStart(8, "0");
     const text = Array.from(line, (byte) => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : "·")).join("");
     lines.push(`${place}  ${digitsOf(line).padEnd(perLine * 3 - 1)}  ${text}`);
   }
