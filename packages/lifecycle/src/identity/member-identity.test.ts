@@ -72,6 +72,13 @@ test("a second forced start that removes nobody keeps the history of the first, 
   assert.deepEqual([beginsHistoryAt(OWN_URL), beginsHistoryAt("http://elsewhere:2380")], [false, true]);
 });
 
+test("a member does not start if its identity file cannot be read", () => {
+  const disk = newDisk();
+  identityOn(disk).update({ nonce: "aa" });
+  disk.onCall = (call) => (call === "read" ? Object.assign(new Error("EIO"), { code: "EIO" }) : null);
+  assert.throws(() => identityOn(disk), /EIO/);
+});
+
 property("an identity file is read as it was written, or not at all", (round) => {
   const record = { ...identityOn(newDisk()).record, incarnation: MOVED };
   const text = encodeIdentity(record);

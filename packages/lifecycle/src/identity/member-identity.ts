@@ -208,7 +208,7 @@ export function recordForcedStart(
  * the directory's current cluster was created by that flag.
  */
 export function storedFork(dataDirectory: string, ids: Ids, deps: IdentityDeps): ForcedHistory | undefined {
-  const { forced, history } = readIdentity(dataDirectory, ids, deps);
+  const { forced, history } = salvageIdentity(dataDirectory, ids, deps);
   const { fork, formerUrls, unusedAtRevision } = forced ?? history ?? {};
   return fork && { fork, formerUrls: formerUrls!, unusedAtRevision };
 }
@@ -235,18 +235,29 @@ export function decodeIdentity(text: string): IdentityRecord | null {
   return JSON.parse(json) as IdentityRecord;
 }
 
+/**
+ * Throws the system's error if the file cannot be read. A member that started without it would talk to any history, and
+ * replace the file.
+ */
 export function readIdentity(dataDirectory: string, ids: Ids, { disk, log }: IdentityDeps): IdentityRecord {
   const empty = newIdentity(ids, null);
-  const path = markerPath(dataDirectory, "identity");
+  const text = readMarker(dataDirectory, "identity", disk);
+  const record = text === null ? empty : decodeIdentity(text);
+  if (record === null) {
+    const path = markerPath(dataDirectory, "identity");
+    log.warn("the member's identity file is corrupt, and will be replaced", { path });
+  }
+  return record?.clusterId === empty.clusterId && record.memberId === empty.memberId ? record : empty;
+}
+
+/** Like {@link readIdentity}, for a recovery command, which must get what it can from a failing disk. */
+export function salvageIdentity(dataDirectory: string, ids: Ids, deps: IdentityDeps): IdentityRecord {
   try {
-    const text = readMarker(dataDirectory, "identity", disk);
-    const record = text === null ? empty : decodeIdentity(text);
-    if (record === null) log.warn("the member's identity file is corrupt, and will be replaced", { path });
-    return record?.clusterId === empty.clusterId && record.memberId === empty.memberId ? record : empty;
+    return readIdentity(dataDirectory, ids, deps);
   } catch (error) {
     throwIfBroken(error);
-    log.warn("cannot read the member's identity file", { path, error });
-    return empty;
+    deps.log.warn("cannot read the member's identity file", { path: markerPath(dataDirectory, "identity"), error });
+    return newIdentity(ids, null);
   }
 }
 

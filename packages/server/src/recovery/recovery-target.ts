@@ -39,7 +39,7 @@ import { goesOnWithout, type RecoveryPlan } from "@quorate/lifecycle/disaster-re
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-member";
 import { probeAll, type RunningPeer } from "@quorate/lifecycle/disaster-recovery/surviving-members";
-import { readIdentity, storedFork } from "@quorate/lifecycle/identity/member-identity";
+import { salvageIdentity, storedFork } from "@quorate/lifecycle/identity/member-identity";
 import { applyCa, type CaPlan } from "@quorate/lifecycle/pki/recovered-ca";
 import { type Bootstrap, fanOut, type Platform } from "@quorate/member";
 import type { Loss, MemberFiles } from "@quorate/member/salvage";
@@ -256,13 +256,13 @@ export class RecoveryTarget {
   historyIdOf({ path, roster }: Copy): string | undefined {
     const { dataDirectory } = this.config;
     const idIn = (directory: string, ids: CachedMemberList | null): string | undefined =>
-      ids === null ? undefined : readIdentity(directory, ids, this.#platform).history?.id;
+      ids === null ? undefined : salvageIdentity(directory, ids, this.#platform).history?.id;
     return idIn(path, roster) ?? idIn(dataDirectory, readCachedMemberList(dataDirectory));
   }
 
   /** Returns the nonce of a copy's history; undefined if it records none. */
   nonceOf({ path, roster }: Copy): string | undefined {
-    return roster === null ? undefined : readIdentity(path, roster, this.#platform).nonce;
+    return roster === null ? undefined : salvageIdentity(path, roster, this.#platform).nonce;
   }
 
   /** Returns the log position at which --force-new-cluster began a copy's history; undefined if it did not. */
