@@ -196,7 +196,8 @@ export class AuthDifferentialRunner {
           auth("UserAdd", AuthUserAddRequest, AuthUserAddResponse, {
             name: seeded.chance(5) ? "" : name,
             password: seeded.pick(PASSWORDS),
-            options: seeded.chance(20) ? { noPassword: true } : undefined,
+            // etcd enables authentication for a root that cannot log in, and Quorate refuses that.
+            options: seeded.chance(20) && name !== ROOT ? { noPassword: true } : undefined,
           }),
       ],
       [5, () => auth("UserDelete", AuthUserDeleteRequest, AuthUserDeleteResponse, { name })],
