@@ -531,20 +531,24 @@ test("stream messages are queued in order while a token is being resolved", asyn
 // covers: AU-03 (etcd#14547, etcd#14995)
 // covers: WT-12 (etcd#11758)
 test("a token that expires mid-stream fails later requests, but not those already started", async () => {
-  const { simulated, users } = await withUser();
+  let nowMs = 0;
+  const tokens = new SimpleTokens({ clock: { monotonicMs: () => nowMs }, random: new SeededRandom(1), ttlMs: 1000 });
+  const { simulated, users } = await withUser({ tokens });
   const token = users.logIn("u");
   const path = "/etcdserverpb.Watch/Watch";
   const stream = simulated.openStream(path, callWith(path, token));
   stream.send(WatchRequest, { createRequest: { key: a } });
-  const change = { name: "u", password: "new" };
-  users.call("UserChangePassword", AuthUserChangePasswordRequest, change, AuthUserChangePasswordResponse);
+  simulated.settle();
+  tokens.expire();
+  nowMs += 1001;
+  tokens.expire();
   stream.send(WatchRequest, { createRequest: { key: a } });
   simulated.settle();
   const [first, second] = stream.received(WatchResponse);
   assert.deepEqual([first!.created, first!.canceled], [true, false]);
   assert.deepEqual([second!.created, second!.canceled, second!.watchId], [true, true, -1n]);
   assert.equal(second!.cancelReason, "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token");
-  assert.equal(outcomeOf(simulated, PUT, PutRequest, { key: a }, callWith(PUT, users.token)), "");
+  assert.equal(outcomeOf(simulated, PUT, PutRequest, { key: a }, callWith(PUT, users.logIn("u"))), "");
   assert.equal(stream.received(WatchResponse)[0]!.events.length, 1);
 });
 
