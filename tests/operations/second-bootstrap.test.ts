@@ -104,6 +104,30 @@ test("a first member that was removed before it lost its disk is another history
     await untilStatus(b, /Everything is well/);
   }));
 
+test("a test restore on the machine of the removed first member does not stop the cluster", () =>
+  withCluster({ size: 1, flags: FLAGS }, async (cluster) => {
+    const [a, b, c] = await grow(cluster);
+    const snapshot = `${dataOf(b)}.db`;
+    await quorate(0, "snapshot", "save", snapshot, at(b));
+    await cluster.remove(a);
+    await until("the removed member exits", () => a.hasExited);
+
+    for (const peer of [b, c]) await peer.end("SIGTERM");
+    a.wipe();
+    const names = [`--name=${a.name}`, `--initial-cluster=${initialClusterOf([a])}`];
+    const urls = `--initial-advertise-peer-urls=${a.peerUrl}`;
+    await quorate(0, "utl", "snapshot", "restore", snapshot, `--data-dir=${dataOf(a)}`, ...names, urls);
+    await a.start();
+    await a.untilHealthy();
+    await a.calls.put("owner", "drill");
+
+    // A member calls that address as soon as it is ready.
+    for (const peer of [b, c]) await peer.start();
+    await untilStatus(b, /Everything is well/);
+    await b.calls.put("after", "1");
+    assert.deepEqual([await get(b, "owner"), await get(c, "after"), await get(a, "owner")], ["alice", "1", "drill"]);
+  }));
+
 test("one of three members that has lost its disk does not vote, although no peer responded at its start", () =>
   withCluster({ size: 3, flags: FLAGS }, async (cluster) => {
     const [a, b, c] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
@@ -128,6 +152,7 @@ test("one of three members that has lost its disk does not vote, although no pee
 test("two of three members that have lost their disks never mix with the third, and status names it", () =>
   withCluster({ size: 3, flags: FLAGS }, async (cluster) => {
     const [a, b, c] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+    await cluster.lead(c);
     await c.calls.put("owner", "alice");
     await c.calls.put("only-before", "kept");
     c.pause();

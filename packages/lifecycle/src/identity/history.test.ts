@@ -107,6 +107,12 @@ test("several members that have bootstrapped again yield only to a leader", () =
   );
 });
 
+test("a quorum that has bootstrapped again does not yield to a paused leader of the first cluster", () => {
+  const second = bootstrapped("1", "bb", ["1", "2"]);
+  const staleLeader = bootstrapped("3", "aa", ["1", "2", "3"]);
+  assert.deepEqual([yieldsTo(second, staleLeader), yieldsTo(staleLeader, second)], [false, false]);
+});
+
 test("of two bootstraps that have both seen the other's member start, neither yields", () => {
   const [one, other] = [bootstrapped("1", "aa", ["1", "2", "3"]), bootstrapped("3", "bb", ["1", "2", "3"])];
   assert.deepEqual([areRivals(one, other), yieldsTo(one, other), yieldsTo(other, one)], [true, false, false]);

@@ -173,7 +173,7 @@ export function yieldsTo(own: HistoryView, other: HistoryView): boolean {
   assert(areRivals(own, other), "only a rival is yielded to");
   if (isSecondBootstrap(other, own)) return false;
   // One forgotten machine of a cluster that was given up must not stop the several that have replaced it.
-  if (isSecondBootstrap(own, other)) return other.hasLeader || own.startedIds?.length === 1;
+  if (isSecondBootstrap(own, other)) return own.startedIds?.length === 1 || canGoOnWithout(other, own);
 
   const isOtherLater = isLater(other.history, own.history);
   const [ownUse, otherUse] = [useAgainst(own, other), useAgainst(other, own)];
@@ -203,6 +203,15 @@ export function originText({ by }: History): string {
 /** True if the two logs did not begin with the same bootstrap or restore. */
 function haveOtherLogs({ claim: a }: HistoryView, { claim: b }: HistoryView): boolean {
   return a.nonce !== undefined && b.nonce !== undefined && a.nonce !== b.nonce;
+}
+
+/** A leader that was paused still says that it leads, so its quorum must also be left among the other machines. */
+function canGoOnWithout(
+  { hasLeader, startedIds = [] }: HistoryView,
+  { startedIds: takenIds = [] }: HistoryView,
+): boolean {
+  const left = startedIds.filter((id) => !takenIds.includes(id));
+  return hasLeader && left.length > startedIds.length / 2;
 }
 
 function hasSeenStart({ clusterId, startedIds = [] }: HistoryView, memberId: string): boolean {

@@ -238,7 +238,10 @@ export class IdentityMonitor {
     if (nowMs < this.#formerDueMs) return;
     if (this.foreignClusters.length > 0) this.#formerRoundCount = 0;
     this.#formerDueMs = nowMs + FORMER_BACKOFF.delayMs(++this.#formerRoundCount);
-    for (const url of [...this.#formerUrls, ...this.#founderUrls]) void this.#compareSoon(url);
+    for (const url of this.#formerUrls) void this.#compareSoon(url);
+    // The response is ignored, because that machine is free for other uses, such as a test restore. A second bootstrap
+    // asks back.
+    for (const url of this.#founderUrls) void this.ask(url);
   }
 
   /**
