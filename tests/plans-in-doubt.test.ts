@@ -109,6 +109,45 @@ test("staging's backups and snapshots change nothing in production, although bot
   assert.deepEqual(await production.data(), { "app/db": "staging", "app/name": "shop" });
 });
 
+test("a clone's files change nothing in the original, although the two agree in every key that can be compared", async (t) => {
+  const destination = newDirectory();
+  const { place } = destination;
+  const staging = await backedUp(t, { "app/name": "shop", "app/db": "staging", "app/debug": "on" }, destination);
+  await typeAt(staging, "del app/debug");
+  const snapshot = join(root, "clone.db");
+  await typeAt(staging, `snapshot save ${snapshot}`);
+  const backup = join(place, (await staging.type(`ls ${place}`)).trim().split("\n").at(-1)!);
+
+  const production = await backedUp(t, { "app/name": "shop" });
+  for (const value of ["a", "b", "c", "production"]) await production.put("app/db", value);
+  await production.compact(6);
+
+  const refusal = /cannot be shown to be this cluster's past, because it has neither this cluster's ID nor/;
+  for (const source of [snapshot, backup, `${place} --to latest`]) {
+    assert.match(await typeAt(production, `revert app/ --from ${source} --yes`, 1), refusal);
+  }
+  for (const source of [snapshot, backup]) {
+    assert.match(await typeAt(production, `undelete app/ --since 2 --from ${source} --yes`, 1), refusal);
+  }
+  assert.deepEqual(await production.data(), { "app/db": "production", "app/name": "shop" });
+});
+
+test("undelete fails for a key whose time to live has ended with its deletion, but not for one that expired", async (t) => {
+  const machine = await backedUp(t, { stays: "1" });
+  await typeAt(machine, "put app/session kept --ttl 720h");
+  await typeAt(machine, "put expired/session gone --ttl 2s");
+  await typeAt(machine, "del app/session");
+  await until("both leases have ended", async () => /found 0 leases/.test(await typeAt(machine, "ctl lease list")));
+
+  assert.match(
+    await typeAt(machine, "undelete expired/ --since 1h --yes"),
+    /Left alone: 1 key whose lease has expired/,
+  );
+  assert.match(await typeAt(machine, "undelete app/ --since 1h --yes", 1), /1 key whose time to live .*--leased all/);
+  await typeAt(machine, "undelete app/ --since 1h --yes --leased all");
+  assert.deepEqual(await machine.data(), { "app/session": "kept", stays: "1" });
+});
+
 test("after a restore, the snapshots of the replaced cluster stay usable, also the later ones", async (t) => {
   const machine = await backedUp(t, { "app/name": "shop", "app/db": "first" });
   await typeAt(machine, "snapshot save first.db");

@@ -8,10 +8,9 @@ import { positionText } from "@quorate/backups/catalog/explanations";
 import type { HistoryBackup } from "@quorate/backups/catalog/history";
 import { backupOf } from "@quorate/backups/format/backup-names";
 import { isInRange } from "@quorate/backups/reading/past-revisions";
-import type { SelfReport } from "@quorate/health";
 import { throwIfBroken } from "@quorate/platform";
 import { isSharedByAll } from "@quorate/server/backups";
-import { memberIdsInSnapshot, visitSnapshotRecords } from "@quorate/server/offline-tools";
+import { visitSnapshotRecords } from "@quorate/server/offline-tools";
 import { askCluster, errorOfLines, gatherCatalog, noDestinationText } from "../backup/cluster-catalog.ts";
 import { type PointInTime, writePointInTime } from "../backup/point-in-time.ts";
 import { selectionOf, sourceOf } from "../backup/source-arguments.ts";
@@ -20,8 +19,7 @@ import { badArguments } from "../ctl/command.ts";
 import { printable } from "../ctl/terminal.ts";
 import { FROM_ADVICE, identitiesOf } from "../history/backup-reader.ts";
 import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
-import { doubtsAboutOrigin, isOnRecord } from "../history/provenance.ts";
-import { nullIfUnimplemented, REPORT } from "../own-methods.ts";
+import { doubtsAboutOrigin, isOnRecord, writerOfBackup, writerOfSnapshot } from "../history/provenance.ts";
 import type { PastState, StateRequest } from "./state-request.ts";
 
 interface Snapshot {
@@ -166,15 +164,12 @@ async function doubtsAboutSnapshot(
 ): Promise<string[]> {
   if (origin !== undefined && isOnRecord(origin.catalog, origin.backup, revision)) return [];
 
-  const response = await session.call(REPORT, {}).catch(nullIfUnimplemented);
-  const { replacedMemberIds = [] } = JSON.parse(response?.json ?? "{}") as Partial<SelfReport>;
-  const memberIds =
-    replacedMemberIds.length === 0 ? [] : await memberIdsInSnapshot(path, identities).catch(throwFileError);
-
   const past = {
     name: origin?.backup.name ?? path,
     revision,
-    claimsToBeReplaced: memberIds.some((id) => replacedMemberIds.includes(id)),
+    writer: origin?.catalog.cluster
+      ? writerOfBackup(origin.catalog.cluster, origin.backup)
+      : await writerOfSnapshot(session, path, identities),
     scan: (visit: (record: KeyValue) => void) => visitSnapshotRecords(path, visit, identities).catch(throwFileError),
   };
   return doubtsAboutOrigin(reader!, past, output);

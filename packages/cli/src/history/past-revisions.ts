@@ -9,10 +9,12 @@
  *
  * Memory grows with the number of keys that exist at one time, and not with their values or versions.
  */
+import { join } from "node:path";
 import type { KeyValue, Stamp } from "@quorate/api/messages";
 import type { HistoryBackup } from "@quorate/backups/catalog/history";
 import { mayBeUnseen, narrowed, type ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { CompactedError } from "@quorate/client";
+import { askCluster } from "../backup/cluster-catalog.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type KeyRange, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
@@ -30,7 +32,7 @@ import { noticeCaveats, noticeUnusedSource, type Selection, selectBackups, selec
 import { changesOf } from "./change-stream.ts";
 import type { HistoryBounds, HistoryReader } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
-import { doubtsAboutOrigin, isOnRecord, type StoredPast } from "./provenance.ts";
+import { doubtsAboutOrigin, isOnRecord, type StoredPast, writerOfBackup, writerOfSnapshot } from "./provenance.ts";
 import { type Boundaries, type Period, periodOf, positionInPeriod } from "./time-range.ts";
 
 export interface PastRequest {
@@ -101,7 +103,7 @@ export async function visitPast(
     revision: found!.end.revision,
   };
   const period = await periodOf(reader ?? WITHOUT_TIMES, boundaries, bounds.revision);
-  const past = new PastReader(request, period, visit, output);
+  const past = new PastReader(session, request, period, visit, output);
   for (let pass = 1, coveredRevision = 0; ; pass++) {
     if (reader === null || bounds.compactRevision > Math.max(coveredRevision, past.neededRevision)) {
       coveredRevision = bounds.compactRevision;
@@ -138,6 +140,7 @@ class PastReader {
   readonly #request: PastRequest;
   readonly #period: Period;
   readonly #visit: VisitPast;
+  readonly #session: Session;
   readonly #output: Output;
   /** The keys that exist after what was visited, as Latin-1 text, each with the revision of its last version. */
   readonly #live = new Map<string, number>();
@@ -160,10 +163,11 @@ class PastReader {
   /** While all keys at the end of a gap are visited: those that existed before it, and were not among them so far. */
   #vanished: Set<string> | null = null;
 
-  constructor(request: PastRequest, period: Period, visit: VisitPast, output: Output) {
+  constructor(session: Session, request: PastRequest, period: Period, visit: VisitPast, output: Output) {
     this.#request = request;
     this.#period = this.#possible = period;
     this.#visit = visit;
+    this.#session = session;
     this.#output = output;
   }
 
@@ -365,7 +369,10 @@ class PastReader {
       const stored: StoredPast = {
         name: first.name,
         revision,
-        claimsToBeReplaced: source.catalog.cluster?.replaces.includes(first.clusterId) === true,
+        writer:
+          first.clusterId === ""
+            ? await writerOfSnapshot(this.#session, join(first.place, first.name), request.identities)
+            : writerOfBackup(source.catalog.cluster ?? (await askCluster(this.#session)), first),
         scan: (visit) => readBackups(source, ofAllKeys, visit, this.#output),
       };
       doubts.push(...(await doubtsAboutOrigin(reader, stored, this.#output)));

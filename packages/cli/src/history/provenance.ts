@@ -1,9 +1,11 @@
 /**
  * Checks that a backup or snapshot has the past of the cluster that a plan writes to, and not another cluster's.
  *
- * No ID tells: a snapshot has none, two clusters with default flags have the same, and a restore changes it. So unless the
- * members have recorded the backup as theirs, the data has to prove it. Each key that the cluster has not written since the
- * file's revision is a *witness*: the file must end with the same version of it. That holds across a restore or rescue too.
+ * Unless the members have recorded a backup as theirs, both the IDs and the data must agree. The IDs alone are not enough,
+ * because two clusters with default flags have the same. Nor is the data, because staging may be a clone of production.
+ *
+ * Each key that the cluster has not written since the file's revision is a *witness*: the file must end with the same
+ * version of it. That holds across a restore or rescue too.
  *
  * A cluster that a restore has replaced went on beyond the restored moment, so its files may have later versions as well.
  */
@@ -11,20 +13,31 @@ import { crc32 } from "node:zlib";
 import type { KeyValue } from "@quorate/api/messages";
 import type { Catalog } from "@quorate/backups/catalog/catalog";
 import type { HistoryBackup } from "@quorate/backups/catalog/history";
-import { recordsOf } from "@quorate/backups/catalog/own-cluster";
+import { type OwnCluster, recordsOf } from "@quorate/backups/catalog/own-cluster";
+import { methods } from "@quorate/client/cluster";
+import type { SelfReport } from "@quorate/health";
+import { throwIfBroken } from "@quorate/platform";
 import { latin1Text } from "@quorate/platform/bytes";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { errorKindOf } from "../ctl/command.ts";
 import { rangeOfPrefix } from "../ctl/input-parsing.ts";
+import type { Session } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
+import { nullIfUnimplemented, REPORT } from "../own-methods.ts";
 import { HistoryReader, retryIfCompacted } from "./history-reader.ts";
 import { displayText, type Output } from "./output-format.ts";
+
+/**
+ * Whose IDs a file has: the reader's cluster's, those of a cluster that it has replaced, or neither. A stranger with
+ * default flags may have the first two as well.
+ */
+export type Writer = "same" | "replaced" | "other";
 
 export interface StoredPast {
   readonly name: string;
   /** The last revision that is used of it. */
   readonly revision: number;
-  /** True if it names a cluster that the reader's has replaced. A stranger with default flags may do so too. */
-  readonly claimsToBeReplaced: boolean;
+  readonly writer: Writer;
   /** Visits its records up to at least `revision`, in ascending order. The bytes are borrowed. */
   scan(visit: (record: KeyValue) => void): Promise<unknown>;
 }
@@ -53,6 +66,28 @@ export function isOnRecord({ cluster, own }: Catalog, backup: HistoryBackup, rev
   return isOfEarlierSeries && cluster.replaces.includes(backup.clusterId);
 }
 
+/** Tells by the cluster ID in a backup's name. */
+export function writerOfBackup({ clusterId, replaces }: OwnCluster, backup: HistoryBackup): Writer {
+  if (replaces.includes(backup.clusterId)) return "replaced";
+  return backup.clusterId === clusterId ? "same" : "other";
+}
+
+/** Tells by the members in a snapshot, which has no cluster ID. Rejects with StoreError or CommandError. */
+export async function writerOfSnapshot(session: Session, path: string, identities: readonly string[]): Promise<Writer> {
+  const { memberIdsInSnapshot } = await import("@quorate/server/offline-tools");
+  const ids = await memberIdsInSnapshot(path, identities).catch((error: Error) => {
+    throwIfBroken(error);
+    throw new CommandError(EXIT.error, printable(error.message));
+  });
+
+  const response = await session.call(REPORT, {}).catch(nullIfUnimplemented);
+  const { replacedMemberIds = [] } = JSON.parse(response?.json ?? "{}") as Partial<SelfReport>;
+  if (ids.some((id) => replacedMemberIds.includes(id))) return "replaced";
+
+  const { members } = await session.call({ ...methods.memberList, isLocal: true }, {});
+  return members.some(({ ID }) => ids.includes(ID.toString(16))) ? "same" : "other";
+}
+
 /** Resolves with the doubt (desired-state/doubts.ts), if there is one. Rejects with StoreError, or like `scan`. */
 export async function doubtsAboutOrigin(reader: HistoryReader, past: StoredPast, output: Output): Promise<string[]> {
   const why = await findObjection(reader, past, output);
@@ -60,8 +95,11 @@ export async function doubtsAboutOrigin(reader: HistoryReader, past: StoredPast,
 }
 
 async function findObjection(reader: HistoryReader, past: StoredPast, output: Output): Promise<string | null> {
+  if (past.writer === "other") return "it has neither this cluster's ID nor that of any of its members";
+
+  const claimsToBeReplaced = past.writer === "replaced";
   const current = (await reader.header()).revision;
-  if (past.revision > current && !past.claimsToBeReplaced) {
+  if (past.revision > current && !claimsToBeReplaced) {
     return `it reaches revision ${past.revision}, and the cluster only ${current}`;
   }
 
@@ -77,7 +115,7 @@ async function findObjection(reader: HistoryReader, past: StoredPast, output: Ou
 
   let hasProof = false;
   for (const [key, { found, isReplaced }] of witnesses) {
-    const agrees = past.claimsToBeReplaced ? found !== "other" : found === "same" && !isReplaced;
+    const agrees = claimsToBeReplaced ? found !== "other" : found === "same" && !isReplaced;
     if (!agrees) return `the two differ in ${displayText(Buffer.from(key, "latin1"))} at revision ${past.revision}`;
     if (found === "same") hasProof = true;
   }

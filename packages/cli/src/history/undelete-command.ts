@@ -28,6 +28,7 @@ import {
   type KeyOutcome,
   keysToRestore,
   LEASED,
+  outcomeOfEndedLease,
   type Plan,
   planOf,
   type UndeleteOptions,
@@ -172,7 +173,7 @@ async function finish(task: Task, shown: Plan): Promise<void> {
   if (tooLarge > 0) throw new CommandError(EXIT.error, `too large to put back: ${counted(tooLarge)}`);
 
   const { values } = session;
-  if (!values.isTrue("dry-run")) failIfInDoubt(values, doubtsOf(plan, values.text("from") !== "none"));
+  if (!values.isTrue("dry-run")) failIfInDoubt(values, doubtsOf(plan, result, values.text("from") !== "none"));
 }
 
 /** Asks, and resolves with the plan as far as it still holds, which replaces `shown`. Rejects with CommandError or StoreError. */
@@ -195,11 +196,10 @@ async function approve({ session, reader }: Task, shown: Plan): Promise<Plan> {
   }
 }
 
-const OUTCOMES: Readonly<Record<WriteOutcome, KeyOutcome>> = {
+const OUTCOMES: Readonly<Record<Exclude<WriteOutcome, "lease-ended">, KeyOutcome>> = {
   applied: "put-back",
   already: "back-already",
   conflict: "written-since",
-  "lease-ended": "lease-ended",
   "too-large": "too-large",
 };
 
@@ -217,7 +217,7 @@ async function applyPlan({ session, typed, reader, output, prefix }: Task, plan:
     output,
     resumeHint: resumeHint(session.values, plan.period),
     settled(change, outcome) {
-      done.add(OUTCOMES[outcome], change);
+      done.add(outcome === "lease-ended" ? outcomeOfEndedLease(change.lease) : OUTCOMES[outcome], change);
 
       const canBeReverted = outcome === "applied" && change.lease === 0n && !isKubernetesObject(change);
       if (canBeReverted) result.undo = undo;

@@ -12,6 +12,7 @@
  *
  * A finished plan contains all values, so a later compaction cannot affect it.
  */
+import { isOneWriteLease } from "@quorate/api";
 import type { Stamp } from "@quorate/api/messages";
 import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { methods } from "@quorate/client/cluster";
@@ -52,6 +53,7 @@ export type KeyOutcome =
   | "written-since"
   | "back-already"
   | "lease-ended"
+  | "ttl-lost"
   | "leased"
   | "lock"
   | "being-deleted"
@@ -101,15 +103,16 @@ export interface Plan {
 }
 
 /**
- * The kind of a row: a deletion that is selected for undoing, one that may be but has no time, one that is not, or a
- * version with its value.
+ * The kind of a row: a deletion that is selected for undoing, one that is and came from the end of a lease, one that may
+ * be but has no time, one that is not, or a version with its value.
  */
-type Found = "chosen" | "undated" | "passed" | "version";
+type Found = "chosen" | "expired" | "undated" | "passed" | "version";
 
 /** A key's version before its last deletion, or else that deletion. */
 interface Candidate extends Row<Found> {
   /** Why it must not be put back unasked. */
   readonly doubt?: "maybe-stale" | "undated" | undefined;
+  readonly hasExpired?: boolean;
 }
 
 /** The part of a plan that says what was deleted, and how sure that is. */
@@ -157,7 +160,11 @@ export async function planOf(
   }
 }
 
-const TAGS = { inside: "chosen", unsure: "undated", outside: "passed" } as const;
+const TAGS = { unsure: "undated", outside: "passed" } as const;
+
+function tagOfChosen(stamp: Stamp | undefined): Found {
+  return stamp?.request.startsWith("lease-") ? "expired" : "chosen";
+}
 
 function isBy(by: UndeleteOptions["by"], stamp: Stamp | undefined): boolean {
   return by === null || stamp?.user === by || stamp?.address === by;
@@ -206,7 +213,7 @@ async function findInHistory(
       const stamp = stamps.get(modRevision);
       const place = isBy(by, stamp) ? positionInPeriod(period, modRevision, stamp) : "outside";
       if (place !== "outside") (place === "inside" ? chosen : unsure).add(key, modRevision, stamp);
-      found.add(deletion, TAGS[place]);
+      found.add(deletion, place === "inside" ? tagOfChosen(stamp) : TAGS[place]);
     }
     count += deletions.length;
     output.progress(() => `reading the history: ${counted(count, "deletion")}`);
@@ -237,7 +244,7 @@ async function findInPast(
     if (isSelected && (isDated || source === 0 || member === null))
       (isUnsure ? unsure : chosen).add(key, modRevision, stamp);
 
-    const selectedTag = isDated ? "chosen" : "undated";
+    const selectedTag = isDated ? tagOfChosen(stamp) : "undated";
     found.add(record, isSelected ? selectedTag : "passed", source);
   };
   const past = await visitPast(session, { reader: null, ...member, range, boundaries }, visit, output);
@@ -275,7 +282,8 @@ function* candidatesOf({ found, files }: Lists, findings: Findings): Generator<C
     // The member's history has the value that it deleted, even if a backup has delivered the same version first.
     const version = trace.version ?? row;
     const source = row.source === 0 ? 0 : (sources[version.source - 1] ?? 0);
-    return { candidate: { ...version, source, doubt: doubtAbout(row, findings) }, isChosen: true };
+    const candidate = { ...version, source, doubt: doubtAbout(row, findings), hasExpired: row.tag === "expired" };
+    return { candidate, isChosen: true };
   });
   for (const { candidate, isChosen } of traces) if (isChosen === true) yield candidate!;
 }
@@ -283,7 +291,7 @@ function* candidatesOf({ found, files }: Lists, findings: Findings): Generator<C
 function doubtAbout({ modRevision, tag }: Row<Found>, findings: Findings): Candidate["doubt"] {
   if (modRevision <= findings.exactAfterRevision) return "maybe-stale";
 
-  const isPlaced = tag === "chosen" || positionInPeriod(findings.narrowedPeriod, modRevision, undefined) === "inside";
+  const isPlaced = tag !== "undated" || positionInPeriod(findings.narrowedPeriod, modRevision, undefined) === "inside";
   return isPlaced ? undefined : "undated";
 }
 
@@ -298,7 +306,7 @@ async function decide(
   const leases = new Map<bigint, boolean>();
   const readsOf = ({ key, tag, modRevision }: Row<Found>): KeyAt[] => {
     const now = { key, revision: bounds.revision };
-    const lacksValue = tag === "chosen" || tag === "undated";
+    const lacksValue = tag !== "version" && tag !== "passed";
     return lacksValue ? [now, { key, revision: modRevision - 1 }] : [now];
   };
   const skip = (outcome: KeyOutcome, row: Omit<Row, "tag" | "source">): void => {
@@ -319,7 +327,8 @@ async function decide(
         const isAlive = leases.get(before.lease) === true;
         const outcome = outcomeOfMissingKey(before, isAlive, options.leased);
         if (outcome !== "put-back") {
-          skip(outcome, before);
+          const wasCutShort = outcome === "lease-ended" && !row.hasExpired && options.leased !== "none";
+          skip(wasCutShort ? outcomeOfEndedLease(before.lease) : outcome, before);
           continue;
         }
         if (row.doubt !== undefined && !options.acceptsDoubts) {
@@ -365,6 +374,11 @@ export function withRefusals(plan: Plan, judge: (row: Row) => KeyOutcome): Plan 
   }
   plan.keys.close();
   return { ...plan, keys };
+}
+
+/** For a key that a client has deleted. A one-write lease ends with its key, and would otherwise have gone on. */
+export function outcomeOfEndedLease(lease: bigint): KeyOutcome {
+  return isOneWriteLease(lease) ? "ttl-lost" : "lease-ended";
 }
 
 function outcomeOfExistingKey(now: Pick<Row, "value">, before: Pick<Row, "value">): KeyOutcome {

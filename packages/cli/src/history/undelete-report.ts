@@ -24,6 +24,7 @@ const REASONS: Readonly<Record<Exclude<KeyOutcome, "put-back">, string>> = {
   "back-already": "back already, with the same value",
   "lease-ended":
     "whose lease has expired or was revoked (--leased all puts such keys back without a lease, permanently)",
+  "ttl-lost": "whose time to live has ended with the deletion (--leased all puts such keys back, permanently)",
   leased: "whose lease is still alive (--leased living puts such keys back)",
   lock: "of locks or elections, which their programs acquire again automatically",
   "being-deleted": "of Kubernetes objects that were being deleted",
@@ -169,7 +170,7 @@ function omissionsOf(backups: Plan["backups"]): readonly string[] {
 }
 
 /** Returns why the plan is incomplete (desired-state/doubts.ts). `wantsBackups` is false for --from none. */
-export function doubtsOf({ backups, tallies }: Plan, wantsBackups: boolean): string[] {
+export function doubtsOf({ backups, tallies }: Plan, result: Result | null, wantsBackups: boolean): string[] {
   const doubts = [...(backups?.originDoubts ?? [])];
   if (backups?.uncovered && wantsBackups) {
     const { revision, why } = backups.uncovered;
@@ -178,6 +179,9 @@ export function doubtsOf({ backups, tallies }: Plan, wantsBackups: boolean): str
 
   const heldCount = tallies.count("maybe-stale") + tallies.count("undated") + tallies.count("unchecked");
   if (heldCount > 0) doubts.push(`held back: ${counted(heldCount)}`);
+
+  const lostCount = tallies.count("ttl-lost") + (result?.done.count("ttl-lost") ?? 0);
+  if (lostCount > 0) doubts.push(`not put back, because their time to live is unknown: ${counted(lostCount)}`);
 
   const refusedCount = tallies.count("being-deleted");
   if (refusedCount > 0)
