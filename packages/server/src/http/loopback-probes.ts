@@ -34,7 +34,7 @@ export function loopbackProbesOf(
   const headers = acceptsOwnCertificate ? { [DATA_DIRECTORY_HEADER]: encodeURIComponent(directory) } : {};
   const howToGetOne = acceptsOwnCertificate
     ? `Run quorate's commands, such as "quorate console", as a user who can read ${directory}, for example with sudo. ` +
-      'Give a program a client file from "quorate cluster client NAME"'
+      'Give a program a client file from "quorate cluster client NAME", with that directory as --data-dir'
     : "Connect to https:// with one, as with --cacert, --cert and --key";
   const advice = `this port needs TLS and a client certificate. ${howToGetOne}. Or let every local user in, by starting the member with --open-loopback-port`;
 
