@@ -133,6 +133,15 @@ onBothStores({ size: 1 }, (clusters) => {
     assert.equal(await store.count(""), 0);
   });
 
+  testStore("a revision that is undefined makes no write unconditional", async (store) => {
+    await store.put("k", "1");
+    const refusal = { constructor: TypeError, message: /ifRevision is undefined/ };
+    await assert.rejects(store.put("k", "2", { ifRevision: undefined }), refusal);
+    await assert.rejects(store.put("k", "2", { ifRevision: undefined, ttl: "1m" }), refusal);
+    await assert.rejects(store.delete("k", { ifRevision: undefined }), refusal);
+    assert.equal((await store.get("k")).value, "1");
+  });
+
   testStore("a range with a misspelled end deletes nothing", async (store) => {
     await store.put("z", "1");
     await assert.rejects(store.deleteAll({ from: "a", too: "b" } as never), /"too"\. The nearest is "to"/);

@@ -43,7 +43,8 @@ import { KEY_WATCH_OPTIONS, Watch, type WatchOptions } from "./watch/watch.ts";
 export interface WriteOptions extends CallOptions, PutOptions, TtlOptions {
   /**
    * Makes the write conditional: the key's modification revision must equal this number. 0 means that the key must not
-   * exist. If the condition fails, the call rejects with ConflictError. Default: write unconditionally.
+   * exist. If the condition fails, the call rejects with ConflictError. Default: write unconditionally. An
+   * explicit undefined is a TypeError.
    */
   readonly ifRevision?: number | undefined;
 }
@@ -64,6 +65,14 @@ const PUT_OPTIONS: OptionNames<WriteOptions, "codec"> = { ...CREATE_OPTIONS, ifR
 const UPDATE_OPTIONS: OptionNames<UpdateOptions> = { ...CREATE_OPTIONS, initial: true };
 const DELETE_OPTIONS: OptionNames<DeleteOptions> = { ...CALL_OPTIONS, ifRevision: true };
 const GET_OPTIONS: OptionNames<ReadOptions & GetOptions, "codec"> = { ...READ_OPTIONS, revision: true, codec: true };
+
+/** Throws TypeError for `ifRevision: undefined`, as from a misspelled field of an entry. */
+function conditionOf(options: DeleteOptions): number | undefined {
+  if (options.ifRevision !== undefined || !Object.hasOwn(options, "ifRevision")) return options.ifRevision;
+  throw new TypeError(
+    "ifRevision is undefined, so the write would be unconditional. If that is meant, omit the option",
+  );
+}
 
 /** A typed handle for one key. Created by `store.key`. */
 export class Key<Value = string> implements TypedKey<Value> {
@@ -109,7 +118,7 @@ export class Key<Value = string> implements TypedKey<Value> {
    */
   async put(value: Value, options: WriteOptions = {}): Promise<Written<Value>> {
     checkOptions("put()", options, PUT_OPTIONS);
-    const { ifRevision, previous } = options;
+    const ifRevision = conditionOf(options);
     if (!expires(options)) checkLease(options);
 
     let encoded = encodeValue(this.codec, value, this.name);
@@ -121,7 +130,9 @@ export class Key<Value = string> implements TypedKey<Value> {
     if (expires(options)) {
       const codec = writing(this.codec, Buffer.from(encoded));
       const key = new Key(this.#core, this.space, this.space.nameBytes(this.stored), codec);
-      const write = (lease: bigint, limits: CallOptions) => key.put(value, { ...limits, ifRevision, previous, lease });
+      const condition = ifRevision === undefined ? {} : { ifRevision };
+      const write = (lease: bigint, limits: CallOptions) =>
+        key.put(value, { ...limits, ...condition, previous: options.previous, lease });
       return await withExpiry(this.#core, options, write);
     }
     if (ifRevision !== undefined) return await this.#putIf(value, Buffer.from(encoded), ifRevision, options);
@@ -171,7 +182,7 @@ export class Key<Value = string> implements TypedKey<Value> {
   /** Deletes the key. Resolves with true if it existed. */
   async delete(options: DeleteOptions = {}): Promise<boolean> {
     checkOptions("delete()", options, DELETE_OPTIONS);
-    const { ifRevision } = options;
+    const ifRevision = conditionOf(options);
     if (ifRevision === undefined) {
       try {
         const { deleted } = await this.#core.cluster.call(deleteRange, { key: this.stored }, limitsOf(options));

@@ -78,8 +78,10 @@ function originsOf(written: readonly Occurrence[], stored: readonly Occurrence[]
     const matches = stored.filter((origin) => isWithin(each, contexts.get(origin)!));
     const hasStayed = written.length === stored.length && matches.includes(inPlace.get(each)!);
     const isUnique = matches.length > 0 && matches.every(({ source }) => source === matches[0]!.source);
+    // Once one of an object's fields is gone, its number may have moved to another, as from `standby` to `primary`.
+    const mayHaveMoved = written.length !== stored.length && isUnique && contexts.get(matches[0]!)!.height === 0;
     if (hasStayed) origins.set(each, inPlace.get(each)!);
-    else if (isUnique) origins.set(each, matches[0]!);
+    else if (isUnique && !mayHaveMoved) origins.set(each, matches[0]!);
   }
 
   // One that is left over on both sides, at the same place, is in an edited object.
