@@ -98,6 +98,8 @@ test("an update is refused if nothing tells such IDs apart", () => {
   assert.throws(() => updated<number[]>(`[${A},${B}]`, (old) => old.slice(1)), refusal);
   const pair = `{"primary":${A},"standby":${B}}`;
   assert.throws(() => updated(pair, ({ standby }) => ({ primary: standby, standby: null })), refusal);
+  const nested = `{"primary":{"id":${A}},"standby":${B}}`;
+  assert.throws(() => updated(nested, ({ standby }) => ({ primary: { id: standby } })), refusal);
   const rows = `[{"id":${A},"n":1},{"id":${B},"n":2}]`;
   assert.throws(() => updated<Row[]>(rows, (old) => old.toReversed().map((row) => ({ ...row, n: 0 }))), refusal);
   assert.throws(() => updated<Row[]>(rows, (old) => [{ ...old[1], n: 0 }]), refusal);

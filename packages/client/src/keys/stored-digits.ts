@@ -78,10 +78,8 @@ function originsOf(written: readonly Occurrence[], stored: readonly Occurrence[]
     const matches = stored.filter((origin) => isWithin(each, contexts.get(origin)!));
     const hasStayed = written.length === stored.length && matches.includes(inPlace.get(each)!);
     const isUnique = matches.length > 0 && matches.every(({ source }) => source === matches[0]!.source);
-    // Once one of an object's fields is gone, its number may have moved to another, as from `standby` to `primary`.
-    const mayHaveMoved = written.length !== stored.length && isUnique && contexts.get(matches[0]!)!.height === 0;
     if (hasStayed) origins.set(each, inPlace.get(each)!);
-    else if (isUnique && !mayHaveMoved) origins.set(each, matches[0]!);
+    else if (isUnique) origins.set(each, matches[0]!);
   }
 
   // One that is left over on both sides, at the same place, is in an edited object.
@@ -92,8 +90,10 @@ function originsOf(written: readonly Occurrence[], stored: readonly Occurrence[]
     edited !== undefined && unknown.length === 0 && left.length === 1 && inPlace.get(edited) === left[0];
   if (isOneEdit) origins.set(edited, left[0]!);
 
+  // A number that only its field identifies may not be gone, but have taken another's place, as `standby` for `primary`.
+  const mayHaveMoved = !isOneEdit && left.some((each) => contexts.get(each)!.height === 0);
   const isOneToOne = new Set(origins.values()).size === written.length;
-  if (isOneToOne) return origins;
+  if (isOneToOne && !mayHaveMoved) return origins;
   throw new TypeError(
     `several stored numbers are rounded to the one in ${formatPath(edited ?? written[0]!)}, and nothing tells which it is. Write it as JSON.rawJSON(digits), or store it as a string`,
   );
