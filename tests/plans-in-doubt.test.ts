@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { after, describe, type TestContext, test } from "node:test";
 import { newDirectory } from "./backup-catalog/destinations.ts";
 import { Machine } from "./backup-catalog/machine.ts";
+import { type ClusterMember, withCluster } from "./harness/cluster.ts";
 import {
   CTL_TIMEOUTS,
   MAIN,
@@ -122,7 +123,7 @@ test("a clone's files change nothing in the original, although the two agree in 
   for (const value of ["a", "b", "c", "production"]) await production.put("app/db", value);
   await production.compact(6);
 
-  const refusal = /cannot be shown to be this cluster's past, because it has neither this cluster's ID nor/;
+  const refusal = /cannot be shown to be this cluster's past, because it lists none of this cluster's members/;
   for (const source of [snapshot, backup, `${place} --to latest`]) {
     assert.match(await typeAt(production, `revert app/ --from ${source} --yes`, 1), refusal);
   }
@@ -131,6 +132,25 @@ test("a clone's files change nothing in the original, although the two agree in 
   }
   assert.deepEqual(await production.data(), { "app/db": "production", "app/name": "shop" });
 });
+
+test("a snapshot stays usable after every member has been replaced", () =>
+  withCluster({ size: 1 }, async (cluster) => {
+    const first = cluster.members[0]!;
+    const snapshot = join(root, "replaced.db");
+    const run = async (member: ClusterMember, ...words: string[]): Promise<void> => {
+      const { code, stderr } = await runQuorate([...words, `--endpoints=${member.clientUrl}`, ...CTL_TIMEOUTS]);
+      assert.equal(code, 0, stderr);
+    };
+    await first.calls.put("app/name", "shop");
+    await run(first, "snapshot", "save", snapshot);
+
+    const second = await cluster.add();
+    await cluster.untilHealthy();
+    await cluster.remove(first);
+    await second.untilHealthy();
+    await second.calls.put("app/mistake", "1");
+    await run(second, "revert", "app/", `--from=${snapshot}`, "--yes");
+  }));
 
 test("undelete fails for a key whose time to live has ended with its deletion, but not for one that expired", async (t) => {
   const machine = await backedUp(t, { stays: "1" });

@@ -202,6 +202,8 @@ export interface SelfReport {
   readonly rescuedFrom?: RescuePoint | undefined;
   /** After a restore or rescue: the IDs of members of the replaced cluster, by which its snapshots are recognized. */
   readonly replacedMemberIds?: readonly string[] | undefined;
+  /** The IDs of the removed members, by which snapshots from their time are recognized. 1.3.0 does not send them. */
+  readonly removedMemberIds?: readonly string[] | undefined;
 }
 
 /** How many of a member's recent reads and writes failed after they had waited for over an election timeout. */

@@ -10,7 +10,7 @@ import { backupOf } from "@quorate/backups/format/backup-names";
 import { isInRange } from "@quorate/backups/reading/past-revisions";
 import { throwIfBroken } from "@quorate/platform";
 import { isSharedByAll } from "@quorate/server/backups";
-import { visitSnapshotRecords } from "@quorate/server/offline-tools";
+import { memberIdsInSnapshot, visitSnapshotRecords } from "@quorate/server/offline-tools";
 import { askCluster, errorOfLines, gatherCatalog, noDestinationText } from "../backup/cluster-catalog.ts";
 import { type PointInTime, writePointInTime } from "../backup/point-in-time.ts";
 import { selectionOf, sourceOf } from "../backup/source-arguments.ts";
@@ -19,7 +19,7 @@ import { badArguments } from "../ctl/command.ts";
 import { printable } from "../ctl/terminal.ts";
 import { FROM_ADVICE, identitiesOf } from "../history/backup-reader.ts";
 import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
-import { doubtsAboutOrigin, isOnRecord, writerOfBackup, writerOfSnapshot } from "../history/provenance.ts";
+import { doubtsAboutOrigin, isOfReplaced, isOnRecord, writerOf } from "../history/provenance.ts";
 import type { PastState, StateRequest } from "./state-request.ts";
 
 interface Snapshot {
@@ -164,12 +164,15 @@ async function doubtsAboutSnapshot(
 ): Promise<string[]> {
   if (origin !== undefined && isOnRecord(origin.catalog, origin.backup, revision)) return [];
 
+  const writer =
+    origin !== undefined && isOfReplaced(origin.catalog, origin.backup)
+      ? "replaced"
+      : await writerOf(session, await memberIdsInSnapshot(path, identities).catch(throwFileError));
+
   const past = {
     name: origin?.backup.name ?? path,
     revision,
-    writer: origin?.catalog.cluster
-      ? writerOfBackup(origin.catalog.cluster, origin.backup)
-      : await writerOfSnapshot(session, path, identities),
+    writer,
     scan: (visit: (record: KeyValue) => void) => visitSnapshotRecords(path, visit, identities).catch(throwFileError),
   };
   return doubtsAboutOrigin(reader!, past, output);

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { type Backup, isEncryptedName } from "@quorate/backups/format/backup-names";
-import { UnusableFileError } from "@quorate/backups/reading/backup-files";
+import { type FileAddress, UnusableFileError } from "@quorate/backups/reading/backup-files";
 import type { Gap, RevisionsRead, RevisionsRequest, RevisionVisitor } from "@quorate/backups/reading/past-revisions";
 import { throwIfBroken } from "@quorate/platform";
 import { zonedTimeText } from "@quorate/platform/formats";
@@ -100,6 +100,21 @@ export async function readBackups(
       throw failure(`${file} cannot be read: ${error.reason}`);
     }
     throw failure(`the backups from ${plan.backups[0]!.name} on cannot be read: ${(error as Error).message}`);
+  } finally {
+    files.close();
+  }
+}
+
+/** Resolves with the IDs of the members that a full backup lists, in hexadecimal. Rejects with CommandError. */
+export async function memberIdsInBackup(backup: FileAddress, request: BackupsRequest): Promise<string[]> {
+  const { memberIdsIn } = await import("@quorate/server/offline-tools");
+  const { DestinationFiles } = await import("@quorate/server/destination-files");
+  const files = new DestinationFiles({ ...request, directory: tmpdir(), keepsAll: false });
+  try {
+    return memberIdsIn(backup.name, await files.open(backup));
+  } catch (error) {
+    throwIfBroken(error);
+    throw failure((error as Error).message);
   } finally {
     files.close();
   }

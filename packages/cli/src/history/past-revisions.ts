@@ -9,12 +9,10 @@
  *
  * Memory grows with the number of keys that exist at one time, and not with their values or versions.
  */
-import { join } from "node:path";
 import type { KeyValue, Stamp } from "@quorate/api/messages";
 import type { HistoryBackup } from "@quorate/backups/catalog/history";
 import { mayBeUnseen, narrowed, type ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { CompactedError } from "@quorate/client";
-import { askCluster } from "../backup/cluster-catalog.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type KeyRange, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
@@ -25,6 +23,7 @@ import {
   type Gap,
   gapText,
   identitiesOf,
+  memberIdsInBackup,
   readBackups,
   type StoredFile,
 } from "./backup-reader.ts";
@@ -32,7 +31,7 @@ import { noticeCaveats, noticeUnusedSource, type Selection, selectBackups, selec
 import { changesOf } from "./change-stream.ts";
 import type { HistoryBounds, HistoryReader } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
-import { doubtsAboutOrigin, isOnRecord, type StoredPast, writerOfBackup, writerOfSnapshot } from "./provenance.ts";
+import { doubtsAboutOrigin, isOfReplaced, isOnRecord, type StoredPast, writerOf } from "./provenance.ts";
 import { type Boundaries, type Period, periodOf, positionInPeriod } from "./time-range.ts";
 
 export interface PastRequest {
@@ -369,10 +368,9 @@ class PastReader {
       const stored: StoredPast = {
         name: first.name,
         revision,
-        writer:
-          first.clusterId === ""
-            ? await writerOfSnapshot(this.#session, join(first.place, first.name), request.identities)
-            : writerOfBackup(source.catalog.cluster ?? (await askCluster(this.#session)), first),
+        writer: isOfReplaced(source.catalog, first)
+          ? "replaced"
+          : await writerOf(this.#session, await memberIdsInBackup(first, request)),
         scan: (visit) => readBackups(source, ofAllKeys, visit, this.#output),
       };
       doubts.push(...(await doubtsAboutOrigin(reader, stored, this.#output)));

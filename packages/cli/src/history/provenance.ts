@@ -13,12 +13,10 @@ import { crc32 } from "node:zlib";
 import type { KeyValue } from "@quorate/api/messages";
 import type { Catalog } from "@quorate/backups/catalog/catalog";
 import type { HistoryBackup } from "@quorate/backups/catalog/history";
-import { type OwnCluster, recordsOf } from "@quorate/backups/catalog/own-cluster";
+import { recordsOf } from "@quorate/backups/catalog/own-cluster";
 import { methods } from "@quorate/client/cluster";
 import type { SelfReport } from "@quorate/health";
-import { throwIfBroken } from "@quorate/platform";
 import { latin1Text } from "@quorate/platform/bytes";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { errorKindOf } from "../ctl/command.ts";
 import { rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
@@ -66,26 +64,20 @@ export function isOnRecord({ cluster, own }: Catalog, backup: HistoryBackup, rev
   return isOfEarlierSeries && cluster.replaces.includes(backup.clusterId);
 }
 
-/** Tells by the cluster ID in a backup's name. */
-export function writerOfBackup({ clusterId, replaces }: OwnCluster, backup: HistoryBackup): Writer {
-  if (replaces.includes(backup.clusterId)) return "replaced";
-  return backup.clusterId === clusterId ? "same" : "other";
-}
-
-/** Tells by the members in a snapshot, which has no cluster ID. Rejects with StoreError or CommandError. */
-export async function writerOfSnapshot(session: Session, path: string, identities: readonly string[]): Promise<Writer> {
-  const { memberIdsInSnapshot } = await import("@quorate/server/offline-tools");
-  const ids = await memberIdsInSnapshot(path, identities).catch((error: Error) => {
-    throwIfBroken(error);
-    throw new CommandError(EXIT.error, printable(error.message));
-  });
-
+/** `memberIds` are those that a file lists. It has no cluster ID, unless it is named as a backup. Rejects with StoreError. */
+export async function writerOf(session: Session, memberIds: readonly string[]): Promise<Writer> {
   const response = await session.call(REPORT, {}).catch(nullIfUnimplemented);
-  const { replacedMemberIds = [] } = JSON.parse(response?.json ?? "{}") as Partial<SelfReport>;
-  if (ids.some((id) => replacedMemberIds.includes(id))) return "replaced";
+  const { replacedMemberIds = [], removedMemberIds = [] } = JSON.parse(response?.json ?? "{}") as Partial<SelfReport>;
+  if (replacedMemberIds.some((id) => memberIds.includes(id))) return "replaced";
 
   const { members } = await session.call({ ...methods.memberList, isLocal: true }, {});
-  return members.some(({ ID }) => ids.includes(ID.toString(16))) ? "same" : "other";
+  const ownIds = [...members.map(({ ID }) => ID.toString(16)), ...removedMemberIds];
+  return ownIds.some((id) => memberIds.includes(id)) ? "same" : "other";
+}
+
+/** True if the backup is named after a cluster that the catalog's has replaced, perhaps on other machines. */
+export function isOfReplaced({ cluster }: Catalog, backup: HistoryBackup): boolean {
+  return cluster?.replaces.includes(backup.clusterId) === true;
 }
 
 /** Resolves with the doubt (desired-state/doubts.ts), if there is one. Rejects with StoreError, or like `scan`. */
@@ -95,7 +87,7 @@ export async function doubtsAboutOrigin(reader: HistoryReader, past: StoredPast,
 }
 
 async function findObjection(reader: HistoryReader, past: StoredPast, output: Output): Promise<string | null> {
-  if (past.writer === "other") return "it has neither this cluster's ID nor that of any of its members";
+  if (past.writer === "other") return "it lists none of this cluster's members";
 
   const claimsToBeReplaced = past.writer === "replaced";
   const current = (await reader.header()).revision;

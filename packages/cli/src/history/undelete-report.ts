@@ -24,7 +24,7 @@ const REASONS: Readonly<Record<Exclude<KeyOutcome, "put-back">, string>> = {
   "back-already": "back already, with the same value",
   "lease-ended":
     "whose lease has expired or was revoked (--leased all puts such keys back without a lease, permanently)",
-  "ttl-lost": "whose time to live has ended with the deletion (--leased all puts such keys back, permanently)",
+  "ttl-lost": "whose time to live is no longer known (--leased all puts such keys back, permanently)",
   leased: "whose lease is still alive (--leased living puts such keys back)",
   lock: "of locks or elections, which their programs acquire again automatically",
   "being-deleted": "of Kubernetes objects that were being deleted",

@@ -16,6 +16,7 @@ export { type DumpRow, InspectedDirectory } from "./inspect-directory.ts";
 export { restoreSnapshot } from "./restore-snapshot.ts";
 export { keysHashOf, snapshotStatus } from "./snapshot-file.ts";
 export {
+  memberIdsIn,
   memberIdsInSnapshot,
   outlineOfSnapshot,
   type SnapshotOutline,

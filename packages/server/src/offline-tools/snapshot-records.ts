@@ -4,6 +4,7 @@
  */
 import { KeyValue } from "@quorate/api/messages";
 import { AuthStore } from "@quorate/auth";
+import type { BboltSource } from "@quorate/bbolt";
 import type { AuthContents } from "@quorate/lifecycle/disaster-recovery/auth-differences";
 import { BboltStorage, storedCompactions } from "@quorate/mvcc";
 import { MalformedMessage } from "@quorate/protobuf";
@@ -45,11 +46,14 @@ export async function visitSnapshotRecords(
 
 /** Resolves with the IDs of the members of a snapshot's cluster, in hexadecimal. Rejects like {@link visitSnapshotRecords}. */
 export async function memberIdsInSnapshot(path: string, identities?: readonly string[]): Promise<string[]> {
-  return (await SnapshotFile.open(path, identities)).use((source) => {
-    const ids: string[] = [];
-    new BboltStorage(path, source).scan("members", (id) => void ids.push(Buffer.from(id).toString()));
-    return ids;
-  });
+  return (await SnapshotFile.open(path, identities)).use((source) => memberIdsIn(path, source));
+}
+
+/** Like {@link memberIdsInSnapshot}, for an open file. `name` is for messages. */
+export function memberIdsIn(name: string, source: BboltSource): string[] {
+  const ids: string[] = [];
+  new BboltStorage(name, source).scan("members", (id) => void ids.push(Buffer.from(id).toString()));
+  return ids;
 }
 
 export interface SnapshotOutline {

@@ -484,6 +484,7 @@ function reportOf(components: Components): ProcessReport {
     ...registry?.report(),
     ...(!member.isStopping && rotation?.report?.()),
     replacedMemberIds: member.isStopping ? undefined : replacedMemberIds(member.state),
+    removedMemberIds: member.isStopping ? undefined : member.state.membership.removedIds().map(idText),
     rescuedFrom: member.isStopping ? undefined : rescuePointOf(lineageOf(member.state)),
     ...(backups === null
       ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }
