@@ -6,8 +6,8 @@ import { runSpecOf } from "./engine/run-spec.ts";
 import { chooseIncident, INCIDENTS } from "./lifecycle/incidents.ts";
 import { expectPassing } from "./testing/passing-runs.ts";
 
-/** Few merges list a leased key. */
-const MERGED_LEASE_SEED = 967;
+/** Few merges list a deletion, or a leased key. */
+const RARE_MERGE_SEEDS = [59, 967];
 const PKI_SEEDS = [160, 168, 173, 266];
 const PKI_SECONDS = 30;
 
@@ -19,7 +19,7 @@ test("no guarantee is violated in a life-cycle run of each incident, with the bu
   const chosen = INCIDENTS.flatMap((incident) =>
     [true, false].map((wantsCa) => draws.find(({ first, hasCa }) => first === incident && hasCa === wantsCa)!.seed),
   );
-  const specs = [...chosen, MERGED_LEASE_SEED].map((seed) => runSpecOf(seed, 1, "l"));
+  const specs = [...chosen, ...RARE_MERGE_SEEDS].map((seed) => runSpecOf(seed, 1, "l"));
   const wanted = `bootstrapsBySecret dialsRejectedWithNews incidentsOnSlowLinks joinedByToken mergesAfterRescue mergesAfterDivergence
     copiesRejected recoveriesOnMounts restoresRejected splitsEnded stepsCut writesHeldElsewhere witnessesAdded faultsInjected membersAdded
     revocations rotationsBegun observersAdmitted observersAdded backupsSaved readsAnswered watchResponses replaceAdvised
