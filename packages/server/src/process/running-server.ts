@@ -203,6 +203,8 @@ export class RunningServer {
     observerController?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
     const waiting = new StartupProgress(member, platform.timers, log, (text) => this.#opened.hooks.waiting?.(text));
     await Promise.all([this.#ready, move?.updateMemberList()]).finally(() => waiting.end());
+    // The others count this member as started from now on, so its directory must say which member it holds.
+    if (isMember && !this.#isStopping) this.#recovery.saveMemberList();
     // After a disaster recovery, returning old members may have elected their own leader (split brain). Check for that
     // before serving clients.
     if (!this.#isStopping) await identityMonitor.ready();
@@ -211,7 +213,6 @@ export class RunningServer {
       await enableAuthentication(member, config.rootPassword, log.for("auth"));
     }
     if (this.#isStopping) return false;
-    if (isMember) this.#recovery.saveMemberList();
     listeners.openToClients(handlers);
     if (!config.builtInCa?.autoBootstrap) this.#openToJoiners();
     joinController?.serve(member, client, this.#intervals, () => registry!.service.isSynced);
