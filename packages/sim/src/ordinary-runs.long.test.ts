@@ -16,7 +16,7 @@ const OBSERVED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 const OBSERVED_SECONDS = 10;
 const READ_FAULT_SEEDS = [240, 402, 1467, 2662];
 const READ_FAULT_SECONDS = 10;
-const WITNESS_SEEDS = [5, 7, 17, 43, 54, 62, 121, 154];
+const WITNESS_SEEDS = [5, 7, 17, 43, 54, 58, 62, 121, 151, 154];
 const WITNESS_SECONDS = 8;
 
 test(`no guarantee is violated, and the cluster recovers, in ${SEEDS} runs`, async () => {
