@@ -72,6 +72,10 @@ describe("two members, of which one dies silently", { skip: withoutNamespaces(),
   scene(
     "with authentication, only a user who can read the data learns the names, and all learn of the rescue",
     async () => {
+      // Only through this port can a user come with nothing but a password.
+      await a.kill();
+      await a.serve([...a.flags, "--open-loopback-port"]).untilServing();
+
       for (const words of ["cluster witness --remove", "ctl user add root:secret", "ctl auth enable"])
         await a.run(words);
       await machines.destroy(c);
