@@ -53,7 +53,7 @@ export function DeleteKey({ text, record: current, onDeleted, onClose }: DeleteK
  * response may have been lost, and a browser may then send the request again by itself.
  */
 async function removeAndConfirm(member: Member, { key, modRevision }: KeyRecord): Promise<number> {
-  let failure = new Error("somebody else has just changed this key, and it is still there; close this and look at it");
+  let failure: Error | undefined;
   try {
     const revision = await removeKey(member, key, modRevision);
     if (revision !== null) return revision;
@@ -62,9 +62,11 @@ async function removeAndConfirm(member: Member, { key, modRevision }: KeyRecord)
     failure = error as Error;
   }
 
-  const last = await readLastVersion(member, key).catch(() => null);
+  const last = await readLastVersion(member, key).catch((error: unknown) => Promise.reject(failure ?? error));
   if (last?.version === 0) return last.revision;
-  throw failure;
+  throw (
+    failure ?? new Error("somebody else has just changed this key, and it is still there; close this and look at it")
+  );
 }
 
 /** The number of keys deleted per request. Much larger batches would stall other clients. */
