@@ -63,7 +63,7 @@ export class PlanGuard {
     return this.#check(this.#seenRevision, ["delete", "blocked"]);
   }
 
-  /** Looks at the moment of the last response, because whoever writes later has seen the result. */
+  /** Looks at the moment of the last response, because a later writer has seen the result. */
   checkResult(): Promise<void> {
     return this.#check(this.#seenRevision, ["blocked"]);
   }

@@ -40,7 +40,7 @@ export interface Proposal {
   readonly plan: Plan;
   /** They are escaped before they are printed. */
   readonly lines: readonly string[];
-  /** What is missing, or may be wrong (desired-state/doubts.ts). */
+  /** The reasons why the plan is incomplete or may be wrong (desired-state/doubts.ts). */
   readonly doubts: readonly string[];
   /** The command line that goes on after a failure. */
   readonly resumeCommand: string;

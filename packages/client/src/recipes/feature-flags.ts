@@ -84,7 +84,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   readonly #signal: AbortSignal | undefined;
   readonly #waiting: Abortable = { aborted: () => this.close() };
   readonly #onInvalid: InvalidValueHandler;
-  /** What is known of each flag, as of the revision of `#replica`. */
+  /** The known state of each flag, as of the revision of `#replica`. */
   #settings: ReadonlyMap<string, Knowledge> = new Map();
   #replica: Replica<unknown> | null = null;
   /** The error of the last attempt to open a replica, if it failed. */

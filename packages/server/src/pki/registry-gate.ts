@@ -79,7 +79,7 @@ export class RegistryGate implements CertificateGate {
     portsWait: GateWait,
     done: (rejection: GateRejection | null) => void,
   ): void {
-    // Whoever holds this member's key can read its data directory. Their commands must work while there is no quorum.
+    // A caller with this member's key can read its data directory. That user's commands must work without a quorum.
     const isExempt = this.#deps.unsynced() !== null && this.#deps.isOwn?.(leaf) === true;
     const wait = isExempt ? "none" : portsWait;
     const presented = presentedOf(leaf, issuer);
