@@ -145,7 +145,7 @@ export interface SelfReport {
   /** The open client connections and their limit. */
   readonly connections?: ResourceUse;
   /** The resident memory (on Linux, without the pages of files) and the memory limit of the machine or container, in bytes. */
-  readonly memory?: ResourceUse & { readonly limitedBy: "machine" | "container" };
+  readonly memory?: ResourceUse & { readonly limitedBy: "machine" | "container" | "address space" };
   /** An estimate of the memory that Node has leaked by reading the certificates of others. Absent if none. */
   readonly leakedCertificateBytes?: number;
   /** The state of the audit log; absent without --audit-log. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { FreeMemory } from "@quorate/server/free-memory";
+import type { MemoryReading } from "@quorate/server/memory-gauge";
 import { MemoryWatch, type WatchedProcess } from "./memory-watch.ts";
 
 const MIB = 1024 * 1024;
@@ -20,9 +20,9 @@ class Command implements WatchedProcess {
   heapBytes = (): number => this.residentBytes();
   sleep = async (): Promise<void> => {};
 
-  async freeMemory(): Promise<FreeMemory> {
+  async readMemory(): Promise<MemoryReading> {
     const freeBytes = (256 - this.memberMiB) * MIB - this.residentBytes();
-    return { freeBytes, limitBytes: 256 * MIB, limitedBy: "cgroup" };
+    return { freeBytes, limitBytes: 256 * MIB, limitedBy: "container" };
   }
 
   monotonicMs(): number {
@@ -120,8 +120,8 @@ test("what a command allocates during a measurement is counted once", async () =
   const command = new Command();
   await command.watch.measure();
 
-  const measure = command.freeMemory.bind(command);
-  command.freeMemory = () => {
+  const measure = command.readMemory.bind(command);
+  command.readMemory = () => {
     command.liveMiB += 50;
     return measure();
   };

@@ -9,12 +9,12 @@
  * watch does nothing.
  */
 import { nullOnError } from "@quorate/platform";
-import type { FreeMemory } from "@quorate/server/free-memory";
+import type { MemoryReading } from "@quorate/server/memory-gauge";
 
 export interface WatchedProcess {
   sharesLimitWithMember(): boolean;
   /** Never rejects. */
-  freeMemory(): Promise<FreeMemory | null>;
+  readMemory(): Promise<MemoryReading>;
   residentBytes(): number;
   /** The size of all objects and buffers, including garbage. */
   heapBytes(): number;
@@ -53,7 +53,7 @@ export class MemoryWatch {
   #isOver = false;
   #stopWriting: (() => void) | null = null;
   /** The last measurement, with the size that this process had then. */
-  #measured: (FreeMemory & { readonly residentBytes: number }) | null = null;
+  #measured: { readonly freeBytes: number; readonly limitBytes: number; readonly residentBytes: number } | null = null;
   #initialBytes = 0;
   #liveBytes = 0;
   #checkedAtMs = -Infinity;
@@ -92,11 +92,12 @@ export class MemoryWatch {
 
     const residentBytes = this.#process.residentBytes();
     this.#initialBytes ||= residentBytes;
-    const free = await this.#process.freeMemory();
+    const { freeBytes, limitBytes } = await this.#process.readMemory();
 
     // A measurement may take several turns, and may or may not include what the process has allocated in those.
     const isExact = this.#process.residentBytes() - residentBytes <= TOLERANCE_BYTES;
-    if (isExact || this.#measured === null) this.#measured = free && { ...free, residentBytes };
+    if (isExact || this.#measured === null)
+      this.#measured = freeBytes === null ? null : { freeBytes, limitBytes, residentBytes };
 
     this.check();
   }

@@ -15,10 +15,10 @@ function ownProcess(): WatchedProcess {
 
   return {
     sharesLimitWithMember,
-    async freeMemory() {
+    async readMemory() {
       // Reading the files over several turns would give a figure that is stale while a large response arrives.
-      const { freeMemorySync } = await import("@quorate/server/free-memory");
-      return freeMemorySync("/", { withCgroupSwap: true });
+      const { readMemorySync } = await import("@quorate/server/memory-gauge");
+      return readMemorySync();
     },
     residentBytes,
     heapBytes() {

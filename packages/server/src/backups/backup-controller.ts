@@ -55,7 +55,7 @@ import { kindOf } from "../config/destination-kinds.ts";
 import { locationOf } from "../data-directory/directory-location.ts";
 import type { PeerClient, ReportOutcome } from "../peers/peer-client.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { freeMemory } from "../system/free-memory.ts";
+import { readMemory } from "../system/memory-gauge.ts";
 import { openUnlinked } from "../system/unlinked-file.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";
 import { type AttemptResult, attemptBackup, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
@@ -175,7 +175,7 @@ export class BackupController {
     this.#scratch = resolve(options.dataDirectory, "backing-up");
     this.#ca = new BuiltInCa(resolve(options.dataDirectory, "authority"));
     this.#workers = new BackupWorkers(timers);
-    this.#memory = new MemoryGuard(timers, freeMemory);
+    this.#memory = new MemoryGuard(timers, readMemory);
     const { dataDirectory } = options;
     const isForked = options.isForked || options.hasBootstrapped;
     const { clusterId } = this.#position();

@@ -26,7 +26,7 @@ function guardWith(...freeMib: number[]): { guard: MemoryGuard; delaysMs: number
   };
   const guard = new MemoryGuard(timers, async () => {
     const mib = freeMib.length > 1 ? freeMib.shift() : freeMib[0];
-    return mib === undefined ? null : { freeBytes: mib * MIB, limitBytes: 1000 * MIB, limitedBy: "cgroup" };
+    return { freeBytes: mib === undefined ? null : mib * MIB, limitBytes: 1000 * MIB, limitedBy: "container" };
   });
   return { guard, delaysMs };
 }
@@ -39,7 +39,7 @@ async function untilAborted(signal: AbortSignal): Promise<never> {
 test("work that would eat into the memory reserve is not started", async () => {
   await assert.rejects(guardWith(149).guard.run(100 * MIB, NEVER, assert.fail as never), {
     message:
-      "not enough memory: it needs about 100 MiB and leaves 50 MiB for the member, and 149 MiB of the cgroup's limit of 1000 MiB are free",
+      "not enough memory: it needs about 100 MiB and leaves 50 MiB for the member, and 149 MiB of the container's 1000 MiB are free",
   });
   assert.equal(await guardWith(150).guard.run(100 * MIB, NEVER, async () => "made"), "made");
   assert.equal(await guardWith().guard.run(100 * MIB, NEVER, async () => "made"), "made");

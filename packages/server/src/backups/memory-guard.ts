@@ -11,7 +11,7 @@
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { Backoff, type Timer, type Timers, throwIfBroken } from "@quorate/platform";
-import type { FreeMemory } from "../system/free-memory.ts";
+import type { MemoryReading } from "../system/memory-gauge.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";
 
 const MIB = 1024 * 1024;
@@ -51,13 +51,18 @@ export function pauseMsAfterKills(killCount: number): number {
   return KILL_BACKOFF.delayMs(killCount);
 }
 
+type FreeMemory = MemoryReading & { readonly freeBytes: number };
+
 export class MemoryGuard {
   readonly #timers: Timers;
   readonly #freeMemory: () => Promise<FreeMemory | null>;
 
-  constructor(timers: Timers, freeMemory: () => Promise<FreeMemory | null>) {
+  constructor(timers: Timers, readMemory: () => Promise<MemoryReading>) {
     this.#timers = timers;
-    this.#freeMemory = freeMemory;
+    this.#freeMemory = async () => {
+      const { freeBytes, ...limit } = await readMemory();
+      return freeBytes === null ? null : { freeBytes, ...limit };
+    };
   }
 
   /** True if free memory is so low that work estimated at `neededBytes` could exhaust it if the estimate is too low. */
@@ -149,8 +154,7 @@ function spareBytes(free: FreeMemory): number {
 }
 
 function freeText({ freeBytes, limitBytes, limitedBy }: FreeMemory): string {
-  const whole = limitedBy === "machine" ? "the machine's" : "the cgroup's limit of";
-  return `${mibText(freeBytes)} of ${whole} ${mibText(limitBytes)} are free`;
+  return `${mibText(freeBytes)} of the ${limitedBy}'s ${mibText(limitBytes)} are free`;
 }
 
 function mibText(bytes: number): string {

@@ -38,7 +38,7 @@ test("the calls of a worker that is stopped to spare the member name the shortag
     },
     nextTurn: () => {},
   };
-  const memory = { freeBytes: 2 ** 29, limitBytes: 2 ** 30, limitedBy: "cgroup" as const };
+  const memory = { freeBytes: 2 ** 29, limitBytes: 2 ** 30, limitedBy: "container" as const };
   const guard = new MemoryGuard(timers, async () => ({ ...memory }));
 
   // The uploader of increments reports its calls' errors itself, so they never reach the guard.

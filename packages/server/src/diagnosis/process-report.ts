@@ -4,7 +4,8 @@ import type { Link } from "@quorate/health";
 import type { ProcessReport } from "@quorate/member";
 import type { Config } from "../config/config.ts";
 import type { ConnectionLimiter } from "../http/connection-limiter.ts";
-import { anonymousBytes, descriptorLimit, descriptorsUsed, memoryLimit } from "../system/process-stats.ts";
+import { readMemorySync } from "../system/memory-gauge.ts";
+import { anonymousBytes, descriptorLimit, descriptorsUsed } from "../system/process-stats.ts";
 import { expiriesOf } from "../tls/certificate-expiry.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
 
@@ -20,6 +21,8 @@ export function processReportOf({ config, tls, clientLimiter, links }: ProcessSo
   // Cap the reported connection count at the limit, because a few short-lived connections are admitted beyond the
   // limit.
   const connections = { used: Math.min(clientLimiter.count, clientLimiter.slots), limit: clientLimiter.slots };
+  const { limitBytes, limitedBy } = readMemorySync();
+
   return {
     certificates: expiriesOf(tls, config.builtInCa?.directory ?? null),
     links,
@@ -28,7 +31,7 @@ export function processReportOf({ config, tls, clientLimiter, links }: ProcessSo
     // JSON cannot represent NaN or Infinity.
     ...(Number.isFinite(descriptors.used + descriptors.limit) ? { descriptors } : {}),
     ...(Number.isFinite(clientLimiter.slots) ? { connections } : {}),
-    memory: { used: anonymousBytes() || process.memoryUsage.rss(), ...memoryLimit() },
+    memory: { used: anonymousBytes() || process.memoryUsage.rss(), limit: limitBytes, limitedBy },
     ...(leakedCertificateBytes() > 0 ? { leakedCertificateBytes: leakedCertificateBytes() } : {}),
     isUnsynced: !config.isSynced,
   };

@@ -7,7 +7,7 @@ import { headerOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle
 import { parseUrls, type ServiceUrl } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
 import { decodeSnapshot, type SnapshotMetadata } from "@quorate/raft";
-import { allocatableBytes } from "../system/process-memory.ts";
+import { allocatableBytes } from "../system/memory-gauge.ts";
 import { IncomingBody } from "./file-transfer.ts";
 import { type HttpClient, readResponse, specOf, textOf } from "./http-client.ts";
 import {

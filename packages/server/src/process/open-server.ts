@@ -74,8 +74,8 @@ import { memoryLimitsFor } from "../system/cache-sizes.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { exists } from "../system/file-lookup.ts";
-import { processMemoryOf } from "../system/process-memory.ts";
-import { addressableBytes } from "../system/process-stats.ts";
+import { V8Heap } from "../system/garbage-collection.ts";
+import { allocatableBytes, readMemorySync } from "../system/memory-gauge.ts";
 import { fences } from "../system/write-fence.ts";
 import { logTls, type PortCredentials } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
@@ -397,12 +397,14 @@ function coreOf(
     http: client.http,
     registry: registry?.service,
   });
+  const memory = readMemorySync();
+  const heap = hooks.heap ?? new V8Heap();
   const member: Member = new Member(
     parts,
     {
       ...memberOptionsOf(config, platform, { tokens, passwords }),
-      ...memoryLimitsFor(addressableBytes()),
-      processMemory: processMemoryOf(hooks.heap),
+      ...memoryLimitsFor(memory.limitedBy === "address space" ? memory.limitBytes : Number.POSITIVE_INFINITY),
+      processMemory: { freeBytes: () => allocatableBytes(), collectGarbage: () => heap.releaseNow() },
       traffic: metrics.traffic,
       observes: observerController !== null,
       identity,

@@ -14,7 +14,8 @@ import { recordMemoryFor } from "../system/cache-sizes.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk, openingWith } from "../system/disk.ts";
-import { descriptorLimit, usableMemoryBytes } from "../system/process-stats.ts";
+import { readMemorySync } from "../system/memory-gauge.ts";
+import { descriptorLimit } from "../system/process-stats.ts";
 import { MachineRandom } from "../system/random.ts";
 import type { CertificateGate } from "../tls/certificate-gate.ts";
 import { Credentials, type PortCredentials } from "../tls/credentials.ts";
@@ -41,7 +42,7 @@ export function processResourcesOf(
 ): ProcessResources {
   const { isSynced } = config;
   const clock = new MachineClock();
-  const memoryBytes = usableMemoryBytes();
+  const memoryBytes = readMemorySync().limitBytes;
   const limiters = createLimiters(
     descriptorLimit(),
     config.maxClientConnections,

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { memoryLimitsFor, recordMemoryFor } from "./cache-sizes.ts";
-import { addressableBytes } from "./process-stats.ts";
 
 const MIB = 1024 * 1024;
 
@@ -11,16 +10,9 @@ test("the record cache is a sixteenth of the memory beyond 256 MiB, in whole chu
 });
 
 test("the state and the watchers are limited only near the end of the address space", () => {
-  const { stateLimits, watchLimits } = memoryLimitsFor(528 * MIB);
+  const { stateLimits, watchLimits } = memoryLimitsFor(400 * MIB);
   assert.deepEqual([stateLimits!.totalBytes, watchLimits!.maxWatchers], [288 * MIB, 503_316]);
   assert.equal(memoryLimitsFor(Number.POSITIVE_INFINITY).stateLimits!.totalBytes, Number.POSITIVE_INFINITY);
-});
-
-test("a container's memory limit lowers no fixed limit, because only a measurement can tell that it is reached", (t) => {
-  const fixedLimits = (): string => JSON.stringify(memoryLimitsFor(addressableBytes()));
-  const unconstrained = fixedLimits();
-  t.mock.method(process, "constrainedMemory", () => 256 * MIB);
-  assert.equal(fixedLimits(), unconstrained);
 });
 
 test("watch events are checked against a measurement of the moment, from the very start", () => {

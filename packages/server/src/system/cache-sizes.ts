@@ -1,9 +1,7 @@
 /** Sizes the member's caches, and limits what clients can make it keep, by its memory limit. */
 import { getHeapStatistics } from "node:v8";
 import type { MemberOptions, MemoryMeasurement, Platform } from "@quorate/member";
-import { freeMemory } from "./free-memory.ts";
-import { FREE_ADDRESS_BYTES, measureFreeBytes } from "./process-memory.ts";
-import { memoryLimit } from "./process-stats.ts";
+import { readMemory, readMemorySync } from "./memory-gauge.ts";
 
 const MIB = 1024 * 1024;
 const SMALL_MEMORY_BYTES = 256 * MIB;
@@ -23,23 +21,21 @@ export function recordMemoryFor(limitBytes: number): NonNullable<Platform["recor
  * data. They are no lower, because a member must not reject data on which an earlier release runs.
  */
 export function memoryLimitsFor(addressBytes: number): Pick<MemberOptions, "stateLimits" | "watchLimits"> {
-  const totalBytes = stateBytesIn(addressBytes - FREE_ADDRESS_BYTES);
+  const totalBytes = stateBytesIn(addressBytes);
   // A third of what a lease counts is address space for garbage, which does not count against the heap's limit.
   const leaseBytes = Math.floor(1.25 * getHeapStatistics().heap_size_limit);
 
+  const freeBytes = (): number => readMemorySync().freeBytes ?? Number.POSITIVE_INFINITY;
+
   return {
     stateLimits: { totalBytes, leaseBytes, measure: (done) => void measureMemory().then(done) },
-    watchLimits: { maxWatchers: Math.floor(totalBytes / WATCHER_BYTES), freeBytes: measureFreeBytes },
+    watchLimits: { maxWatchers: Math.floor(totalBytes / WATCHER_BYTES), freeBytes },
   };
 }
 
 async function measureMemory(): Promise<MemoryMeasurement | null> {
-  const memory = await freeMemory("/", { withCgroupSwap: true });
-  if (memory === null) return null;
-
-  // A large host may have less free memory than the container, whose limit still holds.
-  const limitBytes = Math.min(memory.limitBytes, memoryLimit().limit);
-  return { expectedBytes: stateBytesIn(limitBytes), freeBytes: memory.freeBytes };
+  const { limitBytes, freeBytes } = await readMemory();
+  return freeBytes === null ? null : { expectedBytes: stateBytesIn(limitBytes), freeBytes };
 }
 
 /** A busy member takes 80 MiB beside its state, and the state up to a tenth more than is counted. Both are measured. */

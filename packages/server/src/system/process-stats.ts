@@ -1,7 +1,6 @@
 /** Reads statistics about this process: file descriptors, memory and network traffic. */
 
 import { readdirSync, statSync } from "node:fs";
-import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import { type Intervals, type Log, nullOnError } from "@quorate/platform";
 import { textOrEmpty } from "./best-effort.ts";
@@ -46,36 +45,6 @@ export function watchDescriptors(intervals: Intervals, log: Log): void {
     const limit = descriptorLimit();
     if (used >= 0.8 * limit) log.warn("80% of file descriptors are used", { used, limit });
   });
-}
-
-/** Returns the process's memory limit in bytes: its cgroup's limit, or else the host's total memory. */
-export function memoryLimit(): { readonly limit: number; readonly limitedBy: "machine" | "container" } {
-  // Without a cgroup limit, this returns 0 or a huge number.
-  const constrained = process.constrainedMemory();
-  const total = totalmem();
-  return constrained > 0 && constrained < total
-    ? { limit: constrained, limitedBy: "container" }
-    : { limit: total, limitedBy: "machine" };
-}
-
-/** The address space that V8 reserves for each thread's tables and code, beyond its heap and stack. */
-export const THREAD_EXTRA_BYTES: number = 288 * 1024 ** 2;
-/**
- * The address space that Node reserves for a member before any request: for compiled code, thread stacks and the C
- * library's arenas. Little of it is ever resident, but all of it counts against `ulimit -v`. Three threads may run at once:
- * the storage writer, and those for a snapshot and for passwords.
- */
-const RESERVED_ADDRESS_BYTES = 1.5 * 1024 ** 3 + 3 * THREAD_EXTRA_BYTES;
-const USABLE_BYTES_MIN = 128 * 1024 ** 2;
-
-/** Returns the bytes that `ulimit -v` leaves a member to fill; Infinity without that limit. */
-export function addressableBytes(): number {
-  return Math.max(virtualMemoryLimitBytes() - RESERVED_ADDRESS_BYTES, USABLE_BYTES_MIN) || Number.POSITIVE_INFINITY;
-}
-
-/** Returns the memory that a member can fill, in bytes: {@link memoryLimit}, or what `ulimit -v` leaves if that is less. */
-export function usableMemoryBytes(): number {
-  return Math.min(addressableBytes(), memoryLimit().limit);
 }
 
 /** The process's memory usage. All values are in bytes. */
