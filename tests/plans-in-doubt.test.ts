@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, type TestContext, test } from "node:test";
-import { newDirectory } from "./backup-catalog/destinations.ts";
+import { namesIn, newDirectory, type Storage, testInDirectoryAndBucket } from "./backup-catalog/destinations.ts";
 import { Machine } from "./backup-catalog/machine.ts";
 import { type ClusterMember, withCluster } from "./harness/cluster.ts";
 import {
@@ -30,15 +30,19 @@ async function backedUp(t: TestContext, keys: Record<string, string>, destinatio
   await machine.start(["--backup-every=1s"]);
   for (const [key, value] of Object.entries(keys)) await machine.put(key, value);
 
-  await untilBackedUp(machine, destination.place, Object.keys(keys).length + 1);
+  await untilBackedUp(machine, destination, Object.keys(keys).length + 1);
   return machine;
 }
 
-/** Afterwards the member makes no further backup. */
-async function untilBackedUp(machine: Machine, place: string, revision: number): Promise<void> {
-  await until("a backup has the keys", async () => (await machine.type(`ls ${place}`)).includes(`-rev${revision}-`));
+/** Resolves with the backup's location. Afterwards the member makes no further backup. */
+async function untilBackedUp(machine: Machine, storage: Storage, revision: number): Promise<string> {
+  const complete = new RegExp(`-rev${revision}-\\w+\\.db$`);
+  const name = await until("a backup has the keys", async () =>
+    (await namesIn(storage, "quorate-")).find((each) => complete.test(each)),
+  );
   await machine.stop();
   await machine.start([]);
+  return `${storage.place}/${name}`;
 }
 
 function typeAt(machine: Machine, words: string, code = 0): Promise<string> {
@@ -151,6 +155,35 @@ test("a snapshot stays usable after every member has been replaced", () =>
     await second.calls.put("app/mistake", "1");
     await run(second, "revert", "app/", `--from=${snapshot}`, "--yes");
   }));
+
+testInDirectoryAndBucket("undelete accepts the cluster's own file as --from", async (t, storage) => {
+  const machine = await Machine.create(t, storage);
+  await machine.start(["--backup-every=1s"]);
+  await machine.put("app/name", "shop");
+  await machine.put("app/db", "production");
+  await typeAt(machine, "del app/db");
+  const backup = await untilBackedUp(machine, storage, 4);
+  await machine.compact(await machine.put("other", "1"));
+
+  await typeAt(machine, `undelete app/ --since 2 --from ${backup} --yes`);
+  assert.deepEqual(await machine.data(), { "app/db": "production", "app/name": "shop", other: "1" });
+});
+
+test("a restored cluster without a backup destination accepts the backups of the one that it replaced", async (t) => {
+  const destination = newDirectory();
+  const machine = await backedUp(t, { "app/name": "shop", "app/db": "production" }, destination);
+  const backup = await untilBackedUp(machine, destination, 3);
+  await machine.stop();
+  await machine.restore(backup);
+
+  const { name, ports, directory } = machine;
+  const member = await ServerProcess.quorate({ name, ports, directory });
+  t.after(() => member.kill("SIGKILL"));
+  await machine.put("app/db", "mistake");
+
+  await typeAt(machine, `revert app/ --from ${backup} --yes`);
+  assert.deepEqual(await machine.data(), { "app/db": "production", "app/name": "shop" });
+});
 
 test("undelete fails for a key whose time to live has ended with its deletion, but not for one that expired", async (t) => {
   const machine = await backedUp(t, { stays: "1" });
