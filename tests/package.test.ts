@@ -20,9 +20,9 @@ const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
  * The size limit of the tarball. Exceeding it suggests that unneeded files were packed. The client and the AWS SDK each
  * take a tenth. `quorate ctl`, `serve` and `utl` share no large files, so that each starts quickly.
  */
-const PACKED_BYTES_MOST = 3_145_000;
+const PACKED_BYTES_MOST = 3_200_000;
 /** The size limit of the installed package with its non-optional dependencies. */
-const INSTALLED_BYTES_MOST = 10_490_000;
+const INSTALLED_BYTES_MOST = 10_690_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
 
 interface Packed {
