@@ -54,8 +54,8 @@ describe("a member in a program's process", () => {
     await withClient(member, (client) => client.put("a").value("b"));
     rmSync(member.dataDir, { recursive: true });
     await until(
-      "it fails its probe",
-      async () => (await fetch(`${member.clientUrls[0]}/livez`).catch(() => null))?.status === 503,
+      "it fails its readiness probe",
+      async () => (await fetch(`${member.clientUrls[0]}/readyz`).catch(() => null))?.status === 503,
     );
     await member.close();
     assert.ok(!existsSync(member.dataDir));

@@ -58,6 +58,10 @@ describe("a web page that follows flags through an observer", { skip: without("c
     headers = { authorization: login.token };
     await root.put("flags/dark", "off");
     await root.put("secrets/key", "hidden");
+    // With authentication on and no peer mTLS, an observer needs root's password.
+    await observer.end("SIGTERM");
+    observer.environment = { ETCD_ROOT_PASSWORD: password };
+    await observer.start();
     await observer.untilHealthy();
 
     assert.ok(PAGE.includes(ADDRESS));

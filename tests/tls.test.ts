@@ -272,7 +272,7 @@ describe("TLS for clients", { skip: without("openssl") }, () => {
   });
 
   // covers: SA-23
-  it("every listener rejects a revoked certificate, and existing connections stay open", {
+  it("every listener rejects a revoked certificate, and its open watch gets nothing more", {
     skip: without("etcdctl", "curl"),
   }, async () => {
     const urls = [`https://127.0.0.1:${httpPort}/health`, `https://127.0.0.1:${metricsPort}/health`];
@@ -290,9 +290,10 @@ describe("TLS for clients", { skip: without("openssl") }, () => {
     assert.deepEqual(await ask("bob"), [told, told]);
     assert.ok(rejectionsOf(server).some(({ error }) => error === "transport: certificate serial 22 revoked"));
     assert.deepEqual(await ask("alice"), [healthy, healthy]);
-    await etcdctlAs("alice").ok(["put", "bob", "still"]);
-    assert.deepEqual(await watch.lines(3), ["PUT", "bob", "still"]);
-    await watch.stop();
+    using alicesWatch = etcdctlAs("alice").start(["watch", "bob", "--rev=1"]);
+    await etcdctlAs("alice").ok(["put", "bob", "secret"]);
+    assert.deepEqual(await alicesWatch.lines(6), ["PUT", "bob", "1", "PUT", "bob", "secret"]);
+    assert.equal((await watch.stop()).stdout, "PUT\nbob\n1\n");
     revoke();
     await until("bob is let in again", async () => (await bob.run(["get", "bob"])).code === 0);
   });
