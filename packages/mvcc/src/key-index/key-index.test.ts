@@ -67,6 +67,7 @@ function keysOf(index: KeyIndex, start: Uint8Array = ANY, end: Uint8Array | null
       return true;
     },
   });
+  assert.equal(index.countKeys(start, end), keys.length);
   return keys;
 }
 

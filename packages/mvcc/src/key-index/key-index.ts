@@ -458,6 +458,21 @@ export class KeyIndex {
     }
   }
 
+  /** Returns the number of keys that {@link walk} would visit. It visits only their leaves. */
+  countKeys(start: Uint8Array, end: Uint8Array | null): number {
+    const tree = this.#tree;
+    const isEmpty = end !== null && Buffer.compare(start, end) >= 0;
+    if (isEmpty || !tree.seek(start, 0, start.length)) return 0;
+
+    let leaf = tree.seekPage;
+    let count = -tree.seekIndex;
+    const hasEnd = end !== null && tree.seek(end, 0, end.length);
+    for (const lastLeaf = hasEnd ? tree.seekPage : NONE; leaf !== lastLeaf; leaf = tree.nextLeaf(leaf)) {
+      count += tree.countOf(leaf);
+    }
+    return hasEnd ? count + tree.seekIndex : count;
+  }
+
   /**
    * Visits about `budget` keys in memory order, which is several times faster than key order. The cursor works as in
    * {@link compactSlice}.

@@ -7,6 +7,7 @@ export type { RangeResult, RangeScan } from "./range.ts";
 export type { RecordCache, RecordList } from "./record-list.ts";
 export type { DeleteRangeInput, PutInput, TxnInput } from "./requests.ts";
 export { CompactedError, FutureRevisionError, isSingleKey } from "./requests.ts";
+export { isWithinScanLimit } from "./scan-limit.ts";
 export { noLeases } from "./state.ts";
 export { Store } from "./store.ts";
 export type { StoreOpening } from "./store-opening.ts";

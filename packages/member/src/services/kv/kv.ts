@@ -30,7 +30,7 @@ import {
 } from "@quorate/api";
 import { CompactionRequest, CompactionResponse } from "@quorate/api/messages";
 import { Access } from "@quorate/auth";
-import { checkTxn, isReadOnlyTxn, txnCost } from "@quorate/mvcc";
+import { checkTxn, isReadOnlyTxn, isWithinScanLimit, txnCost } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import { TooManyValues } from "@quorate/protobuf";
 import type { Method, ServerCall } from "@quorate/rpc";
@@ -41,6 +41,7 @@ import type { MemberView } from "../../member-view.ts";
 import type { PendingProposal, ProposalHandler } from "../../proposals/pending-proposals.ts";
 import { failThrown, failWith, respondWith, responseWriter } from "../../responses/respond.ts";
 import type { ApplyResult } from "../../state-machine/apply-result.ts";
+import { checkTxn as authorizeTxn } from "../../state-machine/key-permissions.ts";
 import { KvReads } from "./kv-reads.ts";
 import { respondAppliedTxn, respondDeleted } from "./kv-responses.ts";
 
@@ -74,6 +75,9 @@ export function kvMethods(member: MemberView): [string, Method][] {
 
 /** etcd's estimate of what a put adds to the database besides its key and value. */
 const PUT_OVERHEAD_BYTES = 256;
+
+const TOO_MANY_SCANNED_KEYS =
+  "etcdserver: txn would hold up all writes, because its ranges and compares cover too many keys; read them in a read-only txn";
 
 /**
  * Returns the key or range under which a transaction is counted in the per-client traffic statistics: that of its first
@@ -193,6 +197,8 @@ export class KvWrites {
       if (!this.#member.spaceQuota.memory.admitsTxn(call, txn)) return;
       if (isReadOnlyTxn(txn)) {
         this.#reads.txn(call, txn, buffer, start, end);
+      } else if (!isWithinScanLimit(this.#member.state.store.index, txn)) {
+        this.#refuseScans(call, txn);
       } else if (isCanonical) {
         this.#member.proposals.propose(RaftOp.Txn, buffer, start, end, this.#txnHandler, call, null);
       } else {
@@ -203,6 +209,13 @@ export class KvWrites {
       if (error instanceof TooManyValues) failWith(call, "TooManyOperations");
       else failThrown(call, error);
     }
+  }
+
+  /** Permissions come first, because this refusal tells how many keys the ranges have. */
+  #refuseScans(call: ServerCall, txn: TxnRequest): void {
+    const rejection = authorizeTxn(this.#member.state, callerOf(call), txn);
+    if (rejection === null) failWith(call, "TooManyOperations", TOO_MANY_SCANNED_KEYS);
+    else failWith(call, rejection);
   }
 
   compact(call: ServerCall, request: CompactionRequest): void {
