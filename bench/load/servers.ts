@@ -279,6 +279,11 @@ export class MeasuredCluster {
     }
   }
 
+  /** With TLS: the self-signed certificate of all members. */
+  get certificateFile(): string {
+    return join(this.#directory, "server.crt");
+  }
+
   /** Starts the member's process and does not wait for it. */
   begin(member: MeasuredServer, state: "new" | "existing" = "existing"): void {
     member.begin(this.#initialCluster, state);

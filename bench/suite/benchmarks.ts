@@ -40,6 +40,7 @@ const SECONDS_BY_SECTION: Readonly<Record<string, Readonly<Record<string, number
     "cluster-memory": 650,
   },
   "Gray failures": { "gray-failures": 5500 },
+  Overload: { overload: 900 },
   Observers: {
     "observers:fan-out": 210,
     "observers:leader": 230,

@@ -3,6 +3,7 @@
 //	go-clients steady   CA ENDPOINT...   the measured clients; prints what each saw, as JSON
 //	go-clients greedy   CA ENDPOINT      one client that lists without pause; prints the number of its responses
 //	go-clients overload CA ENDPOINT...   more puts than the members can serve; prints the number that were late or failed
+//	go-clients open-loop CA ENDPOINT...  the load of bench/overload.ts, as its input says
 //
 // Each command prints "ready", runs until its input ends, and then prints its result.
 package main
@@ -33,9 +34,9 @@ var (
 )
 
 func main() {
-	commands := map[string]func([]string) any{"steady": steady, "greedy": greedy, "overload": overload}
+	commands := map[string]func([]string) any{"steady": steady, "greedy": greedy, "overload": overload, "open-loop": openLoop}
 	if len(os.Args) < 4 || commands[os.Args[1]] == nil {
-		log.Fatal("usage: go-clients steady|greedy|overload CA ENDPOINT...")
+		log.Fatal("usage: go-clients steady|greedy|overload|open-loop CA ENDPOINT...")
 	}
 	roots.AppendCertsFromPEM(must(os.ReadFile(os.Args[2])))
 	result := commands[os.Args[1]](os.Args[3:])
