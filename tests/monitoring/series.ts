@@ -50,6 +50,7 @@ export const HEALTHY: Samples = {
   quorate_replication_lag_seconds: 0,
   quorate_leaders_deposed_total: 0,
   quorate_requests_redirected_total: 0,
+  quorate_requests_shed_total: 0,
   quorate_requests_timed_out_total: 0,
   'etcd_server_request_duration_seconds_count{success="true",type="Put"}': rising(0, 100),
   'quorate_peer_clock_ahead_seconds{To="b"}': 0,

@@ -245,7 +245,7 @@ export class Member implements MemberView {
     this.leaderWaits = own(new LeaderWaits(consensus, options, flush));
     this.longReads = own(new LongReads(clock, timers, flush));
     this.sharedRecords = own(new SharedRecords(timers, options.recordMemory?.cacheBytes));
-    this.requestScheduler = own(new RequestScheduler(clock, timers, flush, limits.scheduledBytes));
+    this.requestScheduler = own(new RequestScheduler({ clock, timers, counters, flush }, limits.scheduledBytes));
     this.permissionRecheck = own(new PermissionRecheck(timers, flush));
     this.watchReplay = own(
       new SlicedTask(timers, () => {

@@ -39,6 +39,10 @@ export class UsageTally {
   /** The nonzero totals by holder, in order of arrival. */
   readonly #held = new Map<unknown, number>();
 
+  get holderCount(): number {
+    return this.#held.size;
+  }
+
   change(holder: unknown, by: number): void {
     const held = this.of(holder) + by;
     if (held === 0) this.#held.delete(holder);

@@ -21,6 +21,8 @@ export class MemberCounters {
   leadersDeposed = 0;
   /** The calls that this member has refused or ended because it was unfit. */
   requestsRedirected = 0;
+  /** The calls that this member has refused because they would have waited too long (interceptors/overload.ts). */
+  requestsShed = 0;
   proposalsFailed = 0;
   /**
    * The number of heartbeats that the leader sent late: more than two intervals after the previous heartbeat. Each

@@ -12,8 +12,8 @@
  * 5. while auth is on, the caller must be authorized for the method (auth-interceptor.ts);
  * 6. a read or watch with a staleness bound waits until the member's data is within the bound (bounded-staleness.ts).
  *
- * Before all that, a member whose files are gone rejects every call that saving a snapshot does not need, and an
- * unfit member sends clients to the others (redirection.ts).
+ * Before all that, a member whose files are gone rejects every call that saving a snapshot does not need, a request that
+ * has waited too long is refused (overload.ts), and an unfit member sends clients to the others (redirection.ts).
  *
  * The order and the error messages are etcd's. On a leader, the first three cost one comparison and one counter
  * increment.
@@ -40,6 +40,7 @@ import { AuthInterceptor, REJECTED_STREAM } from "./auth-interceptor.ts";
 import { Authenticator } from "./authenticator.ts";
 import { BoundedReads } from "./bounded-staleness.ts";
 import { requiresLeader } from "./leader-waits.ts";
+import { waitLimitMs } from "./overload.ts";
 import { PromotionWaits } from "./promotion-waits.ts";
 import { CLIENT_API_VERSION, redirectRuleOf } from "./redirection.ts";
 import type { Handler } from "./unary-method.ts";
@@ -150,6 +151,7 @@ class Admission {
       kind: method.kind,
       handle: (call, buffer, start, end) => {
         if (this.#member.areFilesGone && this.#rejectsWithoutFiles(path, call)) return;
+        if (this.#hasWaitedTooLong(call)) return this.#shed(call);
 
         const staysHere = fitness.isRedirecting && this.#isSerializable(path, buffer, start, end);
         if (!staysHere && !redirection.admits(rule, call)) return;
@@ -159,6 +161,17 @@ class Admission {
         } else handle(call, buffer, start, end);
       },
     };
+  }
+
+  /** Hot path: the clock is read only for a connection that the member is behind with. */
+  #hasWaitedTooLong(call: ServerCall): boolean {
+    const { backlogMs = 0 } = call.connection;
+    return backlogMs > 0 && backlogMs > waitLimitMs(call, this.#member.options.clock.monotonicMs());
+  }
+
+  #shed(call: ServerCall): void {
+    this.#member.counters.requestsShed++;
+    failWith(call, "TooManyRequests");
   }
 
   #rejectsWithoutFiles(path: string, call: ServerCall): boolean {

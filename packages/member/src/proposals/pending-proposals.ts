@@ -168,6 +168,8 @@ const UNRESERVED = 7 / 8;
  * When the queue is nearly full, one client's pending writes may use at most the free capacity divided by this number.
  */
 const SHARE = 8;
+/** Fewer pending writes are no overload, however slow they are. Refusing some would not speed up the others. */
+const OVERLOAD_WRITES_MIN = 256;
 
 /**
  * Limits pending writes, and shares the last eighth of the capacity (the reserve) fairly among clients. A single client
@@ -202,6 +204,24 @@ export class ProposalLimiter {
     const fits = sizeBytes === 0 || sizeBytes + entryBytes <= UNRESERVED * this.#bytesMax;
     if (fits && count < UNRESERVED * this.#writesMax) return true;
     return this.#admitsToReserve(call, entryBytes);
+  }
+
+  /**
+   * True if a client's write may be queued, when only `writesMax` pending writes can be applied in time. Beyond that, a
+   * client gets an equal share.
+   */
+  admitsInTime(call: ServerCall, writesMax: number): boolean {
+    const { count, sizeBytes } = this.#pending;
+    if (count < Math.max(writesMax, OVERLOAD_WRITES_MIN)) return true;
+
+    this.#held ??= this.#counted();
+    const client = clientOf(call);
+    const writeBytes = Math.max(sizeBytes / count, SLOT_BYTES);
+    const shareBytes = (writesMax * writeBytes) / this.#held.holderCount;
+    if (this.#held.of(client) >= shareBytes) return false;
+
+    this.#held.change(client, writeBytes);
+    return true;
   }
 
   /** Call about twice a second. Discards the per-client totals, which go stale as writes complete. */

@@ -59,7 +59,13 @@ class Fixture {
         limits: FULL_QUEUE_LIMITS,
         counters: new MemberCounters(new ManualPlatform()),
       },
-      { prioritisesRevocations, maxRequestBytes: 1000, clock: new ManualPlatform() },
+      {
+        prioritisesRevocations,
+        maxRequestBytes: 1000,
+        electionTicks: 10,
+        heartbeatMs: 100,
+        clock: new ManualPlatform(),
+      },
     );
   }
 

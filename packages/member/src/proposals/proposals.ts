@@ -38,6 +38,7 @@ import { ENTRY_BYTES } from "../consensus/peer-network.ts";
 import type { RequestIds } from "../consensus/request-ids.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import { addressOf, callerOf } from "../interceptors/caller-identity.ts";
+import { waitLimitMs } from "../interceptors/overload.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { QueueLimits } from "../queue-limits.ts";
 import type { ApplyResult } from "../state-machine/apply-result.ts";
@@ -50,6 +51,7 @@ import {
   type ProposalHandler,
   ProposalLimiter,
 } from "./pending-proposals.ts";
+import { StandingQueue } from "./standing-queue.ts";
 
 export interface ProposalsDeps {
   readonly ids: RequestIds;
@@ -65,7 +67,10 @@ export interface ProposalsDeps {
   readonly counters: MemberCounters;
 }
 
-export type ProposalsOptions = Pick<MemberOptions, "clock" | "maxRequestBytes" | "prioritisesRevocations">;
+export type ProposalsOptions = Pick<
+  MemberOptions,
+  "clock" | "electionTicks" | "heartbeatMs" | "maxRequestBytes" | "prioritisesRevocations"
+>;
 
 /** Writes are rejected while more committed entries than this are waiting to be applied, as in etcd. */
 const APPLY_LAG_MAX = 5000;
@@ -76,6 +81,7 @@ const MEMBER_ITSELF: Identity = { user: ROOT, revision: null };
  * arrived, that is time to commit it.
  */
 const LOSS_GRACE_MS = 1000;
+const WAIT_MS_MIN = 1000;
 const LOW_48_BITS = 0xffff_ffff_ffffn;
 
 export class Proposals {
@@ -89,6 +95,9 @@ export class Proposals {
   readonly #pending = new PendingProposals();
   readonly #slabs = new EntrySlabs();
   readonly #limiter: ProposalLimiter;
+  /** A write may always wait this long, for on a slow link or disk it does so without any load. */
+  readonly #waitMsMin: number;
+  readonly #queue: StandingQueue;
   /** Pending membership changes by request ID. They stay pending for as long as their callers wait. */
   readonly #changes = new Map<number, PendingProposal>();
   #mayHaveLost = false;
@@ -104,6 +113,8 @@ export class Proposals {
     this.#deps = deps;
     this.#options = options;
     this.#limiter = new ProposalLimiter(this.#pending, deps.limits.pendingBytes);
+    this.#waitMsMin = Math.max(options.electionTicks * options.heartbeatMs, WAIT_MS_MIN);
+    this.#queue = new StandingQueue(this.#waitMsMin / 2);
     this.#limitBytes = Math.min(options.maxRequestBytes, ENTRY_BYTES);
   }
 
@@ -255,6 +266,7 @@ export class Proposals {
     if (idHigh !== this.#deps.ids.high) return;
     const pending = this.#pending.take(idLow) ?? this.#takeChange(idLow);
     if (pending === undefined) return;
+    if (pending.call !== null) this.#queue.applied(pending.startedMs, this.#options.clock.monotonicMs());
     pending.handler.applied(pending, outcome);
   }
 
@@ -343,7 +355,20 @@ export class Proposals {
     const lag = consensus.commitIndex - consensus.appliedIndex;
     if (lag > APPLY_LAG_MAX && !(this.#hasPriority(op) && lag <= 2 * APPLY_LAG_MAX)) return "TooManyRequests";
     if (entryBytes > this.#limitBytes) return "RequestTooLarge";
+    if (this.#wouldWaitTooLong(call)) {
+      this.#deps.counters.requestsShed++;
+      return "TooManyRequests";
+    }
     return this.#limiter.admits(call, entryBytes) ? null : "TooManyRequests";
+  }
+
+  #wouldWaitTooLong(call: ServerCall): boolean {
+    if (this.#pending.count === 0) this.#queue.emptied();
+    if (!this.#queue.isStanding) return false;
+
+    const { backlogMs = 0 } = call.connection;
+    const leftMs = waitLimitMs(call, this.#options.clock.monotonicMs()) - backlogMs;
+    return !this.#limiter.admitsInTime(call, this.#queue.writesWithin(Math.max(leftMs, this.#waitMsMin)));
   }
 
   #takeChange(idLow: number): PendingProposal | undefined {

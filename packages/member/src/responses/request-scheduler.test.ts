@@ -14,7 +14,11 @@ function callOf(client: ServerPeer): FakeCall {
 
 class Scene {
   readonly world = new ManualPlatform();
-  readonly turns = new RequestScheduler(this.world, this.world, () => {}, 64 * 1024 * 1024);
+  readonly counters = { requestsShed: 0 };
+  readonly turns = new RequestScheduler(
+    { clock: this.world, timers: this.world, counters: this.counters, flush: () => {} },
+    64 * 1024 * 1024,
+  );
   /** Names of the requests that were answered. Each takes half a millisecond. */
   done: string[] = [];
   /** Runs in the middle of each request's work. */

@@ -16,6 +16,8 @@
 
 import { type Clock, SlicedTask, type Timers } from "@quorate/platform";
 import type { CallOwner, ServerCall, ServerPeer } from "@quorate/rpc";
+import type { MemberCounters } from "../counters/member-counters.ts";
+import { waitLimitMs } from "../interceptors/overload.ts";
 import { failWith } from "./respond.ts";
 
 /**
@@ -47,9 +49,22 @@ const MS_PER_OTHER_MS = 1.5;
 /** A queue's array is compacted when half of its entries, and at least this many, are served or cancelled. */
 const FINISHED_MIN = 64;
 
+interface Queued {
+  readonly request: WaitingRequest;
+  readonly queuedMs: number;
+}
+
+export interface RequestSchedulerDeps {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly counters: Pick<MemberCounters, "requestsShed">;
+  /** Flushes the responses to queued requests. */
+  readonly flush: () => void;
+}
+
 /** The queued requests of one client connection, in arrival order. */
 class ClientQueue {
-  requests: WaitingRequest[] = [];
+  requests: Queued[] = [];
   /** The index of the first request that has not been served. */
   next = 0;
   /** The number of requests from `next` on that are known to be cancelled. */
@@ -60,7 +75,7 @@ class ClientQueue {
 export class RequestScheduler implements CallOwner {
   readonly #clock: Clock;
   readonly #slices: SlicedTask;
-  /** Flushes the responses to queued requests. */
+  readonly #counters: RequestSchedulerDeps["counters"];
   readonly #flush: () => void;
   readonly #queues = new Map<ServerPeer, ClientQueue>();
   /** The clients with queued requests, in round-robin order from `#nextClient` on. */
@@ -79,7 +94,8 @@ export class RequestScheduler implements CallOwner {
    * `limitBytes` is the memory limit for all queued requests together. A request is rejected if its client's queued
    * bytes, including that request, would exceed the part of this limit that is currently free.
    */
-  constructor(clock: Clock, timers: Timers, flush: () => void, limitBytes: number) {
+  constructor({ clock, timers, counters, flush }: RequestSchedulerDeps, limitBytes: number) {
+    this.#counters = counters;
     this.#limitBytes = limitBytes;
     this.#clock = clock;
     this.#slices = new SlicedTask(timers, () => this.#turn());
@@ -126,7 +142,7 @@ export class RequestScheduler implements CallOwner {
       this.#queues.set(client, queue);
       this.#clients.push(client);
     }
-    queue.requests.push(request);
+    queue.requests.push({ request, queuedMs: this.#clock.monotonicMs() });
     queue.sizeBytes += sizeBytes;
     this.#sizeBytes += sizeBytes;
     call.owner = this;
@@ -141,7 +157,7 @@ export class RequestScheduler implements CallOwner {
     this.#clients = [];
     this.#nextClient = 0;
     for (const { requests, next } of queues) {
-      for (let i = next; i < requests.length; i++) failWith(requests[i]!.call, "Stopped");
+      for (let i = next; i < requests.length; i++) failWith(requests[i]!.request.call, "Stopped");
     }
   }
 
@@ -173,10 +189,20 @@ export class RequestScheduler implements CallOwner {
       // may be up. CPU time never advances faster than real time.
       const askAgainMs = this.#clock.monotonicMs() + leftMs;
       do {
-        this.#next()?.run();
+        const next = this.#next();
+        if (next !== null) this.#runOrShed(next);
         if (this.#queues.size === 0) return;
       } while (this.#clock.monotonicMs() < askAgainMs);
     }
+  }
+
+  /** A client's last request is served however late, for refusing it would not help any other. */
+  #runOrShed({ request, queuedMs }: Queued): void {
+    const isLate = this.#clock.monotonicMs() - queuedMs > waitLimitMs(request.call, queuedMs);
+    if (!isLate || !this.#queues.has(request.call.connection)) return request.run();
+
+    this.#counters.requestsShed++;
+    failWith(request.call, "TooManyRequests");
   }
 
   /** Returns this thread's CPU time, or the monotonic time if CPU time is unavailable. */
@@ -185,7 +211,7 @@ export class RequestScheduler implements CallOwner {
   }
 
   /** Dequeues the next request of the next client. Returns null if all of that client's calls were cancelled. */
-  #next(): WaitingRequest | null {
+  #next(): Queued | null {
     const client = this.#clients[this.#nextClient++]!;
     // Served entries keep closed connections in memory, so none stays after the last.
     const isLast = this.#nextClient === this.#clients.length;
@@ -194,12 +220,13 @@ export class RequestScheduler implements CallOwner {
       this.#nextClient = 0;
     }
     const queue = this.#queues.get(client)!;
-    let request: WaitingRequest | null = null;
-    while (request === null && queue.next < queue.requests.length) {
+    let next: Queued | null = null;
+    while (next === null && queue.next < queue.requests.length) {
       const first = queue.requests[queue.next++]!;
-      queue.sizeBytes -= first.sizeBytes;
-      this.#sizeBytes -= first.sizeBytes;
-      if (first.call.isOpen) request = first;
+      const { call, sizeBytes } = first.request;
+      queue.sizeBytes -= sizeBytes;
+      this.#sizeBytes -= sizeBytes;
+      if (call.isOpen) next = first;
       else queue.ended--;
     }
     if (queue.next === queue.requests.length) this.#queues.delete(client);
@@ -207,21 +234,21 @@ export class RequestScheduler implements CallOwner {
       this.#compact(queue);
       this.#clients.push(client);
     }
-    if (request !== null) request.call.owner = null;
-    return request;
+    if (next !== null) next.request.call.owner = null;
+    return next;
   }
 
   /** Removes served and cancelled requests from a queue's array, once many have accumulated. */
   #compact(queue: ClientQueue): void {
     const finished = queue.next + queue.ended;
     if (finished < FINISHED_MIN || finished * 2 < queue.requests.length) return;
-    const waiting: WaitingRequest[] = [];
+    const waiting: Queued[] = [];
     let sizeBytes = 0;
     for (let i = queue.next; i < queue.requests.length; i++) {
-      const request = queue.requests[i]!;
-      if (!request.call.isOpen) continue;
-      waiting.push(request);
-      sizeBytes += request.sizeBytes;
+      const queued = queue.requests[i]!;
+      if (!queued.request.call.isOpen) continue;
+      waiting.push(queued);
+      sizeBytes += queued.request.sizeBytes;
     }
     this.#sizeBytes += sizeBytes - queue.sizeBytes;
     queue.requests = waiting;

@@ -306,7 +306,7 @@ export abstract class Transport implements SchedulerOwner {
     this.touched();
   }
 
-  #writePing(payload: Buffer): void {
+  protected writePing(payload: Buffer): void {
     putPing(this.output, 0, payload, 0);
     this.touched();
   }
@@ -385,7 +385,7 @@ export abstract class Transport implements SchedulerOwner {
     this.#drainStep = 1;
     this.#drainSinceMs = this.#owner.clock.monotonicMs();
     this.#writeGoAway(STREAM_ID_MAX, ErrorCode.NoError, "graceful_stop");
-    this.#writePing(drainPing);
+    this.writePing(drainPing);
   }
 
   /** Handles a PING acknowledgement. */
@@ -478,8 +478,13 @@ export abstract class Transport implements SchedulerOwner {
     if (this.#isYielding) return;
     this.#isYielding = true;
     this.socket.pause();
-    this.#owner.reading.wait(this, chunkBytes < LONG_CHUNK_BYTES);
+    const isShort = chunkBytes < LONG_CHUNK_BYTES;
+    this.#owner.reading.wait(this, isShort);
+    if (!isShort) this.fellBehind(this.#owner.clock.monotonicMs());
   }
+
+  /** Called when the peer has sent much, and its input has to wait for a later event-loop turn. */
+  protected fellBehind(_nowMs: number): void {}
 
   readOn(): void {
     this.#isYielding = false;
@@ -555,7 +560,7 @@ export abstract class Transport implements SchedulerOwner {
     if (!this.isServer && this.streams.size === 0) return;
     if (this.#pingSentMs < 0 && nowMs - this.#lastReceivedMs >= this.limits.keepaliveIntervalMs) {
       this.#pingSentMs = nowMs;
-      this.#writePing(keepalivePing);
+      this.writePing(keepalivePing);
     }
   }
 }

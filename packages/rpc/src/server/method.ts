@@ -168,6 +168,8 @@ export interface ServerPeer {
   readonly peerCommonName: string | null;
   /** The connection's share of the memory for unread responses. Default: no limit. */
   readonly unsent?: BudgetShare;
+  /** The least time that the request being read has waited for the server to read it (backlog-meter.ts). Default: 0. */
+  readonly backlogMs?: number;
   /** Per-connection state for services, such as the client's identity. */
   state: unknown;
   /** Tells the client to use another connection for further calls. Those in progress may finish. */

@@ -11,6 +11,7 @@ import type { HttpDate } from "../http/response-fields.ts";
 import { Connection, type ConnectionOwner } from "../http2/connection.ts";
 import { clientPreface, ErrorCode, SettingId } from "../http2/frames.ts";
 import type { RpcLimits } from "../limits.ts";
+import { BACKLOG_PING, BacklogMeter } from "./backlog-meter.ts";
 import { Call } from "./call.ts";
 import type { LoadShedding } from "./load-shedding.ts";
 import type { AcceptedSocket, ConnectionUse, RpcHooks } from "./method.ts";
@@ -54,6 +55,8 @@ export class ServerConnection extends Connection implements RequestConnection, C
   /** Resolves the client certificate's common name. Set to null after its first call. */
   #askCommonName: (() => string | null) | null;
   #commonName: string | null = null;
+  /** Created lazily, because few connections are ever behind. */
+  #backlog: BacklogMeter | null = null;
   #prefaceBytes = 0;
   #lastPingMs = Number.NEGATIVE_INFINITY;
   #pingStrikes = 0;
@@ -91,6 +94,10 @@ export class ServerConnection extends Connection implements RequestConnection, C
     return this.lastPeerStreamId > 0;
   }
 
+  get backlogMs(): number {
+    return this.#backlog?.waitMs ?? 0;
+  }
+
   get peerCommonName(): string | null {
     const ask = this.#askCommonName;
     if (ask !== null) {
@@ -119,6 +126,17 @@ export class ServerConnection extends Connection implements RequestConnection, C
 
     this.#areSettingsHeld = false;
     this.unblock();
+  }
+
+  protected override fellBehind(nowMs: number): void {
+    this.#backlog ??= new BacklogMeter();
+    const isPingDue = this.#backlog.fellBehind(nowMs);
+    if (isPingDue && !this.isClosing) this.writePing(BACKLOG_PING);
+  }
+
+  protected override pingAnswered(payload: Buffer, start: number): void {
+    if (payload.compare(BACKLOG_PING, 0, 8, start, start + 8) === 0) this.#backlog?.acknowledged();
+    else super.pingAnswered(payload, start);
   }
 
   protected receivePreface(chunk: Buffer): number {

@@ -67,6 +67,7 @@ export function consensusMetrics(member: MemberView, versions: Set<string>): Met
         "Requests refused so that their clients use another member.",
         counters.requestsRedirected,
       ],
+      quorate_requests_shed_total: ["Requests refused because the member is overloaded.", counters.requestsShed],
       quorate_leaders_deposed_total: ["Slow leaders that this member has helped to replace.", counters.leadersDeposed],
       quorate_bounded_reads_waited_total: [
         "Reads and watches that waited until this member met their staleness or revision bound.",
