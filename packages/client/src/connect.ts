@@ -113,7 +113,8 @@ export function connect(options?: ConnectOptions): Store;
  * first call opens the connection.
  *
  * A name may resolve to several members, as a headless Service does. The client tries each of its addresses, resolves
- * it again whenever it looks for a member, and verifies certificates against the name.
+ * it again whenever it looks for a member, and verifies certificates against the name. While DNS does not answer, it uses
+ * the addresses that it knew.
  *
  * @example
  * ```ts

@@ -802,6 +802,65 @@ test("a waiting call finds an address that its name gains, and stops dialing tho
   assert.ok(outcome.value !== undefined && members[2]!.calls.includes("Put"), String(outcome.error));
 });
 
+for (const dns of ["silent", "unreachable"] as const) {
+  test(`while DNS is ${dns}, a client fails over at once, also to a name that it has never used`, async () => {
+    const setup = setUp();
+    const first = await serving(setup);
+
+    setup.platform.dns = dns;
+    first.isUp = false;
+    first.answers.set("Put", "NoLeader");
+    const outcome = call(setup);
+    await setup.platform.passes(1000);
+    assert.ok(outcome.value !== undefined && outcome.afterMs! <= 100, String(outcome.error));
+  });
+}
+
+test("what is remembered follows DNS, and is forgotten with a name that no longer exists", async () => {
+  const setup = setUpName();
+  const { platform, members } = setup;
+  platform.names.set("members", ["10.0.0.1"]);
+  await serving(setup);
+  platform.names.set("members", ["10.0.0.1", "10.0.0.2"]);
+  await platform.passes(60_000);
+
+  platform.dns = "silent";
+  members[0]!.answers.set("Put", "NoLeader");
+  call(setup);
+  await platform.passes(11_000);
+  assert.ok(members[1]!.calls.includes("Put"));
+
+  platform.dns = "answering";
+  platform.names.set("members", []);
+  await platform.passes(60_000);
+  platform.dns = "unreachable";
+  platform.dials.length = 0;
+  members[1]!.answers.set("Put", "NoLeader");
+  call(setup);
+  await platform.passes(2000);
+  assert.deepEqual(platform.dials, []);
+});
+
+test("another cluster at a remembered address gets no calls until DNS confirms that address", async () => {
+  const setup = setUp({ urls: [A] });
+  const { platform, first } = setup;
+  await serving(setup);
+
+  platform.dns = "unreachable";
+  first.clusterId++;
+  first.answers.set("Put", "hang up");
+  call(setup);
+  await platform.passes(100);
+  first.answers.delete("Put");
+  const outcome = call(setup);
+  await platform.passes(3000);
+  assert.equal(outcome.value, undefined);
+
+  platform.dns = "answering";
+  await platform.passes(3000);
+  assert.ok(outcome.value !== undefined, String(outcome.error));
+});
+
 test("an address where nothing listens costs no time, and a name has one problem in an error", async () => {
   const setup = setUpName({ refusedMs: 2000 });
   const { platform, members, cluster } = setup;

@@ -10,6 +10,7 @@ import type { ClientPlatform } from "./client-platform.ts";
 import type { Credentials } from "./credentials.ts";
 import { ENDPOINTS_MAX, type Endpoint, idOf, isOfThisMachine } from "./endpoints.ts";
 import { isUnfit } from "./error-mapping.ts";
+import type { Addresses } from "./host-addresses.ts";
 import type { Member } from "./member-connection.ts";
 import { leaseGrant, leaseKeepAlive, leaseTimeToLive } from "./rpc-methods.ts";
 
@@ -60,9 +61,14 @@ export class EndpointDirectory {
     return [...all.filter(({ url }) => url !== last), ...all.filter(({ url }) => url === last)];
   }
 
+  /** The hosts of all endpoints, configured and discovered. */
+  get hosts(): string[] {
+    return this.candidates().map(({ host }) => host);
+  }
+
   /** Returns `endpoint` once for each of its IP addresses, in the order to try them. */
-  withIps(endpoint: Endpoint, ips: readonly string[]): Endpoint[] {
-    const all = ips.slice(0, ENDPOINTS_MAX).map((ip) => ({ ...endpoint, ip }));
+  withIps(endpoint: Endpoint, { ips, areRemembered }: Addresses): Endpoint[] {
+    const all = ips.slice(0, ENDPOINTS_MAX).map((ip) => ({ ...endpoint, ip, isRemembered: areRemembered }));
     return this.#inTurn(all, idOf);
   }
 
@@ -97,16 +103,18 @@ export class EndpointDirectory {
    * Throws if the server at `endpoint` is not the expected member, or belongs to an unexpected cluster. An unexpected
    * cluster ID has two possible causes: the whole cluster was recreated at the same endpoints, or this one member has
    * moved to another cluster. So a new cluster ID is accepted only if all other endpoints have failed
-   * (`isLastCandidate`). The same goes for another history under the same cluster ID.
+   * (`isLastCandidate`). The same goes for another history under the same cluster ID. Neither is accepted at a remembered
+   * IP address, which may have gone to another cluster's server.
    */
   check({ endpoint, clusterId, memberId, history }: Identity, isLastCandidate: boolean): void {
     const isSameCluster = !this.knowsCluster || clusterId === this.#clusterId;
-    if (isSameCluster && !isLastCandidate && areOtherHistories(history, this.#history)) {
+    const mayHaveChanged = isLastCandidate && !endpoint.isRemembered;
+    if (isSameCluster && !mayHaveChanged && areOtherHistories(history, this.#history)) {
       throw new Error("has another history than the members before it, as after a restore or a lost disk");
     }
 
     if (this.isGiven(endpoint)) {
-      if (isSameCluster || (isLastCandidate && this.#own.has(endpoint.url))) return;
+      if (isSameCluster || (mayHaveChanged && this.#own.has(endpoint.url))) return;
       throw new Error(`belongs to cluster ${hex(clusterId)}, not to ${hex(this.#clusterId)} as the members before it`);
     }
     if (this.#learned.get(endpoint.url)?.memberId !== memberId || !isSameCluster) {

@@ -19,6 +19,8 @@ export interface Endpoint {
    * of Kubernetes does. TLS verifies `host` all the same.
    */
   readonly ip?: string | undefined;
+  /** True if `ip` is from an earlier lookup, because DNS has not answered. Default: false. */
+  readonly isRemembered?: boolean;
 }
 
 /** Returns a text that tells endpoints apart, including the addresses of one name. */

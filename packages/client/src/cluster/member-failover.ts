@@ -24,6 +24,7 @@ import { type Credentials, isLoginRefused } from "./credentials.ts";
 import { EndpointDirectory, MarkerLease } from "./endpoint-directory.ts";
 import { type Endpoint, readEndpoints } from "./endpoints.ts";
 import { isBehind, isUnableToServe, isUnfit, messageOf, socketProblem, toStoreError } from "./error-mapping.ts";
+import { HostAddresses } from "./host-addresses.ts";
 import { LatencyRouter } from "./latency-routing.ts";
 import type { Member } from "./member-connection.ts";
 import { MemberSearch, type MemberSearchCallbacks } from "./member-search.ts";
@@ -113,6 +114,8 @@ export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, 
   readonly monitor: ServiceMonitor;
   readonly #latencyRouter: LatencyRouter | null;
   readonly #directory: EndpointDirectory;
+  /** Null if the platform dials hosts as they are. */
+  readonly #addresses: HostAddresses | null;
   readonly #discovers: boolean;
   readonly #credentials: Credentials;
   /**
@@ -152,6 +155,8 @@ export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, 
     this.#markerLease = new MarkerLease(platform, credentials);
     this.#discovers = discovers;
     this.#directory = new EndpointDirectory(endpoints, platform.random);
+    const lookup = platform.lookup?.bind(platform);
+    this.#addresses = lookup === undefined ? null : new HostAddresses(lookup, platform.timers);
     this.monitor = new ServiceMonitor(this, credentials);
     this.#latencyRouter = options.prefersNear === true ? new LatencyRouter(this) : null;
   }
@@ -254,6 +259,7 @@ export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, 
     if (this.isClosed) return;
     this.isClosed = true;
     this.#search?.stop();
+    this.#addresses?.stop();
     this.#latencyRouter?.stop();
     this.monitor.stop();
     this.#listing?.cancel();
@@ -274,9 +280,9 @@ export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, 
   }
 
   async resolve(endpoint: Endpoint): Promise<readonly Endpoint[]> {
-    if (endpoint.path !== null || this.platform.lookup === undefined) return [endpoint];
+    if (endpoint.path !== null || this.#addresses === null) return [endpoint];
     try {
-      return this.#directory.withIps(endpoint, await this.platform.lookup(endpoint.host));
+      return this.#directory.withIps(endpoint, await this.#addresses.resolve(endpoint.host));
     } catch (error) {
       throw socketProblem(endpoint, error as Error);
     }
@@ -337,6 +343,7 @@ export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, 
     this.#foundMs = this.platform.clock.monotonicMs();
     this.#wasFound = true;
     this.#directory.found(member);
+    this.#addresses?.keepKnown(this.#directory.hosts);
     if (this.#directory.isGiven(member.endpoint)) this.#markerLease = new MarkerLease(this.platform, this.#credentials);
     member.liveness.start();
     this.#serves(member);
@@ -439,6 +446,7 @@ export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, 
       if (!this.#isServing(member)) return;
       const learned = this.#directory.filterAdvertised(told, member);
       this.#directory.learn(learned, random);
+      this.#addresses?.keepKnown(this.#directory.hosts);
       this.monitor.start();
       if (learned.length > 0) await markerLease.keep(member);
     } catch {

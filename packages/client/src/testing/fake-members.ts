@@ -56,7 +56,14 @@ export class FakePlatform extends ManualPlatform implements ClientPlatform {
   /** The IP addresses of names. A member is then registered under its address. Other names resolve to themselves. */
   readonly names: Map<string, readonly string[]> = new Map();
 
+  /** A silent resolver fails after ten seconds, and an unreachable one at once. */
+  dns: "answering" | "silent" | "unreachable" = "answering";
+
   async lookup(host: string): Promise<readonly string[]> {
+    const { dns } = this;
+    if (dns === "silent") await new Promise<void>((resolve) => this.memberTimers.after(10_000, resolve));
+    if (dns !== "answering") throw Object.assign(new Error(`getaddrinfo EAI_AGAIN ${host}`), { code: "EAI_AGAIN" });
+
     const ips = this.names.get(host) ?? [host];
     if (ips.length === 0) throw Object.assign(new Error(`getaddrinfo ENOTFOUND ${host}`), { code: "ENOTFOUND" });
     return ips;
