@@ -46,6 +46,8 @@ export const FINDINGS = {
   "not-admitted": [["unknown", "degraded"], "Correct the address or the credentials, as the finding says."],
   /** An endpoint that is no member's address does not answer. */
   "silent-endpoint": [["degraded"], "Start its server, or leave it out."],
+  /** The client file lacks voters that have joined since it was issued. */
+  "outdated-client-file": [["note"], 'Run "quorate cluster certificates --renew FILE" on the machine of a voter.'],
   /** An endpoint belongs to another cluster. */
   "foreign-endpoint": [["degraded"], "Leave it out."],
   /** Members were reached only through an observer. */

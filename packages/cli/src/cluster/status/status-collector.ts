@@ -59,6 +59,8 @@ export interface CollectedStatus {
   readonly differing: readonly string[];
   /** The auth token with which the members were listed, for reuse in the next poll. */
   readonly session?: Metadata | undefined;
+  /** True if the endpoints are those of a client file, and nothing shows that no voter has joined since. Default: false. */
+  readonly mayLackVoters?: boolean;
 }
 
 export interface CollectOptions {
@@ -466,7 +468,7 @@ export function waitingFinding(notice: string, severity: "degraded" | "down"): F
   });
 }
 
-function noResponseFinding({ unreachable: silent }: CollectedStatus): Finding {
+function noResponseFinding({ unreachable: silent, mayLackVoters }: CollectedStatus): Finding {
   if (silent.length === 0) {
     const advice = "Only a learner answers like this: ask a voting member with --endpoints.";
     return finding("no-answer", "No endpoint returned the member list.", { severity: "down", advice });
@@ -496,6 +498,8 @@ function noResponseFinding({ unreachable: silent }: CollectedStatus): Finding {
   }
   const title = `No endpoint answers: ${locations}.`;
   const isUnsure = silent.some(({ problem }) => problem.startsWith("no answer within"));
+  if (mayLackVoters && !isUnsure) return finding("no-answer", title, { advice: ASK_LATER_MEMBERS });
+
   const members = silent.map(({ problem }) => ({ kind: "silent", problem }) as const);
   const first = isUnsure ? inconclusiveAdvice(members) : "Start the members, or correct --endpoints.";
   return finding("no-answer", title, { severity: isUnsure ? "unknown" : "down", advice: `${first} ${IF_LOST}` });
@@ -503,6 +507,9 @@ function noResponseFinding({ unreachable: silent }: CollectedStatus): Finding {
 
 const IF_LOST =
   'If most members are lost for good, run "quorate cluster rescue" on the machine of one that is left; if all are, "quorate cluster restore BACKUP".';
+const ASK_LATER_MEMBERS =
+  "The client file lists no member that has joined since it was issued, and those may be serving. " +
+  "Name one with --endpoints, or run this command on a member's machine.";
 const PLAIN_ADVICE = "If it speaks TLS, begin the endpoint with https:// or give --cacert FILE";
 
 function endpointFindings(

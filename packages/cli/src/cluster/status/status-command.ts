@@ -30,6 +30,7 @@ import { withKubeadmAdvice } from "../kubeadm/kubeadm-advice.ts";
 import { type OptionValues, type Subcommand, textOf, UsageError } from "../option-parser.ts";
 import { type CommandFormatter, commandFormatterFor } from "../suggested-commands.ts";
 import { trustedCaFindings } from "./ca-validity-check.ts";
+import { outdatedFileFindings, unlistedVoters, usesEndpointsOfClientFile } from "./client-file-endpoints.ts";
 import { restartableMembers } from "./local-restart.ts";
 import { withRestartHints, withRestarts } from "./restart-advice.ts";
 import { securityText } from "./security-listing.ts";
@@ -81,7 +82,9 @@ async function run(values: OptionValues): Promise<number> {
   const given = areGiven ? undefined : givenDirectory(values);
   let uncheckedDirectory = given === undefined || divergedDirectory(given, process.cwd()) !== null ? undefined : given;
   const isWatching = values.watch === true;
-  let others: readonly Address[] = [];
+  const isFromFile = usesEndpointsOfClientFile(values);
+  const unlisted = isFromFile ? unlistedVoters(values, connection) : [];
+  let others: readonly Address[] = unlisted ?? [];
   let session: CollectedStatus["session"];
   const render = async (): Promise<RenderedStatus & { readonly health: Health }> => {
     const seen = await collectStatus({
@@ -111,9 +114,10 @@ async function run(values: OptionValues): Promise<number> {
     const endpoints = others.map((each) => `${each.isTls ? "https" : "http"}://${addressText(each)}`).join();
     const formatter = commandFormatterFor(areDown && endpoints !== "" ? { ...values, endpoints } : values, local);
     const atPeerPorts = report === null ? await findingsAtPeerPorts(values, connection) : [];
-    const found = diagnoseStatus(seen, Date.now(), [
+    const found = diagnoseStatus({ ...seen, mayLackVoters: unlisted === null && others.length === 0 }, Date.now(), [
       ...(await waitFindings(seen)),
       ...atPeerPorts,
+      ...(isFromFile && report !== null ? outdatedFileFindings(report, addresses) : []),
       ...trustedCaFindings(trustedCaOf(values, connection), Date.now()),
     ]);
     const diagnosis = kubeadm ? withKubeadmAdvice(found) : withRestarts(found, await restartableMembers(report));

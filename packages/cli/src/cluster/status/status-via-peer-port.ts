@@ -5,7 +5,7 @@
  */
 import { diagnose, type Finding, type FindingKind, witnessFindings } from "@quorate/health";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
-import { throwIfBroken } from "@quorate/platform";
+import { nullOnError, throwIfBroken } from "@quorate/platform";
 import { directoryWithData } from "@quorate/server/local-ca";
 import { readCachedMemberList } from "@quorate/server/member-list-cache";
 import {
@@ -25,11 +25,8 @@ const ABOUT_QUORUM: readonly FindingKind[] = ["no-quorum", "no-leader", "unreach
 export async function findingsAtPeerPorts(values: OptionValues, connection: ConnectionOptions): Promise<Finding[]> {
   try {
     const { kubeadm } = connection;
-    const given = givenDirectory(values) ?? kubeadm?.dataDirectory;
-    const list = cachedListIn(given ?? directoryWithData(process.cwd()) ?? DIRECTORY_DEFAULT);
-    const urls = list?.members.flatMap(({ clientUrls }) => clientUrls) ?? [];
-    // A cluster in which no member has published a client URL is still forming, and has lost nothing.
-    if (list === undefined || urls.length === 0 || !meansLocalCluster(values, connection, urls)) return [];
+    const list = cachedListOfLocalCluster(values, connection);
+    if (list === null) return [];
     const { caFile, certFile, keyFile } = kubeadm?.peerTls ?? tlsFilesOf(values, undefined);
     const tls = caFile === null || certFile === null || keyFile === null ? null : { caFile, certFile, keyFile };
     const { reportsAtPeerPorts } = await import("@quorate/server/recovery");
@@ -44,6 +41,16 @@ export async function findingsAtPeerPorts(values: OptionValues, connection: Conn
     throwIfBroken(error);
     return [];
   }
+}
+
+/** Returns the member list that a member on this machine has cached, if the endpoints are its cluster's and it is readable. */
+export function cachedListOfLocalCluster(values: OptionValues, connection: ConnectionOptions): CachedMemberList | null {
+  const given = givenDirectory(values) ?? connection.kubeadm?.dataDirectory;
+  const list = nullOnError(() => cachedListIn(given ?? directoryWithData(process.cwd()) ?? DIRECTORY_DEFAULT)) ?? null;
+  const urls = list?.members.flatMap(({ clientUrls }) => clientUrls) ?? [];
+
+  // A cluster in which no member has published a client URL is still forming, and has lost nothing.
+  return urls.length > 0 && meansLocalCluster(values, connection, urls) ? list : null;
 }
 
 /** `directory` is a member's, or that of `cluster up`. */
