@@ -43,9 +43,11 @@ export interface SmallCluster {
   deleteAll(): Promise<number>;
   /**
    * Kills the last member and starts it again, so that it applies once more what it had not flushed. Resolves with a
-   * connection to it.
+   * connection to it. `limitMiB` is its new limit.
    */
-  restartOne(): Promise<Calls>;
+  restartOne(options?: { readonly limitMiB: number }): Promise<Calls>;
+  /** The resident memory of each running member. */
+  residentMiB(): number[];
   /**
    * Stops the last member during `work`, and until it needs a snapshot. Resolves with its new process, and a connection
    * to it. The cluster must have the flag {@link SHORT_RAFT_LOG}.
@@ -57,6 +59,7 @@ export interface SmallCluster {
   runInContainer(...words: string[]): Promise<{ stdout: string; stderr: string }>;
   /** Runs `quorate space free`, and asserts that writes work afterwards. */
   freeSpace(what: string): Promise<void>;
+  /** Asserts that neither the kernel nor V8 has ended a member. */
   assertNoneKilled(): void;
   /** Asserts that each member has deleted the keys and serves linearizable reads, and that the kernel has killed none. */
   assertEmptyAndAlive(): Promise<void>;
@@ -68,17 +71,19 @@ interface SmallClusterOptions {
   readonly flags?: readonly string[];
   /** The directory of a cluster's only member. Default: a temporary one. */
   readonly directory?: string;
+  /** True to limit the parent of each member's cgroup instead. */
+  readonly isOnParent?: boolean;
 }
 
 export async function smallCluster(
   t: TestContext,
   limitMiB: number,
-  { names = ["a", "b", "c"], valueBytes = 32, flags = [], directory }: SmallClusterOptions = {},
+  { names = ["a", "b", "c"], valueBytes = 32, flags = [], directory, isOnParent = false }: SmallClusterOptions = {},
 ): Promise<SmallCluster> {
   const value = Buffer.alloc(valueBytes, "v");
   const seats = [];
   for (const name of names) seats.push({ name, ports: await freePorts() });
-  const cgroups = seats.map(() => new MemoryCgroup(limitMiB));
+  const cgroups = seats.map(() => new MemoryCgroup(limitMiB, { isOnParent }));
   const starts = seats.map((seat, i, cluster) => ({
     ...seat,
     cluster,
@@ -124,6 +129,7 @@ export async function smallCluster(
       killCounts,
       names.map(() => 0),
     );
+    for (const each of processes) assert.notEqual(each.state, "crashed", each.log.slice(-3000));
   };
 
   return {
@@ -132,6 +138,7 @@ export async function smallCluster(
     run,
     runInContainer: (...words) => execute("sh", [...cgroups.at(-1)!.shellArguments, NODE, MAIN, ...words]),
     keyCount: () => writtenCount,
+    residentMiB: () => cgroups.map((each) => each.residentMiB),
 
     async fill(keyCount, lease = 0n) {
       for (; writtenCount < keyCount; writtenCount += TXN_KEYS) {
@@ -156,8 +163,9 @@ export async function smallCluster(
       await calls.unary("etcdserverpb.KV/DeleteRange", DeleteRangeRequest, DeleteRangeResponse, request);
     },
 
-    async restartOne() {
+    async restartOne(options) {
       await processes.at(-1)!.kill("SIGKILL");
+      if (options !== undefined) cgroups.at(-1)!.lowerLimit(options.limitMiB);
       return (await startLastAgain()).calls;
     },
 

@@ -18,6 +18,7 @@ import type { StalenessTracker } from "./interceptors/staleness-tracker.ts";
 import type { LeaderLease } from "./leader/leader-lease.ts";
 import type { Leadership } from "./leader/leadership-transfer.ts";
 import type { MemberOptions } from "./member-options.ts";
+import type { MemoryAccount } from "./memory/memory-account.ts";
 import type { ReplicationSender } from "./observer/replication-sender.ts";
 import type { Upstream } from "./observer/upstream.ts";
 import type { AppliedIndexWaiters } from "./proposals/applied-index-waiters.ts";
@@ -95,9 +96,11 @@ export interface MemberView {
     | "witnessStatus"
   >;
   /** Proposes writes to Raft and reports their results. */
-  readonly proposals: Pick<Proposals, "count" | "propose" | "proposeChange">;
+  readonly proposals: Pick<Proposals, "charge" | "count" | "propose" | "proposeChange">;
+  /** Says whether the memory suffices for what a client asks the member to keep. */
+  readonly memory: MemoryAccount;
   /** Checks whether a write fits the storage quota, and reports the usage. */
-  readonly spaceQuota: Pick<SpaceQuota, "admitsWrite" | "hasEnoughSpace" | "memory" | "usage">;
+  readonly spaceQuota: Pick<SpaceQuota, "admitsUsers" | "admitsWrite" | "hasEnoughSpace" | "usage">;
   /**
    * Reports the free disk space, and defragments the database. If space is short, defragmentation frees part of the
    * reserve file, a ballast file kept for emergencies.

@@ -52,6 +52,7 @@ import { PreferredLeader } from "./leader/preferred-leader.ts";
 import { RetentionCompactor } from "./leader/retention-compactor.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { MemberView } from "./member-view.ts";
+import { MemoryAccount } from "./memory/memory-account.ts";
 import { ReplicationSender } from "./observer/replication-sender.ts";
 import type { UpstreamLink } from "./observer/replication-stream.ts";
 import { Upstream } from "./observer/upstream.ts";
@@ -136,6 +137,7 @@ export class Member implements MemberView {
   readonly state: StateMachine;
   readonly consensus: Consensus;
   readonly proposals: Proposals;
+  readonly memory: MemoryAccount;
   readonly spaceQuota: SpaceQuota;
   readonly volumes: VolumeMonitor;
   readonly largestPrefixes: LargestPrefixes;
@@ -315,11 +317,13 @@ export class Member implements MemberView {
       new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, limits, counters }, options),
     );
     this.proposals = proposals;
-    // Disable the storage limits on an observer, which must not block the cluster's writes with a NOSPACE alarm. The
-    // observer's writes are checked by the member that relays them, against that member's limits.
-    const unlimited = { quotaBytes: -1, historyLimitBytes: -1, stateLimits: undefined };
+    this.memory = new MemoryAccount({ state, proposals }, options.memoryLimits);
+    // An observer's storage and memory do not limit writes, because it must not block the cluster with a NOSPACE alarm.
+    // Its writes are checked by the member that relays them, against that member's limits.
+    const unlimited = { quotaBytes: -1, historyLimitBytes: -1 };
     const quotas = resources.isObserver ? { ...options, ...unlimited } : options;
-    this.spaceQuota = new SpaceQuota({ memberId, state, proposals, volumes, guard: this.#spaceGuard }, quotas);
+    const memory = resources.isObserver ? new MemoryAccount({ state, proposals }) : this.memory;
+    this.spaceQuota = new SpaceQuota({ memberId, state, proposals, memory, volumes, guard: this.#spaceGuard }, quotas);
     this.replicationSender = own(
       new ReplicationSender(
         { memberId, state, logStorage, consensus, space: this.spaceQuota, network: this.network },
@@ -572,6 +576,8 @@ export class Member implements MemberView {
         // later turns.
         if (state.hub.turnEnded()) this.watchReplay.begin();
         this.volumes.turnEnded();
+        this.memory.changed();
+        this.spaceQuota.turnEnded();
         this.#compactor?.checkSpace?.();
         if (this.consensus.appliedIndex > this.#publishesAfterIndex) {
           this.#publishesAfterIndex = Number.POSITIVE_INFINITY;
@@ -746,6 +752,7 @@ export class Member implements MemberView {
     if (!isApplyBlocked && !this.#wasApplyBlocked) this.proposals.expire(nowMs);
     this.#wasApplyBlocked = isApplyBlocked;
     this.#leaderTasks.expireLeases();
+    this.memory.check();
     // Run the quota check, which may clear a NOSPACE alarm, before measuring the free disk space again. The check then
     // uses the previous measurement, which has already been reported to the leader.
     this.spaceQuota.check();

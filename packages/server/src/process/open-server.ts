@@ -397,13 +397,12 @@ function coreOf(
     http: client.http,
     registry: registry?.service,
   });
-  const memory = readMemorySync();
   const heap = hooks.heap ?? new V8Heap();
   const member: Member = new Member(
     parts,
     {
       ...memberOptionsOf(config, platform, { tokens, passwords }),
-      ...memoryLimitsFor(memory.limitedBy === "address space" ? memory.limitBytes : Number.POSITIVE_INFINITY),
+      ...memoryLimitsFor(readMemorySync().limitBytes),
       processMemory: { freeBytes: () => allocatableBytes(), collectGarbage: () => heap.releaseNow() },
       traffic: metrics.traffic,
       observes: observerController !== null,
