@@ -19,20 +19,24 @@ test("three members that fill 256 MiB each raise NOSPACE, and still delete all k
   await cluster.assertEmptyAndAlive();
 });
 
-test("a member that starts beyond its budget serves, refuses a large or endless delete, and is freed in parts", OPTIONS, async (t) => {
-  const cluster = await smallCluster(t, 512, { names: ["a"] });
-  await cluster.fill(1_150_000);
+test(
+  "a member that starts beyond its budget serves, refuses a large or endless delete, and is freed in parts",
+  OPTIONS,
+  async (t) => {
+    const cluster = await smallCluster(t, 512, { names: ["a"] });
+    await cluster.fill(1_150_000);
 
-  const calls = await cluster.restartOne({ limitMiB: 256 });
-  await calls.put("still", "serving");
+    const calls = await cluster.restartOne({ limitMiB: 256 });
+    await calls.put("still", "serving");
 
-  await assert.rejects(cluster.deleteAll(), /too little memory to delete so many keys at once/);
+    await assert.rejects(cluster.deleteAll(), /too little memory to delete so many keys at once/);
 
-  const deleteInPages = async (): Promise<void> => {
-    for (let end = 5000; end < cluster.keyCount(); end += 5000) await cluster.deleteBefore(end);
-  };
-  await assert.rejects(deleteInPages(), /too little memory to delete so many keys at once/);
+    const deleteInPages = async (): Promise<void> => {
+      for (let end = 5000; end < cluster.keyCount(); end += 5000) await cluster.deleteBefore(end);
+    };
+    await assert.rejects(deleteInPages(), /too little memory to delete so many keys at once/);
 
-  await cluster.freeSpace("big/");
-  await cluster.assertEmptyAndAlive();
-});
+    await cluster.freeSpace("big/");
+    await cluster.assertEmptyAndAlive();
+  },
+);

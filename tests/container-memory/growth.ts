@@ -9,6 +9,8 @@ import {
   AuthUserAddResponse,
   LeaseGrantRequest,
   LeaseGrantResponse,
+  LeaseKeepAliveRequest,
+  LeaseKeepAliveResponse,
   TxnRequest,
   TxnResponse,
   WatchRequest,
@@ -25,6 +27,7 @@ const REQUESTS_IN_FLIGHT = 256;
 const TXN_KEYS = 16;
 const PERMISSIONS_PER_ROLE = 8;
 const NO_SPACE = "database space exceeded";
+const STREAM_REFUSED = "the stream was refused";
 
 let nameCount = 0;
 
@@ -85,7 +88,11 @@ export function roles(calls: Calls, nameBytes: number): Growth {
 }
 
 /** Creates watchers on one stream, each of a key or range of its own. */
-export function watchers(calls: Calls, keyBytes: number, { isRange = false } = {}): Growth {
+export function watchers(
+  calls: Calls,
+  keyBytes: number,
+  { isRange }: { isRange: boolean } = { isRange: false },
+): Growth {
   const waiting: PromiseWithResolvers<number>[] = [];
   const received = ({ created, canceled, cancelReason }: WatchResponse): void => {
     if (created && canceled) waiting.shift()!.reject(new Error(cancelReason));
@@ -106,11 +113,36 @@ export function watchers(calls: Calls, keyBytes: number, { isRange = false } = {
   };
 }
 
+/** Resolves with the lease's TTL. The stream stays open. */
+export function renew(calls: Calls, ID: bigint): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const received = ({ TTL }: LeaseKeepAliveResponse): void => resolve(TTL);
+    const stream = calls.stream("etcdserverpb.Lease/LeaseKeepAlive", LeaseKeepAliveResponse, received, reject);
+    send(stream, LeaseKeepAliveRequest, { ID });
+  });
+}
+
+/** Opens a stream on each connection that `connect` returns, which may be the same. */
+export function streams(connect: () => Calls, lease: bigint): Growth {
+  return async () => {
+    try {
+      await renew(connect(), lease);
+    } catch (error) {
+      throw error instanceof RpcError && error.code === StatusCode.Unavailable ? new Error(STREAM_REFUSED) : error;
+    }
+    return 1;
+  };
+}
+
 /**
  * Repeats `growth` with many requests in flight, until it is refused for lack of memory or has added `countMax` things.
  * Resolves with their number. A busy member's errors only slow it down, and the end of a member rejects.
  */
-export async function growUntilRefused(cluster: SmallCluster, growth: Growth, countMax = Infinity): Promise<number> {
+export async function growUntilRefused(
+  cluster: SmallCluster,
+  growth: Growth,
+  countMax: number = Infinity,
+): Promise<number> {
   let count = 0;
   let isRefused = false;
 
@@ -122,9 +154,9 @@ export async function growUntilRefused(cluster: SmallCluster, growth: Growth, co
       } catch (error) {
         cluster.assertNoneKilled();
         const { message } = error as Error;
-        const isBusy = error instanceof RpcError && (isTransient(error) || error.code === StatusCode.ResourceExhausted);
+        const isBusy = isTransient(error as Error) || message.includes("too many requests");
 
-        if (message.includes(NO_SPACE) || message === TOO_MANY_WATCHERS) isRefused = true;
+        if (message.includes(NO_SPACE) || [TOO_MANY_WATCHERS, STREAM_REFUSED].includes(message)) isRefused = true;
         else if (!isBusy) throw error;
       }
     }

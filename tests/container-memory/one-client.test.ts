@@ -1,13 +1,27 @@
 /** Whatever one client makes grow at full speed, it gets a refusal, and the member goes on serving. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect } from "node:http2";
 import { type TestContext, test } from "node:test";
-import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from "@quorate/api/messages";
+import { RangeRequest } from "@quorate/api/messages";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { withoutMemoryCgroups } from "../harness/memory-cgroup.ts";
 import { RUN_SEED } from "../harness/processes.ts";
-import { type Calls, send, throughElections } from "../harness/rpc.ts";
-import { type Growth, grant, growUntilRefused, history, keys, leases, roles, users, watchers } from "./growth.ts";
-import { type SmallCluster, smallCluster, watchOutcome } from "./small-cluster.ts";
+import { type Calls, throughElections } from "../harness/rpc.ts";
+import {
+  type Growth,
+  grant,
+  growUntilRefused,
+  history,
+  keys,
+  leases,
+  renew,
+  roles,
+  streams,
+  users,
+  watchers,
+} from "./growth.ts";
+import { ALL_KEYS, type SmallCluster, smallCluster, watchOutcome } from "./small-cluster.ts";
 
 const OPTIONS = { skip: withoutMemoryCgroups(), timeout: 540_000 };
 const ALONE = { names: ["a"] };
@@ -46,18 +60,6 @@ const CASES: Readonly<Record<string, Case>> = {
   "users with short names": { limitMiB: 256, growth: (calls) => users(calls, 0), leastCount: 50_000 },
   "roles with permissions": { limitMiB: 256, growth: (calls) => roles(calls, 100), leastCount: 4000 },
 };
-
-function renew(calls: Calls, ID: bigint): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const stream = calls.stream(
-      "etcdserverpb.Lease/LeaseKeepAlive",
-      LeaseKeepAliveResponse,
-      ({ TTL }) => resolve(TTL),
-      reject,
-    );
-    send(stream, LeaseKeepAliveRequest, { ID });
-  });
-}
 
 /** Prepares a key and a lease. The result asserts that they can be read, renewed and deleted, also after a restart. */
 async function bystanderOf(cluster: SmallCluster): Promise<{ lease: bigint; assertServed(): Promise<void> }> {
@@ -102,6 +104,53 @@ test("three members in 256 MiB each that were freed of their keys refuse more le
 
   await assertServed();
 });
+
+/** Asks for all keys in many calls, and reads only the beginning of the responses. */
+async function leaveResponsesUnread(t: TestContext, cluster: SmallCluster): Promise<void> {
+  const range = RangeRequest.encode(ALL_KEYS);
+  const request = Buffer.concat([Buffer.from([0, 0, 0, 0, range.length]), range]);
+  const headers = { ":method": "POST", ":path": "/etcdserverpb.KV/Range", "content-type": "application/grpc" };
+
+  const stall = async (): Promise<void> => {
+    const session = connect(`http://127.0.0.1:${cluster.clientPort}`).on("error", () => {});
+    t.after(() => session.destroy());
+
+    const stream = session
+      .request(headers)
+      .on("error", () => {})
+      .end(request);
+    await Promise.race([once(stream, "response"), once(stream, "close")]).catch(() => {});
+  };
+  await Promise.all(Array.from({ length: 150 }, stall));
+}
+
+test(
+  "a member that keys have filled in 256 MiB limits unread responses, watchers, open calls and connections",
+  OPTIONS,
+  async (t) => {
+    const cluster = await smallCluster(t, 256, ALONE);
+    const { lease, assertServed } = await bystanderOf(cluster);
+    await growUntilRefused(cluster, keys(cluster.calls, 2000));
+
+    await leaveResponsesUnread(t, cluster);
+    const greedy = cluster.connect();
+    const counts = [
+      await growUntilRefused(cluster, watchers(greedy, 16)),
+      await growUntilRefused(
+        cluster,
+        streams(() => greedy, lease),
+      ),
+      await growUntilRefused(
+        cluster,
+        streams(() => cluster.connect(), lease),
+      ),
+    ];
+    t.diagnostic(`refused at ${counts.join(", ")}, with ${cluster.residentMiB()} MiB resident`);
+    assert.ok(Math.min(...counts) >= 100, `refused at ${counts}`);
+
+    await assertServed();
+  },
+);
 
 /** Grows a few random resources in turn, each by a random amount, and then all of them together until each is refused. */
 async function growMix(t: TestContext, seed: number): Promise<void> {

@@ -33,6 +33,9 @@ export const ALL_KEYS: { key: Buffer; rangeEnd: Buffer } = { key: Buffer.from("b
 export interface SmallCluster {
   /** A connection to the first member. */
   readonly calls: Calls;
+  /** Opens another connection to it. */
+  connect(): Calls;
+  readonly clientPort: number;
   /** The number of keys that `fill` has written. */
   keyCount(): number;
   /** Puts keys under big/, with names of 67 bytes, until there are `keyCount`. */
@@ -134,6 +137,8 @@ export async function smallCluster(
 
   return {
     calls,
+    connect: () => connect(starts[0]!.ports.client),
+    clientPort: starts[0]!.ports.client,
     assertNoneKilled,
     run,
     runInContainer: (...words) => execute("sh", [...cgroups.at(-1)!.shellArguments, NODE, MAIN, ...words]),

@@ -245,7 +245,7 @@ export class Member implements MemberView {
     this.appliedIndexWaiters = own(new AppliedIndexWaiters(consensus, clock));
     this.staleness = own(new StalenessTracker({ consensus, state, counters, flush }, options));
     this.leaderWaits = own(new LeaderWaits(consensus, options, flush));
-    this.longReads = own(new LongReads(clock, timers, flush));
+    this.longReads = own(new LongReads(clock, timers, flush, () => this.memory.bufferBytes));
     this.sharedRecords = own(new SharedRecords(timers, options.recordMemory?.cacheBytes));
     this.requestScheduler = own(new RequestScheduler({ clock, timers, counters, flush }, limits.scheduledBytes));
     this.permissionRecheck = own(new PermissionRecheck(timers, flush));

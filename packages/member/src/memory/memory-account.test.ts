@@ -183,7 +183,10 @@ test("a full member admits a few watchers and users, and new passwords for them"
   const grant = (number: number) =>
     send("Auth/RoleGrantPermission", AuthRoleGrantPermissionRequest, { name: "role", perm: { key: keyOf(number) } });
   const setHash = (hash: Buffer) =>
-    send("Auth/UserChangePassword", AuthUserChangePasswordRequest, { name: "ann", hashedPassword: hash.toString("base64") });
+    send("Auth/UserChangePassword", AuthUserChangePasswordRequest, {
+      name: "ann",
+      hashedPassword: hash.toString("base64"),
+    });
   assert.equal(send("Auth/UserAdd", AuthUserAddRequest, { name: "ann" }), "");
   assert.equal(send("Auth/RoleAdd", AuthRoleAddRequest, { name: "role" }), "");
   assert.equal(grant(0), "");

@@ -6,11 +6,13 @@
  *   watchers               the same
  *   pending writes         what they will add once they are applied
  *
+ * Connections, open calls and their buffers come and go too fast to raise an alarm. They are limited by what the account leaves.
+ *
  * The charges are read from the state itself, so they include what other members admitted, and none can leak.
  * memory-capacity.ts says how much the account may hold. When it is full, proposals/space-quota.ts raises NOSPACE, because
  * every member must apply what any member admits. Applying an entry never depends on the account.
  *
- * Invariants:
+ * Guarantees (memory-account.test.ts):
  * - within the capacity, the memory for every delete and every expiry is set aside;
  * - watchers alone never fill the account, so they cannot stop the cluster's writes;
  * - a full member admits some watchers, some users and some deletes, so that it can be read, administered and freed.
@@ -43,6 +45,9 @@ const WATCHERS_SHARE = 1 / 2;
 /** Even a full member admits watchers, and users and roles, up to this share of its budget, or this many margins (4 MiB). */
 const ASSURED_SHARE = 1 / 64;
 const ASSURED_MARGINS = 1 / 6;
+/** Each kind of buffer may take this share of what the account leaves, and at least this many margins (8 MiB). */
+const BUFFER_SHARE = 1 / 3;
+const BUFFER_MARGINS_MIN = 1 / 3;
 
 export const LEASE_CHARGE_BYTES: number = withGarbage(LEASE_BYTES);
 
@@ -70,10 +75,12 @@ export function withGarbage(objectBytes: number): number {
 export class MemoryAccount {
   readonly #deps: MemoryAccountDeps;
   readonly #capacity: MemoryCapacity;
+  #bufferBytes = 0;
 
   constructor(deps: MemoryAccountDeps, limits: MemoryLimits = UNLIMITED_MEMORY) {
     this.#deps = deps;
     this.#capacity = new MemoryCapacity(limits, this.#balance());
+    this.changed();
   }
 
   /** True if no more keys or leases fit. Hot path: asked for every put. */
@@ -82,18 +89,16 @@ export class MemoryAccount {
     return this.#keyBytes() + objectBytes >= this.#capacity.bytes || objectBytes >= this.#capacity.heapBudgetBytes;
   }
 
-  /**
-   * The fraction of the budget that is in use. A smaller capacity counts only once it is nearly used up, so that a passing
-   * shortage does not cost the history.
-   */
+  /** The fraction of the budget that is in use. */
   get share(): number {
-    const { bytes: capacityBytes, budgetBytes, heapBudgetBytes, marginBytes } = this.#capacity;
     const objectBytes = this.#objectBytes();
     const chargedBytes = this.#keyBytes() + objectBytes;
+    return Math.max(chargedBytes / this.#usableBytes(chargedBytes), objectBytes / this.#capacity.heapBudgetBytes);
+  }
 
-    const isNearCapacity = chargedBytes > capacityBytes - ASSURED_MARGINS * marginBytes;
-    const usableBytes = isNearCapacity ? Math.min(capacityBytes, budgetBytes) : budgetBytes;
-    return Math.max(chargedBytes / usableBytes, objectBytes / heapBudgetBytes);
+  /** What each kind of buffer may take, such as the connections, the open calls, or the unread responses. Hot path. */
+  get bufferBytes(): number {
+    return this.#bufferBytes;
   }
 
   /** Who and what fills the account, for the log. */
@@ -155,12 +160,25 @@ export class MemoryAccount {
 
   /** Call after anything that may have changed the account by much. Hot path: called after each turn. */
   changed(): void {
-    if (this.#capacity.isOutdated(this.#keyBytes() + this.#objectBytes())) this.#capacity.measure(this.#balance());
+    const capacity = this.#capacity;
+    const chargedBytes = this.#keyBytes() + this.#objectBytes();
+    if (capacity.isOutdated(chargedBytes)) capacity.measure(this.#balance());
+
+    const leftBytes = this.#usableBytes(chargedBytes) + capacity.beyondBudgetBytes - chargedBytes;
+    this.#bufferBytes = Math.max(BUFFER_MARGINS_MIN * capacity.marginBytes, BUFFER_SHARE * leftBytes);
   }
 
   /** Call about twice a second. */
   check(): void {
     this.#capacity.check(this.#balance());
+    this.changed();
+  }
+
+  /** A capacity below the budget counts only once it is nearly used up, so that a passing shortage costs no history. */
+  #usableBytes(chargedBytes: number): number {
+    const { bytes: capacityBytes, budgetBytes, marginBytes } = this.#capacity;
+    const isNearCapacity = chargedBytes > capacityBytes - ASSURED_MARGINS * marginBytes;
+    return isNearCapacity ? Math.min(capacityBytes, budgetBytes) : budgetBytes;
   }
 
   /** Leaves the assured bytes to the writes. */
@@ -177,10 +195,10 @@ export class MemoryAccount {
     return this.#deps.state.store.index.liveKeyCount * DELETED_KEY_BYTES <= this.#deletableBytes();
   }
 
-  /** Deletes may take half of the margin. However little is free, a short history has room for more. */
+  /** Deletes leave the margin to the compaction that must follow them. However little is free, a short history has room for more. */
   #deletableBytes(): number {
     const { index } = this.#deps.state.store;
-    const freeBytes = this.#capacity.freeBytes(this.#balance()) - this.#capacity.marginBytes / 2;
+    const freeBytes = this.#capacity.freeBytes(this.#balance()) - this.#capacity.marginBytes;
     const historyBytes = (index.revisionCount - index.liveKeyCount) * DELETED_KEY_BYTES;
     return Math.max(index.spareRevisionBytes + Math.max(0, freeBytes), SMALL_DELETE_BYTES - historyBytes);
   }

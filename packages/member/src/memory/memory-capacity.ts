@@ -86,12 +86,13 @@ export class MemoryCapacity {
     this.#capacityBytes = isOverBudget ? this.#withGrowth(balance) : this.budgetBytes;
   }
 
-  get limitBytes(): number {
-    return this.#limitBytes;
-  }
-
   get budgetBytes(): number {
     return this.#budgetIn(this.#limitBytes);
+  }
+
+  /** What the budget leaves for buffers, caches and garbage. */
+  get beyondBudgetBytes(): number {
+    return (this.budgetBytes * (1 - BUDGET_SHARE)) / BUDGET_SHARE;
   }
 
   get bytes(): number {

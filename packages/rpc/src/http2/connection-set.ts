@@ -44,10 +44,13 @@ export class ConnectionSet<C extends ManagedConnection> {
   readonly unsent: MemoryBudget;
   readonly torn: MemoryBudget;
   readonly input: MemoryBudget;
+  readonly calls: MemoryBudget;
   readonly reading: ReadScheduler;
   readonly spares: SlabPool = new SlabPool();
   readonly #clock: Clock;
   readonly #timers: Timers;
+  readonly #limits: RpcLimits;
+  readonly #memoryBytes: () => number;
   #toFlush: ManagedConnection[] = [];
   #isTurnScheduled = false;
   #sweepTimer: Timer | null = null;
@@ -58,7 +61,17 @@ export class ConnectionSet<C extends ManagedConnection> {
   #endingMsLeft: number = ABORT_MS_PER_TURN;
   #isEndingScheduled = false;
 
-  constructor(clock: Clock, timers: Timers, limits: RpcLimits, isShedding?: () => boolean) {
+  /** For `isShedding` and `memoryBytes`, see `RpcServerOptions`. */
+  constructor(
+    clock: Clock,
+    timers: Timers,
+    limits: RpcLimits,
+    isShedding?: () => boolean,
+    memoryBytes = (): number => Number.POSITIVE_INFINITY,
+  ) {
+    this.#limits = limits;
+    this.#memoryBytes = memoryBytes;
+    this.calls = new MemoryBudget(Number.POSITIVE_INFINITY);
     this.unsent = new MemoryBudget(limits.maxUnsentBytes);
     this.torn = new MemoryBudget(limits.maxTornBytes);
     this.input = new MemoryBudget(limits.maxUnsentBytes);
@@ -70,6 +83,7 @@ export class ConnectionSet<C extends ManagedConnection> {
   add(connection: C): void {
     this.members.add(connection);
     if (this.#sweepTimer !== null) return;
+    this.#resizeBudgets();
     this.#sweptMs = this.#clock.monotonicMs();
     this.#sweepTimer = this.#timers.after(SWEEP_INTERVAL_MS, this.#sweep);
   }
@@ -102,6 +116,17 @@ export class ConnectionSet<C extends ManagedConnection> {
     this.#ending.add(connection);
     this.#scheduleEndMore();
     this.#endSome();
+  }
+
+  #resizeBudgets(): void {
+    const { maxUnsentBytes, maxTornBytes, assemblyBudgetBytes } = this.#limits;
+    const memoryBytes = this.#memoryBytes();
+    this.calls.maxBytes = memoryBytes;
+    this.unsent.maxBytes = Math.min(maxUnsentBytes, memoryBytes);
+    this.input.maxBytes = this.unsent.maxBytes;
+
+    // One connection must be able to hold the messages for which it has been given window.
+    this.torn.maxBytes = Math.min(maxTornBytes, Math.max(memoryBytes, 4 * assemblyBudgetBytes));
   }
 
   #endSome(): void {
@@ -145,6 +170,7 @@ export class ConnectionSet<C extends ManagedConnection> {
     const sinceMs = nowMs - this.#sweptMs;
     this.#sweptMs = nowMs;
     this.spares.sweep();
+    this.#resizeBudgets();
     // Skip the timeout checks after a process pause. Timers run before sockets are read, so the peers' responses may
     // have arrived but still be unread.
     if (sinceMs >= LATEST_SWEEP_MS) return;
@@ -165,21 +191,24 @@ export class ConnectionSet<C extends ManagedConnection> {
  * connections. The connection that holds the most is then evicted (closed), to protect other clients.
  */
 export class MemoryBudget {
-  /**
-   * The most bytes that a connection can hold and still count as small. When a small connection needs memory and too
-   * little is free, larger connections are closed to make room for it.
-   */
-  readonly littleBytes: number;
   /** The number of seconds, roughly, for which the budget has been in use. Its owner increments it. */
   sweeps = 0;
-  readonly maxBytes: number;
+  /** Its owner may change it. What connections hold beyond a lowered limit stays until others need it. */
+  maxBytes: number;
   #heldBytes = 0;
   /** The memory counters of all connections that currently use part of this memory budget. */
   readonly #holders: Set<BudgetShare> = new Set();
 
   constructor(maxBytes: number) {
     this.maxBytes = maxBytes;
-    this.littleBytes = maxBytes / 64;
+  }
+
+  /**
+   * The most bytes that a connection can hold and still count as small. When a small connection needs memory and too
+   * little is free, larger connections are closed to make room for it.
+   */
+  get littleBytes(): number {
+    return this.maxBytes / 64;
   }
 
   get freeBytes(): number {

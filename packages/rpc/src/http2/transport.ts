@@ -266,6 +266,11 @@ export abstract class Transport implements SchedulerOwner {
     if (!this.isBlocked && (this.output.bytes > 0 || this.scheduler.canPump)) this.touched();
   }
 
+  /** Returns this connection's share of a further budget. */
+  protected shareOf(budget: MemoryBudget): BudgetShare {
+    return new BudgetShare(budget, this.#giveUp);
+  }
+
   readonly #giveUp = (): void => {
     this.#isEvicted = true;
     this.touched();

@@ -2,6 +2,7 @@
  * The server side of an HTTP/2 connection. Validates the client preface, turns header blocks into calls or rejections,
  * and disconnects clients that ping too often.
  */
+
 import type { Duplex } from "node:stream";
 import type { Deadlines } from "../grpc/deadlines.ts";
 import { StatusCode } from "../grpc/status.ts";
@@ -9,6 +10,7 @@ import type { FieldSink } from "../hpack/decoder.ts";
 import type { HttpExchange, HttpHandler } from "../http/exchange.ts";
 import type { HttpDate } from "../http/response-fields.ts";
 import { Connection, type ConnectionOwner } from "../http2/connection.ts";
+import type { BudgetShare, MemoryBudget } from "../http2/connection-set.ts";
 import { clientPreface, ErrorCode, SettingId } from "../http2/frames.ts";
 import type { RpcLimits } from "../limits.ts";
 import { BACKLOG_PING, BacklogMeter } from "./backlog-meter.ts";
@@ -30,12 +32,18 @@ export interface ServerContext extends ConnectionOwner {
   readonly plainHandler: HttpHandler | null;
   readonly shedding: LoadShedding;
   readonly date: HttpDate;
+  /** The memory of all connections' open calls. */
+  readonly calls: MemoryBudget;
 }
 
 /** As in grpc-go, a client without open streams may ping every two hours. */
 const IDLE_PING_MS = 7_200_000;
 /** grpc-go gives up on the SETTINGS after 20 s, and then backs off for ever longer. After a GOAWAY it reconnects at once. */
 const SETTINGS_HELD_MS_MAX = 15_000;
+/** The memory of an open call, with that of its service. */
+const CALL_BYTES = 2048;
+/** A connection can always have this many calls, such as a watch, a keep-alive and a read. */
+const UNCHARGED_CALLS = 4;
 
 export class ServerConnection extends Connection implements RequestConnection, ConnectionUse {
   state: unknown = undefined;
@@ -50,6 +58,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
   readonly #trailers: TrailerCheck = new TrailerCheck();
   readonly #plainHandler: HttpHandler | null;
   readonly #shedding: LoadShedding;
+  readonly #calls: BudgetShare;
   /** True while nothing has been sent, because the server sheds load. */
   #areSettingsHeld: boolean;
   /** Resolves the client certificate's common name. Set to null after its first call. */
@@ -74,6 +83,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
     this.deadlines = context.deadlines;
     this.date = context.date;
     this.hooks = context.hooks;
+    this.#calls = this.shareOf(context.calls);
     const { isTls = false, traffic = "grpc+http" } = accepted;
     this.output.isReleasedByCallback = isTls;
     this.#plainHandler = traffic === "grpc" ? null : context.plainHandler;
@@ -193,7 +203,8 @@ export class ServerConnection extends Connection implements RequestConnection, C
       this.rejectStream(streamId, endsStream, null, ErrorCode.ProtocolError);
       return;
     }
-    if (this.isDraining || this.streams.size + this.heldSlots >= this.limits.maxConcurrentStreams) {
+    const hasSlot = !this.isDraining && this.streams.size + this.heldSlots < this.limits.maxConcurrentStreams;
+    if (!hasSlot || !this.#hasMemoryForCall()) {
       this.#refuseStream(streamId, endsStream);
       return;
     }
@@ -213,6 +224,15 @@ export class ServerConnection extends Connection implements RequestConnection, C
     this.addStream(call);
     call.begin();
     if (endsStream && !call.isGone) this.remoteEnded(call);
+  }
+
+  #hasMemoryForCall(): boolean {
+    return this.streams.size < UNCHARGED_CALLS || this.#calls.ensureCapacity(CALL_BYTES);
+  }
+
+  protected override streamCountChanged(): void {
+    const chargedBytes = Math.max(0, this.streams.size - UNCHARGED_CALLS) * CALL_BYTES;
+    this.#calls.change(chargedBytes - this.#calls.heldBytes);
   }
 
   /** Returns false and closes the connection if the header list was too large to decode fully. */

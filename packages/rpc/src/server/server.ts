@@ -44,6 +44,11 @@ export interface RpcServerOptions {
    * - An event-loop turn may read for longer.
    */
   readonly isShedding?: () => boolean;
+  /**
+   * Returns the memory that the open calls may take now, and each budget of `limits` at most. It is asked once a second.
+   * A call that does not fit is refused, and its client may retry it. Default: unlimited.
+   */
+  readonly memoryBytes?: () => number;
 }
 
 /** A client's connection, over HTTP/2 or HTTP/1.1. */
@@ -83,7 +88,13 @@ export class RpcServer {
     this.#log = options.log ?? silentLog;
     this.#hooks = options.hooks ?? null;
     const { isShedding = () => false } = options;
-    const connections = new ConnectionSet<ClientConnection>(options.clock, options.timers, this.#limits, isShedding);
+    const connections = new ConnectionSet<ClientConnection>(
+      options.clock,
+      options.timers,
+      this.#limits,
+      isShedding,
+      options.memoryBytes,
+    );
     this.#connections = connections;
     const date = new HttpDate(options.clock);
     this.#context = {
@@ -94,6 +105,7 @@ export class RpcServer {
       plainHandler: options.plainHandler ?? null,
       shedding: new LoadShedding(isShedding),
       date,
+      calls: connections.calls,
       unsent: connections.unsent,
       torn: connections.torn,
       input: connections.input,

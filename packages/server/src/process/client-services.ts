@@ -157,6 +157,7 @@ export function servicesOf(deps: ServiceDeps): Services {
     log: log.for("rpc"),
     hooks: callHooks,
     isShedding: () => member.fitness.isShedding,
+    memoryBytes: () => member.memory.bufferBytes,
   };
   const rpc = new RpcServer({ ...rpcOptions, methods: new Map(methods), plainHandler: http });
 

@@ -322,6 +322,7 @@ async function openComponents(
   });
   const witness = observerController === null ? core.witness.operations : undefined;
   const services: Services = servicesOf({ ...components, ofProcess, witness });
+  limiters.client.limitMemory(() => member.memory.bufferBytes);
   metrics.watch(member, { rpc: services.rpc, limiters: Object.values(limiters), features: config.features });
   const peers = peerListenerOf(components, ofProcess);
   const handlers = trafficHandlers(

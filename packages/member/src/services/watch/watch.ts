@@ -82,9 +82,9 @@ const OPEN_END = Buffer.from([0]);
 /** Creates the Watch method. `backlog` limits the events queued for the clients of all streams. */
 export function watchMethods(
   member: MemberView,
-  backlog: WatchBacklog = new WatchBacklog(member.options.watchLimits?.backlogBytes),
+  backlog: WatchBacklog = new WatchBacklog(member.memory, member.options.watchLimits?.backlogBytes),
 ): [string, Method][] {
-  const responses = new WatchBacklog();
+  const responses = new WatchBacklog(member.memory);
   const fanOut = new FanOutMessage();
   return [
     [
