@@ -138,7 +138,7 @@ export class MemoryAccount {
    * something else has taken the memory. Once committed, such a delete would end the member again at each restart.
    */
   admitsDelete(ranges: readonly DeleteRangeInput[]): boolean {
-    return deleteFits(this.#deps.state.store.index, ranges, this.#deletableBytes());
+    return this.#fitsAllTombstones() || deleteFits(this.#deps.state.store.index, ranges, this.#smallDeleteBytes());
   }
 
   /** Like {@link admitsDelete}, for the deletes of a txn in both branches. */
@@ -191,16 +191,19 @@ export class MemoryAccount {
     return Math.max(ASSURED_MARGINS * marginBytes, ASSURED_SHARE * Math.min(budgetBytes, heapBudgetBytes));
   }
 
+  /** The margin stays free for the compaction that must follow. */
   #fitsAllTombstones(): boolean {
-    return this.#deps.state.store.index.liveKeyCount * DELETED_KEY_BYTES <= this.#deletableBytes();
+    const { index } = this.#deps.state.store;
+    const freeBytes = Math.max(0, this.#capacity.freeBytes(this.#balance()) - this.#capacity.marginBytes);
+    const roomBytes = Math.max(index.spareRevisionBytes + freeBytes, this.#smallDeleteBytes());
+    return index.liveKeyCount * DELETED_KEY_BYTES <= roomBytes;
   }
 
-  /** Deletes leave the margin to the compaction that must follow them. However little is free, a short history has room for more. */
-  #deletableBytes(): number {
+  /** What deletes may take however little is free: the memory of compacted revisions, or that of a short history. */
+  #smallDeleteBytes(): number {
     const { index } = this.#deps.state.store;
-    const freeBytes = this.#capacity.freeBytes(this.#balance()) - this.#capacity.marginBytes;
     const historyBytes = (index.revisionCount - index.liveKeyCount) * DELETED_KEY_BYTES;
-    return Math.max(index.spareRevisionBytes + Math.max(0, freeBytes), SMALL_DELETE_BYTES - historyBytes);
+    return Math.max(index.spareRevisionBytes, SMALL_DELETE_BYTES - historyBytes);
   }
 
   #balance(): Balance {
