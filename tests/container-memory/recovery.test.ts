@@ -38,7 +38,7 @@ test(
     assert.match(await saveAndRestore("small.db"), /Done: 1 of 1 voter/);
 
     await cluster.fill(750_000);
-    const stderr = /not enough memory beside the member.*nothing was changed\n.*Raise the container's memory limit/;
+    const stderr = /not enough memory beside the member.*\nNothing was changed.*Raise the memory limit/;
     await assert.rejects(saveAndRestore("large.db"), { code: 1, stderr });
 
     assert.equal(existsSync(`${directory}/data/recovering`), false);

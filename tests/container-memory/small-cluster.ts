@@ -115,7 +115,8 @@ export async function smallCluster(
   const execute = (program: string, args: readonly string[]) => {
     const worksOnFiles = args.some((arg) => arg === "utl" || arg.startsWith("--data-dir="));
     const endpoints = worksOnFiles ? [] : [`--endpoints=${processes.at(-1)!.endpoint}`];
-    return promisify(execFile)(program, [...args, ...endpoints], { signal: t.signal });
+    const endOfFlags = args.includes("--") ? args.indexOf("--") : args.length;
+    return promisify(execFile)(program, args.toSpliced(endOfFlags, 0, ...endpoints), { signal: t.signal });
   };
   const run: SmallCluster["run"] = (...words) => execute(NODE, [MAIN, ...words]);
 
