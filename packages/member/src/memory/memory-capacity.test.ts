@@ -10,9 +10,14 @@ function balanceOf(chargedMiB: number, { reservedMiB = 0, spareMiB = 0 } = {}): 
   return { chargedBytes: chargedMiB * MIB, reservedBytes: reservedMiB * MIB, spareBytes: spareMiB * MIB };
 }
 
-function startedWith(balance: Balance) {
+function startedWith(balance: Balance, { setAsideBytes = 0 } = {}) {
   const waiting: ((reading: MemoryReading) => void)[] = [];
-  const limits = { limitBytes: LIMIT_MIB * MIB, heapBytes: Infinity, measure: waiting.push.bind(waiting) };
+  const limits = {
+    limitBytes: LIMIT_MIB * MIB,
+    heapBytes: Infinity,
+    setAsideBytes,
+    measure: waiting.push.bind(waiting),
+  };
   const capacity = new MemoryCapacity(limits, balance);
 
   /** Returns the capacity after this reading, in MiB. */
@@ -30,6 +35,12 @@ test("the capacity is the budget, or what the free memory holds beside the margi
   assert.equal(read(balanceOf(100), 500), 100 + 500 - 24);
   assert.equal(read(balanceOf(100, { reservedMiB: 30 }), 500), 70 + 500 - 24);
   assert.equal(read(balanceOf(100, { reservedMiB: 30, spareMiB: 20 }), 500), 90 + 500 - 24);
+});
+
+test("what is set aside for backups stays free, and costs nothing while the budget leaves as much", () => {
+  const { read } = startedWith(balanceOf(0), { setAsideBytes: 64 * MIB });
+  assert.equal(read(balanceOf(100), 900), 800);
+  assert.equal(read(balanceOf(100), 500), 100 + 500 - 24 - 64);
 });
 
 test("a shortage leaves a quarter of the free memory for growth, once, and ends with its cause", () => {

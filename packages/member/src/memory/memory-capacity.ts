@@ -27,6 +27,8 @@ export interface MemoryLimits {
   readonly measure: (done: (reading: MemoryReading) => void) => void;
   /** What stays free. All other fixed sizes derive from it, so the simulator can shrink them. Default: 24 MiB. */
   readonly marginBytes?: number;
+  /** What stays free beside the margin, for the processes of backups. Default: 0. */
+  readonly setAsideBytes?: number;
 }
 
 /** What the account holds at one moment, in bytes. */
@@ -137,7 +139,8 @@ export class MemoryCapacity {
     this.#limitBytes = limitBytes;
     this.#measuredBytes = balance.chargedBytes - balance.reservedBytes + freeBytes;
 
-    const fittingBytes = Math.min(this.budgetBytes, this.#measuredBytes + balance.spareBytes - this.marginBytes);
+    const keptFreeBytes = this.marginBytes + (this.#limits.setAsideBytes ?? 0);
+    const fittingBytes = Math.min(this.budgetBytes, this.#measuredBytes + balance.spareBytes - keptFreeBytes);
     const keptBytes = Math.min(this.#capacityBytes, this.#withGrowth(balance));
     this.#capacityBytes = Math.max(fittingBytes, keptBytes, LEAST_MARGINS * this.marginBytes);
   }

@@ -39,6 +39,7 @@ import type { AuditLog } from "../audit/audit-log.ts";
 import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
 import type { BackupController } from "../backups/backup-controller.ts";
+import { SET_ASIDE_BYTES } from "../backups/memory-guard.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import {
@@ -403,7 +404,7 @@ function coreOf(
     parts,
     {
       ...memberOptionsOf(config, platform, { tokens, passwords }),
-      ...memoryLimitsFor(readMemorySync().limitBytes),
+      ...memoryLimitsFor(readMemorySync().limitBytes, { setAsideBytes: config.backups === null ? 0 : SET_ASIDE_BYTES }),
       processMemory: { freeBytes: () => allocatableBytes(), collectGarbage: () => heap.releaseNow() },
       traffic: metrics.traffic,
       observes: observerController !== null,

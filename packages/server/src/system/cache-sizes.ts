@@ -16,10 +16,14 @@ export function recordMemoryFor(limitBytes: number): NonNullable<Platform["recor
 }
 
 /** Connects the member's account of memory to the gauge. `limitBytes` is the limit at the start. */
-export function memoryLimitsFor(limitBytes: number): Pick<MemberOptions, "memoryLimits" | "watchLimits"> {
+export function memoryLimitsFor(
+  limitBytes: number,
+  { setAsideBytes = 0 }: { readonly setAsideBytes?: number } = {},
+): Pick<MemberOptions, "memoryLimits" | "watchLimits"> {
   return {
     memoryLimits: {
       limitBytes,
+      setAsideBytes,
       heapBytes: getHeapStatistics().heap_size_limit,
       measure: (done) => void readMemory().then(done),
     },
