@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import type { TestContext } from "node:test";
 import { promisify } from "node:util";
-import { UNFIT_REFUSAL } from "@quorate/api";
 import {
   CompactionRequest,
   CompactionResponse,
@@ -191,7 +190,7 @@ export async function smallCluster(
       const members = starts.map(({ ports }) => connect(ports.client));
       await untilAllHaveApplied(members);
 
-      for (const member of members) assert.equal(await keyCountOnceFit(member), 0);
+      for (const member of members) assert.equal(await keyCountOnceCaughtUp(member), 0);
 
       assertNoneKilled();
     },
@@ -223,13 +222,12 @@ async function untilAllHaveApplied(members: readonly Calls[]): Promise<void> {
   await until("all members have caught up", async () => Math.min(...(await appliedIndexes())) >= lastIndex);
 }
 
-/** Counts the keys under big/ by a linearizable read. A member that has lagged may be unfit for a while. */
-async function keyCountOnceFit(member: Calls): Promise<number> {
+/** Counts the keys under big/ by a linearizable read. That may time out at a member that has lagged. */
+async function keyCountOnceCaughtUp(member: Calls): Promise<number> {
   const request = { ...ALL_KEYS, countOnly: true };
   const read = () => member.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request);
-  const isUnfit = (error: Error): boolean => error.message.includes(UNFIT_REFUSAL);
 
-  const { count } = await repeatWhile(isUnfit, "the member is fit", read);
+  const { count } = await repeatWhile(/request timed out/, "the member has caught up", read);
   return count;
 }
 

@@ -13,7 +13,7 @@ import type { MemberCounters } from "./counters/member-counters.ts";
 import type { Fitness } from "./fitness/fitness.ts";
 import type { LeaderWaits } from "./interceptors/leader-waits.ts";
 import type { PermissionRecheck } from "./interceptors/permission-recheck.ts";
-import type { PendingLeaderRequest, Redirection } from "./interceptors/redirection.ts";
+import type { Redirection } from "./interceptors/redirection.ts";
 import type { StalenessTracker } from "./interceptors/staleness-tracker.ts";
 import type { LeaderLease } from "./leader/leader-lease.ts";
 import type { Leadership } from "./leader/leadership-transfer.ts";
@@ -119,7 +119,7 @@ export interface MemberView {
   /** Sends clients to other members while this one is unfit. */
   readonly redirection: Pick<Redirection, "admits">;
   /** The requests that wait for a response from the leader's peer port, oldest first. */
-  readonly leaderRequests: Set<PendingLeaderRequest>;
+  readonly leaderRequests: Set<{ readonly startedMs: number }>;
   /** Confirms that this member is still the leader. */
   readonly leaderLease: Pick<LeaderLease, "confirm" | "mayRenew" | "confirmWithQuorum" | "confirmed" | "nextRound">;
   /** Transfers leadership. */

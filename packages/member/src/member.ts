@@ -41,7 +41,7 @@ import { MemberCounters } from "./counters/member-counters.ts";
 import { Fitness, type FitnessCallbacks } from "./fitness/fitness.ts";
 import { LeaderWaits } from "./interceptors/leader-waits.ts";
 import { PermissionRecheck } from "./interceptors/permission-recheck.ts";
-import { type PendingLeaderRequest, Redirection } from "./interceptors/redirection.ts";
+import { Redirection } from "./interceptors/redirection.ts";
 import { StalenessTracker } from "./interceptors/staleness-tracker.ts";
 import { AutoCompactor } from "./leader/auto-compactor.ts";
 import { DiskSpaceGuard } from "./leader/disk-space-guard.ts";
@@ -148,7 +148,7 @@ export class Member implements MemberView {
   readonly leadership: Leadership;
   readonly fitness: Fitness;
   readonly redirection: Redirection;
-  readonly leaderRequests: Set<PendingLeaderRequest> = new Set();
+  readonly leaderRequests: Set<{ readonly startedMs: number }> = new Set();
   readonly longReads: LongReads;
   readonly sharedRecords: SharedRecords;
   readonly requestScheduler: RequestScheduler;
@@ -296,17 +296,7 @@ export class Member implements MemberView {
     const peering = { memberId, state, consensus, leadership: this.leadership, network: this.network };
     const fitness = own(new Fitness({ ...peering, walWriter, counters }, options, this.#fitnessCallbacks()));
     this.fitness = fitness;
-    this.redirection = own(
-      new Redirection({
-        fitness,
-        consensus,
-        counters,
-        leaderRequests: this.leaderRequests,
-        random: options.random,
-        clock,
-        flush,
-      }),
-    );
+    this.redirection = new Redirection({ fitness, consensus, counters, clock, flush });
     this.#preferred = new PreferredLeader({ ...peering, volumes, fitness }, options);
     this.#failover = own(new FastFailover({ ...peering, preferred: this.#preferred }, options));
 

@@ -61,21 +61,15 @@ export class ConnectionSet<C extends ManagedConnection> {
   #endingMsLeft: number = ABORT_MS_PER_TURN;
   #isEndingScheduled = false;
 
-  /** For `isShedding` and `memoryBytes`, see `RpcServerOptions`. */
-  constructor(
-    clock: Clock,
-    timers: Timers,
-    limits: RpcLimits,
-    isShedding?: () => boolean,
-    memoryBytes = (): number => Number.POSITIVE_INFINITY,
-  ) {
+  /** For `memoryBytes`, see `RpcServerOptions`. */
+  constructor(clock: Clock, timers: Timers, limits: RpcLimits, memoryBytes = (): number => Number.POSITIVE_INFINITY) {
     this.#limits = limits;
     this.#memoryBytes = memoryBytes;
     this.calls = new MemoryBudget(Number.POSITIVE_INFINITY);
     this.unsent = new MemoryBudget(limits.maxUnsentBytes);
     this.torn = new MemoryBudget(limits.maxTornBytes);
     this.input = new MemoryBudget(limits.maxUnsentBytes);
-    this.reading = new ReadScheduler(clock, timers, LONG_MS_PER_TURN, isShedding);
+    this.reading = new ReadScheduler(clock, timers);
     this.#clock = clock;
     this.#timers = timers;
   }
@@ -376,8 +370,6 @@ export interface Reader {
 export const LONG_CHUNK_BYTES = 4096;
 
 const LONG_MS_PER_TURN = 10;
-/** One pause of a starved process would use up the usual time, and its backlog of requests would never be read. */
-const SHEDDING_MS_PER_TURN = 200;
 /**
  * The time spent reading is measured from the first read of an event-loop turn. A short chunk that arrives within this
  * time of that first read does not restart the measurement, which saves a timer.
@@ -401,7 +393,6 @@ export class ReadScheduler {
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #longMs: number;
-  readonly #isShedding: () => boolean;
   #short: Reader[] = [];
   #long: Reader[] = [];
   /** True if `#next` is scheduled for the next event-loop turn. */
@@ -413,13 +404,12 @@ export class ReadScheduler {
 
   /**
    * `longMs` is how long one event-loop turn may spend reading large chunks from sockets. Small chunks may be read for
-   * twice as long. For `isShedding`, see `RpcServerOptions`.
+   * twice as long.
    */
-  constructor(clock: Clock, timers: Timers, longMs: number = LONG_MS_PER_TURN, isShedding = (): boolean => false) {
+  constructor(clock: Clock, timers: Timers, longMs: number = LONG_MS_PER_TURN) {
     this.#clock = clock;
     this.#timers = timers;
     this.#longMs = longMs;
-    this.#isShedding = isShedding;
   }
 
   /**
@@ -427,11 +417,7 @@ export class ReadScheduler {
    * {@link LONG_CHUNK_BYTES}.
    */
   hasTime(isShort = false, nowMs: number = this.#clock.monotonicMs()): boolean {
-    if (this.#isScheduled) {
-      const spentMs = nowMs - this.#beganMs;
-      if (spentMs < (isShort ? 2 * this.#longMs : this.#longMs)) return true;
-      return spentMs < SHEDDING_MS_PER_TURN && this.#isShedding();
-    }
+    if (this.#isScheduled) return nowMs - this.#beganMs < (isShort ? 2 * this.#longMs : this.#longMs);
 
     if (!isShort || nowMs - this.#beganMs >= LITTLE_MS) this.#begin(nowMs);
     return true;

@@ -100,7 +100,7 @@ export abstract class Transport implements SchedulerOwner {
    * `owner.clock`.
    */
   nowMs: number;
-  /** Nothing is written until {@link unblock} is called, usually because the socket is full. */
+  /** True while the socket is full. Nothing is written until it has drained. */
   isBlocked = false;
   /** The connection is being closed: nothing is read any more, and its streams are being aborted. */
   isClosing = false;
@@ -122,7 +122,7 @@ export abstract class Transport implements SchedulerOwner {
   protected lastPeerStreamId = 0;
   /** When the last stream closed. Used for the idle timeout. */
   idleSinceMs: number;
-  protected readonly openedMs: number;
+  readonly openedMs: number;
 
   readonly #owner: TransportOwner;
   #lastReceivedMs: number;
@@ -509,16 +509,11 @@ export abstract class Transport implements SchedulerOwner {
   }
 
   readonly #onDrain = (): void => {
-    this.unblock();
-  };
-
-  /** Resumes writing after `isBlocked` was set. */
-  protected unblock(): void {
     this.isBlocked = false;
     this.#readAgain();
     this.drained();
     if (this.output.bytes > 0 || this.scheduler.isBusy) this.touched();
-  }
+  };
 
   /** Called when the socket can accept writes again. */
   protected abstract drained(): void;

@@ -15,7 +15,6 @@ import { clientPreface, ErrorCode, SettingId } from "../http2/frames.ts";
 import type { RpcLimits } from "../limits.ts";
 import { BACKLOG_PING, BacklogMeter } from "./backlog-meter.ts";
 import { Call } from "./call.ts";
-import type { LoadShedding } from "./load-shedding.ts";
 import type { AcceptedSocket, ConnectionUse, RpcHooks } from "./method.ts";
 import { PlainExchange } from "./non-grpc-exchange.ts";
 import type { RequestConnection } from "./request-connection.ts";
@@ -30,7 +29,6 @@ export interface ServerContext extends ConnectionOwner {
   readonly deadlines: Deadlines;
   readonly hooks: RpcHooks | null;
   readonly plainHandler: HttpHandler | null;
-  readonly shedding: LoadShedding;
   readonly date: HttpDate;
   /** The memory of all connections' open calls. */
   readonly calls: MemoryBudget;
@@ -38,8 +36,6 @@ export interface ServerContext extends ConnectionOwner {
 
 /** As in grpc-go, a client without open streams may ping every two hours. */
 const IDLE_PING_MS = 7_200_000;
-/** grpc-go gives up on the SETTINGS after 20 s, and then backs off for ever longer. After a GOAWAY it reconnects at once. */
-const SETTINGS_HELD_MS_MAX = 15_000;
 /** The memory of an open call, with that of its service. */
 const CALL_BYTES = 2048;
 /** A connection can always have this many calls, such as a watch, a keep-alive and a read. */
@@ -57,10 +53,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
   readonly #heads: HeadReader;
   readonly #trailers: TrailerCheck = new TrailerCheck();
   readonly #plainHandler: HttpHandler | null;
-  readonly #shedding: LoadShedding;
   readonly #calls: BudgetShare;
-  /** True while nothing has been sent, because the server sheds load. */
-  #areSettingsHeld: boolean;
   /** Resolves the client certificate's common name. Set to null after its first call. */
   #askCommonName: (() => string | null) | null;
   #commonName: string | null = null;
@@ -89,9 +82,6 @@ export class ServerConnection extends Connection implements RequestConnection, C
     this.#plainHandler = traffic === "grpc" ? null : context.plainHandler;
     this.#heads = new HeadReader(context.router, this.decoder, limits, isTls, traffic !== "http");
 
-    this.#shedding = context.shedding;
-    this.#areSettingsHeld = context.shedding.keepsWaiting(socket);
-    this.isBlocked = this.#areSettingsHeld;
     this.writeSettings([SettingId.MaxConcurrentStreams, Math.min(limits.maxConcurrentStreams, 0xffff_ffff)]);
   }
 
@@ -115,27 +105,6 @@ export class ServerConnection extends Connection implements RequestConnection, C
       this.#commonName = ask();
     }
     return this.#commonName;
-  }
-
-  override drain(): void {
-    this.#shedding.drained(this.socket);
-    this.#releaseSettings();
-    super.drain();
-  }
-
-  override sweep(nowMs: number): void {
-    if (this.#areSettingsHeld) {
-      if (!this.#shedding.keepsWaiting(this.socket)) this.#releaseSettings();
-      else if (nowMs - this.openedMs >= SETTINGS_HELD_MS_MAX) this.drain();
-    }
-    super.sweep(nowMs);
-  }
-
-  #releaseSettings(): void {
-    if (!this.#areSettingsHeld) return;
-
-    this.#areSettingsHeld = false;
-    this.unblock();
   }
 
   protected override fellBehind(nowMs: number): void {
@@ -198,7 +167,6 @@ export class ServerConnection extends Connection implements RequestConnection, C
       return;
     }
     this.lastPeerStreamId = streamId;
-    this.#releaseSettings();
     if (head.isMalformed || (endsStream && head.contentLength > 0)) {
       this.rejectStream(streamId, endsStream, null, ErrorCode.ProtocolError);
       return;
