@@ -1,4 +1,4 @@
-/** What each kind of client gets from an unfit member. */
+/** What each kind of client gets from an unfit member. tests/gray-clients.test.ts asks the real ones. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { KNOWS_UNFIT, UNFIT_REFUSAL } from "@quorate/api";
