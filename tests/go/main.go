@@ -21,7 +21,6 @@ var commands = map[string]command{
 	"lock":  lock,
 	"elect": elect,
 	"load":  load,
-	"gray":  gray,
 
 	"hold":          hold,
 	"wait":          wait,

@@ -70,6 +70,7 @@ export {
   type HeavyPrefix,
   NEARLY_FULL,
   SMALL_DELETE_BYTES,
+  SMALLEST_DELETE_LIMIT_KEYS,
   type SpaceReport,
   type SpaceUsage,
   type VolumeReport,

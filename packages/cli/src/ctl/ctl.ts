@@ -80,13 +80,7 @@ export function startCtl(
   path: string,
   more: Pick<
     CommandIo,
-    | "certificatesFor"
-    | "compactedAdvice"
-    | "localClusterFlags"
-    | "memberAtLoopback"
-    | "memory"
-    | "rangeOfSnapshot"
-    | "printYaml"
+    "certificatesFor" | "compactedAdvice" | "localClusterFlags" | "memberAtLoopback" | "rangeOfSnapshot" | "printYaml"
   > = {},
 ): Promise<number> {
   // When invoked as etcdctl, the output matches etcdctl's exactly, even in a terminal.

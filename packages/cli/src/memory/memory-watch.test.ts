@@ -5,53 +5,33 @@ import { MemoryWatch, type WatchedProcess } from "./memory-watch.ts";
 
 const MIB = 1024 * 1024;
 
-/** A command beside a member, with 256 MiB for both. */
+/** A command in a container of 256 MiB. */
 class Command implements WatchedProcess {
   readonly watch: MemoryWatch = new MemoryWatch(this);
-  limitedBy: MemoryReading["limitedBy"] = "container";
   memberMiB = 150;
   liveMiB = 20;
   garbageMiB = 0;
-  isGaugeBlind = false;
-
   printed = "";
   hasExited = false;
-  hasVolunteered = false;
-  searchCount = 0;
-  /** The size at which the kernel refuses allocations. */
-  limitMiB: number = Number.POSITIVE_INFINITY;
-
   #nowMs = 0;
-  #timer: { readonly delayMs: number; readonly run: () => void } | null = null;
 
+  sharesLimitWithMember = (): boolean => this.memberMiB > 0;
   residentBytes = (): number => (this.liveMiB + this.garbageMiB) * MIB;
   heapBytes = (): number => this.residentBytes();
-  monotonicMs = (): number => this.#nowMs;
+  sleep = async (): Promise<void> => {};
 
-  isBesideMember(): boolean {
-    this.searchCount++;
-    return this.memberMiB > 0;
+  async readMemory(): Promise<MemoryReading> {
+    const freeBytes = (256 - this.memberMiB) * MIB - this.residentBytes();
+    return { freeBytes, limitBytes: 256 * MIB, limitedBy: "container" };
   }
 
-  readMemory(): MemoryReading {
-    const freeBytes = this.isGaugeBlind ? null : (256 - this.memberMiB) * MIB - this.residentBytes();
-    return { freeBytes, limitBytes: 256 * MIB, limitedBy: this.limitedBy };
+  monotonicMs(): number {
+    this.#nowMs += 10;
+    return this.#nowMs;
   }
 
   collectGarbage(): void {
     this.garbageMiB = 0;
-  }
-
-  limitGrowth(sizeBytes: number): void {
-    this.limitMiB = (this.residentBytes() + sizeBytes) / MIB;
-  }
-
-  volunteerForKill(): void {
-    this.hasVolunteered = true;
-  }
-
-  after(delayMs: number, run: () => void): void {
-    this.#timer = { delayMs, run };
   }
 
   printError(text: string): void {
@@ -62,126 +42,122 @@ class Command implements WatchedProcess {
     this.hasExited = true;
   }
 
-  /** It does not return to the event loop. */
-  allocate(kind: "liveMiB" | "garbageMiB", sizeMiB: number): void {
+  /** After one measurement, it does not return to the event loop. */
+  async allocate(kind: "liveMiB" | "garbageMiB", sizeMiB: number): Promise<void> {
+    await this.watch.measure();
+
     for (let i = 0; i < sizeMiB && !this.hasExited; i++) {
       this[kind]++;
-      this.#nowMs += 5;
       this.watch.check();
     }
   }
-
-  wait(durationMs: number): void {
-    const endMs = this.#nowMs + durationMs;
-    while (this.#timer !== null && this.#nowMs < endMs) {
-      const { delayMs, run } = this.#timer;
-      this.#timer = null;
-      this.#nowMs += delayMs;
-      run();
-    }
-  }
 }
 
-function started(settings: Partial<Pick<Command, "limitedBy" | "memberMiB">> = {}): Command {
-  const command = Object.assign(new Command(), settings);
-  command.watch.start();
-  return command;
-}
-
-test("any amount of garbage fits", () => {
-  const command = started();
-  command.allocate("garbageMiB", 1000);
+test("any amount of garbage fits", async () => {
+  const command = new Command();
+  await command.allocate("garbageMiB", 1000);
   assert.equal(command.printed, "");
 });
 
-test("a command that does not fit exits before the memory is used up, and says what to do", () => {
-  for (const limitedBy of ["container", "machine"] as const) {
-    const command = started({ limitedBy });
-    command.allocate("liveMiB", 1000);
-    assert.ok(command.hasExited && command.hasVolunteered);
-    assert.match(command.printed, /15 MiB of 256 MiB are left.*the command stops\nRun the command outside/);
-  }
+test("a command that does not fit exits before the memory is used up, and says what to do", async () => {
+  const command = new Command();
+  await command.allocate("liveMiB", 1000);
+  assert.ok(command.hasExited);
+  assert.match(command.printed, /15 MiB of 256 MiB are left.*nothing was changed\nRun the command outside/);
 });
 
-test("a command that calls nothing is stopped by the timer", () => {
-  const command = started();
-  command.liveMiB = 95;
-  command.wait(25);
+test("a command exits even if its error cannot be printed", async () => {
+  const command = new Command();
+  command.printError = () => assert.fail("EPIPE");
+  await command.allocate("liveMiB", 1000);
   assert.ok(command.hasExited);
 });
 
-test("in a container, the kernel limits a command from its start, and the limit follows the member", () => {
-  const command = started();
-  assert.equal(command.limitMiB, 256 - 150 - 4);
-
-  for (const memberMiB of [200, 100]) {
-    command.memberMiB = memberMiB;
-    command.wait(100);
-    assert.equal(command.limitMiB, 256 - memberMiB - 4);
-  }
-});
-
-test("without a container, a small command does not even look for a member", () => {
-  const command = started({ limitedBy: "machine" });
-  command.allocate("liveMiB", 10);
-  command.wait(1000);
-  assert.deepEqual([command.searchCount, command.hasVolunteered, command.limitMiB], [0, false, Infinity]);
-});
-
-test("a command without a member is left alone, and a small one beside a full member is not stopped", () => {
-  const alone = started({ memberMiB: 0 });
-  alone.allocate("liveMiB", 1000);
-  assert.deepEqual([alone.printed, alone.hasVolunteered, alone.limitMiB], ["", false, Infinity]);
-
-  const small = started({ memberMiB: 225 });
-  small.allocate("liveMiB", 5);
-  assert.deepEqual([small.printed, small.hasVolunteered], ["", false]);
-});
-
-test("while the gauge cannot look, its last reading holds", () => {
-  const command = started();
-  command.isGaugeBlind = true;
-  command.allocate("liveMiB", 1000);
-  assert.match(command.printed, /15 MiB of 256 MiB are left/);
-});
-
-test("in its last steps, a command's garbage is still collected, and only the kernel stops it", () => {
-  const command = started();
-  command.allocate("garbageMiB", 5);
-  command.watch.beginLastSteps();
-  assert.equal(command.garbageMiB, 0);
-
-  command.allocate("liveMiB", 75);
-  command.allocate("garbageMiB", 1000);
-  assert.ok(command.garbageMiB <= 25, `${command.garbageMiB} MiB`);
+test("a command is not stopped after the watch has ended", async () => {
+  const command = new Command();
+  command.watch.end();
+  await command.allocate("liveMiB", 1000);
   assert.equal(command.printed, "");
 });
 
-test("writes may use a part of the reserve, and are then stopped without an exit", (t) => {
-  const command = started();
+test("the end of a running watch collects the garbage", async () => {
+  const command = new Command();
+  await command.allocate("garbageMiB", 5);
+
+  const running = command.watch.run();
+  command.watch.end();
+  assert.equal(command.garbageMiB, 0);
+  await running;
+});
+
+test("a command without a member is not stopped, nor is a small one beside a full member", async () => {
+  const alone = Object.assign(new Command(), { memberMiB: 0 });
+  await alone.allocate("liveMiB", 1000);
+  assert.equal(alone.printed, "");
+
+  const small = Object.assign(new Command(), { memberMiB: 230 });
+  await small.allocate("liveMiB", 5);
+  assert.equal(small.printed, "");
+});
+
+test("writes may use a part of the reserve, and are then stopped without an exit", async (t) => {
+  const command = new Command();
   const stop = t.mock.fn();
-  command.allocate("liveMiB", 70);
+  await command.allocate("liveMiB", 70);
   command.watch.beginWrites(stop);
 
   command.memberMiB += 6;
-  command.wait(100);
+  await command.watch.measure();
   assert.equal(stop.mock.callCount(), 0);
 
   command.memberMiB += 6;
-  command.wait(100);
+  await command.watch.run();
   assert.deepEqual([stop.mock.callCount(), command.hasExited], [1, false]);
+  assert.match(command.printed, /nothing more is written/);
 });
 
-test("memory that is required in advance must fit beside the reserve, unless it is little or there is no member", () => {
+test("what a command allocates during a measurement is counted once", async () => {
+  const command = new Command();
+  await command.watch.measure();
+
+  const measure = command.readMemory.bind(command);
+  command.readMemory = () => {
+    command.liveMiB += 50;
+    return measure();
+  };
+  await command.watch.measure();
+  assert.equal(command.printed, "");
+});
+
+test("memory that is required in advance must fit beside the reserve, unless it is little or there is no member", async () => {
   for (const [memberMiB, requiredMiB, hasExited] of [
     [150, 70, false],
     [150, 71, true],
     [230, 7, false],
     [0, 1000, false],
   ] as const) {
-    const command = started({ memberMiB });
-    command.watch.require(requiredMiB * MIB);
+    const command = Object.assign(new Command(), { memberMiB });
+    await command.watch.require(requiredMiB * MIB);
     assert.equal(command.hasExited, hasExited, `${requiredMiB} MiB`);
     assert.equal(command.printed.includes("nothing was changed"), hasExited);
   }
+});
+
+test("garbage is collected while a response arrives, and even a full container does not stop the command", async () => {
+  const command = new Command();
+  const { promise, resolve } = Promise.withResolvers<string>();
+  let garbageMiBMax = 0;
+  command.sleep = async () => {
+    command.liveMiB++;
+    command.garbageMiB += 3;
+    garbageMiBMax = Math.max(garbageMiBMax, command.garbageMiB);
+    if (command.liveMiB === 100) resolve("response");
+  };
+
+  await command.watch.measure();
+  assert.equal(await command.watch.limitGarbageDuring(promise), "response");
+  assert.ok(garbageMiBMax <= 25, `${garbageMiBMax} MiB`);
+  assert.equal(command.printed, "");
+
+  await assert.rejects(command.watch.limitGarbageDuring(Promise.reject(new Error("no leader"))), /no leader/);
 });

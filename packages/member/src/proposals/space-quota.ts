@@ -15,7 +15,7 @@
  * write is admitted that would push the total beyond the sum of both limits.
  *
  * A voter whose volume is full (volumes/volume-monitor.ts) raises the same alarm, unless the leader has already raised
- * it on its behalf. So does a voter whose account of memory is full (memory/memory-account.ts).
+ * it on its behalf. So does a voter whose key index and leases fill their memory (state-memory.ts).
  *
  * Invariants:
  * - a member automatically clears only its own alarm, and only if a member raised it. An operator's alarm stays until
@@ -31,7 +31,6 @@ import { type Entry, EntryType } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
 import type { DiskSpaceGuard } from "../leader/disk-space-guard.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { MemoryAccount } from "../memory/memory-account.ts";
 import { failWith } from "../responses/respond.ts";
 import { type AlarmOrigin, noSpaceRequest } from "../state-machine/alarms.ts";
 import { needsSpace } from "../state-machine/applier.ts";
@@ -39,11 +38,11 @@ import type { StateMachine } from "../state-machine/state-machine.ts";
 import type { VolumeMonitor } from "../volumes/volume-monitor.ts";
 import type { PendingProposal, ProposalHandler } from "./pending-proposals.ts";
 import type { Proposals } from "./proposals.ts";
+import { StateMemory } from "./state-memory.ts";
 
 export interface SpaceQuotaDeps {
   readonly memberId: bigint;
-  readonly state: Pick<StateMachine, "alarms" | "backend" | "labelAlarm" | "membership" | "store">;
-  readonly memory: Pick<MemoryAccount, "hasFewUsers" | "isFull" | "logFields" | "share">;
+  readonly state: Pick<StateMachine, "alarms" | "backend" | "labelAlarm" | "lessor" | "membership" | "store">;
   readonly volumes: Pick<VolumeMonitor, "hasEnoughSpace" | "reports" | "headroomBytes">;
   readonly guard: Pick<DiskSpaceGuard, "leastHeadroomBytes">;
   readonly proposals: Pick<Proposals, "propose" | "proposeOwn" | "pendingBytes">;
@@ -51,7 +50,7 @@ export interface SpaceQuotaDeps {
 
 export type SpaceQuotaOptions = Pick<
   MemberOptions,
-  "autoCompaction" | "autoDisarmNoSpace" | "historyLimitBytes" | "log" | "quotaBytes"
+  "autoCompaction" | "autoDisarmNoSpace" | "historyLimitBytes" | "log" | "quotaBytes" | "stateLimits"
 >;
 
 /**
@@ -66,6 +65,7 @@ const REJECTED_BYTES_PER_CHECK = 8 * 1024;
 const KEPT_HISTORY_BYTES = 8 * 1024 * 1024;
 
 export class SpaceQuota {
+  readonly memory: StateMemory;
   readonly #deps: SpaceQuotaDeps;
   readonly #options: SpaceQuotaOptions;
   /**
@@ -101,10 +101,12 @@ export class SpaceQuota {
   constructor(deps: SpaceQuotaDeps, options: SpaceQuotaOptions) {
     this.#deps = deps;
     this.#options = options;
+    this.memory = new StateMemory(deps.state, options.stateLimits);
     this.#quotaBytes = limitOf(options.quotaBytes);
     this.#historyLimitBytes = limitOf(options.historyLimitBytes || options.quotaBytes);
     this.#compactsForSpace = options.autoCompaction?.mode === "recent";
     this.#noteOrigin();
+    this.memory.check();
   }
 
   /**
@@ -113,13 +115,13 @@ export class SpaceQuota {
    */
   get historyLimitBytes(): number {
     const inMemoryBytes =
-      Math.max(KEPT_HISTORY_BYTES, this.#deps.state.store.index.historyBytes) / this.#deps.memory.share;
+      Math.max(KEPT_HISTORY_BYTES, this.#deps.state.store.index.historyBytes) / this.memory.pressure;
     return Math.min(this.#historyLimitBytes, this.#historyOnVolumesBytes, inMemoryBytes);
   }
 
-  /** True if this member is a voter whose account of memory is nearly full. */
+  /** True if this member is a voter whose key index and leases nearly fill their memory. */
   get isShortOfMemory(): boolean {
-    return this.#deps.memory.share >= NEARLY_FULL && this.#isVoter();
+    return this.memory.pressure >= NEARLY_FULL && this.#isVoter();
   }
 
   get usage(): SpaceUsage {
@@ -130,14 +132,13 @@ export class SpaceQuota {
       historyBytes: this.#deps.state.store.index.historyBytes,
       historyLimitBytes: historyLimitBytes || quotaBytes,
       compactsForSpace: this.#compactsForSpace,
-      memoryShare: this.#deps.memory.share,
+      memoryShare: this.memory.share,
     };
   }
 
   /** True if enough space is free to clear an alarm. */
   get hasEnoughSpace(): boolean {
-    const { memory, volumes } = this.#deps;
-    return this.#fits(0, DISARM_SHARE) && memory.share < DISARM_SHARE && volumes.hasEnoughSpace;
+    return this.#fits(0, DISARM_SHARE) && this.#deps.volumes.hasEnoughSpace;
   }
 
   /**
@@ -150,32 +151,6 @@ export class SpaceQuota {
     if (this.#isRaised()) failWith(call, "NoSpace");
     else this.#raise(call);
     return false;
-  }
-
-  /**
-   * True if users or roles may grow. Otherwise fails the call. As in etcd, an alarm does not reject their entries, so it
-   * must stop them here.
-   */
-  admitsUsers(call: ServerCall): boolean {
-    const { memory, state } = this.#deps;
-    if (memory.hasFewUsers) return true;
-    if (!state.alarms.isRaised(AlarmType.NOSPACE)) return this.admitsWrite(call, 0);
-
-    failWith(call, "NoSpace");
-    return false;
-  }
-
-  /** Raises the alarm as soon as entries that other members admitted have filled the memory. Hot path. */
-  turnEnded(): void {
-    if (this.#isStarted && this.#isMemoryFull()) this.#raiseOnce();
-  }
-
-  #isMemoryFull(): boolean {
-    return this.#deps.memory.isFull && this.#isVoter();
-  }
-
-  #raiseOnce(): void {
-    if (this.#raising === 0 && !this.#isRaised()) this.#raise(null);
   }
 
   #mayBeTried(call: ServerCall, costBytes: number): boolean {
@@ -205,7 +180,8 @@ export class SpaceQuota {
    * no write is arriving at this member.
    */
   measured(): void {
-    if (this.#isVolumeFull() || this.#isMemoryFull()) this.#raiseOnce();
+    const isFull = this.#isVolumeFull() || (this.memory.pressure >= 1 && this.#isVoter());
+    if (isFull && this.#raising === 0 && !this.#isRaised()) this.#raise(null);
     if (!this.#compactsForSpace) return;
     const { store, backend } = this.#deps.state;
     const { storage } = backend;
@@ -235,11 +211,11 @@ export class SpaceQuota {
   }
 
   #raise(call: ServerCall | null): void {
-    const { memory } = this.#deps;
     const { log } = this.#options;
     if (this.#isVolumeFull())
       log.warn("the volume is nearly full; raising alarm", { volumes: this.#deps.volumes.reports });
-    else if (memory.isFull) log.warn("the memory is nearly full; raising alarm", memory.logFields);
+    else if (this.memory.pressure >= 1)
+      log.warn("keys and leases fill their share of memory; raising alarm", this.memory.limits);
     else log.warn("message exceeded backend quota; raising alarm", this.#logFields());
     const bytes = noSpaceRequest(this.#deps.memberId);
     this.#raising++;
@@ -257,6 +233,8 @@ export class SpaceQuota {
 
   /** Clears the alarm if enough space has been freed. Call about twice a second. */
   check(): void {
+    this.memory.check();
+
     const { autoDisarmNoSpace, log } = this.#options;
     const refilledBytes = this.#deps.state.alarms.isRaised(AlarmType.NOSPACE)
       ? this.#rejectBudgetBytes + REJECTED_BYTES_PER_CHECK
@@ -312,8 +290,8 @@ export class SpaceQuota {
 
   /** True if usage stays within the fraction `share` of the storage limits after a write of this size. */
   #fits(costBytes: number, share = 1): boolean {
-    const { state, proposals, memory } = this.#deps;
-    if (memory.isFull) return false;
+    const { state, proposals } = this.#deps;
+    if (this.memory.pressure >= share) return false;
     const leftBytes = share * this.#quotaBytes - this.#liveBytes() - proposals.pendingBytes - costBytes;
     // With automatic compaction, the revision history may also use the unused part of the live-data quota. A large
     // delete turns live data into history at once, and compacting that history takes time.

@@ -48,7 +48,6 @@ function attempt(
       serverSideEncryption: null,
       settings: { to: "" },
     },
-    fitsTestRestore: async () => true,
     carriedCa: () => NO_CA,
     scratch,
     callWorker: callWorker as CallWorker,

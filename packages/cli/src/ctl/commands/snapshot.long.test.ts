@@ -9,7 +9,6 @@ import { test } from "node:test";
 const PROGRAM = `
   import { statSync } from "node:fs";
   import { SnapshotResponse } from ${JSON.stringify(import.meta.resolve("@quorate/api/messages"))};
-  import { onMemoryCheck } from ${JSON.stringify(import.meta.resolve("@quorate/server/memory-check"))};
   import { saveSnapshot } from ${JSON.stringify(import.meta.resolve("./snapshot.ts"))};
 
   const chunk = SnapshotResponse.encode({ blob: Buffer.alloc(512) });
@@ -22,10 +21,12 @@ const PROGRAM = `
       },
     }),
   };
-  onMemoryCheck(() => {
-    if (statSync("saved.db.part").size > 0) process.exit(7);
-  });
-  await saveSnapshot(cluster, "saved.db", Infinity);
+  const memory = {
+    check() {
+      if (statSync("saved.db.part").size > 0) process.exit(7);
+    },
+  };
+  await saveSnapshot(cluster, "saved.db", Infinity, memory);
 `;
 
 test("a save that exits halfway for lack of memory removes its partial file, and keeps the earlier snapshot", (t) => {
