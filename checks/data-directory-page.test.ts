@@ -29,6 +29,8 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "members*",
   "size",
   "memory.stat", // In a cgroup.
+  "limits", // In /proc, like the next one.
+  "status",
   ...["systemd", "system", "quorate.service"], // The unit's path.
   "quorate-dump-", // In the system's temporary directory.
   "token", // Kubernetes mounts this file for a service account.

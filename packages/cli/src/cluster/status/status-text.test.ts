@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { type Diagnosis, finding, sentencesOf } from "@quorate/health";
 import { FINDINGS, NOW_MS, PROBLEMS, randomReport } from "@quorate/health/testing";
 import { type FuzzRandom, property } from "@quorate/platform/testing";
+import { outdatedFileFindings } from "./client-file-endpoints.ts";
 import { withRestartHints, withRestarts } from "./restart-advice.ts";
 import { diagnoseStatus, waitingFinding } from "./status-collector.ts";
 import type { StatusReport } from "./status-report.ts";
@@ -42,6 +43,7 @@ function randomDiagnosis(random: FuzzRandom): Diagnosis {
   const waiting = random.oneIn(99) ? [waitingFinding(notice, "down")] : [];
   const diagnosis = diagnoseStatus({ ...seen, report }, NOW_MS, waiting);
   const exited = members.filter(({ problem }) => problem === "connection refused").map(({ id }) => id);
+  if (random.oneIn(8)) return { ...diagnosis, findings: outdatedFileFindings(report, []) };
   return withRestartHints(withRestarts(diagnosis, random.oneIn(8) ? exited : []), report);
 }
 
