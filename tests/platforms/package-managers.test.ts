@@ -198,7 +198,7 @@ describe("a package manager", () => {
       it("keeps the imports by aliases of packages that are published under other names", async () => {
         const project = new Project(manager);
         const aliases = /^npm install (.*@npm:.*)$/m.exec(PAGE)![1]!;
-        await project.run(add.replace("FILE", manager.name === "Yarn 1" ? aliases.replaceAll("@1", "") : aliases));
+        await project.run(add.replace("FILE", manager.name === "Yarn 1" ? aliases.replaceAll(/@\d+/g, "") : aliases));
         await project.tryCommand();
         await project.tryImports("@quorate/client");
       });
