@@ -3,15 +3,7 @@
  * thread's memory. Space is short only under `ulimit -v`, or on small boards with 39-bit addresses.
  */
 import { textOrEmpty } from "./best-effort.ts";
-import { virtualMemoryLimitBytes } from "./process-stats.ts";
-
-/** The address space that V8 reserves for each thread's tables and code, beyond its heap and stack. */
-const THREAD_EXTRA_BYTES = 288 * 1024 ** 2;
-/**
- * The address space that a member maps and hardly fills: for compiled code, thread stacks, the C library's arenas, and the
- * gaps between its allocations. Three threads may run at once: the storage writer, and those for a snapshot and for passwords.
- */
-export const RESERVED_ADDRESS_BYTES: number = 1664 * 1024 ** 2 + 3 * THREAD_EXTRA_BYTES;
+import { THREAD_EXTRA_BYTES, virtualMemoryLimitBytes } from "./process-stats.ts";
 
 /**
  * Below this much free address space, {@link codeRangeLimit} caps a thread's reservation for compiled code at

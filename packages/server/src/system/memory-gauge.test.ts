@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, totalmem } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { RESERVED_ADDRESS_BYTES } from "./address-space.ts";
 import { type MemoryReading, readMemory, readMemorySync } from "./memory-gauge.ts";
+import { RESERVED_ADDRESS_BYTES } from "./process-stats.ts";
 
 const MIB = 1024 * 1024;
 const MACHINE = { "proc/meminfo": "MemTotal:    100 kB\nMemFree:  1 kB\nMemAvailable:   40 kB\nSwapFree:   0 kB\n" };

@@ -13,7 +13,7 @@ import { readFile } from "node:fs/promises";
 import { totalmem } from "node:os";
 import { join } from "node:path";
 import { getHeapStatistics } from "node:v8";
-import { RESERVED_ADDRESS_BYTES } from "./address-space.ts";
+import { RESERVED_ADDRESS_BYTES } from "./process-stats.ts";
 
 export interface MemoryReading {
   /** The smallest limit, without swap. If `freeBytes` is null, a smaller one may have been missed. */
