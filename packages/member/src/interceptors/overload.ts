@@ -9,18 +9,18 @@
  *   the scheduler of listings        responses/request-scheduler.ts      that connection
  *   writes that wait for Raft        proposals/pending-proposals.ts      those with more than an equal share
  *
- * Streams, and so keep-alives and watches, are never refused. Raft's messages pass through none of these queues.
+ * Keep-alives and watches are bidirectional streams, which are never refused. Raft's messages pass through none of these queues.
  */
 import type { ServerCall } from "@quorate/rpc";
 
 const WAITING_SHARE = 1 / 3;
 /**
- * The time of a call with a longer deadline, or with none. Its third is less than a lease of 10 s can spare, whose
- * keep-alives wait behind the requests on their connection.
+ * A longer timeout, or none, counts as this long. Keep-alives wait behind the requests on their connection, and a lease
+ * of 10 s survives a third of this time.
  */
 const TIMEOUT_MS_MAX = 10_000;
 
-/** Returns how long a call that the member has read at `readMs` may wait, in all. Call only under load. */
+/** Returns how long a call that the member has read at `readMs` may wait in all queues together. */
 export function waitLimitMs({ deadlineMs }: Pick<ServerCall, "deadlineMs">, readMs: number): number {
   return WAITING_SHARE * Math.min(deadlineMs - readMs, TIMEOUT_MS_MAX);
 }

@@ -81,6 +81,7 @@ const MEMBER_ITSELF: Identity = { user: ROOT, revision: null };
  * arrived, that is time to commit it.
  */
 const LOSS_GRACE_MS = 1000;
+/** A shorter election timeout counts as this long when writes are shed. */
 const WAIT_MS_MIN = 1000;
 const LOW_48_BITS = 0xffff_ffff_ffffn;
 
