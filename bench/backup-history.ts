@@ -8,6 +8,7 @@
 import { execFile } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { PutObjectCommand } from "@aws-sdk/client-s3";
 import { KeyValue } from "@quorate/api/messages";
@@ -128,7 +129,7 @@ async function storeIncrement(base: Backup, index: number): Promise<void> {
   const { chain, sequence } = base.link!;
   const increment = { clusterId: base.clusterId, chain, sequence: sequence + index, timeMs, afterRevision, revision };
   const name = incrementName(increment, IS_ENCRYPTED);
-  const contents = packIncrement(name, body.bytes());
+  const contents = await buffer(packIncrement(name, [body.bytes()]));
   await upload(name, IS_ENCRYPTED ? await encryptBytes(contents, [recipient]) : contents);
 }
 

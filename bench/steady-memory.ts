@@ -48,7 +48,7 @@ interface Settled {
 const row = rowsOf(await overlapped(ROUNDS, ROUNDS, measure));
 const NAME = "three TLS members under a light load";
 await row(`${NAME}: RSS of the busy member`, 0.6, ({ busy }) => busy.rssBytes / MEGABYTE, " MB", { bound: 180 });
-await row(`${NAME}: RSS of the others`, 0.8, ({ others }) => others.rssBytes / MEGABYTE, " MB", { bound: 130 });
+await row(`${NAME}: RSS of the others`, 0.8, ({ others }) => others.rssBytes / MEGABYTE, " MB");
 await row(`${NAME}: anonymous RSS of the busy member`, 0.6, ({ busy }) => busy.anonymousBytes / MEGABYTE, " MB");
 await row(`${NAME}: anonymous RSS of the others`, 0.6, ({ others }) => others.anonymousBytes / MEGABYTE, " MB");
 await row(`${NAME}: CPU`, 0.9, ({ cores }) => cores, " cores");

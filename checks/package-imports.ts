@@ -37,7 +37,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
     "platform protobuf api rpc node:buffer{isUtf8} node:crypto{createHash} node:crypto{createHmac} node:stream{Duplex}",
   health: "platform",
   member:
-    "platform protobuf api raft wal mvcc auth lease membership health rpc node:crypto{createHash} node:crypto{createHmac}",
+    "platform crc32c protobuf api raft wal mvcc auth lease membership health rpc node:crypto{createHash} node:crypto{createHmac}",
   backups: "platform protobuf api bbolt mvcc lease health member",
   kubernetes: "platform",
   "key-files": "",

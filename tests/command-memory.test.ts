@@ -90,7 +90,7 @@ test("a command that cannot fit refuses, and the member goes on", OPTIONS, async
 
   const refused = await exec("get large/ --prefix", 1);
   assert.equal(refused.stdout, "");
-  assert.match(refused.stderr, /not enough memory.*nothing was changed\nRun the command outside/);
+  assert.match(refused.stderr, /not enough memory.*the command stops\nRun the command outside/);
 
   await exec("put after refusal");
 });

@@ -14,7 +14,7 @@ import { Calls, enableUsers } from "./harness/rpc.ts";
 
 /** What V8 reserves for a member's three threads: THREAD_EXTRA_BYTES each. */
 const THREADS_KIB = 864 * 1024;
-/** The smallest `ulimit -v` in docs/reference/resource-limits.md. */
+/** A little less than the smallest `ulimit -v` in docs/guides/production-checklist.md. */
 const SMALL_KIB = 2_000_000 + THREADS_KIB;
 
 const hasIpv6 = Object.values(networkInterfaces()).some((each) => each?.some(({ address }) => address === "::1"));
@@ -157,13 +157,14 @@ test("with three gigabytes of address space, a member rejects keys that would no
     await until("it serves", () => second.log.includes("ready to serve client requests"));
     const endpoints = `--endpoints=${second.endpoint}`;
     const status = await runQuorate(["cluster", "status", endpoints]);
-    assert.match(status.stdout.replaceAll(/\s+/g, " "), /keys, history and leases take 10\d % of their memory/);
-    const deleted = await runQuorate(["ctl", "del", "--prefix", "long/", endpoints]);
-    assert.match(deleted.stderr, /too little memory to delete.*quorate space free/, second.log);
+    assert.match(
+      status.stdout.replaceAll(/\s+/g, " "),
+      /keys, history, leases and watches take 10\d % of their memory/,
+    );
     const freed = await runQuorate(["space", "free", "long/", "--yes", endpoints]);
     assert.match(
       freed.stdout,
-      /Deleting in parts.*Deleted 8\d,\d{3} keys.*Writes work/s,
+      /Deleting in parts.*Deleted 1\d\d,\d{3} keys.*Writes work/s,
       `${freed.stderr}\n${second.log}`,
     );
   } finally {

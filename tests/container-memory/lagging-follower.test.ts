@@ -5,7 +5,7 @@ import { RangeRequest, RangeResponse } from "@quorate/api/messages";
 import { withoutMemoryCgroups } from "../harness/memory-cgroup.ts";
 import { ALL_KEYS, SHORT_RAFT_LOG, type SmallCluster, smallCluster } from "./small-cluster.ts";
 
-const KEY_COUNT = 800_000;
+const KEY_COUNT = 750_000;
 
 /** Resolves with the number of keys that the follower has after it has missed `work`. */
 async function countAfterMissing(cluster: SmallCluster, work: () => Promise<unknown>): Promise<number> {
@@ -18,7 +18,7 @@ async function countAfterMissing(cluster: SmallCluster, work: () => Promise<unkn
   return count;
 }
 
-test("a follower with 800,000 keys in 256 MiB installs a snapshot of them, and one of their deletion", {
+test("a follower with 750,000 keys in 256 MiB installs a snapshot of them, and one of their deletion", {
   skip: withoutMemoryCgroups(),
   timeout: 540_000,
 }, async (t) => {

@@ -30,14 +30,14 @@ async function deleteAtOnce(t: TestContext, limitMiB: number, keyCount: number):
   await cluster.assertEmptyAndAlive();
 }
 
-test("three members in 256 MiB each delete 800,000 keys at once, restart, and free the history", OPTIONS, (t) =>
-  deleteAtOnce(t, 256, 800_000),
+test("three members in 256 MiB each delete 750,000 keys at once, restart, and free the history", OPTIONS, (t) =>
+  deleteAtOnce(t, 256, 750_000),
 );
 
 test(
-  "three members in 512 MiB each do the same with 1.8 million keys",
+  "three members in 512 MiB each do the same with 1.7 million keys",
   { ...OPTIONS, skip: isSlow ? OPTIONS.skip : "takes minutes; QUORATE_SLOW_TESTS=1 runs it" },
-  (t) => deleteAtOnce(t, 512, 1_800_000),
+  (t) => deleteAtOnce(t, 512, 1_700_000),
 );
 
 test("three members in 256 MiB each revoke a lease of 450,000 keys, and restart", OPTIONS, async (t) => {

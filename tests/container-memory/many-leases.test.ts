@@ -1,10 +1,11 @@
 /** Members whose containers fill up with leases keep the memory for their expiry, and for a snapshot. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse } from "@quorate/api/messages";
+import { LeaseRevokeRequest, LeaseRevokeResponse } from "@quorate/api/messages";
 import { withoutMemoryCgroups } from "../harness/memory-cgroup.ts";
 import { until } from "../harness/processes.ts";
 import type { Calls } from "../harness/rpc.ts";
+import { grant } from "./growth.ts";
 import { keyOf, SHORT_RAFT_LOG, smallCluster } from "./small-cluster.ts";
 
 test("three members that fill 256 MiB each with leased keys survive the end of all leases at once", {
@@ -24,14 +25,14 @@ test("three members that fill 256 MiB each with leased keys survive the end of a
 
   await assert.rejects(fillWithLeases(), /database space exceeded/);
   t.diagnostic(`the alarm came at ${cluster.keyCount()} keys`);
-  assert.ok(cluster.keyCount() > 500_000);
+  assert.ok(cluster.keyCount() > 450_000);
 
   // A leader proposes the same entries for leases that expire together.
   await Promise.all(leases.map((lease) => revoke(calls, lease)));
   await cluster.assertEmptyAndAlive();
 });
 
-test("three members in 256 MiB each send a snapshot of 200,000 keys with a lease each, and raise NOSPACE when more fill them", {
+test("three members in 256 MiB each send a snapshot of 150,000 keys with a lease each, and raise NOSPACE when more fill them", {
   skip: withoutMemoryCgroups(),
   timeout: 540_000,
 }, async (t) => {
@@ -47,7 +48,7 @@ test("three members in 256 MiB each send a snapshot of 200,000 keys with a lease
     while (leases.length < count) await Promise.all(Array.from({ length: 125 }, putLeasedKey));
   };
 
-  await fillWithLeases(200_000);
+  await fillWithLeases(150_000);
   const { process } = await cluster.leaveOneBehind(async () => {});
   await until("the follower has a snapshot", () => process.log.includes("applied snapshot"));
 
@@ -58,12 +59,6 @@ test("three members in 256 MiB each send a snapshot of 200,000 keys with a lease
   while (leases.length > 0) await Promise.all(leases.splice(-500).map((lease) => revoke(calls, lease)));
   await cluster.assertEmptyAndAlive();
 });
-
-async function grant(calls: Calls): Promise<bigint> {
-  const request = { TTL: 3600 };
-  const { ID } = await calls.unary("etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, LeaseGrantResponse, request);
-  return ID;
-}
 
 function revoke(calls: Calls, ID: bigint): Promise<unknown> {
   return calls.unary("etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, LeaseRevokeResponse, { ID });

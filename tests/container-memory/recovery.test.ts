@@ -14,7 +14,7 @@ const OPTIONS = {
 };
 
 test(
-  "in 256 MiB, a restore of 200,000 keys fits beside the member, and one of 800,000 exits first",
+  "in 256 MiB, a restore of 200,000 keys fits beside the member, and one of 750,000 exits first",
   OPTIONS,
   async (t) => {
     const directory = mkdtempSync(join(tmpdir(), "quorate-test-"));
@@ -37,8 +37,8 @@ test(
     await cluster.fill(200_000);
     assert.match(await saveAndRestore("small.db"), /Done: 1 of 1 voter/);
 
-    await cluster.fill(800_000);
-    const stderr = /not enough memory beside the member.*nothing was changed\n.*Raise the container's memory limit/;
+    await cluster.fill(750_000);
+    const stderr = /not enough memory beside the member.*\nNothing was changed.*Raise the memory limit/;
     await assert.rejects(saveAndRestore("large.db"), { code: 1, stderr });
 
     assert.equal(existsSync(`${directory}/data/recovering`), false);

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import type { TestContext } from "node:test";
 import { promisify } from "node:util";
-import { UNFIT_REFUSAL } from "@quorate/api";
 import {
   CompactionRequest,
   CompactionResponse,
@@ -33,6 +32,9 @@ export const ALL_KEYS: { key: Buffer; rangeEnd: Buffer } = { key: Buffer.from("b
 export interface SmallCluster {
   /** A connection to the first member. */
   readonly calls: Calls;
+  /** Opens another connection to it. */
+  connect(): Calls;
+  readonly clientPort: number;
   /** The number of keys that `fill` has written. */
   keyCount(): number;
   /** Puts keys under big/, with names of 67 bytes, until there are `keyCount`. */
@@ -43,9 +45,11 @@ export interface SmallCluster {
   deleteAll(): Promise<number>;
   /**
    * Kills the last member and starts it again, so that it applies once more what it had not flushed. Resolves with a
-   * connection to it.
+   * connection to it. `limitMiB` is its new limit.
    */
-  restartOne(): Promise<Calls>;
+  restartOne(options?: { readonly limitMiB: number }): Promise<Calls>;
+  /** The resident memory of each running member. */
+  residentMiB(): number[];
   /**
    * Stops the last member during `work`, and until it needs a snapshot. Resolves with its new process, and a connection
    * to it. The cluster must have the flag {@link SHORT_RAFT_LOG}.
@@ -57,6 +61,7 @@ export interface SmallCluster {
   runInContainer(...words: string[]): Promise<{ stdout: string; stderr: string }>;
   /** Runs `quorate space free`, and asserts that writes work afterwards. */
   freeSpace(what: string): Promise<void>;
+  /** Asserts that neither the kernel nor V8 has ended a member. */
   assertNoneKilled(): void;
   /** Asserts that each member has deleted the keys and serves linearizable reads, and that the kernel has killed none. */
   assertEmptyAndAlive(): Promise<void>;
@@ -68,17 +73,19 @@ interface SmallClusterOptions {
   readonly flags?: readonly string[];
   /** The directory of a cluster's only member. Default: a temporary one. */
   readonly directory?: string;
+  /** True to limit the parent of each member's cgroup instead. */
+  readonly isOnParent?: boolean;
 }
 
 export async function smallCluster(
   t: TestContext,
   limitMiB: number,
-  { names = ["a", "b", "c"], valueBytes = 32, flags = [], directory }: SmallClusterOptions = {},
+  { names = ["a", "b", "c"], valueBytes = 32, flags = [], directory, isOnParent = false }: SmallClusterOptions = {},
 ): Promise<SmallCluster> {
   const value = Buffer.alloc(valueBytes, "v");
   const seats = [];
   for (const name of names) seats.push({ name, ports: await freePorts() });
-  const cgroups = seats.map(() => new MemoryCgroup(limitMiB));
+  const cgroups = seats.map(() => new MemoryCgroup(limitMiB, { isOnParent }));
   const starts = seats.map((seat, i, cluster) => ({
     ...seat,
     cluster,
@@ -107,7 +114,8 @@ export async function smallCluster(
   const execute = (program: string, args: readonly string[]) => {
     const worksOnFiles = args.some((arg) => arg === "utl" || arg.startsWith("--data-dir="));
     const endpoints = worksOnFiles ? [] : [`--endpoints=${processes.at(-1)!.endpoint}`];
-    return promisify(execFile)(program, [...args, ...endpoints], { signal: t.signal });
+    const endOfFlags = args.includes("--") ? args.indexOf("--") : args.length;
+    return promisify(execFile)(program, args.toSpliced(endOfFlags, 0, ...endpoints), { signal: t.signal });
   };
   const run: SmallCluster["run"] = (...words) => execute(NODE, [MAIN, ...words]);
 
@@ -124,14 +132,18 @@ export async function smallCluster(
       killCounts,
       names.map(() => 0),
     );
+    for (const each of processes) assert.notEqual(each.state, "crashed", each.log.slice(-3000));
   };
 
   return {
     calls,
+    connect: () => connect(starts[0]!.ports.client),
+    clientPort: starts[0]!.ports.client,
     assertNoneKilled,
     run,
     runInContainer: (...words) => execute("sh", [...cgroups.at(-1)!.shellArguments, NODE, MAIN, ...words]),
     keyCount: () => writtenCount,
+    residentMiB: () => cgroups.map((each) => each.residentMiB),
 
     async fill(keyCount, lease = 0n) {
       for (; writtenCount < keyCount; writtenCount += TXN_KEYS) {
@@ -156,8 +168,9 @@ export async function smallCluster(
       await calls.unary("etcdserverpb.KV/DeleteRange", DeleteRangeRequest, DeleteRangeResponse, request);
     },
 
-    async restartOne() {
+    async restartOne(options) {
       await processes.at(-1)!.kill("SIGKILL");
+      if (options !== undefined) cgroups.at(-1)!.lowerLimit(options.limitMiB);
       return (await startLastAgain()).calls;
     },
 
@@ -177,7 +190,7 @@ export async function smallCluster(
       const members = starts.map(({ ports }) => connect(ports.client));
       await untilAllHaveApplied(members);
 
-      for (const member of members) assert.equal(await keyCountOnceFit(member), 0);
+      for (const member of members) assert.equal(await keyCountOnceCaughtUp(member), 0);
 
       assertNoneKilled();
     },
@@ -209,13 +222,12 @@ async function untilAllHaveApplied(members: readonly Calls[]): Promise<void> {
   await until("all members have caught up", async () => Math.min(...(await appliedIndexes())) >= lastIndex);
 }
 
-/** Counts the keys under big/ by a linearizable read. A member that has lagged may be unfit for a while. */
-async function keyCountOnceFit(member: Calls): Promise<number> {
+/** Counts the keys under big/ by a linearizable read. That may time out at a member that has lagged. */
+async function keyCountOnceCaughtUp(member: Calls): Promise<number> {
   const request = { ...ALL_KEYS, countOnly: true };
   const read = () => member.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request);
-  const isUnfit = (error: Error): boolean => error.message.includes(UNFIT_REFUSAL);
 
-  const { count } = await repeatWhile(isUnfit, "the member is fit", read);
+  const { count } = await repeatWhile(/request timed out/, "the member has caught up", read);
   return count;
 }
 

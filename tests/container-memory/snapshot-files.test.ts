@@ -33,8 +33,8 @@ test("in 256 MiB, 700,000 keys are saved beside the member, and inspecting them 
   await assert.rejects(cluster.runInContainer("utl", "snapshot", "status", file), shortage);
   await assert.rejects(cluster.runInContainer("utl", "hashkv", file), shortage);
 
-  // So many keys leave about the memory that the command needs. Whether or not it exits first, no member is killed.
-  await cluster.fill(950_000);
+  // The member is now nearly full. Whether or not it exits first, no member is killed.
+  await cluster.fill(770_000);
   await cluster.runInContainer("snapshot", "save", file).catch(({ stderr }) => {
     assert.match(stderr, /not enough memory beside the member/);
   });

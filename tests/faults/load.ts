@@ -11,7 +11,7 @@
  * A failed write definitely had no effect if it was never sent or was rejected before being proposed. Any other
  * failure, such as a timeout or a lost connection, leaves the outcome unknown. Failed reads are ignored.
  */
-import { CompareTarget } from "@quorate/api";
+import { CompareTarget, KNOWS_UNFIT } from "@quorate/api";
 import {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -49,6 +49,8 @@ function newSpace(): KeySpace {
   return { start: `${name}/`, end: `${name}0`, keys: `${name}/key/`, pairs: `${name}/pair/` };
 }
 
+/** An unfit member refuses only clients that say this. */
+const TAKES_REFUSALS = [[KNOWS_UNFIT, "true"]] as const;
 const DEADLINE_MS = 1000;
 /** The interval between a client's operations at full speed, and at other times. */
 const FAST_INTERVAL_MS = 4;
@@ -282,7 +284,7 @@ class LoadClient {
 
   async #call(input: KvInput): Promise<KvOutput> {
     const calls = this.#connection();
-    const options = { deadlineMs: performance.now() + DEADLINE_MS };
+    const options = { deadlineMs: performance.now() + DEADLINE_MS, metadata: TAKES_REFUSALS };
     const key = Buffer.from(input.key);
     switch (input.kind) {
       case "get": {
@@ -327,7 +329,7 @@ class LoadClient {
     const puts = ["a", "b"].map((name) => ({
       requestPut: { key: Buffer.from(`${this.#space.pairs}${name}`), value: Buffer.from(value) },
     }));
-    const options = { deadlineMs: performance.now() + DEADLINE_MS };
+    const options = { deadlineMs: performance.now() + DEADLINE_MS, metadata: TAKES_REFUSALS };
     const request = { success: puts };
     const { header } = await this.#connection().unary("etcdserverpb.KV/Txn", TxnRequest, TxnResponse, request, options);
     return header!.revision;
@@ -465,6 +467,7 @@ function watch(calls: Calls, { start, end: rangeEnd }: KeySpace, startRevision: 
       );
     },
     (error) => end(error ?? new Error("the watch ended without an error")),
+    { metadata: TAKES_REFUSALS },
   );
   let isOver = false;
   const end = (error: Error): void => {

@@ -21,6 +21,7 @@ var commands = map[string]command{
 	"lock":  lock,
 	"elect": elect,
 	"load":  load,
+	"gray":  gray,
 
 	"hold":          hold,
 	"wait":          wait,

@@ -1,5 +1,14 @@
 /** A memory limit as a container has it. The cgroup is below the test's own, whose limits so still hold. */
-import { accessSync, constants, existsSync, mkdtempSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
+import {
+  accessSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmdirSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { nullOnError } from "@quorate/platform";
 
@@ -19,11 +28,21 @@ export function withoutMemoryCgroups(): string | false {
 }
 
 export class MemoryCgroup {
-  readonly directory: string = mkdtempSync(join(ownDirectory()!, "quorate-"));
+  /** Where the processes run. */
+  readonly directory: string;
+  readonly #limited: string = mkdtempSync(join(ownDirectory()!, "quorate-"));
 
-  constructor(limitMiB: number) {
-    const withSwap = join(this.directory, "memory.memsw.limit_in_bytes");
-    writeFileSync(join(this.directory, "memory.limit_in_bytes"), `${limitMiB}M`);
+  /** With `isOnParent`, the limit is on the parent of the processes' group, as that of a systemd slice is. */
+  constructor(limitMiB: number, { isOnParent = false }: { readonly isOnParent?: boolean } = {}) {
+    this.lowerLimit(limitMiB);
+
+    this.directory = isOnParent ? join(this.#limited, "service") : this.#limited;
+    if (isOnParent) mkdirSync(this.directory);
+  }
+
+  lowerLimit(limitMiB: number): void {
+    const withSwap = join(this.#limited, "memory.memsw.limit_in_bytes");
+    writeFileSync(join(this.#limited, "memory.limit_in_bytes"), `${limitMiB}M`);
     if (existsSync(withSwap)) writeFileSync(withSwap, `${limitMiB}M`);
   }
 
@@ -33,6 +52,12 @@ export class MemoryCgroup {
     return Number(/^oom_kill (\d+)$/m.exec(control)![1]);
   }
 
+  /** The anonymous memory of the group's processes. */
+  get residentMiB(): number {
+    const stat = readFileSync(join(this.directory, "memory.stat"), "utf8");
+    return Math.round(Number(/^total_rss (\d+)$/m.exec(stat)![1]) / 1024 ** 2);
+  }
+
   /** The arguments with which `sh` runs the command that follows them in this group. */
   get shellArguments(): string[] {
     return ["-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', this.directory];
@@ -40,6 +65,7 @@ export class MemoryCgroup {
 
   /** All its processes must have exited. */
   remove(): void {
-    rmdirSync(this.directory);
+    if (this.directory !== this.#limited) rmdirSync(this.directory);
+    rmdirSync(this.#limited);
   }
 }

@@ -10,6 +10,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { usePinnedTools } from "../../packaging/tools.ts";
+import { packageDirectory } from "../programs/table.ts";
 
 usePinnedTools();
 
@@ -50,11 +51,13 @@ export type ProgramName =
   | "h2load"
   | "haproxy"
   | "helm"
+  | "java"
   | "kube-apiserver"
   | "kube-controller-manager"
   | "kubectl"
   | "logrotate"
   | "lua-cjson"
+  | "lua-resty-etcd"
   | "minio"
   | "nghttp"
   | "objdump"
@@ -64,6 +67,7 @@ export type ProgramName =
   | "promtool"
   | "pwsh"
   | "python3"
+  | "python3-etcd3"
   | "python3-etcd3gw"
   | "python3-patroni"
   | "rclone"
@@ -88,7 +92,10 @@ const SEARCHES: Readonly<Partial<Record<ProgramName, Search>>> = {
   "kube-apiserver": { variable: "KUBE_APISERVER" },
   kubectl: { ask: ["version", "--client"] },
   "lua-cjson": { places: ["lua5.1", "luajit", "lua"], ask: ["-l", "cjson", "-e", ""] },
+  // An nginx whose Lua module finds that library, such as APISIX's OpenResty. No registry of `npm run programs` has it.
+  "lua-resty-etcd": { variable: "RESTY_ETCD_NGINX", places: [], ask: ["-v"] },
   openssl: { ask: ["version"] },
+  "python3-etcd3": { places: PYTHONS, ask: ["-c", "import etcd3"] },
   "python3-etcd3gw": { places: PYTHONS, ask: ["-c", "import etcd3gw"] },
   "python3-patroni": { places: PYTHONS, ask: ["-c", "import patroni.dcs.etcd3"] },
   spin: { ask: ["-V"] },
@@ -117,6 +124,11 @@ export function without(...wanted: readonly (ProgramName | `${ProgramName} ${num
     }
   }
   return false;
+}
+
+/** For the option `skip`: false if `npm run programs` has installed this package of PyPI or Maven, else that it has not. */
+export function withoutPackage(specifier: string): string | false {
+  return !existsSync(join(packageDirectory(specifier), "../installed")) && `${specifier} is not installed`;
 }
 
 /** Returns the program's path, or just its name if it is on PATH. */

@@ -1,6 +1,6 @@
 /**
  * `npm run programs [-- PURPOSE…]` installs the programs of table.ts on Debian, for "tests" (the default), "platforms", "kubernetes" or "release".
- * It needs root for Debian's packages, and Go and micromamba for theirs. It installs all that it can, and exits with 1 if
+ * It needs root for Debian's packages, and Go, pip, Maven and micromamba for theirs. It installs all that it can, and exits with 1 if
  * anything is still missing.
  *
  * Whatever is not installed on the system is kept in the cache by version, and linked into the cache's bin/, where the tests and the
@@ -91,6 +91,12 @@ function install(source: Source): void {
     case "own-go":
       goProgram(source.name, source.sources);
       return;
+    case "pypi":
+      cached({}, (directory) => run(directory, "pip", "install", "--no-deps", "--target", "lib", source.package));
+      return;
+    case "maven":
+      cached({}, (directory) => copyJars(directory, source.package));
+      return;
     case "npm":
       cached(below(`node_modules/${withoutVersion(source.package)}`, source.links), (directory) => {
         const flags = ["--prefix", directory, "--ignore-scripts", "--no-audit", "--no-fund"];
@@ -143,6 +149,15 @@ function buildKubernetesE2e(directory: string, module: string): void {
   const flags = ["-mod=mod", "-gcflags=all=-l -dwarf=false", "-ldflags=-s -w"];
   go("test", "-c", "-vet=off", ...flags, "-o", "e2e.test", "k8s.io/kubernetes/test/e2e");
   go("build", ...flags, "-o", "ginkgo", "github.com/onsi/ginkgo/v2/ginkgo");
+}
+
+function copyJars(directory: string, artifact: string): void {
+  const coordinates = (group: string, name: string, version: string): string =>
+    `<groupId>${group}</groupId><artifactId>${name}</artifactId><version>${version}</version>`;
+  const dependency = `<dependency>${coordinates(...(artifact.split(":") as [string, string, string]))}</dependency>`;
+  const project = `<modelVersion>4.0.0</modelVersion>${coordinates("test", "program", "1")}`;
+  writeFileSync(join(directory, "pom.xml"), `<project>${project}<dependencies>${dependency}</dependencies></project>`);
+  run(directory, "mvn", "--quiet", "dependency:copy-dependencies", "-DoutputDirectory=lib");
 }
 
 function unpack(directory: string, ...packages: readonly string[]): void {

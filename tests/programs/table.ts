@@ -27,6 +27,10 @@ export type Source =
   | { readonly kind: "kubernetes-e2e"; readonly package: string }
   /** A Go module of this repository. */
   | { readonly kind: "own-go"; readonly name: string; readonly sources: string }
+  /** A package of PyPI with its version, without its dependencies. */
+  | { readonly kind: "pypi"; readonly package: string }
+  /** An artifact of Maven Central as GROUP:NAME:VERSION, with its dependencies. */
+  | { readonly kind: "maven"; readonly package: string }
   /** An npm package, with its version. */
   | { readonly kind: "npm"; readonly package: string; readonly links: Links };
 
@@ -58,6 +62,15 @@ const goSource = (module: string): Source => ({ kind: "go-source", package: `${m
 export function cacheDirectory(title: string): string {
   return join(CACHE, "programs", title.replaceAll(/[^\w.]+/g, "-").replace(/^-/, ""));
 }
+
+/** Returns where `npm run programs` puts the modules of a package of PyPI, or the JARs of one of Maven Central. */
+export function packageDirectory(specifier: string): string {
+  return join(cacheDirectory(specifier), "lib");
+}
+
+/** Each of these treats a member's errors in its own way. */
+export const PATRONI_VERSIONS: readonly string[] = ["4.0.5", "4.0.7", "4.1.6", "5.0.0"];
+export const JETCD = "io.etcd:jetcd-core:0.8.7";
 
 /** Returns where `npm run programs` puts the source of one of Kubernetes' Go modules. */
 export function goModuleDirectory(module: string): string {
@@ -100,6 +113,10 @@ export const PROGRAMS: readonly (readonly [readonly Purpose[], Source])[] = [
   [TESTS, debian("chromium chromium-headless-shell")],
   // Other people's clients of the JSON API.
   [TESTS, debian("lua5.1 lua-cjson python3-etcd3gw patroni")],
+  // The clients of tests/gray-clients.test.ts. Debian's Patroni brings the dependencies of the others.
+  [TESTS, debian("python3-etcd3")],
+  ...PATRONI_VERSIONS.map((version) => [TESTS, { kind: "pypi", package: `patroni==${version}` }] as const),
+  [TESTS, { kind: "maven", package: JETCD }],
   // The model checker of the witness protocol.
   [TESTS, debian("spin gcc libc6-dev")],
   [TESTS, { kind: "unpacked", package: "prometheus", links: { promtool: "usr/bin/promtool" } }],

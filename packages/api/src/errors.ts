@@ -193,3 +193,5 @@ export const watchCancelReasons: Readonly<
  * `compact_revision` is then the first revision after those events, which may not exist yet. etcd has no such limit.
  */
 export const TOO_MANY_WATCH_EVENTS = "too little memory for the watch events";
+/** The cancel reason of a new watcher that does not fit into the member's memory. etcd has no such limit. */
+export const TOO_MANY_WATCHERS = "etcdserver: too many watchers on this member";

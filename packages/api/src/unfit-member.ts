@@ -10,14 +10,11 @@ export const UNFIT_REFUSAL = "there is no connection available";
 export const UNFIT_EXPLANATION =
   "the member is unfit and refuses requests: use another member (`quorate cluster status` shows the cause)";
 
-/**
- * The metadata by which Quorate's client says that it understands {@link UNFIT_REFUSAL}. Up to 1.2.0, the client takes
- * that refusal of a write for an unknown outcome.
- */
+/** The metadata by which a client says that it takes a call elsewhere after {@link UNFIT_REFUSAL}. */
 export const KNOWS_UNFIT = "quorate-failover";
 
 /**
- * An unfit member refuses this many logins or keep-alive streams in a row on one connection, and serves the next if it
- * can. A client with three endpoints seldom comes back to the same one that often.
+ * A client that has nowhere else to go insists: it repeats `AuthStatus` or its login on one connection. After this many
+ * refusals, an unfit member serves that connection if it can.
  */
 export const UNFIT_REFUSALS_MAX = 4;

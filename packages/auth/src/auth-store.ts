@@ -20,6 +20,7 @@ import { type ErrorKind, PermissionType } from "@quorate/api";
 import { User, type UserAddOptions } from "@quorate/api/messages";
 import { type Ascending, assert, NO_BYTES, type SlicedWork, type WorkBudget } from "@quorate/platform";
 import { firstNotBefore } from "@quorate/platform/binary-search";
+import { authBytes, unpooled } from "./auth-memory.ts";
 import {
   type AuthTables,
   decodeEnabled,
@@ -98,6 +99,7 @@ export class AuthStore {
   readonly #roles = new SortedNameMap<Role>();
   /** The number of users per bcrypt prefix (algorithm and cost). */
   readonly #hashKinds = new Map<string, number>();
+  #usedBytes = 0;
   #isEnabled = false;
   #revision = 0;
   /**
@@ -125,11 +127,13 @@ export class AuthStore {
       const user = userEntry(Buffer.from(name).toString(), password, roles, options);
       this.#countHash(password, 1);
       this.#users.set(user.name, user);
+      this.#usedBytes += bytesHeldBy(user);
     });
     tables.scan("authRoles", (key, value) => {
       const { name, keyPermission } = decodeRole(key, value);
       const role = new Role(Buffer.from(name).toString(), keyPermission);
       this.#roles.set(role.name, role);
+      this.#usedBytes += role.usedBytes;
     });
   }
 
@@ -146,6 +150,11 @@ export class AuthStore {
   /** True if auth is enabled. Hot path: read for every request. */
   get isEnabled(): boolean {
     return this.#isEnabled;
+  }
+
+  /** Estimates the memory of all users and roles. */
+  get usedBytes(): number {
+    return this.#usedBytes;
   }
 
   get revision(): number {
@@ -346,6 +355,7 @@ export class AuthStore {
     const user = this.#users.get(name);
     if (user === undefined) return "UserNotFound";
     this.#users.delete(name);
+    this.#usedBytes -= bytesHeldBy(user);
     this.#countHash(user.password, -1);
     this.#tables.put("authUsers", user.nameBytes, null);
     this.#changed();
@@ -410,7 +420,10 @@ export class AuthStore {
    */
   *deleteRole(name: string, pace: WorkBudget): SlicedWork<ErrorKind | null> {
     if (this.#isEnabled && name === ROOT) return "InvalidAuthManagement";
-    if (!this.#roles.delete(name)) return "RoleNotFound";
+    const role = this.#roles.get(name);
+    if (role === undefined) return "RoleNotFound";
+    this.#roles.delete(name);
+    this.#usedBytes -= role.usedBytes;
     const revision = this.#revision;
     this.#generation++;
     this.#tables.put("authRoles", Buffer.from(name), null);
@@ -470,7 +483,9 @@ export class AuthStore {
   }
 
   #putUser(user: UserEntry): void {
-    this.#countHash(this.#users.get(user.name)?.password ?? NO_BYTES, -1);
+    const old = this.#users.get(user.name);
+    this.#usedBytes += bytesHeldBy(user) - (old === undefined ? 0 : bytesHeldBy(old));
+    this.#countHash(old?.password ?? NO_BYTES, -1);
     this.#countHash(user.password, 1);
     this.#users.set(user.name, user);
     this.#steps += stepsOf(user);
@@ -479,6 +494,7 @@ export class AuthStore {
   }
 
   #putRole(role: Role): void {
+    this.#usedBytes += role.usedBytes - (this.#roles.get(role.name)?.usedBytes ?? 0);
     this.#roles.set(role.name, role);
     this.#steps += Math.ceil(role.row.length / ROW_BYTES_PER_STEP);
     this.#tables.put("authRoles", Buffer.from(role.name), role.row);
@@ -535,6 +551,11 @@ function stepsOf({ roles }: UserEntry): number {
   return 1 + Math.floor(roles.length / ROLES_PER_STEP);
 }
 
+function bytesHeldBy({ nameBytes, password, roles }: UserEntry): number {
+  const roleBytes = roles.reduce((sum, role) => sum + 2 + Buffer.byteLength(role), 0);
+  return authBytes(1, nameBytes.length + password.length + roleBytes);
+}
+
 function isSameList(a: readonly Role[], b: readonly Role[]): boolean {
   return a.length === b.length && a.every((role, i) => role === b[i]);
 }
@@ -545,5 +566,5 @@ function userEntry(
   roles: readonly string[],
   options: UserAddOptions | undefined,
 ): UserEntry {
-  return { name, nameBytes: Buffer.from(name), password, roles, options, merged: null };
+  return { name, nameBytes: unpooled(Buffer.from(name)), password: unpooled(password), roles, options, merged: null };
 }

@@ -2,6 +2,7 @@
  * Authentication and RBAC: the replicated users, roles and permissions, the authorization of key access, and auth
  * tokens.
  */
+export { authBytes } from "./auth-memory.ts";
 export { Access, AuthStore, ROOT, type StoredPassword } from "./auth-store.ts";
 export { type AuthTable, NAME_BYTES_MAX } from "./auth-tables.ts";
 export type { Permission } from "./role.ts";

@@ -13,6 +13,7 @@ import { Role as RoleMessage } from "@quorate/api/messages";
 import { compareBytes } from "@quorate/platform";
 import { firstNotBefore } from "@quorate/platform/binary-search";
 import { Reader } from "@quorate/protobuf";
+import { authBytes, unpooled } from "./auth-memory.ts";
 import { Intervals } from "./key-intervals.ts";
 import { isStableSort, sortAfterGrant } from "./permission-order.ts";
 import { isSameBytes } from "./sorted-name-map.ts";
@@ -42,13 +43,18 @@ export class Role {
   constructor(name: string, permissions: readonly Permission[], row: Uint8Array | null = null) {
     this.name = name;
     this.permissions = permissions;
-    this.#row = row;
+    this.#row = row && unpooled(row);
   }
 
   /** The encoded role, as stored in the table. Must not be modified. */
   get row(): Uint8Array {
-    this.#row ??= rowOf(this.name, this.permissions);
+    this.#row ??= unpooled(rowOf(this.name, this.permissions));
     return this.#row;
+  }
+
+  /** Estimates the role's memory. */
+  get usedBytes(): number {
+    return authBytes(1 + this.permissions.length, this.row.length);
   }
 
   /** The key intervals that the role allows. Built on first use. */
@@ -62,7 +68,8 @@ export class Role {
    * only that permission's type changes. Other permissions with the key are not examined, so duplicates can arise. etcd
    * does the same, and etcd and Quorate members of one cluster must agree.
    */
-  granting(permission: Permission): Role {
+  granting({ permType, key, rangeEnd }: Permission): Role {
+    const permission = { permType, key: unpooled(key), rangeEnd: unpooled(rangeEnd) };
     const at = this.#firstNotBefore(permission.key);
     const found = this.permissions[at];
     if (

@@ -147,6 +147,13 @@ if (process.platform === "win32") {
     process.exit(1);
   }
 }
+
+// Every command spares the memory of a member beside it. These are servers themselves, or do no work.
+const IS_UNWATCHED =
+  ["serve", "gateway", "version", "--version", "help", COMPLETION_REQUEST].includes(command ?? "help") ||
+  (command === "cluster" && ["up", "member"].includes(args[0] ?? ""));
+const memory = IS_UNWATCHED ? undefined : (await import("./memory/own-process.ts")).watchOwnMemory();
+
 switch (command) {
   case "serve": {
     if (args[0] === COMPLETION_REQUEST) {
@@ -179,6 +186,7 @@ switch (command) {
     process.exitCode = await startCtl(args, IS_ETCDCTL ? "etcdctl" : "quorate ctl", {
       certificatesFor,
       memberAtLoopback,
+      memory,
       rangeOfSnapshot: async (...given) => (await import("./history/snapshot-range.ts")).rangeOfSnapshot(...given),
       ...(!IS_ETCDCTL && {
         localClusterFlags: kubeadmFlags,
@@ -234,6 +242,7 @@ switch (command) {
       const io = Object.assign(terminal({ showsHints: true, carriesKeyFile, outlivesReader }), {
         certificatesFor,
         memberAtLoopback,
+        memory,
       });
       process.exitCode = await runAdminCommand(command as AdminCommand, args, io);
       break;

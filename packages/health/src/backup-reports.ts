@@ -84,11 +84,6 @@ export interface BackupsReport {
   /** The member's own latest backup, if that should carry the built-in CA and does not. */
   readonly withoutCa?: { readonly name: string; readonly cause: string };
   /**
-   * The time until this member resumes its paused backups. If a member is killed during a backup while memory is low,
-   * that member pauses its backups, and so do the other members that have little memory.
-   */
-  readonly killPauseMs?: number;
-  /**
    * The backup series that this cluster has written. A series is a set of backups that carry the same random ID, which
    * distinguishes them from the backups of a cloned cluster. Absent if the member runs an older Quorate release.
    */

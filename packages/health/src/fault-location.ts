@@ -106,7 +106,7 @@ export function isPromptNow({ report }: ReportedMember): boolean {
   return 2 * (report?.fitness?.delayMs ?? 0) < (report?.electionTimeoutMs ?? 0);
 }
 
-/** True if the member refuses requests so that clients use another. */
+/** True if the member sends its clients to the others. */
 export function isRedirecting({ report, hasRedirected = false }: ReportedMember): boolean {
   return report?.fitness?.isRedirecting ?? hasRedirected;
 }

@@ -139,7 +139,7 @@ export const FINDINGS = {
   /** A member has 80 % of its possible client connections. */
   connections: [
     ["degraded"],
-    "Find the client that opens connections and keeps them, or raise --max-client-connections and the limit of open files.",
+    "Find the client that opens connections and keeps them, or raise --max-client-connections, the limit of open files and the member's memory.",
   ],
   /** A [heavy-hitter client](top.md) overloads a member. */
   "greedy-client": [["note"], "Stop that program, or make it ask for less."],

@@ -31,7 +31,7 @@ export type DelayCause = "disk" | "cpu" | "no-leader" | "replication";
 
 export interface FitnessReport {
   readonly verdict: FitnessVerdict;
-  /** True if the member refuses requests so that clients use another: it is unfit, and the feature gate is on. */
+  /** True if the member sends its clients to the others: it is unfit, and the feature gate is on. */
   readonly isRedirecting: boolean;
   /** The longest wait of the last election timeout. */
   readonly delayMs: number;

@@ -70,7 +70,6 @@ export {
   type HeavyPrefix,
   NEARLY_FULL,
   SMALL_DELETE_BYTES,
-  SMALLEST_DELETE_LIMIT_KEYS,
   type SpaceReport,
   type SpaceUsage,
   type VolumeReport,

@@ -8,10 +8,8 @@
 export const NEARLY_FULL = 0.8;
 /** The NOSPACE alarm may be cleared when at most this share of each limit is in use. */
 export const DISARM_SHARE = 0.9;
-/** A member admits a delete whose tombstones take at most this much, although its memory budget is used up. */
+/** However full it is, a member admits deletes until their tombstones and the rest of the history take this much. */
 export const SMALL_DELETE_BYTES: number = 4 * 1024 * 1024;
-/** The limit for one delete when a container is about to run out of memory. Such deletes still add up until a compaction. */
-export const SMALLEST_DELETE_LIMIT_KEYS = 5000;
 /** A member's error for a delete that does not fit. */
 export const DELETE_TOO_LARGE =
   'too little memory to delete so many keys at once: delete smaller ranges and compact, or run "quorate space free PREFIX"';
@@ -26,7 +24,7 @@ export interface SpaceUsage {
    * True if this member, when it is the leader, compacts automatically once old revisions approach their size limit.
    */
   readonly compactsForSpace: boolean;
-  /** The fraction of their memory that keys, history and leases take. Absent in reports of earlier releases. */
+  /** The fraction of their memory that keys, history, leases, users and watchers take. Absent in reports of earlier releases. */
   readonly memoryShare?: number;
 }
 

@@ -11,4 +11,4 @@ export {
   LeaseNotFoundError,
   LeaseTtlTooLargeError,
 } from "./lease-record.ts";
-export { checkLeaseTable, type LeaseTimeToLive, Lessor, Renewal } from "./lessor.ts";
+export { attachedKeyBytes, checkLeaseTable, LEASE_BYTES, type LeaseTimeToLive, Lessor, Renewal } from "./lessor.ts";

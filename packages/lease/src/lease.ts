@@ -1,4 +1,5 @@
 /** A lease, and what refers to it. These objects are private to the lessor. */
+import type { Holder } from "@quorate/platform";
 import { type DeadlineEntry, NOT_IN_HEAP } from "./deadline-heap.ts";
 import { KeySet } from "./key-set.ts";
 
@@ -54,6 +55,8 @@ export class Lease implements DeadlineEntry {
    */
   ownCheckpoint = 0;
   waiters: RevokeWaiter[] | null = null;
+  /** Who was granted the lease. Null if unknown: the table, which is etcd's, does not store it. */
+  holder: Holder | null = null;
 
   constructor(id: bigint, ttlSeconds: number, remainingTtlSeconds: number) {
     this.id = id;

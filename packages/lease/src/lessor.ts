@@ -29,7 +29,7 @@
  */
 
 import { isOneWriteLease } from "@quorate/api";
-import { type Ascending, assert, type Clock, ShardedMap } from "@quorate/platform";
+import { type Ascending, assert, type Clock, Holders, ShardedMap } from "@quorate/platform";
 import { DeadlineHeap } from "./deadline-heap.ts";
 import { Promotion } from "./leader-promotion.ts";
 import { CheckpointEntry, Lease, type RevokeWaiter } from "./lease.ts";
@@ -77,9 +77,13 @@ const FIRST_KEY_WAIT_MS = 60_000;
 /** How long it outlives its last key, so that a program can move the key: delete it, and write another with its lease. */
 const NEXT_KEY_WAIT_MS = 5000;
 
-/** The address space of a lease on the leader, with its timers and its row, and that of an attached key beyond its length. */
-const LEASE_BYTES = 480;
-const KEY_BYTES = 32;
+/** The memory of a lease on the leader, with its timers and the copies of its row. */
+export const LEASE_BYTES = 480;
+
+/** Returns the memory that the lessor takes for an attached key of this length. */
+export function attachedKeyBytes(keyBytes: number): number {
+  return 32 + keyBytes;
+}
 
 /**
  * The database table `lease`. A null value deletes the row. The lessor does not modify the bytes after passing them.
@@ -147,6 +151,8 @@ export interface DueCheckpoint {
 }
 
 export class Lessor {
+  /** How many leases each client holds, of those granted since {@link load}. */
+  readonly holders: Holders = new Holders();
   readonly #clock: Clock;
   readonly #table: LeaseTable;
   readonly #minTtlSeconds: number;
@@ -162,8 +168,6 @@ export class Lessor {
   #isPrimary = false;
   #ownCheckpointCount = 0;
   #keyBytes = 0;
-  #attachedKeyCount = 0;
-  #largestKeyCount = 0;
   /** Non-null while a new leader is still starting the timers of a very large number of leases. */
   #promotion: Promotion | null = null;
 
@@ -183,8 +187,7 @@ export class Lessor {
     this.demote();
     this.#leases.clear();
     this.#keyBytes = 0;
-    this.#attachedKeyCount = 0;
-    this.#largestKeyCount = 0;
+    this.holders.clear();
   }
 
   /**
@@ -207,13 +210,14 @@ export class Lessor {
 
   /**
    * Creates a lease and returns its effective TTL. Throws LeaseNotFoundError (ID 0), LeaseTtlTooLargeError or
-   * LeaseExistsError, checked in that order.
+   * LeaseExistsError, checked in that order. `holder` names the client, if it is known.
    */
-  grant(id: bigint, ttlSeconds: number): number {
+  grant(id: bigint, ttlSeconds: number, holder: string | null = null): number {
     if (id === 0n) throw new LeaseNotFoundError("grant", id);
     if (ttlSeconds > TTL_SECONDS_MAX) throw new LeaseTtlTooLargeError(id, ttlSeconds, TTL_SECONDS_MAX);
     if (this.#leases.has(id)) throw new LeaseExistsError(id);
     const lease = new Lease(id, this.effectiveTtlSeconds(ttlSeconds), 0);
+    if (holder !== null) lease.holder = this.holders.add(holder);
     this.#leases.set(id, lease);
     this.#persist(lease);
     if (this.#isPrimary) {
@@ -234,14 +238,14 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) throw new LeaseNotFoundError("revoke", id);
     this.#leases.delete(id);
+    if (lease.holder !== null) this.holders.remove(lease.holder.name);
     this.#table.put(encodeLeaseKey(id), null);
     this.#expiries.remove(lease);
     this.#holds.delete(lease);
     this.#keyless.delete(lease);
     if (lease.checkpoint !== null) this.#checkpoints.remove(lease.checkpoint);
     const keys = lease.keys.sorted();
-    for (const key of keys) this.#keyBytes -= KEY_BYTES + key.length;
-    this.#attachedKeyCount -= keys.length;
+    for (const key of keys) this.#keyBytes -= attachedKeyBytes(key.length);
     const waiters = lease.waiters;
     lease.waiters = null;
     if (waiters !== null) for (const waiter of waiters) waiter.revoked();
@@ -273,9 +277,7 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (!lease?.keys.add(key)) return;
     this.#keyless.delete(lease);
-    this.#keyBytes += KEY_BYTES + key.length;
-    this.#attachedKeyCount++;
-    this.#largestKeyCount = Math.max(this.#largestKeyCount, lease.keys.size);
+    this.#keyBytes += attachedKeyBytes(key.length);
   }
 
   /**
@@ -286,8 +288,7 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (!lease?.keys.remove(key)) return;
     this.#awaitKey(lease, NEXT_KEY_WAIT_MS);
-    this.#keyBytes -= KEY_BYTES + key.length;
-    this.#attachedKeyCount--;
+    this.#keyBytes -= attachedKeyBytes(key.length);
   }
 
   /** Returns the lease that the key is attached to; 0n if none. Scans all leases. */
@@ -305,19 +306,9 @@ export class Lessor {
     return this.#leases.size;
   }
 
-  /** Estimates the bytes that the leases and their keys take, with the room that the garbage collector leaves. */
+  /** Estimates the bytes that the leases and their keys take. */
   get usedBytes(): number {
     return this.#leases.size * LEASE_BYTES + this.#keyBytes;
-  }
-
-  /** The number of keys of all leases. */
-  get attachedKeyCount(): number {
-    return this.#attachedKeyCount;
-  }
-
-  /** The most keys that one lease has had since {@link load}. */
-  get largestKeyCount(): number {
-    return this.#largestKeyCount;
   }
 
   /** The number of scheduled expiries, checkpoints and holds; 0 on a follower. */

@@ -26,6 +26,7 @@ export type { FetchVersions } from "./leader/leader-tasks.ts";
 export { Member, type MemberCallbacks } from "./member.ts";
 export type { AutoCompaction, MemberOptions, MemberSettings, ProcessMemory } from "./member-options.ts";
 export type { MemberView } from "./member-view.ts";
+export type { MemoryLimits } from "./memory/memory-capacity.ts";
 export { observersWithoutWitnessSupport } from "./observer/health-reports.ts";
 export { type ConnectedObserver, OBSERVERS_MAX } from "./observer/replication-sender.ts";
 export type {
@@ -53,7 +54,6 @@ export {
   type TimeToLiveOutcome,
   type Unreachable,
 } from "./peers/peer-requests.ts";
-export type { MemoryMeasurement } from "./proposals/memory-budget.ts";
 export { FairQueue } from "./responses/fair-queue.ts";
 export {
   BCRYPT_INPUT_BYTES,

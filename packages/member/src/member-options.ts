@@ -7,7 +7,7 @@ import type { SelfReport } from "@quorate/health";
 import type { Member } from "@quorate/membership";
 import type { Clock, Log, Random, Timers } from "@quorate/platform";
 import type { HistoryIds } from "./history-ids.ts";
-import type { StateLimits } from "./proposals/memory-budget.ts";
+import type { MemoryLimits } from "./memory/memory-capacity.ts";
 import type { PasswordHasher } from "./services/auth/passwords.ts";
 import type { Traffic } from "./traffic/traffic-accounting.ts";
 
@@ -112,7 +112,6 @@ export interface WatchLimits {
    */
   readonly turnWork?: number;
   readonly replayRevisionCount?: number;
-  readonly maxWatchers?: number;
 }
 
 /** What a member needs to replace its state within the memory of its process. */
@@ -148,8 +147,8 @@ export interface MemberOptions extends MemberSettings {
    */
   readonly recordMemory?: RecordMemory | undefined;
   readonly watchLimits?: WatchLimits;
-  /** The memory for the key index and the leases together, and for the leases alone. Default: unlimited. */
-  readonly stateLimits?: StateLimits | undefined;
+  /** The limits within which the account of memory stays. Default: unlimited. */
+  readonly memoryLimits?: MemoryLimits | undefined;
   /** Default: the memory always suffices for a snapshot's state beside the old one. */
   readonly processMemory?: ProcessMemory | undefined;
   /**

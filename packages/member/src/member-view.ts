@@ -13,11 +13,12 @@ import type { MemberCounters } from "./counters/member-counters.ts";
 import type { Fitness } from "./fitness/fitness.ts";
 import type { LeaderWaits } from "./interceptors/leader-waits.ts";
 import type { PermissionRecheck } from "./interceptors/permission-recheck.ts";
-import type { PendingLeaderRequest, Redirection } from "./interceptors/redirection.ts";
+import type { Redirection } from "./interceptors/redirection.ts";
 import type { StalenessTracker } from "./interceptors/staleness-tracker.ts";
 import type { LeaderLease } from "./leader/leader-lease.ts";
 import type { Leadership } from "./leader/leadership-transfer.ts";
 import type { MemberOptions } from "./member-options.ts";
+import type { MemoryAccount } from "./memory/memory-account.ts";
 import type { ReplicationSender } from "./observer/replication-sender.ts";
 import type { Upstream } from "./observer/upstream.ts";
 import type { AppliedIndexWaiters } from "./proposals/applied-index-waiters.ts";
@@ -95,9 +96,11 @@ export interface MemberView {
     | "witnessStatus"
   >;
   /** Proposes writes to Raft and reports their results. */
-  readonly proposals: Pick<Proposals, "count" | "propose" | "proposeChange">;
+  readonly proposals: Pick<Proposals, "charge" | "count" | "propose" | "proposeChange">;
+  /** Says whether the memory suffices for what a client asks the member to keep. */
+  readonly memory: MemoryAccount;
   /** Checks whether a write fits the storage quota, and reports the usage. */
-  readonly spaceQuota: Pick<SpaceQuota, "admitsWrite" | "hasEnoughSpace" | "memory" | "usage">;
+  readonly spaceQuota: Pick<SpaceQuota, "admitsUsers" | "admitsWrite" | "hasEnoughSpace" | "usage">;
   /**
    * Reports the free disk space, and defragments the database. If space is short, defragmentation frees part of the
    * reserve file, a ballast file kept for emergencies.
@@ -116,7 +119,7 @@ export interface MemberView {
   /** Sends clients to other members while this one is unfit. */
   readonly redirection: Pick<Redirection, "admits">;
   /** The requests that wait for a response from the leader's peer port, oldest first. */
-  readonly leaderRequests: Set<PendingLeaderRequest>;
+  readonly leaderRequests: Set<{ readonly startedMs: number }>;
   /** Confirms that this member is still the leader. */
   readonly leaderLease: Pick<LeaderLease, "confirm" | "mayRenew" | "confirmWithQuorum" | "confirmed" | "nextRound">;
   /** Transfers leadership. */

@@ -41,7 +41,7 @@ import { MemberCounters } from "./counters/member-counters.ts";
 import { Fitness, type FitnessCallbacks } from "./fitness/fitness.ts";
 import { LeaderWaits } from "./interceptors/leader-waits.ts";
 import { PermissionRecheck } from "./interceptors/permission-recheck.ts";
-import { type PendingLeaderRequest, Redirection } from "./interceptors/redirection.ts";
+import { Redirection } from "./interceptors/redirection.ts";
 import { StalenessTracker } from "./interceptors/staleness-tracker.ts";
 import { AutoCompactor } from "./leader/auto-compactor.ts";
 import { DiskSpaceGuard } from "./leader/disk-space-guard.ts";
@@ -52,6 +52,7 @@ import { PreferredLeader } from "./leader/preferred-leader.ts";
 import { RetentionCompactor } from "./leader/retention-compactor.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { MemberView } from "./member-view.ts";
+import { MemoryAccount } from "./memory/memory-account.ts";
 import { ReplicationSender } from "./observer/replication-sender.ts";
 import type { UpstreamLink } from "./observer/replication-stream.ts";
 import { Upstream } from "./observer/upstream.ts";
@@ -136,6 +137,7 @@ export class Member implements MemberView {
   readonly state: StateMachine;
   readonly consensus: Consensus;
   readonly proposals: Proposals;
+  readonly memory: MemoryAccount;
   readonly spaceQuota: SpaceQuota;
   readonly volumes: VolumeMonitor;
   readonly largestPrefixes: LargestPrefixes;
@@ -146,7 +148,7 @@ export class Member implements MemberView {
   readonly leadership: Leadership;
   readonly fitness: Fitness;
   readonly redirection: Redirection;
-  readonly leaderRequests: Set<PendingLeaderRequest> = new Set();
+  readonly leaderRequests: Set<{ readonly startedMs: number }> = new Set();
   readonly longReads: LongReads;
   readonly sharedRecords: SharedRecords;
   readonly requestScheduler: RequestScheduler;
@@ -243,7 +245,7 @@ export class Member implements MemberView {
     this.appliedIndexWaiters = own(new AppliedIndexWaiters(consensus, clock));
     this.staleness = own(new StalenessTracker({ consensus, state, counters, flush }, options));
     this.leaderWaits = own(new LeaderWaits(consensus, options, flush));
-    this.longReads = own(new LongReads(clock, timers, flush));
+    this.longReads = own(new LongReads(clock, timers, flush, () => this.memory.bufferBytes));
     this.sharedRecords = own(new SharedRecords(timers, options.recordMemory?.cacheBytes));
     this.requestScheduler = own(new RequestScheduler({ clock, timers, counters, flush }, limits.scheduledBytes));
     this.permissionRecheck = own(new PermissionRecheck(timers, flush));
@@ -294,17 +296,7 @@ export class Member implements MemberView {
     const peering = { memberId, state, consensus, leadership: this.leadership, network: this.network };
     const fitness = own(new Fitness({ ...peering, walWriter, counters }, options, this.#fitnessCallbacks()));
     this.fitness = fitness;
-    this.redirection = own(
-      new Redirection({
-        fitness,
-        consensus,
-        counters,
-        leaderRequests: this.leaderRequests,
-        random: options.random,
-        clock,
-        flush,
-      }),
-    );
+    this.redirection = new Redirection({ fitness, consensus, counters, clock, flush });
     this.#preferred = new PreferredLeader({ ...peering, volumes, fitness }, options);
     this.#failover = own(new FastFailover({ ...peering, preferred: this.#preferred }, options));
 
@@ -315,11 +307,13 @@ export class Member implements MemberView {
       new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, limits, counters }, options),
     );
     this.proposals = proposals;
-    // Disable the storage limits on an observer, which must not block the cluster's writes with a NOSPACE alarm. The
-    // observer's writes are checked by the member that relays them, against that member's limits.
-    const unlimited = { quotaBytes: -1, historyLimitBytes: -1, stateLimits: undefined };
+    this.memory = new MemoryAccount({ state, proposals }, options.memoryLimits);
+    // An observer's storage and memory do not limit writes, because it must not block the cluster with a NOSPACE alarm.
+    // Its writes are checked by the member that relays them, against that member's limits.
+    const unlimited = { quotaBytes: -1, historyLimitBytes: -1 };
     const quotas = resources.isObserver ? { ...options, ...unlimited } : options;
-    this.spaceQuota = new SpaceQuota({ memberId, state, proposals, volumes, guard: this.#spaceGuard }, quotas);
+    const memory = resources.isObserver ? new MemoryAccount({ state, proposals }) : this.memory;
+    this.spaceQuota = new SpaceQuota({ memberId, state, proposals, memory, volumes, guard: this.#spaceGuard }, quotas);
     this.replicationSender = own(
       new ReplicationSender(
         { memberId, state, logStorage, consensus, space: this.spaceQuota, network: this.network },
@@ -572,6 +566,8 @@ export class Member implements MemberView {
         // later turns.
         if (state.hub.turnEnded()) this.watchReplay.begin();
         this.volumes.turnEnded();
+        this.memory.changed();
+        this.spaceQuota.turnEnded();
         this.#compactor?.checkSpace?.();
         if (this.consensus.appliedIndex > this.#publishesAfterIndex) {
           this.#publishesAfterIndex = Number.POSITIVE_INFINITY;
@@ -746,6 +742,7 @@ export class Member implements MemberView {
     if (!isApplyBlocked && !this.#wasApplyBlocked) this.proposals.expire(nowMs);
     this.#wasApplyBlocked = isApplyBlocked;
     this.#leaderTasks.expireLeases();
+    this.memory.check();
     // Run the quota check, which may clear a NOSPACE alarm, before measuring the free disk space again. The check then
     // uses the previous measurement, which has already been reported to the leader.
     this.spaceQuota.check();

@@ -88,7 +88,8 @@ test("if the members lose only each other, the leader continues and the follower
   assert.throws(() => has(b, "k"), /waits/);
   cluster.advance(6500);
   assert.ok(put(a) && a.member.consensus.term === before);
-  assert.throws(() => has(b, "k"), /there is no connection available/);
+  assert.throws(() => has(b, "k"), /waits/);
+  assert.ok(b.member.fitness.isRedirecting);
 });
 
 test("a follower that responds but stores nothing does not block writes", async () => {

@@ -16,4 +16,5 @@ export * from "./space/index.ts";
 export * from "./storage/index.ts";
 export { compactionRows, storedCompactions } from "./store/compactor.ts";
 export * from "./store/index.ts";
+export { scannedHashes } from "./store/scanned-hash.ts";
 export * from "./watch/index.ts";

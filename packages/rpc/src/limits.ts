@@ -6,7 +6,7 @@
  * - Across all connections, `maxTornBytes` (512 MiB) of incomplete or paused messages, and `maxUnsentBytes` (1 GiB) of
  *   unread responses. One connection can hold half of each.
  * - Per connection, `maxConcurrentStreams` open calls. Each takes about half a kilobyte in this package (50 MiB in
- *   total), and more in its service.
+ *   total), and more in its service. `RpcServerOptions.memoryBytes` limits them across all connections.
  * - Per connection, one incomplete frame and the HPACK dynamic table.
  *
  * The listener limits the number of connections.

@@ -31,18 +31,18 @@ export const FITNESS_BUGS: readonly KnownBug[] = [
   }),
   grayMutant("refusal-after-proposing", "A member that becomes unfit also refuses the writes that it has proposed.", {
     file: REDIRECTION,
-    find: 'if (rule === "watch") this.#watches.add(call);',
-    put: "this.#watches.add(call);",
+    find: "if (isResumed(method, call)) this.#streams.add(call);",
+    put: "this.#streams.add(call);",
   }),
   grayMutant("watches-kept", "An unfit member leaves its watches open.", {
     file: REDIRECTION,
-    find: "for (const call of this.#watches) this.#refuse(call);",
-    put: "",
+    find: "return isGoClient(call) || isOwnClient(call);",
+    put: "return false;",
   }),
   grayMutant("keep-alives-kept", "An unfit member leaves a keep-alive stream open although its renewals hang.", {
     file: REDIRECTION,
-    find: "this.#endHangingKeepAlives(nowMs);",
-    put: "",
+    find: 'return method === "keep-alive" && isGoClient(call);',
+    put: "return false;",
   }),
   grayMutant("impaired-at-once", "One wait of an election timeout makes a member impaired.", {
     file: JUDGMENT,

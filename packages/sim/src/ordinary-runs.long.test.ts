@@ -34,6 +34,10 @@ test("a peer counts as disconnected while its snapshots fail, and as connected o
   await expectPassing([runSpecOf(167, 1)], "linksRechecked");
 });
 
+test("no guarantee is violated, and writes resume, when the members' memory runs out", async () => {
+  await expectPassing([runSpecOf(61, SECONDS)], "memoryAlarms");
+});
+
 test("no guarantee is violated while reads of each kind of file fail", async () => {
   const specs = READ_FAULT_SEEDS.map((seed) => runSpecOf(seed, READ_FAULT_SECONDS));
   const wanted = `logReadsFailed recordReadsFailed manifestReadsFailed snapshotReadsFailed smallFileReadsFailed

@@ -40,6 +40,7 @@ export function slowSyncs(delayMs: number): Fault {
 }
 
 export const cutFromPeers: Fault = peerLink({ lossShare: 1 });
+export const allCutFromPeers: Fault = (testbed) => applyRules(testbed, [{ lossShare: 1 }]);
 export const lossyLink: Fault = peerLink({ lossShare: 0.2 });
 /** As on a path whose MTU is too small, and which sends no ICMP. */
 export const largePacketsDropped: Fault = peerLink({ aboveBytes: 1200, lossShare: 1 });

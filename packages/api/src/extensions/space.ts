@@ -36,7 +36,7 @@ export interface SpaceUsageResponse extends WithHeader {
    * the bytes that must be freed for that commit; otherwise 0.
    */
   readonly compactionMissingBytes: number;
-  /** True if this member may have too little memory to delete a large range at once. */
+  /** True if this member is so short of memory that a large range should be deleted in parts. */
   readonly limitsDeletes: boolean;
 }
 export const SpaceUsageResponse: MessageType<SpaceUsageResponse> = message("quorate.SpaceUsageResponse", {

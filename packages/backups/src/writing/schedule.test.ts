@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BackupsReport } from "@quorate/health";
-import { backoffMsAfter, cautionMs, nextBackupMember, plaintextObstacle } from "./schedule.ts";
+import { backoffMsAfter, nextBackupMember, plaintextObstacle } from "./schedule.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -64,14 +64,6 @@ test("the backoff after failures doubles, up to 15 minutes or the interval", () 
     [5000, 10_000, 20_000, 900_000],
   );
   assert.equal(backoffMsAfter(3, 1000), 1000);
-});
-
-test("members that are low on memory wait for a peer that has stopped responding, or that pauses after a kill", () => {
-  const backups = { place: "/b", everyMs: 3_600_000, watchedMs: 0, isReady: true };
-  assert.equal(cautionMs(["a"], [{ id: "a", backups }], 3_600_000), 0);
-  assert.equal(cautionMs([], [], 3_600_000), 0);
-  assert.equal(cautionMs(["a"], [{ id: "b", backups }], 3_600_000), 300_000);
-  assert.equal(cautionMs([], [{ id: "a", backups: { ...backups, killPauseMs: 7000 } }], 1000), 7000);
 });
 
 test("a member without --backup-encrypt-to makes no backup while another member encrypts, or might", () => {

@@ -21,11 +21,8 @@ export interface Candidate {
  * whichever is longer.
  */
 const PEER_BACKUP_TIMEOUT_MS = 10 * 60_000;
-/** How long a member that is short of memory waits before it takes over from a silent peer ({@link cautionMs}). */
-const RESTART_MS = 5 * 60_000;
-const LONGEST_PAUSE_MS = 15 * 60_000;
 /** The delays between a member's failed attempts. */
-const BACKOFF = new Backoff({ minMs: 5000, maxMs: LONGEST_PAUSE_MS });
+const BACKOFF = new Backoff({ minMs: 5000, maxMs: 15 * 60_000 });
 /** See {@link rankOf}. */
 const RANK = { mayHaveRecovered: 0, healthy: 1, impaired: 2 } as const;
 
@@ -92,21 +89,6 @@ function rankOf({ failure, withoutCa }: BackupsReport, lastAgeMs: number): numbe
 
   const recency = 1 / (1 + failure.ageMs);
   return RANK.impaired + recency;
-}
-
-/**
- * Returns how long a member that is low on memory should skip backups, because a peer may have been OOM-killed during a
- * backup. `earlierIds` are the members that responded to the previous poll.
- *
- * If one of them has stopped responding, the wait gives it time to restart and report that it has paused its backups.
- * The wait applies even if that peer never reported a running backup: it may have started one and died between two
- * polls.
- */
-export function cautionMs(earlierIds: readonly string[], others: readonly Candidate[], everyMs: number): number {
-  const hasVanished = earlierIds.some((earlierId) => others.every(({ id }) => id !== earlierId));
-  const restartMs = hasVanished ? Math.min(everyMs, RESTART_MS) : 0;
-  const pausesMs = others.map(({ backups }) => Math.min(Number(backups.killPauseMs) || 0, LONGEST_PAUSE_MS));
-  return Math.max(restartMs, ...pausesMs);
 }
 
 /** Returns a member's backoff after `failureCount` consecutive failures. Each attempt may cost a full snapshot. */

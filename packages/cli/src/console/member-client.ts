@@ -1,7 +1,7 @@
 /** An HTTP/1.1 client for one member's client port. Its errors say whether the member may have executed the request. */
 import { Agent, type IncomingMessage, type OutgoingHttpHeaders, request as startRequest } from "node:http";
 import { connect, type Socket } from "node:net";
-import { CERTIFICATE_REFUSED, CONSOLE_PROTOCOL, UNFIT_EXPLANATION, UNFIT_REFUSAL } from "@quorate/api";
+import { CERTIFICATE_REFUSED, CONSOLE_PROTOCOL, KNOWS_UNFIT, UNFIT_EXPLANATION, UNFIT_REFUSAL } from "@quorate/api";
 import { UnusableClientFile } from "@quorate/client/client-file";
 import type { TlsDialer } from "@quorate/client/machine";
 import { type Address, addressText, problemOf } from "../cluster/connection/endpoint-client.ts";
@@ -101,7 +101,12 @@ export class MemberClient {
     return new Promise((resolve, reject) => {
       // While authentication is enabled, a member accepts a client certificate under /v3/ only from its console's page,
       // which it recognizes by Sec-Fetch-Site.
-      const own = { host: this.endpoint, "user-agent": "quorate console", "sec-fetch-site": "same-origin" };
+      const own = {
+        host: this.endpoint,
+        "user-agent": "quorate console",
+        "sec-fetch-site": "same-origin",
+        [`grpc-metadata-${KNOWS_UNFIT}`]: "true",
+      };
       const length = body.length === 0 ? {} : { "content-length": body.length };
       const request = startRequest({ agent, method, path: target, headers: { ...headers, ...own, ...length }, signal });
       const isHealthCheck = agent !== this.#pool && agent !== this.#userPool;

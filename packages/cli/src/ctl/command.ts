@@ -7,7 +7,6 @@ import { StoreError, TimeoutError, UnavailableError } from "@quorate/client";
 import { type Cluster, isBehind, isUnfit, kindOf } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
 import { type Command, CommandError, type CommandGroup, EXIT } from "../command-line/command-tree.ts";
-import type { FlagValues } from "../command-line/flags.ts";
 import { type CommandIo, Session } from "./session.ts";
 
 export interface CtlCommand extends Omit<Command, "run" | "operandCount"> {
@@ -15,8 +14,6 @@ export interface CtlCommand extends Omit<Command, "run" | "operandCount"> {
   readonly variables?: readonly string[];
   /** True if the command accepts `--write-out=yaml`. */
   readonly writesYaml?: boolean;
-  /** True if it may read any number of keys. If it also writes, it must call `MemoryWatch.beginWrites` first. */
-  readonly watchesMemory?: boolean;
   /**
    * Runs the command. `dashAt` is the number of operands before `--`, or null if there is no `--`. May throw
    * CommandError or StoreError.
@@ -42,8 +39,6 @@ export function inSession(
   return {
     ...command,
     async run(values, operands, dashAt) {
-      if (command.watchesMemory) await watchMemory(io, values);
-
       const session = new Session(values, io, command.variables, words, command.writesYaml);
       try {
         await command.run(session, operands, dashAt);
@@ -54,14 +49,6 @@ export function inSession(
       }
     },
   };
-}
-
-/** Does what `watchesMemory` asks for. Call it before the session connects. */
-export async function watchMemory({ memory }: CommandIo, values: FlagValues): Promise<void> {
-  void memory?.run();
-
-  // Reading a snapshot file blocks the event loop.
-  if (values.isSet("from")) await memory?.measure();
 }
 
 /** etcdctl's error text for any request that timed out, whatever the cause. */

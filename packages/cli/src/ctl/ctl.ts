@@ -80,7 +80,13 @@ export function startCtl(
   path: string,
   more: Pick<
     CommandIo,
-    "certificatesFor" | "compactedAdvice" | "localClusterFlags" | "memberAtLoopback" | "rangeOfSnapshot" | "printYaml"
+    | "certificatesFor"
+    | "compactedAdvice"
+    | "localClusterFlags"
+    | "memberAtLoopback"
+    | "memory"
+    | "rangeOfSnapshot"
+    | "printYaml"
   > = {},
 ): Promise<number> {
   // When invoked as etcdctl, the output matches etcdctl's exactly, even in a terminal.

@@ -35,7 +35,7 @@ export interface CommandIo {
   /** Draws progress indicators on stderr. */
   readonly progress: Screen;
   /** Absent if the command does not own the process. */
-  readonly memory?: MemoryWatch;
+  readonly memory?: MemoryWatch | undefined;
   /** Call before printing stored values. Makes a new file behind stdout private. Absent if stdout is not the process's. */
   keepOutPrivate?(): void;
   out(bytes: Uint8Array): void;
@@ -54,7 +54,7 @@ export interface CommandIo {
   /** Asks the loopback port whether it needs a certificate. Default: it is called in plaintext. */
   readonly memberAtLoopback?: typeof memberAtLoopback;
   /** These two do `get --from` and `get -w yaml`. Their code is passed in, because it would slow the start of `ctl`. */
-  rangeOfSnapshot?(values: FlagValues, request: Init<RangeRequest>, memory?: MemoryWatch): Promise<RangeResponse>;
+  rangeOfSnapshot?(values: FlagValues, request: Init<RangeRequest>): Promise<RangeResponse>;
   printYaml?(values: FlagValues, batches: Iterable<readonly KeyValue[]>, out: CommandIo["out"]): Promise<void>;
   /** Likewise: resolves with how to read the compacted revision of `get --rev` from backups, or with null. */
   compactedAdvice?(session: Session, typed: FlagValues, keys: readonly string[]): Promise<string | null>;
@@ -197,7 +197,7 @@ export class Session {
       refusedMs,
       clientFile: this.#clientFile,
       program: programNameOf(this.#words),
-      savesMemory: this.io.memory?.isActive === true,
+      savesMemory: this.io.memory?.isInMemberContainer === true,
     });
   }
 

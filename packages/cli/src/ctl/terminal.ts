@@ -5,7 +5,6 @@ import { printable } from "@quorate/platform/terminal-text";
 import { sleepBriefly, writeAll } from "../command-line/blocking-io.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { escaped, losslessText } from "../command-line/go-formatting.ts";
-import { ownMemoryWatch } from "../memory/own-process.ts";
 import type { CommandIo } from "./session.ts";
 
 interface TerminalOptions {
@@ -40,7 +39,6 @@ export function terminal(options: TerminalOptions = {}): CommandIo {
       // Not escaped: a progress bar needs the carriage return, which is escaped in all other output.
       write: (text) => writeAll(2, Buffer.from(text)),
     },
-    memory: ownMemoryWatch(),
     keepOutPrivate,
     out: (bytes) => writeAll(1, isOutShown ? Buffer.from(escapeForTerminal(bytes)) : bytes, outlivesReader),
     err: (text) => writeAll(2, Buffer.from(isErrShown ? escapeForTerminal(text) : text)),

@@ -21,7 +21,6 @@ import { type PastState, typedMoment } from "./state-request.ts";
 
 export const exportCommand: CtlCommand = {
   name: "export",
-  watchesMemory: true,
   writesYaml: true,
   operands: "<prefix>",
   summary: "Prints the keys under a prefix as YAML, JSON or .env",

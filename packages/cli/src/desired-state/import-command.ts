@@ -18,7 +18,6 @@ const USAGE = "import takes a prefix and a file, as in: quorate import app/ app.
 
 export const importCommand: CtlCommand = {
   name: "import",
-  watchesMemory: true,
   operands: "<prefix> [file]",
   summary: "Loads a YAML, JSON or .env file under a prefix",
   description: `Makes the keys under a prefix match a file, or else standard input. It shows a diff, asks, and writes only what

@@ -13,7 +13,6 @@ import { namesBackups, typedMoment } from "./state-request.ts";
 
 export const revert: CtlCommand = {
   name: "revert",
-  watchesMemory: true,
   operands: "<prefix> --to <time>",
   summary: "Takes a prefix back to a past moment",
   description: `Takes the keys under a prefix back to a past moment: changed and deleted keys get their old values, and

@@ -32,7 +32,7 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
 
   try {
     const result = await write({
-      savesMemory: output.memory?.isActive === true,
+      savesMemory: output.memory?.isInMemberContainer === true,
       txn(request) {
         output.progress(state);
         return send(request);

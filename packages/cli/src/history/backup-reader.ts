@@ -1,4 +1,5 @@
 /** Reads the backups and increments of a plan (backup-selection.ts), and says in words where they begin and end. */
+
 import { existsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
@@ -7,6 +8,7 @@ import { type FileAddress, UnusableFileError } from "@quorate/backups/reading/ba
 import type { Gap, RevisionsRead, RevisionsRequest, RevisionVisitor } from "@quorate/backups/reading/past-revisions";
 import { throwIfBroken } from "@quorate/platform";
 import { zonedTimeText } from "@quorate/platform/formats";
+import { checkMemory } from "@quorate/server/memory-check";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { FlagValues } from "../command-line/flags.ts";
 import { printable } from "../ctl/terminal.ts";
@@ -83,7 +85,7 @@ export async function readBackups(
 
   const names = new Set(plan.backups.map(({ name }) => name));
   const take: RevisionVisitor = (record, stamp, name) => {
-    output.memory?.check();
+    checkMemory();
     visit(record, stamp, names.has(name) ? name : INCREMENTS);
   };
 

@@ -31,7 +31,6 @@ import { type YamlWriter, yamlWriterOf } from "./yaml-output.ts";
 
 export const diff: CtlCommand = {
   name: "diff",
-  watchesMemory: true,
   operands: "<prefix> --since <time>",
   summary: "Shows what has changed under a prefix",
   description: `Shows the keys under a prefix that were added, changed or deleted since some time, each with the

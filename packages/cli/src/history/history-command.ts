@@ -30,7 +30,6 @@ import { yamlWriterOf } from "./yaml-output.ts";
 
 export const history: CtlCommand = {
   name: "history",
-  watchesMemory: true,
   operands: "<key>",
   summary: "Shows when a key was changed, and by whom",
   description: `Shows every version of a key that is kept, newest first and deletions included: when it was

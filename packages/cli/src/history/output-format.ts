@@ -3,6 +3,7 @@
 import { isUtf8 } from "node:buffer";
 import type { Stamp } from "@quorate/api/messages";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
+import { checkMemory } from "@quorate/server/memory-check";
 import { losslessText, quoted } from "../command-line/go-formatting.ts";
 import type { CommandIo } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";
@@ -90,14 +91,14 @@ export class Output {
   }
 
   lines(lines: readonly string[]): void {
-    this.memory?.check();
+    checkMemory();
     this.endProgress();
     if (lines.length > 0) this.#io.out(Buffer.from(`${lines.join("\n")}\n`));
   }
 
   /** Prints text as it is, and leaves the progress line alone. */
   text(text: string): void {
-    this.memory?.check();
+    checkMemory();
     this.#io.out(Buffer.from(text));
   }
 
@@ -135,7 +136,7 @@ export class Output {
    * gets an occasional line, and short operations print nothing. It also lets the memory watch see a long loop.
    */
   progress(text: () => string): void {
-    this.memory?.check();
+    checkMemory();
 
     const { columns, write } = this.#io.progress;
     const nowMs = performance.now();

@@ -9,10 +9,12 @@
  *
  * Memory grows with the number of keys that exist at one time, and not with their values or versions.
  */
+
 import type { KeyValue, Stamp } from "@quorate/api/messages";
 import type { HistoryBackup } from "@quorate/backups/catalog/history";
 import { mayBeUnseen, narrowed, type ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { CompactedError } from "@quorate/client";
+import { checkMemory } from "@quorate/server/memory-check";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type KeyRange, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
@@ -281,7 +283,7 @@ class PastReader {
     this.#vanished = null;
     const file = this.#files.at(-1)?.name ?? "";
     for (const name of vanished) {
-      this.#output.memory?.check();
+      checkMemory();
       this.#take(deletionOf(Buffer.from(name, "latin1"), this.#gaps.at(-1)!.until), undefined, file);
     }
   }

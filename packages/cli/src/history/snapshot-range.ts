@@ -5,21 +5,15 @@ import { NO_BYTES } from "@quorate/platform";
 import { visitSnapshotRecords } from "@quorate/server/offline-tools";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { FlagValues } from "../command-line/flags.ts";
-import type { MemoryWatch } from "../memory/memory-watch.ts";
 import { identitiesOf } from "./backup-reader.ts";
 
 /** Reads the file of --from, in key order and without filters. Rejects with CommandError, or like `visitSnapshotRecords`. */
-export async function rangeOfSnapshot(
-  values: FlagValues,
-  request: Init<RangeRequest>,
-  memory?: MemoryWatch,
-): Promise<RangeResponse> {
+export async function rangeOfSnapshot(values: FlagValues, request: Init<RangeRequest>): Promise<RangeResponse> {
   const range = { key: request.key ?? NO_BYTES, rangeEnd: request.rangeEnd ?? NO_BYTES };
   const wanted = request.revision ?? 0;
   const needsValues = !request.keysOnly && !request.countOnly;
   const found = new Map<string, KeyValue>();
   const visit = (record: KeyValue): void => {
-    memory?.check();
     if (!isInRange(record.key, range) || (wanted > 0 && record.modRevision > wanted)) return;
     const key = Buffer.from(record.key);
     if (record.createRevision === 0) found.delete(key.toString("latin1"));

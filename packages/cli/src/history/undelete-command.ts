@@ -48,7 +48,6 @@ import {
 
 export const undelete: CtlCommand = {
   name: "undelete",
-  watchesMemory: true,
   writesYaml: true,
   operands: "<prefix> --since <time>",
   summary: "Shows who deleted keys and when, and puts them back",

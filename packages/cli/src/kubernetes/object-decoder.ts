@@ -1,9 +1,10 @@
 /** Decodes Kubernetes' objects for the commands, decrypting them if --encryption-provider-config is given. */
+
 import type { KeyValue } from "@quorate/api/messages";
 import { type Decoded, decodeObject } from "@quorate/kubernetes/decoding/decode-object";
 import { yamlOf } from "@quorate/kubernetes/decoding/yaml";
+import { checkMemory } from "@quorate/server/memory-check";
 import type { FlagValues } from "../command-line/flags.ts";
-import type { CommandIo } from "../ctl/session.ts";
 import { bytesJson } from "../history/output-format.ts";
 import { hasLocalKeys, readEncryptionKeys } from "./encryption-at-rest.ts";
 import { ENCRYPTION_FLAG } from "./object-flags.ts";
@@ -12,18 +13,12 @@ import { ENCRYPTION_FLAG } from "./object-flags.ts";
 export type Decoder = (key: Uint8Array, value: Uint8Array, modRevision?: number) => Decoded;
 
 /** Returns the decoder for a command with ENCRYPTION_FLAG. Rejects with CommandError if the file is unusable. */
-export async function decoderOf({
-  values,
-  io,
-}: {
-  readonly values: FlagValues;
-  readonly io?: CommandIo;
-}): Promise<Decoder> {
+export async function decoderOf({ values }: { readonly values: FlagValues }): Promise<Decoder> {
   const { name } = ENCRYPTION_FLAG;
   const keys = values.isSet(name) ? await readEncryptionKeys(values.text(name)) : null;
   return (key, value, modRevision) => {
     // A plan decodes and keeps any number of objects without returning to the event loop.
-    io?.memory?.check();
+    checkMemory();
 
     const stored = decodeObject(key, value, modRevision);
     if (stored.kind !== "encrypted") return stored;

@@ -15,7 +15,6 @@ import { explainDenial, isDenied, nullIfDenied } from "./permissions.ts";
 
 export const ls: CtlCommand = {
   name: "ls",
-  watchesMemory: true,
   operands: "[prefix]",
   summary: "Lists one level of keys",
   description: `Lists the keys under a prefix like the files of a folder: keys with a further slash are shown once, as

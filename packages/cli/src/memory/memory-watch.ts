@@ -1,188 +1,184 @@
 /**
- * Keeps a command from using the memory that a member in the same container needs. V8 paces its collections as if the
- * whole limit were its own, and Kubernetes kills every process of a container that exceeds it.
+ * Keeps a command from taking the memory that a member beside it needs. V8 paces its collections as if all memory were
+ * its own, and Kubernetes kills every process of a container that exceeds its limit (memory.oom.group).
  *
- *     free memory is tight     garbage is collected early
- *     it is nearly used up     the command exits, or stops as after Ctrl-C if it has begun to write
+ * Every command has this watch, and none needs to know of it. As the free memory falls:
  *
- * Only `require` takes an estimate. Otherwise a command is stopped only if it does not fit. Without such a member the
- * watch does nothing.
+ *     it is tight            garbage is collected early
+ *     it is nearly used up   the command exits, or stops as after Ctrl-C if it has called `beginWrites`
+ *     it is all but gone     the kernel refuses the command any more, and Node aborts it
+ *
+ * The last step needs no check to come in time, so it also holds for a single large allocation. It is taken only in a
+ * container. Elsewhere the kernel kills one process at a time, and a command that has grown offers itself first.
  */
-import { nullOnError } from "@quorate/platform";
+import { type CollectedHeap, GarbageLimit } from "@quorate/server/garbage-limit";
 import type { MemoryReading } from "@quorate/server/memory-gauge";
 
-export interface WatchedProcess {
-  sharesLimitWithMember(): boolean;
-  /** Never rejects. */
-  readMemory(): Promise<MemoryReading>;
+export interface WatchedProcess extends CollectedHeap {
+  isBesideMember(): boolean;
+  /** Reads the limits that this process shares with others. */
+  readMemory(): MemoryReading;
   residentBytes(): number;
-  /** The size of all objects and buffers, including garbage. */
-  heapBytes(): number;
-  collectGarbage(): void;
+  /** Has the kernel refuse the process more than `sizeBytes` beyond what it has now. */
+  limitGrowth(sizeBytes: number): void;
+  /** Has the kernel kill this process before any other. */
+  volunteerForKill(): void;
   monotonicMs(): number;
-  /** Resolves after the delay, which does not keep the process alive. */
-  sleep(delayMs: number): Promise<void>;
+  /** The delay does not keep the process alive. */
+  after(delayMs: number, run: () => void): void;
+  /** Never throws. */
   printError(text: string): void;
   exitWithError(): void;
 }
 
 const MIB = 1024 * 1024;
-/** A small command has ended by then, and so pays nothing for the watch. */
-const START_MS = 50;
-const MEASURE_MS = 25;
-const CHECK_MS = 5;
-const TOLERANCE_BYTES = 4 * MIB;
 /** V8 lets this much garbage pile up, in objects and buffers. */
 const TIGHT_BYTES = 192 * MIB;
-const GARBAGE_BYTES_MIN = 6 * MIB;
 /** What a command leaves free. Its writes may use half of that, so that a plan which has fitted is also applied. */
 const RESERVE_BYTES = 16 * MIB;
-/** A command that has grown by less is not the cause of a shortage, and may be needed to find it. */
-const HARMLESS_BYTES = 8 * MIB;
+/** What the kernel makes it leave free. */
+const LAST_RESERVE_BYTES = 4 * MIB;
+/** A command of at most this size is not the cause of a shortage, and may be needed to end it, as `space free` is. */
+const SMALL_BYTES = 32 * MIB;
+/** A smaller need is within the reserve. */
+const NOTABLE_NEED_BYTES = 8 * MIB;
+
+/** The least time between two checks, which is also their interval while the command grows. */
+const CHECK_MS = 5;
+const IDLE_CHECK_MS = 25;
+/** The interval while the command is small and has no container, which few commands outlast. */
+const RARE_CHECK_MS = 250;
+/** The gauge is read again before the spare memory could be gone at this rate. */
+const GROWTH_BYTES_PER_MS = 2 * MIB;
+const READING_MS_MAX = 1000;
 
 const ADVICE =
-  "Run the command outside the member's container, with --endpoints and a client certificate, " +
-  "or for fewer keys at a time, or raise the container's memory limit.";
+  "Run the command outside the member's container or machine, with --endpoints and a client certificate, " +
+  "or for fewer keys at a time, or give it more memory.";
+
+type Phase =
+  | { readonly kind: "stoppable" }
+  | { readonly kind: "writing"; readonly stop: () => void }
+  | { readonly kind: "finishing" };
+
+interface LastReading {
+  readonly freeBytes: number;
+  readonly limitBytes: number;
+  /** The size of this process at that moment. */
+  readonly residentBytes: number;
+  readonly validUntilMs: number;
+}
 
 export class MemoryWatch {
+  /** Printed after a shortage. */
+  advice: string = ADVICE;
+
   readonly #process: WatchedProcess;
-  readonly #advice: string;
-  #isShared: boolean | undefined;
-  #isStarted = false;
-  /** True once the watch has stopped the command, or was ended. */
-  #isOver = false;
-  #stopWriting: (() => void) | null = null;
-  /** The last measurement, with the size that this process had then. */
-  #measured: { readonly freeBytes: number; readonly limitBytes: number; readonly residentBytes: number } | null = null;
-  #initialBytes = 0;
-  #liveBytes = 0;
-  #checkedAtMs = -Infinity;
+  readonly #garbage: GarbageLimit;
+  #neighbor: "not-looked-for" | "member" | "none" = "not-looked-for";
+  #isInContainer = false;
+  /** What a shortage does. */
+  #phase: Phase = { kind: "stoppable" };
+  #reading: LastReading | null = null;
+  #checkedAtMs = Number.NEGATIVE_INFINITY;
 
-  /** `advice` is printed with a shortage. Default: that for a command which can run on another machine. */
-  constructor(watched: WatchedProcess, advice: string = ADVICE) {
+  constructor(watched: WatchedProcess) {
     this.#process = watched;
-    this.#advice = advice;
+    this.#garbage = new GarbageLimit(watched);
   }
 
-  /** True if `run` was called, and a member runs under the same memory limit. The command should then save memory. */
-  get isActive(): boolean {
-    return this.#isStarted && this.sharesLimit();
+  /** True in the container of a member, where a command should prefer less memory to more speed. */
+  get isInMemberContainer(): boolean {
+    return this.#isInContainer && this.#neighbor === "member";
   }
 
-  /** True if a member runs under the same memory limit. */
-  sharesLimit(): boolean {
-    this.#isShared ??= this.#process.sharesLimitWithMember();
-    return this.#isShared;
+  /** Watches until the process exits. */
+  start(): void {
+    this.#isInContainer = this.#process.readMemory().limitedBy === "container";
+    this.#tick(0);
   }
 
-  /** Watches until the process exits. Never rejects. */
-  async run(): Promise<void> {
-    this.#isStarted = true;
-    await this.#process.sleep(START_MS);
-
-    while (this.sharesLimit() && !this.#isOver) {
-      await this.measure();
-      await this.#process.sleep(MEASURE_MS);
-    }
-  }
-
-  /** `run` calls this. A command that blocks the event loop from its start must await it first. Never rejects. */
-  async measure(): Promise<void> {
-    if (!this.sharesLimit()) return;
-
-    const residentBytes = this.#process.residentBytes();
-    this.#initialBytes ||= residentBytes;
-    const { freeBytes, limitBytes } = await this.#process.readMemory();
-
-    // A measurement may take several turns, and may or may not include what the process has allocated in those.
-    const isExact = this.#process.residentBytes() - residentBytes <= TOLERANCE_BYTES;
-    if (isExact || this.#measured === null)
-      this.#measured = freeBytes === null ? null : { freeBytes, limitBytes, residentBytes };
-
-    this.check();
-  }
-
-  /** A loop that blocks the event loop must call this, which is cheap enough for each key. It may exit the process. */
+  /** Does what the free memory calls for, which may be to exit the process. `checkMemory` leads here. */
   check(): void {
-    if (this.#measured === null || this.#isOver) return;
-
     const nowMs = this.#process.monotonicMs();
-    if (nowMs - this.#checkedAtMs < CHECK_MS) return;
+    if (this.#neighbor === "none" || nowMs - this.#checkedAtMs < CHECK_MS) return;
     this.#checkedAtMs = nowMs;
 
     const residentBytes = this.#process.residentBytes();
-    const freeBytes = this.#measured.freeBytes - Math.max(0, residentBytes - this.#measured.residentBytes);
-    const reserveBytes = this.#stopWriting === null ? RESERVE_BYTES : RESERVE_BYTES / 2;
-    const isHarmless = residentBytes - this.#initialBytes < HARMLESS_BYTES;
+    const isSmall = residentBytes <= SMALL_BYTES;
+    if (isSmall && !this.#isInContainer) return;
+    if (!this.#isBesideMember()) return;
+    if (!isSmall) this.#process.volunteerForKill();
 
-    if (freeBytes < reserveBytes && !isHarmless) this.#stopCommand(freeBytes, this.#measured.limitBytes);
-    else if (freeBytes < TIGHT_BYTES) this.limitGarbage();
+    const freeBytes = this.#freeBytes(residentBytes, nowMs);
+    if (freeBytes < TIGHT_BYTES) this.#garbage.check();
+
+    const reserveBytes = this.#phase.kind === "writing" ? RESERVE_BYTES / 2 : RESERVE_BYTES;
+    if (freeBytes < reserveBytes && !isSmall) this.#stop(freeBytes, "the command stops");
   }
 
-  /**
-   * Exits the process unless it can still allocate `sizeBytes`. A command that cannot stop halfway calls this before it
-   * writes, instead of `run`. Never rejects.
-   */
-  async require(sizeBytes: number): Promise<void> {
-    if (sizeBytes < HARMLESS_BYTES) return;
+  /** Exits the process unless `sizeBytes` more would fit. For work that cannot be stopped once it is requested. */
+  require(sizeBytes: number): void {
+    if (sizeBytes < NOTABLE_NEED_BYTES || !this.isInMemberContainer) return;
 
-    await this.measure();
-    if (this.#measured === null || this.#isOver) return;
-
-    const { freeBytes, limitBytes } = this.#measured;
-    if (freeBytes - sizeBytes < RESERVE_BYTES) this.#stopCommand(freeBytes, limitBytes);
+    const freeBytes = this.#freeBytes(this.#process.residentBytes(), this.#process.monotonicMs());
+    if (freeBytes - sizeBytes < RESERVE_BYTES) this.#stop(freeBytes, "nothing was changed");
   }
 
   /** From now on, a shortage calls `stop` instead of exiting, so that the command can say how far it has got. */
   beginWrites(stop: () => void): void {
-    this.#stopWriting = stop;
+    this.#phase = { kind: "writing", stop };
   }
 
-  /** Collects garbage once more, and ends the watch. Call before steps that must not be interrupted. */
-  end(): void {
-    this.#isOver = true;
-    if (this.isActive) this.#process.collectGarbage();
+  /** From now on, only the kernel stops the command. Call before steps that should not be interrupted. */
+  beginLastSteps(): void {
+    this.#phase = { kind: "finishing" };
+    if (this.isInMemberContainer) this.#garbage.collect();
   }
 
-  /** Calls `limitGarbage` until `work` has settled, and settles as that does. */
-  async limitGarbageDuring<Result>(work: Promise<Result>): Promise<Result> {
-    let isPending = true;
-    const settle = (): void => {
-      isPending = false;
-    };
-    const settled = work.then(settle, settle);
+  #tick(earlierBytes: number): void {
+    this.check();
+    if (this.#neighbor === "none") return;
 
-    while (isPending) {
-      this.limitGarbage();
-      await Promise.race([settled, this.#process.sleep(CHECK_MS)]);
-    }
-    return work;
+    const residentBytes = this.#process.residentBytes();
+    const watchedMs = residentBytes > earlierBytes ? CHECK_MS : IDLE_CHECK_MS;
+    this.#process.after(this.#neighbor === "member" ? watchedMs : RARE_CHECK_MS, () => this.#tick(residentBytes));
   }
 
-  /** Collects garbage if much has piled up. A command that must not be stopped any more calls this instead of `check`. */
-  limitGarbage(): void {
-    const heapBytes = this.#process.heapBytes();
-    this.#liveBytes = Math.min(this.#liveBytes || heapBytes, heapBytes);
-
-    // A collection takes time in proportion to what is live.
-    const allowedBytes = Math.max(GARBAGE_BYTES_MIN, this.#liveBytes / 4);
-    if (heapBytes - this.#liveBytes < allowedBytes) return;
-
-    this.#process.collectGarbage();
-    this.#liveBytes = this.#process.heapBytes();
+  /** The search takes milliseconds on a machine with many processes. */
+  #isBesideMember(): boolean {
+    if (this.#neighbor === "not-looked-for") this.#neighbor = this.#process.isBesideMember() ? "member" : "none";
+    return this.#neighbor === "member";
   }
 
-  #stopCommand(freeBytes: number, limitBytes: number): void {
-    this.#isOver = true;
+  /** Returns the last reading, less what this process has taken since. Infinity if the gauge could never look. */
+  #freeBytes(residentBytes: number, nowMs: number): number {
+    if (this.#reading === null || nowMs >= this.#reading.validUntilMs) this.#readGauge(residentBytes, nowMs);
+    if (this.#reading === null) return Number.POSITIVE_INFINITY;
 
-    const left = `${mibText(Math.max(0, freeBytes))} of ${mibText(limitBytes)} are left`;
-    const outcome = this.#stopWriting === null ? "nothing was changed" : "nothing more is written";
-    const text = `Error: not enough memory beside the member (${left}), so ${outcome}\n${this.#advice}\n`;
+    return this.#reading.freeBytes - Math.max(0, residentBytes - this.#reading.residentBytes);
+  }
 
-    // An exception could be taken for a failure of the work that it interrupts, such as a corrupt backup.
-    nullOnError(() => this.#process.printError(text));
-    if (this.#stopWriting === null) this.#process.exitWithError();
-    else this.#stopWriting();
+  #readGauge(residentBytes: number, nowMs: number): void {
+    const { freeBytes, limitBytes } = this.#process.readMemory();
+    if (freeBytes === null) return;
+
+    const validMs = Math.min((freeBytes - RESERVE_BYTES) / GROWTH_BYTES_PER_MS, READING_MS_MAX);
+    this.#reading = { freeBytes, limitBytes, residentBytes, validUntilMs: nowMs + validMs };
+    if (this.#isInContainer) this.#process.limitGrowth(Math.max(0, freeBytes - LAST_RESERVE_BYTES));
+  }
+
+  /** This throws nothing, because an exception could be taken for a failure of the work, such as a corrupt backup. */
+  #stop(freeBytes: number, outcome: string): void {
+    const phase = this.#phase;
+    if (phase.kind === "finishing") return;
+    this.#phase = { kind: "finishing" };
+
+    const left = `${mibText(Math.max(0, freeBytes))} of ${mibText(this.#reading!.limitBytes)} are left`;
+    this.#process.printError(`Error: not enough memory beside the member (${left}), so ${outcome}\n${this.advice}\n`);
+
+    if (phase.kind === "writing") phase.stop();
+    else this.#process.exitWithError();
   }
 }
 

@@ -1,46 +1,41 @@
-/** The real process for memory-watch.ts. Modules are loaded on first use, because most commands never need them. */
+/** The memory watch of this process. Every command loads this file, so Node's modules are loaded on first use. */
+import { ownHeap } from "@quorate/server/garbage-limit";
+import { onMemoryCheck, onThreadStart } from "@quorate/server/memory-check";
+import { readMemorySync } from "@quorate/server/memory-gauge";
 import { exitCommand } from "@quorate/server/process-exit";
-import { writeAll } from "../command-line/blocking-io.ts";
-import { EXIT } from "../command-line/command-tree.ts";
-import { residentBytes, sharesLimitWithMember } from "./container.ts";
-import { MemoryWatch, type WatchedProcess } from "./memory-watch.ts";
+import { KernelLimits } from "./kernel-limits.ts";
+import { MemoryWatch } from "./memory-watch.ts";
+import { isBesideMember, procFile, residentBytes } from "./proc-files.ts";
 
-/** Returns a watch of this process, which is not started yet. `advice` is as for {@link MemoryWatch}. */
-export function ownMemoryWatch(advice?: string): MemoryWatch {
-  return new MemoryWatch(ownProcess(), advice);
-}
+const kernel = new KernelLimits();
 
-function ownProcess(): WatchedProcess {
-  let collect: (() => void) | undefined;
+/** It does nothing until {@link watchOwnMemory} is called. */
+export const ownMemory: MemoryWatch = new MemoryWatch({
+  isBesideMember,
+  readMemory: () => readMemorySync({ isShared: true }),
+  residentBytes,
+  ...ownHeap(),
+  limitGrowth: (sizeBytes) => kernel.limitGrowth(sizeBytes),
+  volunteerForKill: () => kernel.volunteerForKill(),
+  monotonicMs: () => performance.now(),
+  after: (delayMs, run) => void setTimeout(run, delayMs).unref(),
+  printError(text) {
+    try {
+      process.getBuiltinModule("node:fs").writeSync(2, text);
+    } catch {
+      // The exit code says that the command has failed.
+    }
+  },
+  exitWithError: () => exitCommand(1),
+});
 
-  return {
-    sharesLimitWithMember,
-    async readMemory() {
-      // Reading the files over several turns would give a figure that is stale while a large response arrives.
-      const { readMemorySync } = await import("@quorate/server/memory-gauge");
-      return readMemorySync();
-    },
-    residentBytes,
-    heapBytes() {
-      const { used_heap_size, external_memory } = process.getBuiltinModule("node:v8").getHeapStatistics();
-      return used_heap_size + external_memory;
-    },
-    collectGarbage() {
-      collect ??= exposeCollector();
-      collect();
-    },
-    monotonicMs: () => performance.now(),
-    sleep: (delayMs) => new Promise((resolve) => setTimeout(resolve, delayMs).unref()),
-    printError: (text) => writeAll(2, Buffer.from(text)),
-    exitWithError: () => exitCommand(EXIT.error),
-  };
-}
+/** Returns the watch, which is started if there is a Linux /proc. */
+export function watchOwnMemory(): MemoryWatch {
+  if (procFile("self", "status") === "") return ownMemory;
 
-/** V8 exposes `gc` only under a flag. A context that is created while the flag is set keeps the function. */
-function exposeCollector(): () => void {
-  const { setFlagsFromString } = process.getBuiltinModule("node:v8");
-  setFlagsFromString("--expose-gc");
-  const collect: () => void = process.getBuiltinModule("node:vm").runInNewContext("gc");
-  setFlagsFromString("--no-expose-gc");
-  return collect;
+  onMemoryCheck(() => ownMemory.check());
+  onThreadStart(() => kernel.liftForThread());
+  process.getBuiltinModule("node:diagnostics_channel").subscribe("child_process", () => kernel.liftForChild());
+  ownMemory.start();
+  return ownMemory;
 }

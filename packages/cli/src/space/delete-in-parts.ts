@@ -1,13 +1,13 @@
-/** Deletes a range that a member has too little memory to delete at once (member/src/proposals/state-memory.ts). */
+/** Deletes a range that a member has too little memory to delete at once (member/src/memory/memory-account.ts). */
 
 import { keyAfter } from "@quorate/api";
 import { methods } from "@quorate/client/cluster";
-import { DELETE_TOO_LARGE, SMALL_DELETE_BYTES, SMALLEST_DELETE_LIMIT_KEYS } from "@quorate/health";
+import { DELETE_TOO_LARGE, SMALL_DELETE_BYTES } from "@quorate/health";
 import type { Session } from "../ctl/session.ts";
 import { longCallLimits } from "./member-usage.ts";
 
 /** The limits of one part. Each is a small delete, even for release 1.2.0, which needs each name and 75 bytes more. */
-const PART_KEYS = 0.8 * SMALLEST_DELETE_LIMIT_KEYS;
+const PART_KEYS = 4000;
 /** This is also less than a request, which holds the prefix and the part's last name. */
 const PART_NAME_BYTES = SMALL_DELETE_BYTES / 4;
 /**

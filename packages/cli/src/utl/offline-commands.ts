@@ -18,9 +18,6 @@ import {
 import { type Command, CommandError, EXIT, TERMINAL } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
 import { Printer, rowResult } from "../command-line/result-printer.ts";
-import { ownMemoryWatch } from "../memory/own-process.ts";
-
-const MEMORY_ADVICE = "This command loads all keys of the file. Run it outside the member's container.";
 
 /** Creates a data directory from a snapshot of Quorate or etcd. */
 export const snapshotRestore: Command = {
@@ -101,8 +98,7 @@ export const snapshotStatus: Command = {
     }
     const path = operands[0]!;
     const printer = printerOf(values);
-    const checkMemory = await startMemoryCheck();
-    const status = await statusOf(path, consoleLog(TERMINAL.stderr), checkMemory).catch((error: unknown) => {
+    const status = await statusOf(path, consoleLog(TERMINAL.stderr)).catch((error: unknown) => {
       // For a missing file, etcdutl names `stat` as the failed operation instead of `open`.
       throw error instanceof FileError && error.code === "ENOENT" ? new FileError("stat", path, error.cause) : error;
     });
@@ -123,13 +119,6 @@ export const snapshotStatus: Command = {
   },
 };
 
-/** Resolves with a function that exits the process before it takes the memory of a member in the same container. */
-async function startMemoryCheck(): Promise<() => void> {
-  const memory = ownMemoryWatch(MEMORY_ADVICE);
-  await memory.measure();
-  return () => memory.check();
-}
-
 /** Creates the printer. Call it before the work starts, so that an unknown format fails early. Throws CommandError. */
 function printerOf(values: FlagValues): Printer {
   return new Printer(values.text("write-out"), false, (bytes) => void process.stdout.write(bytes));
@@ -147,8 +136,7 @@ export const hashkv: Command = {
   operandCount: 1,
   async run(values, operands) {
     const printer = printerOf(values);
-    const checkMemory = await startMemoryCheck();
-    const options = { path: operands[0]!, revision: Number(values.integer("rev")), checkMemory, ...accessOf(values) };
+    const options = { path: operands[0]!, revision: Number(values.integer("rev")), ...accessOf(values) };
     const found = await keysHashOf(options).catch((error: { kind?: string }) => {
       const text = ETCD_MESSAGES.get(error.kind ?? "");
       throw text === undefined ? error : new CommandError(EXIT.error, text, { cause: error });

@@ -279,6 +279,10 @@ export class Members implements MemberSearchCallbacks, ServiceMonitorCallbacks, 
     return this.#waiters.size > 0 || (this.followers.size > 0 && this.hasAlternative);
   }
 
+  get wasRefused(): boolean {
+    return this.#fallback !== null && this.#isFallbackUnfit;
+  }
+
   async resolve(endpoint: Endpoint): Promise<readonly Endpoint[]> {
     if (endpoint.path !== null || this.#addresses === null) return [endpoint];
     try {

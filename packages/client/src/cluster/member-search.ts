@@ -5,6 +5,7 @@
  *
  * Each IP address of a name gets an attempt of its own, and every retry resolves the name again.
  */
+import { UNFIT_REFUSALS_MAX } from "@quorate/api";
 import type { Timer } from "@quorate/platform";
 import { jitteredBackoffMs } from "./abortable-wait.ts";
 import type { ClientPlatform } from "./client-platform.ts";
@@ -20,6 +21,8 @@ export interface MemberSearchCallbacks {
   readonly isNeeded: boolean;
   /** True if learners and members without a leader are acceptable. */
   readonly takesAny: boolean;
+  /** True if the client has left an unfit member, so that it needs one that does more than respond. Default: false. */
+  readonly wasRefused?: boolean;
   /** Resolves with `endpoint` once for each of its current IP addresses. Rejects with ConnectionProblem. */
   resolve(endpoint: Endpoint): Promise<readonly Endpoint[]>;
   /**
@@ -157,11 +160,19 @@ export class MemberSearch {
   }
 
   async #makeReady(attempt: Attempt, member: Member): Promise<void> {
-    try {
-      await member.waitUntilReady(this.#callbacks.takesAny);
-    } catch (error) {
-      if (isUnfit(error) && this.#isLastCandidate(attempt)) await this.#offerUnfit(attempt, member);
-      throw error;
+    const { takesAny, wasRefused = false } = this.#callbacks;
+    for (let refusalCount = 0; ; refusalCount++) {
+      try {
+        await member.waitUntilReady(takesAny && !wasRefused);
+        break;
+      } catch (error) {
+        if (!isUnfit(error) || !this.#isLastCandidate(attempt)) throw error;
+
+        // An unfit member serves a client that insists, unless it is stalled.
+        if (refusalCount < UNFIT_REFUSALS_MAX) continue;
+        await this.#offerUnfit(attempt, member);
+        throw error;
+      }
     }
     await this.#callbacks.prepare(member, this.#isLastCandidate(attempt));
   }

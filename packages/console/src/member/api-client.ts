@@ -219,7 +219,7 @@ function unreachable(cause: unknown): never {
 function withUnknownOutcome(error: Error): Error {
   // `quorate console` words its own errors, because it knows whether it has sent the request.
   const isFromProxy = error instanceof CallError && error.status !== 0 && isBehindLocalProxy();
-  if (!(error instanceof CallError) || !isUnanswered(error) || error.message === UNFIT || isFromProxy) return error;
+  if (!(error instanceof CallError) || !isUnanswered(error) || isFromProxy) return error;
 
   const reason = error.code === DEADLINE_EXCEEDED ? "the request timed out" : error.message;
   return new CallError(error.status, error.code, `${reason}, so it is unknown whether the change was made`);
@@ -254,13 +254,9 @@ const COMPACTED = "etcdserver: mvcc: required revision has been compacted";
  */
 const FROM_LEARNER = /rpc not supported for learner|this member is a learner/;
 const NOT_HERE = "this member is a learner: ask another one";
-/** The error with which an unfit member refuses a request of the JSON API. */
-const FROM_UNFIT = "there is no connection available";
-const UNFIT = 'this member is unfit and refuses requests: use another one ("quorate cluster status" shows the cause)';
 
 /** Replaces the errors whose own text does not tell the user to go to another member. */
 function reworded(said: string): string {
-  if (said === FROM_UNFIT) return UNFIT;
   return FROM_LEARNER.test(said) ? NOT_HERE : said;
 }
 

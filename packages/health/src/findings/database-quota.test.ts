@@ -103,7 +103,9 @@ test("the NOSPACE finding names the limit that was reached, or says that space i
 test("memory that keys and leases fill is reported before the alarm, and as its cause", () => {
   const at = (memoryShare: number): ReportedMember[] => [holding(1, { memoryShare })];
   assert.deepEqual(titles(diagnoseMembers(at(0.79))), []);
-  assert.deepEqual(titles(diagnoseMembers(at(0.8))), ["At m1, keys, history and leases take 80 % of their memory."]);
+  assert.deepEqual(titles(diagnoseMembers(at(0.8))), [
+    "At m1, keys, history, leases and watches take 80 % of their memory.",
+  ]);
   const [full, ...others] = diagnoseMembers(at(1), ALARM).findings;
   assert.match(full!.advice!, /take 100 % of their memory\. Restart that member with more memory/);
   assert.deepEqual([full!.commands, others], [undefined, []]);

@@ -20,7 +20,7 @@ const DEFRAGMENT = "defrag --cluster";
 export const DISARM = "alarm disarm";
 const EFFECT = "At 100 % the cluster rejects writes.";
 const FREE_MEMORY =
-  "Restart that member with more memory (its container's limit or ulimit -v, or for leases --max-old-space-size); or revoke leases, or delete keys and free the history.";
+  "Restart that member with more memory (for leases and watches, raise --max-old-space-size too); or end watches, revoke leases, or delete keys and free the history.";
 const COMPARE_QUOTAS =
   "etcd does not report its --quota-backend-bytes: if that member's is smaller than the others', raise it and delete nothing. Otherwise:";
 const RAISE_IF_SMALLER =
@@ -48,7 +48,7 @@ function memoryFindings({ id: memberId, name, space }: NamedReport): Finding[] {
 }
 
 function memoryText({ memoryShare = 0 }: SpaceReport): string {
-  return `keys, history and leases take ${percentOf(memoryShare, 1)} of their memory`;
+  return `keys, history, leases and watches take ${percentOf(memoryShare, 1)} of their memory`;
 }
 
 /** Reports only the member that is nearest to its limit, because all members hold the same data. */
@@ -160,7 +160,7 @@ export function promotionObstacleOf(learner: SelfReport | null, others: readonly
   if (learner === null) return undefined;
   const shareOf = ({ space }: SelfReport): number => space?.memoryShare ?? 0;
   if (shareOf(learner) >= DISARM_SHARE && others.some((each) => !each.isObserver && shareOf(each) < NEARLY_FULL))
-    return "keys, history and leases nearly fill their share of its memory, so restart it with more";
+    return "keys, history, leases and watches nearly fill their share of its memory, so restart it with more";
   const isFull = Array.isArray(learner.volumes) && learner.volumes.some((volume) => volume?.missingBytes > 0);
   return isFull ? "its volume is full, so enlarge that or free space there" : smallerLimitOf(learner, others, true);
 }

@@ -1,18 +1,18 @@
 /** Members that judge themselves and their leader, and what their clients get. The election timeout is one second. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { UNFIT_REFUSAL } from "@quorate/api";
+import { KNOWS_UNFIT, UNFIT_REFUSAL } from "@quorate/api";
 import {
   AuthenticateRequest,
   LeaseGrantRequest,
-  LeaseKeepAliveRequest,
   LockRequest,
+  MoveLeaderRequest,
   PutRequest,
   RangeRequest,
   StatusRequest,
   TxnRequest,
 } from "@quorate/api/messages";
-import { MessageType, NO_NODE } from "@quorate/raft";
+import { MessageType } from "@quorate/raft";
 import { advanceMembershipChange } from "../services/cluster/membership-change.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
@@ -20,14 +20,25 @@ import { ServiceDelay } from "./service-delay.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
 const RANGE = "/etcdserverpb.KV/Range";
+const TXN = "/etcdserverpb.KV/Txn";
+const LOCK = "/v3lockpb.Lock/Lock";
+const LOGIN = "/etcdserverpb.Auth/Authenticate";
 const WATCH = "/etcdserverpb.Watch/Watch";
-const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
 const REFUSED = { code: 14, message: UNFIT_REFUSAL };
-const GO_STREAM = { hasleader: "true", "client-api-version": "3.7" };
+/** The metadata of a client that is refused. redirection.test.ts has the other clients. */
+const MOVES_ON = { [KNOWS_UNFIT]: "true" };
 const key = Buffer.from("k");
 
-function put(machine: ClusterMachine, metadata = {}): FakeCall {
-  return machine.send(PUT, PutRequest, { key }, new FakeCall(PUT, metadata));
+function callOf(path: string): FakeCall {
+  return new FakeCall(path, MOVES_ON);
+}
+
+function put(machine: ClusterMachine): FakeCall {
+  return machine.send(PUT, PutRequest, { key }, callOf(PUT));
+}
+
+function read(machine: ClusterMachine, serializable = false): FakeCall {
+  return machine.send(RANGE, RangeRequest, { key, serializable }, callOf(RANGE));
 }
 
 /** Writes at every member five times a second, and returns the calls. */
@@ -57,14 +68,13 @@ async function withUnfit(): Promise<[SimulatedCluster, ClusterMachine]> {
 test("a member that is cut off refuses writes without proposing them, ends its watches, and serves again once healed", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const sick = cluster.followers[0]!;
-  const watch = sick.openStream(WATCH).call;
+  const watch = sick.openStream(WATCH, callOf(WATCH)).call;
   cluster.partition(sick);
   cluster.advance(3500);
   assert.ok(watch.isOpen);
 
   cluster.advance(1000);
   assert.deepEqual([watch.status, put(sick).status, sick.member.proposals.count], [REFUSED, REFUSED, 0]);
-  assert.equal(put(sick, { hasleader: "true", "client-api-version": "3.7" }).status?.message, "etcdserver: no leader");
 
   cluster.reconnect(sick);
   cluster.advance(1500);
@@ -76,7 +86,7 @@ test("a member that is cut off refuses writes without proposing them, ends its w
 test("a follower that gets heartbeats but no entries ends its watches, although no request waits there", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const sick = cluster.followers[0]!;
-  const watch = sick.openStream(WATCH).call;
+  const watch = sick.openStream(WATCH, callOf(WATCH)).call;
   cluster.isLost = ({ to, type }) => to === sick.id && type === MessageType.App;
   put(cluster.leader);
   cluster.advance(9000);
@@ -86,8 +96,8 @@ test("a follower that gets heartbeats but no entries ends its watches, although 
 test("an unfit member still serves serializable reads and its status", async () => {
   const [cluster, sick] = await withUnfit();
   const codesOf = (serializable: boolean) => [
-    sick.send(RANGE, RangeRequest, { key, serializable }).status?.code,
-    sick.send("/etcdserverpb.KV/Txn", TxnRequest, { success: [{ requestRange: { key, serializable } }] }).status?.code,
+    read(sick, serializable).status?.code,
+    sick.send(TXN, TxnRequest, { success: [{ requestRange: { key, serializable } }] }, callOf(TXN)).status?.code,
   ];
   assert.deepEqual([...codesOf(true), ...codesOf(false)], [0, 0, 14, 14]);
 
@@ -96,20 +106,13 @@ test("an unfit member still serves serializable reads and its status", async () 
   assert.equal(status.status?.code, 0);
 });
 
-test("each client gets the refusal after which it repeats a write elsewhere", async () => {
-  const [, sick] = await withUnfit();
-  assert.deepEqual(put(sick, { hasleader: "true", "client-api-version": "3.7" }).status, REFUSED);
-  assert.deepEqual(put(sick, { hasleader: "true", "quorate-failover": "true" }).status, REFUSED);
-  assert.equal(put(sick, { hasleader: "true" }).status?.message, "etcdserver: no leader");
-});
-
 test("a lock that has written its key is not refused when its member becomes unfit", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const sick = cluster.followers[0]!;
   const [, waiting] = [12, 60].map((TTL) => {
     cluster.leader.send("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: BigInt(TTL), TTL });
     cluster.settle();
-    const call = sick.send("/v3lockpb.Lock/Lock", LockRequest, { name: key, lease: BigInt(TTL) });
+    const call = sick.send(LOCK, LockRequest, { name: key, lease: BigInt(TTL) }, callOf(LOCK));
     cluster.settle();
     return call;
   });
@@ -118,132 +121,15 @@ test("a lock that has written its key is not refused when its member becomes unf
   assert.deepEqual([sick.member.fitness.isRedirecting, waiting!.status?.code], [true, 0]);
 });
 
-test("an unfit member forwards keep-alives, and ends a stream whose renewal hangs until its client insists", async () => {
-  const [cluster, sick] = await withUnfit();
-  const { connection } = new FakeCall(KEEP_ALIVE);
-  const renew = () => {
-    const stream = sick.openStream(KEEP_ALIVE, Object.assign(new FakeCall(KEEP_ALIVE), { connection }));
-    stream.send(LeaseKeepAliveRequest, { ID: 1n });
-    cluster.advance(600);
-    return stream.call;
-  };
-  const answered = renew();
-  assert.deepEqual([answered.isOpen, answered.messages.length], [true, 1]);
-
-  cluster.leader.requests!.leaseKeepAlive = () => {};
-  assert.deepEqual(
-    Array.from({ length: 5 }, () => renew().status),
-    [REFUSED, REFUSED, REFUSED, REFUSED, null],
-  );
-  assert.equal(sick.member.leaderRequests.size, 1);
-});
-
-test("an unfit member that has just lost its leader does not let a keep-alive stream wait for the next", async () => {
-  const [cluster, sick] = await withUnfit();
-  slowLinksOf(cluster, sick, 60_000);
-  while (sick.member.consensus.leader !== NO_NODE) cluster.advance(100);
-
-  const { call } = sick.openStream(KEEP_ALIVE, new FakeCall(KEEP_ALIVE, { hasleader: "true" }));
-  assert.equal(call.status?.message, "etcdserver: no leader");
-});
-
-test("a member that is cut off ends the keep-alive streams of Go's client first, and refuses nothing else yet", async () => {
-  const cluster = await SimulatedCluster.serving(3);
-  const sick = cluster.followers[0]!;
-  const renew = (metadata = {}) => {
-    const stream = sick.openStream(KEEP_ALIVE, new FakeCall(KEEP_ALIVE, metadata));
-    stream.send(LeaseKeepAliveRequest, { ID: 1n });
-    return stream.call;
-  };
-  cluster.partition(sick);
-  const ofGo = renew(GO_STREAM);
-  const ofOther = renew({ hasleader: "true" });
-  cluster.advance(1900);
-  assert.equal(ofGo.status, null);
-
-  cluster.advance(400);
-  assert.deepEqual([ofGo.status, renew(GO_STREAM).status], [REFUSED, REFUSED]);
-  assert.deepEqual([ofOther.status, put(sick, GO_STREAM).status], [null, null]);
-});
-
 test("a read's wait for the round before its own counts toward the delay", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const sick = cluster.followers[0]!;
   slowLinksOf(cluster, sick, 400);
   for (let i = 0; i < 80; i++) {
-    sick.send(RANGE, RangeRequest, { key });
+    read(sick);
     cluster.advance(100);
   }
   assert.notEqual(sick.member.counters.requestsRedirected, 0);
-});
-
-test("refusals wait while their client reopens its keep-alive stream, and are never proposed", async () => {
-  const [cluster, sick] = await withUnfit();
-  cluster.advance(3000);
-  cluster.leader.requests!.leaseKeepAlive = () => {};
-  const stream = sick.openStream(KEEP_ALIVE, new FakeCall(KEEP_ALIVE, GO_STREAM));
-  stream.send(LeaseKeepAliveRequest, { ID: 1n });
-  cluster.advance(200);
-
-  const call = Object.assign(new FakeCall(PUT), { connection: stream.call.connection });
-  sick.send(PUT, PutRequest, { key }, call);
-  assert.deepEqual([call.status, put(sick).status, sick.member.proposals.count], [null, REFUSED, 0]);
-  cluster.advance(700);
-  assert.deepEqual(call.status, REFUSED);
-});
-
-test("refusals also wait briefly once a watch has come back five times", async () => {
-  const [cluster, sick] = await withUnfit();
-  const { connection } = new FakeCall(PUT);
-  const calls = Array.from({ length: 5 }, () => {
-    sick.openStream(WATCH, Object.assign(new FakeCall(WATCH, GO_STREAM), { connection }));
-    return sick.send(PUT, PutRequest, { key }, Object.assign(new FakeCall(PUT), { connection }));
-  });
-  assert.deepEqual(
-    calls.map(({ status }) => status),
-    [REFUSED, REFUSED, REFUSED, REFUSED, null],
-  );
-  cluster.advance(300);
-  assert.deepEqual(calls[4]!.status, REFUSED);
-});
-
-test("no refusal waits for more than two returns of a keep-alive stream", async () => {
-  const [cluster, sick] = await withUnfit();
-  cluster.partition(sick);
-  cluster.advance(3000);
-  const { connection } = new FakeCall(PUT);
-  const rounds: FakeCall[][] = [];
-  for (let i = 0; i < 20; i++) {
-    sick.openStream(KEEP_ALIVE, Object.assign(new FakeCall(KEEP_ALIVE, GO_STREAM), { connection }));
-    for (const { status } of rounds.at(-2) ?? []) assert.deepEqual(status, REFUSED);
-
-    const calls = Array.from({ length: i % 5 }, () => Object.assign(new FakeCall(PUT), { connection }));
-    rounds.push(calls.map((call) => sick.send(PUT, PutRequest, { key }, call)));
-    cluster.advance(500);
-  }
-});
-
-test("a starved member drains the connections of Go's clients, unless its peers are gone", async (t) => {
-  const [cluster, sick] = await withUnfit();
-  const isDrained = (metadata = {}): boolean => {
-    let hasDrained = false;
-    const call = new FakeCall(PUT, metadata);
-    call.connection.drain = () => {
-      hasDrained = true;
-    };
-    assert.equal(sick.send(PUT, PutRequest, { key }, call).status?.code, REFUSED.code);
-    assert.equal(call.wasReset, hasDrained);
-    return hasDrained;
-  };
-  assert.equal(isDrained(GO_STREAM), false);
-
-  t.mock.getter(ServiceDelay.prototype, "isStarved", () => true);
-  cluster.advance(100);
-  assert.deepEqual([isDrained(GO_STREAM), isDrained()], [true, false]);
-
-  cluster.partition(sick);
-  cluster.advance(10_000);
-  assert.equal(isDrained(GO_STREAM), false);
 });
 
 test("a follower that answers heartbeats but no appends does not get its backlog again with each", async () => {
@@ -282,15 +168,26 @@ test("an unfit member does not count as fit because its vitals stop arriving", a
   assert.ok(cluster.leader.member.fitness.isImpaired(sick.id));
 });
 
-test("a client that insists may log in at an unfit member", async () => {
-  const [, sick] = await withUnfit();
-  const path = "/etcdserverpb.Auth/Authenticate";
-  const { connection } = new FakeCall(path);
-  const isRefused = () => {
-    const call = sick.send(path, AuthenticateRequest, { name: "u" }, Object.assign(new FakeCall(path), { connection }));
-    return call.status?.message === UNFIT_REFUSAL;
-  };
-  assert.deepEqual(Array.from({ length: 6 }, isRefused), [true, true, true, true, false, true]);
+test("an unfit member that is elected serves at once, because its better peer may be the leader that failed", async () => {
+  const [cluster, sick] = await withUnfit();
+  const { leader } = cluster;
+  const other = cluster.followers[1]!;
+  cluster.linkDelayMs = () => 0;
+  while (sick.member.consensus.lastEntry.index < leader.member.consensus.lastEntry.index) cluster.advance(10);
+  assert.ok(sick.member.fitness.isRedirecting);
+
+  leader.send("/etcdserverpb.Maintenance/MoveLeader", MoveLeaderRequest, { targetID: sick.id });
+  cluster.settle();
+  assert.deepEqual([sick.member.consensus.isLeader, other.member.consensus.leader], [true, sick.id]);
+
+  const calls = [put(sick)];
+  cluster.advance(200);
+  calls.push(put(sick));
+  cluster.settle();
+  assert.deepEqual(
+    calls.map(({ status }) => status?.code),
+    [0, 0],
+  );
 });
 
 test("the followers depose a slow leader in one election, and apply each write that was not refused once", async () => {
@@ -353,7 +250,7 @@ for (const [situation, arrange] of Object.entries(HARMLESS)) {
     arrange(cluster);
     const calls: FakeCall[] = [];
     for (let i = 0; i < 75; i++) {
-      for (const machine of cluster.machines) calls.push(put(machine), machine.send(RANGE, RangeRequest, { key }));
+      for (const machine of cluster.machines) calls.push(put(machine), read(machine));
       cluster.advance(200);
     }
     cluster.advance(3000);
@@ -367,7 +264,7 @@ test("a leader that is 180 ms away is not suspected, although each read waits fo
   const { leader, followers } = cluster;
   slowLinksOf(cluster, leader, 180);
   for (let i = 0; i < 500; i++) {
-    for (const machine of followers) machine.send(RANGE, RangeRequest, { key });
+    for (const machine of followers) read(machine);
     cluster.advance(20);
     assert.ok(followers.every(({ member }) => !member.fitness.report.suspectsLeader));
   }
@@ -379,7 +276,7 @@ test("under a slow leader, the only follower with clients does not send them to 
   const busy = cluster.followers[0]!;
   slowLinksOf(cluster, cluster.leader, 400);
   for (let i = 0; i < 75; i++) {
-    busy.send(RANGE, RangeRequest, { key });
+    read(busy);
     cluster.advance(200);
   }
   assert.deepEqual([busy.member.fitness.report.verdict, busy.member.counters.requestsRedirected], ["impaired", 0]);
@@ -388,7 +285,7 @@ test("under a slow leader, the only follower with clients does not send them to 
 test("a member that stops work while it is unfit no longer refuses logins", async () => {
   const [, sick] = await withUnfit();
   sick.member.stopWork();
-  const login = sick.send("/etcdserverpb.Auth/Authenticate", AuthenticateRequest, { name: "u" });
+  const login = sick.send(LOGIN, AuthenticateRequest, { name: "u" }, callOf(LOGIN));
   assert.notEqual(login.status?.message, UNFIT_REFUSAL);
 });
 

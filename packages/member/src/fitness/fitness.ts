@@ -19,7 +19,7 @@ import type { WalWriter } from "../consensus/wal-writer.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
-import { Judgment, type VoterEvidence } from "./judgment.ts";
+import { Judgment } from "./judgment.ts";
 import { LinkProbes } from "./link-probes.ts";
 import { ServiceDelay } from "./service-delay.ts";
 import { type LeaderEvidence, SlowLeader } from "./slow-leader.ts";
@@ -49,16 +49,12 @@ export interface FitnessCallbacks {
 
 /** A shorter election timeout counts as this long. Clients wait out a delay of less than a second better than a refusal. */
 const TIMEOUT_MS_MIN = 1000;
-/** An election has usually succeeded after this many election timeouts without a heartbeat. */
-const ELECTION_TIMEOUTS = 2;
+/** A member that is cut off, or whose disk hangs, has waited for longer than this when it becomes unfit. */
+const STALLED_TIMEOUTS = 3;
 
 export class Fitness {
-  /** True while requests are refused, so that clients use another member. Hot path: read for each call. */
+  /** True while clients are sent to other members. Hot path: read for each call. */
   isRedirecting = false;
-  /** True while requests are refused for lack of CPU time, and another voter is known to serve. */
-  isShedding = false;
-  /** True while this member has no leader, and would be unfit if that lasted. What is cheap to move should already go. */
-  isBecomingUnfit = false;
   /** The election timeout, as the unit of all limits in this directory. */
   readonly timeoutMs: number;
   readonly #deps: FitnessDeps;
@@ -113,6 +109,11 @@ export class Fitness {
     return this.#judgment.verdict === "fit" && this.#delay.currentMs < this.timeoutMs;
   }
 
+  /** True if something has been waiting for so long that this member does not serve at all, rather than slowly. */
+  get isStalled(): boolean {
+    return this.#delay.currentMs >= STALLED_TIMEOUTS * this.timeoutMs;
+  }
+
   /** True if the member `id` should not be given the leadership: it was deposed lately, or says that it is impaired. */
   distrusts(id: NodeId): boolean {
     const vitals = this.#links.get(id)?.currentVitals(this.#options.clock.monotonicMs());
@@ -150,6 +151,10 @@ export class Fitness {
     this.#delay.heardHeartbeat(nowMs);
     const hasDeposed = this.#slowLeader.leaderElected(leader, nowMs);
     if (hasDeposed) this.#deps.counters.leadersDeposed++;
+
+    if (leader !== this.#deps.memberId) return;
+    this.#judgment.elected();
+    this.isRedirecting = false;
   }
 
   /** Call once per heartbeat interval, except on an observer. A member is judged only once it `isReady` for clients. */
@@ -179,8 +184,6 @@ export class Fitness {
   /** A member whose files are gone lives on without ticks, and must let an operator log in to save a snapshot. */
   stop(): void {
     this.isRedirecting = false;
-    this.isShedding = false;
-    this.isBecomingUnfit = false;
   }
 
   #followMembership(nowMs: number): void {
@@ -231,7 +234,7 @@ export class Fitness {
       nowMs,
     );
 
-    this.#chooseActions(voters);
+    this.isRedirecting = this.#judgment.verdict === "unfit" && this.#options.grayFailover;
     if (this.#judgment.verdict !== before) this.#logVerdict();
   }
 
@@ -244,26 +247,12 @@ export class Fitness {
     return link.currentVitals(nowMs, sinceTickMs / this.timeoutMs);
   }
 
-  #chooseActions(voters: readonly VoterEvidence[]): void {
-    const { isOutlier, verdict } = this.#judgment;
-    this.isRedirecting = verdict === "unfit" && this.#options.grayFailover;
-
-    // Shedding can lock out etcdctl, which must reach what may be the last copy of the data.
-    const hasSoundPeer = voters.some(({ vitals }) => vitals?.isImpaired === false);
-    this.isShedding = this.isRedirecting && this.#isStarved && hasSoundPeer;
-
-    const isLeaderless = this.#deps.consensus.leader === NO_NODE;
-    const isElectionOverdue = isLeaderless && this.#delay.silenceMs >= ELECTION_TIMEOUTS * this.timeoutMs;
-    this.isBecomingUnfit = isElectionOverdue && isOutlier && this.#options.grayFailover;
-  }
-
   #logVerdict(): void {
     const { log } = this.#options;
     const { verdict } = this.#judgment;
     const fields = { verdict, cause: this.#delay.cause };
     if (verdict === "fit") log.info("this member serves promptly again");
-    else if (this.isRedirecting)
-      log.warn("this member is unfit, and refuses requests so that clients use another", fields);
+    else if (this.isRedirecting) log.warn("this member is unfit, and sends its clients to the others", fields);
     else log.warn("requests keep waiting at this member", fields);
   }
 

@@ -50,8 +50,6 @@ const PROMPT_SHARE = 0.15;
 
 export class Judgment {
   verdict: FitnessVerdict = "fit";
-  /** True if the member waits long, or is still unfit, while its clients would do better elsewhere. */
-  isOutlier = false;
   readonly #timeoutMs: number;
   readonly #longWaits: LongWaits;
   #probationMs: number;
@@ -76,8 +74,8 @@ export class Judgment {
 
     // When a whole cluster recovers, one member is the last to pass its probation. That does not make it unfit.
     const wasUnfit = this.verdict === "unfit";
-    this.isOutlier = (wasUnfit || isWaitingLong) && isOutlier(evidence, wasUnfit);
-    assert(!this.isOutlier || evidence.voteCount >= 3, "the other voters can do without an unfit member");
+    const wouldBeUnfit = (wasUnfit || isWaitingLong) && isOutlier(evidence, wasUnfit);
+    assert(!wouldBeUnfit || evidence.voteCount >= 3, "the other voters can do without an unfit member");
 
     if (this.verdict === "fit") {
       const isImpaired = isWaitingLong && this.#longWaits.totalMs >= IMPAIRED_TIMEOUTS * this.#timeoutMs;
@@ -89,7 +87,12 @@ export class Judgment {
       return;
     }
 
-    this.verdict = this.isOutlier ? "unfit" : "impaired";
+    this.verdict = wouldBeUnfit ? "unfit" : "impaired";
+  }
+
+  /** Call when the member has become the leader. The peers that served better did so under another leader, which may be gone. */
+  elected(): void {
+    if (this.verdict === "unfit") this.verdict = "impaired";
   }
 
   #beginProbation(nowMs: number): void {

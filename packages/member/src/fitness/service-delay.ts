@@ -50,8 +50,6 @@ export class ServiceDelay {
   currentMs = 0;
   /** On a follower: the longest wait for the leader's messages, at the last tick. */
   forLeaderMs = 0;
-  /** Unless this member leads: by how much a leader's heartbeat was overdue at the last tick. */
-  silenceMs = 0;
   /** How late the last tick was. */
   lastPauseMs = 0;
   /** The cause of the last noticeable delay within the window, or null. */
@@ -114,7 +112,6 @@ export class ServiceDelay {
     const readMs = nowMs - (consensus.readRounds.pendingSinceMs ?? nowMs);
     const silenceMs = consensus.isLeader ? 0 : nowMs - this.#heartbeatMs - heartbeatMs;
     this.#tickMs = nowMs;
-    this.silenceMs = silenceMs;
     this.#pauses.update(pauseMs, nowMs);
     this.#walWrites.update(walMs, nowMs);
 

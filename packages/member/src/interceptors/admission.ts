@@ -12,8 +12,8 @@
  * 5. while auth is on, the caller must be authorized for the method (auth-interceptor.ts);
  * 6. a read or watch with a staleness bound waits until the member's data is within the bound (bounded-staleness.ts).
  *
- * Before all that, a member whose files are gone rejects every call that saving a snapshot does not need, a request that
- * has waited too long is refused (overload.ts), and an unfit member sends clients to the others (redirection.ts).
+ * Before all that, a member whose files are gone rejects every call that saving a snapshot does not need, an unfit member
+ * sends clients to the others (redirection.ts), and a request that has waited too long is refused (overload.ts).
  *
  * The order and the error messages are etcd's. On a leader, the first three cost one comparison and one counter
  * increment.
@@ -42,7 +42,7 @@ import { BoundedReads } from "./bounded-staleness.ts";
 import { requiresLeader } from "./leader-waits.ts";
 import { waitLimitMs } from "./overload.ts";
 import { PromotionWaits } from "./promotion-waits.ts";
-import { CLIENT_API_VERSION, redirectRuleOf } from "./redirection.ts";
+import { CLIENT_API_VERSION, methodClassOf } from "./redirection.ts";
 import type { Handler } from "./unary-method.ts";
 import { scheduled } from "./unary-method.ts";
 
@@ -125,7 +125,7 @@ class Admission {
 
   guard(path: string, method: Method): Method {
     const { fitness, redirection } = this.#member;
-    const rule = this.#ignoresFitness ? "serve" : redirectRuleOf(path);
+    const methodClass = this.#ignoresFitness ? "local" : methodClassOf(path);
     if (method.kind === "stream") {
       const open = (call: ServerCall): StreamHandler => {
         if (!this.#admitsStream(call)) return REJECTED_STREAM;
@@ -135,7 +135,7 @@ class Admission {
         kind: "stream",
         open: (call) => {
           if (this.#member.areFilesGone && this.#rejectsWithoutFiles(path, call)) return REJECTED_STREAM;
-          if (!redirection.admits(rule, call)) return REJECTED_STREAM;
+          if (!redirection.admits(methodClass, call)) return REJECTED_STREAM;
           return this.#needsPromotion(path) ? openLater(this.#promotionWaits, call, open) : open(call);
         },
       };
@@ -151,10 +151,10 @@ class Admission {
       kind: method.kind,
       handle: (call, buffer, start, end) => {
         if (this.#member.areFilesGone && this.#rejectsWithoutFiles(path, call)) return;
-        if (this.#hasWaitedTooLong(call)) return this.#shed(call);
 
         const staysHere = fitness.isRedirecting && this.#isSerializable(path, buffer, start, end);
-        if (!staysHere && !redirection.admits(rule, call)) return;
+        if (!staysHere && !redirection.admits(methodClass, call, buffer, start, end)) return;
+        if (this.#hasWaitedTooLong(call)) return this.#shed(call);
 
         if (this.#needsPromotion(path) && !(path === RANGE && this.#isSerializable(path, buffer, start, end))) {
           handleLater(this.#promotionWaits, call, buffer.subarray(start, end), handle);

@@ -35,6 +35,15 @@ export function clientOf(call: ServerCall): unknown {
   return userOf(call) ?? call.connection;
 }
 
+/** Returns the name under which a client holds leases and watchers: its user, or else its address. */
+export function holderName({ user, address }: { readonly user: string; readonly address: string }): string {
+  return user === "" ? `address ${address}` : `user ${user}`;
+}
+
+export function holderOf(call: ServerCall): string {
+  return holderName({ user: userOf(call) ?? "", address: addressOf(call).text });
+}
+
 /** A client's IP address without the port, or "local" for a Unix socket. */
 export interface ClientAddress {
   readonly text: string;

@@ -11,9 +11,7 @@ import type { Member } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
 import type { Timer } from "@quorate/platform";
 import { NO_NODE, type NodeId } from "@quorate/raft";
-import type { ServerCall } from "@quorate/rpc";
 import type { OutgoingSnapshot } from "../consensus/peer-network.ts";
-import type { PendingLeaderRequest } from "../interceptors/redirection.ts";
 import type { MemberView } from "../member-view.ts";
 import type { ReplicationSender } from "../observer/replication-sender.ts";
 
@@ -196,8 +194,6 @@ export interface LeaderLink {
 interface LeaderRequestHandler<Outcome> {
   /** False once no caller is waiting for the response. */
   readonly isWaiting: boolean;
-  /** The keep-alive stream that waits for the response, if any. An unfit member may end it (redirection.ts). */
-  readonly keepAlive?: ServerCall;
   ask(peerUrls: readonly string[], done: (outcome: Outcome) => void): void;
   /** True if the outcome is final. Otherwise the request is retried. */
   isAnswer(outcome: Outcome): boolean;
@@ -228,9 +224,8 @@ type RequestingMember = Pick<
  *
  * If this member becomes the leader meanwhile, the retries stop and the service responds from its own state.
  */
-export class LeaderRequest<Outcome> implements PendingLeaderRequest {
+export class LeaderRequest<Outcome> {
   readonly startedMs: number;
-  readonly keepAlive: ServerCall | undefined;
   readonly #member: RequestingMember;
   readonly #handler: LeaderRequestHandler<Outcome>;
   readonly #limit: Timer;
@@ -240,7 +235,6 @@ export class LeaderRequest<Outcome> implements PendingLeaderRequest {
 
   constructor(member: RequestingMember, handler: LeaderRequestHandler<Outcome>) {
     this.startedMs = member.options.clock.monotonicMs();
-    this.keepAlive = handler.keepAlive;
     this.#member = member;
     this.#handler = handler;
     this.#limit = member.options.timers.after(member.requestTimeoutMs, () => {

@@ -34,6 +34,8 @@ export class PendingProposal implements Proposal {
   readonly detail: unknown;
   /** The entry's data; empty until it is encoded. */
   data: Uint8Array = NO_BYTES;
+  /** What applying the entry may add to the account of memory. */
+  chargedBytes = 0;
   isAbandoned = false;
   proposedTerm = 0;
   leaderTerm: number | null = null;
@@ -68,10 +70,23 @@ export class PendingProposals {
   #oldest = 0;
   #newest = 0;
   #sizeBytes = 0;
+  #chargedBytes = 0;
 
   /** The total size of the entries of all pending proposals. */
   get sizeBytes(): number {
     return this.#sizeBytes;
+  }
+
+  get chargedBytes(): number {
+    return this.#chargedBytes;
+  }
+
+  /** Charges the newest proposal, if it is pending and of this call. */
+  chargeNewest(call: ServerCall, bytes: number): void {
+    const pending = this.#slots[slotOf(this.#newest, this.#slots)];
+    if (pending?.call !== call) return;
+    pending.chargedBytes += bytes;
+    this.#chargedBytes += bytes;
   }
 
   get count(): number {
@@ -100,6 +115,7 @@ export class PendingProposals {
     this.#slots[slot] = null;
     this.#count--;
     this.#sizeBytes -= pending.data.length;
+    this.#chargedBytes -= pending.chargedBytes;
     return pending;
   }
 

@@ -137,6 +137,16 @@ export class Proposals {
     return this.#pending.sizeBytes;
   }
 
+  /** What those entries may add to the account of memory. */
+  get chargedBytes(): number {
+    return this.#pending.chargedBytes;
+  }
+
+  /** Charges the operation that was just proposed for `call` until it ends. One that was rejected costs nothing. */
+  charge(call: ServerCall, bytes: number): void {
+    this.#pending.chargeNewest(call, bytes);
+  }
+
   /**
    * Proposes an operation, whose canonical encoding is copied from `bytes[start, end)`. The handler is called once with
    * the result, synchronously if the operation is rejected. With `leaderTerm`, the operation is dropped unless this
@@ -178,7 +188,7 @@ export class Proposals {
     // Leave out the revision metadata (such as the write's time and client address) if it would make the entry too
     // large. That can happen for the very largest requests, because the request size limit is etcd's and leaves no
     // space for the metadata.
-    const isStamped = mayMakeRevision(op) && entryBytes + STAMP_BYTES_MAX <= ENTRY_BYTES;
+    const isStamped = recordsCaller(op) && entryBytes + STAMP_BYTES_MAX <= ENTRY_BYTES;
     const timeMs = isStamped ? Math.floor(this.#options.clock.wallMs()) : 0;
     const address = isStamped && call !== null ? addressOf(call).bytes : NO_BYTES;
     pending.data = encodeRaftRequest(
@@ -449,6 +459,8 @@ export class Proposals {
   };
 }
 
-function mayMakeRevision(op: RaftOp): boolean {
+/** True for the operations that may make a revision, and for a grant, whose client holds the lease. */
+function recordsCaller(op: RaftOp): boolean {
+  if (op === RaftOp.LeaseGrant) return true;
   return op === RaftOp.Put || op === RaftOp.Txn || op === RaftOp.DeleteRange || op === RaftOp.LeaseRevoke;
 }

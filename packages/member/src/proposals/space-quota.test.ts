@@ -154,8 +154,7 @@ test("an alarm that is still pending during one check is cleared if space is fre
   let disarmed = 0;
   let raise: () => void = () => assert.fail("no alarm was proposed");
   const backend = { sizeInUseBytes: () => usedBytes, sizeBytes: () => QUOTA, storage: { tableBytes: () => usedBytes } };
-  const store = { index: { liveBytes: 0, historyBytes: 0, usedBytes: 0 } };
-  const lessor = { usedBytes: 0, count: 0, attachedKeyCount: 0, largestKeyCount: 0 };
+  const store = { index: { liveBytes: 0, historyBytes: 0 } };
   const alarms = { isRaised: () => isRaised, originOf: () => (isRaised ? "member" : null) };
   const propose: Proposals["propose"] = (_op, _bytes, _start, _end, handler) => {
     raise = () => {
@@ -167,7 +166,8 @@ test("an alarm that is still pending during one check is cleared if space is fre
   const space = new SpaceQuota(
     {
       memberId: 1n,
-      state: { backend, alarms, store, lessor } as unknown as StateMachine,
+      state: { backend, alarms, store } as unknown as StateMachine,
+      memory: { isFull: false, share: 0, hasFewUsers: true, logFields: {} },
       proposals: { propose, proposeOwn, pendingBytes: 0 },
       volumes: { hasEnoughSpace: true, reports: [], headroomBytes: Number.POSITIVE_INFINITY },
       guard: { leastHeadroomBytes: Number.POSITIVE_INFINITY },
@@ -410,7 +410,14 @@ test("pending proposals count against the quota", async () => {
   assert.ok(simulated.member.state.backend.sizeInUseBytes() < QUOTA);
 });
 
-const LITTLE_MEMORY = { stateLimits: { totalBytes: 20_000, leaseBytes: 9600 } };
+/** The options of a member whose account has these budgets. */
+function withBudget(totalBytes: number, heapBytes = totalBytes) {
+  return {
+    memoryLimits: { limitBytes: 1.25 * totalBytes, heapBytes: 1.25 * heapBytes, marginBytes: 0, measure: () => {} },
+  };
+}
+
+const LITTLE_MEMORY = withBudget(21_000, 12_000);
 
 test("keys that fill their memory are rejected until some are compacted away, also after a restart", async () => {
   const simulated = new SimulatedMember({ settings: { compactionSleepMs: 1 } });
@@ -464,7 +471,7 @@ test("a voter with less memory stops the writes that others accept, and an obser
 test("with automatic compaction, history that fills the memory is compacted instead of raising the alarm", async () => {
   const autoCompaction = { mode: "recent", retentionMs: 86_400_000 } as const;
   const simulated = new SimulatedMember({ settings: { autoCompaction, compactionSleepMs: 1 } });
-  await simulated.boot({ stateLimits: { totalBytes: 6 * 1024 ** 2, leaseBytes: 1 } });
+  await simulated.boot(withBudget(6 * 1024 ** 2));
   for (let i = 0; i < 14; i++) {
     assert.equal(put(simulated, simulated, `k${i}`.padEnd(512 * 1024, "."), 0), "");
     simulated.call("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, ALL, DeleteRangeResponse);
@@ -475,7 +482,7 @@ test("with automatic compaction, history that fills the memory is compacted inst
 
 test("a follower with less memory than its leader has the history compacted too", async () => {
   const roomy = { autoCompaction: { mode: "recent", retentionMs: 86_400_000 }, compactionSleepMs: 1 } as const;
-  const little = { ...roomy, stateLimits: { totalBytes: 6 * 1024 ** 2, leaseBytes: 1 } };
+  const little = { ...roomy, ...withBudget(6 * 1024 ** 2) };
   const cluster = await SimulatedCluster.serving([little, roomy, roomy]);
   const [small, first] = [cluster.machines[0]!, cluster.leader];
   for (let i = 0; i < 14; i++) {

@@ -15,7 +15,7 @@
  * write is admitted that would push the total beyond the sum of both limits.
  *
  * A voter whose volume is full (volumes/volume-monitor.ts) raises the same alarm, unless the leader has already raised
- * it on its behalf. So does a voter whose key index and leases fill their memory (state-memory.ts).
+ * it on its behalf. So does a voter whose account of memory is full (memory/memory-account.ts).
  *
  * Invariants:
  * - a member automatically clears only its own alarm, and only if a member raised it. An operator's alarm stays until
@@ -31,6 +31,7 @@ import { type Entry, EntryType } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
 import type { DiskSpaceGuard } from "../leader/disk-space-guard.ts";
 import type { MemberOptions } from "../member-options.ts";
+import type { MemoryAccount } from "../memory/memory-account.ts";
 import { failWith } from "../responses/respond.ts";
 import { type AlarmOrigin, noSpaceRequest } from "../state-machine/alarms.ts";
 import { needsSpace } from "../state-machine/applier.ts";
@@ -38,11 +39,11 @@ import type { StateMachine } from "../state-machine/state-machine.ts";
 import type { VolumeMonitor } from "../volumes/volume-monitor.ts";
 import type { PendingProposal, ProposalHandler } from "./pending-proposals.ts";
 import type { Proposals } from "./proposals.ts";
-import { StateMemory } from "./state-memory.ts";
 
 export interface SpaceQuotaDeps {
   readonly memberId: bigint;
-  readonly state: Pick<StateMachine, "alarms" | "backend" | "labelAlarm" | "lessor" | "membership" | "store">;
+  readonly state: Pick<StateMachine, "alarms" | "backend" | "labelAlarm" | "membership" | "store">;
+  readonly memory: Pick<MemoryAccount, "hasFewUsers" | "isFull" | "logFields" | "share">;
   readonly volumes: Pick<VolumeMonitor, "hasEnoughSpace" | "reports" | "headroomBytes">;
   readonly guard: Pick<DiskSpaceGuard, "leastHeadroomBytes">;
   readonly proposals: Pick<Proposals, "propose" | "proposeOwn" | "pendingBytes">;
@@ -50,7 +51,7 @@ export interface SpaceQuotaDeps {
 
 export type SpaceQuotaOptions = Pick<
   MemberOptions,
-  "autoCompaction" | "autoDisarmNoSpace" | "historyLimitBytes" | "log" | "quotaBytes" | "stateLimits"
+  "autoCompaction" | "autoDisarmNoSpace" | "historyLimitBytes" | "log" | "quotaBytes"
 >;
 
 /**
@@ -65,7 +66,6 @@ const REJECTED_BYTES_PER_CHECK = 8 * 1024;
 const KEPT_HISTORY_BYTES = 8 * 1024 * 1024;
 
 export class SpaceQuota {
-  readonly memory: StateMemory;
   readonly #deps: SpaceQuotaDeps;
   readonly #options: SpaceQuotaOptions;
   /**
@@ -101,12 +101,10 @@ export class SpaceQuota {
   constructor(deps: SpaceQuotaDeps, options: SpaceQuotaOptions) {
     this.#deps = deps;
     this.#options = options;
-    this.memory = new StateMemory(deps.state, options.stateLimits);
     this.#quotaBytes = limitOf(options.quotaBytes);
     this.#historyLimitBytes = limitOf(options.historyLimitBytes || options.quotaBytes);
     this.#compactsForSpace = options.autoCompaction?.mode === "recent";
     this.#noteOrigin();
-    this.memory.check();
   }
 
   /**
@@ -115,13 +113,13 @@ export class SpaceQuota {
    */
   get historyLimitBytes(): number {
     const inMemoryBytes =
-      Math.max(KEPT_HISTORY_BYTES, this.#deps.state.store.index.historyBytes) / this.memory.pressure;
+      Math.max(KEPT_HISTORY_BYTES, this.#deps.state.store.index.historyBytes) / this.#deps.memory.share;
     return Math.min(this.#historyLimitBytes, this.#historyOnVolumesBytes, inMemoryBytes);
   }
 
-  /** True if this member is a voter whose key index and leases nearly fill their memory. */
+  /** True if this member is a voter whose account of memory is nearly full. */
   get isShortOfMemory(): boolean {
-    return this.memory.pressure >= NEARLY_FULL && this.#isVoter();
+    return this.#deps.memory.share >= NEARLY_FULL && this.#isVoter();
   }
 
   get usage(): SpaceUsage {
@@ -132,13 +130,14 @@ export class SpaceQuota {
       historyBytes: this.#deps.state.store.index.historyBytes,
       historyLimitBytes: historyLimitBytes || quotaBytes,
       compactsForSpace: this.#compactsForSpace,
-      memoryShare: this.memory.share,
+      memoryShare: this.#deps.memory.share,
     };
   }
 
   /** True if enough space is free to clear an alarm. */
   get hasEnoughSpace(): boolean {
-    return this.#fits(0, DISARM_SHARE) && this.#deps.volumes.hasEnoughSpace;
+    const { memory, volumes } = this.#deps;
+    return this.#fits(0, DISARM_SHARE) && memory.share < DISARM_SHARE && volumes.hasEnoughSpace;
   }
 
   /**
@@ -151,6 +150,32 @@ export class SpaceQuota {
     if (this.#isRaised()) failWith(call, "NoSpace");
     else this.#raise(call);
     return false;
+  }
+
+  /**
+   * True if users or roles may grow. Otherwise fails the call. As in etcd, an alarm does not reject their entries, so it
+   * must stop them here.
+   */
+  admitsUsers(call: ServerCall): boolean {
+    const { memory, state } = this.#deps;
+    if (memory.hasFewUsers) return true;
+    if (!state.alarms.isRaised(AlarmType.NOSPACE)) return this.admitsWrite(call, 0);
+
+    failWith(call, "NoSpace");
+    return false;
+  }
+
+  /** Raises the alarm as soon as entries that other members admitted have filled the memory. Hot path. */
+  turnEnded(): void {
+    if (this.#isStarted && this.#isMemoryFull()) this.#raiseOnce();
+  }
+
+  #isMemoryFull(): boolean {
+    return this.#deps.memory.isFull && this.#isVoter();
+  }
+
+  #raiseOnce(): void {
+    if (this.#raising === 0 && !this.#isRaised()) this.#raise(null);
   }
 
   #mayBeTried(call: ServerCall, costBytes: number): boolean {
@@ -180,8 +205,7 @@ export class SpaceQuota {
    * no write is arriving at this member.
    */
   measured(): void {
-    const isFull = this.#isVolumeFull() || (this.memory.pressure >= 1 && this.#isVoter());
-    if (isFull && this.#raising === 0 && !this.#isRaised()) this.#raise(null);
+    if (this.#isVolumeFull() || this.#isMemoryFull()) this.#raiseOnce();
     if (!this.#compactsForSpace) return;
     const { store, backend } = this.#deps.state;
     const { storage } = backend;
@@ -211,11 +235,11 @@ export class SpaceQuota {
   }
 
   #raise(call: ServerCall | null): void {
+    const { memory } = this.#deps;
     const { log } = this.#options;
     if (this.#isVolumeFull())
       log.warn("the volume is nearly full; raising alarm", { volumes: this.#deps.volumes.reports });
-    else if (this.memory.pressure >= 1)
-      log.warn("keys and leases fill their share of memory; raising alarm", this.memory.limits);
+    else if (memory.isFull) log.warn("the memory is nearly full; raising alarm", memory.logFields);
     else log.warn("message exceeded backend quota; raising alarm", this.#logFields());
     const bytes = noSpaceRequest(this.#deps.memberId);
     this.#raising++;
@@ -233,8 +257,6 @@ export class SpaceQuota {
 
   /** Clears the alarm if enough space has been freed. Call about twice a second. */
   check(): void {
-    this.memory.check();
-
     const { autoDisarmNoSpace, log } = this.#options;
     const refilledBytes = this.#deps.state.alarms.isRaised(AlarmType.NOSPACE)
       ? this.#rejectBudgetBytes + REJECTED_BYTES_PER_CHECK
@@ -290,8 +312,8 @@ export class SpaceQuota {
 
   /** True if usage stays within the fraction `share` of the storage limits after a write of this size. */
   #fits(costBytes: number, share = 1): boolean {
-    const { state, proposals } = this.#deps;
-    if (this.memory.pressure >= share) return false;
+    const { state, proposals, memory } = this.#deps;
+    if (memory.isFull) return false;
     const leftBytes = share * this.#quotaBytes - this.#liveBytes() - proposals.pendingBytes - costBytes;
     // With automatic compaction, the revision history may also use the unused part of the live-data quota. A large
     // delete turns live data into history at once, and compacting that history takes time.

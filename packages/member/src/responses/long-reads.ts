@@ -72,12 +72,20 @@ export class LongReads {
   /** The reads that have started to send their response. */
   readonly #responding = new WeakSet<LongRead>();
   #heldBytes = 0;
+  readonly #memoryBytes: () => number;
   readonly #slices: SlicedTask;
   #isStopped = false;
   /** The response that holds the memory for a batch of scattered records (scattered-records.ts). */
   #batchHolder: object | null = null;
 
-  constructor(clock: Pick<Clock, "monotonicMs">, timers: Timers, flush: () => void) {
+  /** `memoryBytes` returns what several reads may hold together now. */
+  constructor(
+    clock: Pick<Clock, "monotonicMs">,
+    timers: Timers,
+    flush: () => void,
+    memoryBytes = (): number => HELD_BYTES_MAX,
+  ) {
+    this.#memoryBytes = memoryBytes;
     this.#clock = clock;
     this.#slices = new SlicedTask(timers, () => this.#next());
     this.#flush = flush;
@@ -144,7 +152,8 @@ export class LongReads {
     else if (this.#isStopped) read.abandon("stopped");
     else {
       this.#reads.put(ownerOf(read), read);
-      if (this.#heldBytes > HELD_BYTES_MAX) this.#shedLoad(read);
+      const limitBytes = Math.min(HELD_BYTES_MAX, Math.max(read.heldBytes, this.#memoryBytes()));
+      if (this.#heldBytes > limitBytes) this.#shedLoad(read);
     }
     this.#flush();
     this.#waitingSinceMs = this.#clock.monotonicMs();

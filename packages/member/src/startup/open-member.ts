@@ -72,8 +72,6 @@ export interface Platform {
    * read back from the database files.
    */
   readonly recordMemory?: RecordMemory | undefined;
-  /** Called often while keys and leases are loaded, so that a command can exit before the memory is used up. */
-  readonly checkMemory?: (() => void) | undefined;
 }
 
 export type CheckpointSchedule = Pick<IndexCheckpointOptions, "dueRevisions" | "slice">;
@@ -259,8 +257,8 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     log,
     ...platform.checkpointSchedule,
   });
-  const { recordMemory, checkMemory } = platform;
-  const stateOptions = { ...settings, clusterId, clock, log, recordMemory, checkMemory };
+  const { recordMemory } = platform;
+  const stateOptions = { ...settings, clusterId, clock, log, recordMemory };
   const state = AppliedState.open(used.storage, stateOptions, indexCheckpoint.reader());
   if (!state.storageVersion.isSupported) {
     // Either a newer server wrote the database, possibly with contents that this one does not understand, or the

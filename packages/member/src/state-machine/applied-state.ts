@@ -37,12 +37,7 @@ export type AppliedStateOptions = Pick<
   "clock" | "electionTicks" | "heartbeatMs" | "leaseCheckpointMs" | "log" | "recordMemory"
 > & {
   readonly clusterId: bigint;
-  /** Called for each lease, and between the slices of {@link AppliedState.loadRest}. Default: none. */
-  readonly checkMemory?: (() => void) | undefined;
 };
-
-/** With `checkMemory`, this many records are loaded between two checks. */
-const CHECKED_SLICE_RECORDS = 2000;
 
 export const CONF_STATE_KEY: Uint8Array = Buffer.from("confState");
 
@@ -63,7 +58,6 @@ export class AppliedState {
   rowListener: ((index: number, timeMs: number, hasRevision: boolean, rows: readonly TableChange[]) => void) | null =
     null;
   readonly #opening: StoreOpening<Store>;
-  readonly #checkMemory: (() => void) | undefined;
   #hasLoadedLeases = false;
 
   /**
@@ -81,7 +75,6 @@ export class AppliedState {
     const { clusterId, heartbeatMs, electionTicks, clock, log } = options;
     const backend = new Backend({ storage, ...options.recordMemory });
     this.backend = backend;
-    this.#checkMemory = options.checkMemory;
     this.storageVersion = new StorageVersion(backend);
     this.membership = new Membership(clusterId, {
       put: (table: Table, key: Uint8Array, value: Uint8Array | null) => backend.put(table, key, value),
@@ -118,19 +111,15 @@ export class AppliedState {
   }
 
   #loadLeases(): void {
-    this.lessor.load((visit) =>
-      this.backend.storage.scan("lease", (key, value) => {
-        this.#checkMemory?.();
-        visit(key, value);
-      }),
-    );
+    this.lessor.load((visit) => this.backend.storage.scan("lease", visit));
     this.#hasLoadedLeases = true;
   }
 
   /** Completes {@link load} in one call. */
   loadRest(): void {
-    const sliceRecords = this.#checkMemory === undefined ? Number.MAX_SAFE_INTEGER : CHECKED_SLICE_RECORDS;
-    while (this.load(sliceRecords)) this.#checkMemory?.();
+    while (this.load(Number.MAX_SAFE_INTEGER)) {
+      // Each call loads more, and returns false when the state is complete.
+    }
   }
 
   /** Returns the memory that the leases will take, in bytes, without loading them. Throws LeaseRecordCorruptError. */

@@ -47,8 +47,10 @@ import {
   txnCost,
 } from "@quorate/mvcc";
 import { assert, type SlicedWork, type WorkBudget } from "@quorate/platform";
+import { latin1Text } from "@quorate/platform/bytes";
 import { type ConfChange, type ConfState, decodeConfChange, type Entry, EntryType, NO_NODE } from "@quorate/raft";
 import type { MemberCounters } from "../counters/member-counters.ts";
+import { holderName } from "../interceptors/caller-identity.ts";
 import { originOfRequest } from "./alarms.ts";
 import { type AppliedState, CONF_STATE_KEY, confStateJson } from "./applied-state.ts";
 import { ApplyResult } from "./apply-result.ts";
@@ -301,6 +303,14 @@ export class Applier {
     return this.#auth.callerOf(this.#request);
   }
 
+  /** The entry's client. Null for an anonymous one of etcd or an earlier release, which record no address for a grant. */
+  get #holder(): string | null {
+    const { buffer, addressStart, addressEnd } = this.#request;
+    const { user } = this.#caller;
+    const address = latin1Text(buffer.subarray(addressStart, addressEnd));
+    return user === "" && address === "" ? null : holderName({ user, address });
+  }
+
   #isRejected(rejection: ErrorKind | null): boolean {
     this.#outcome.error = rejection;
     return rejection !== null;
@@ -369,7 +379,7 @@ export class Applier {
   #applyGrant(buffer: Uint8Array, start: number, end: number): void {
     const { ID, TTL } = LeaseGrantRequest.decode(buffer, start, end);
     this.#outcome.leaseId = ID;
-    const ttlSeconds = this.#state.lessor.grant(ID, TTL);
+    const ttlSeconds = this.#state.lessor.grant(ID, TTL, this.#holder);
     this.#outcome.leaseTtlSeconds = ttlSeconds;
     this.#counters.leasesGranted++;
     this.#counters.leaseTtlSeconds.observe(ttlSeconds);

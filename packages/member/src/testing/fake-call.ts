@@ -26,7 +26,7 @@ export class FakeCall implements ServerCall {
     peerCommonName: null,
     state: undefined,
   };
-  readonly deadlineMs: number = Number.POSITIVE_INFINITY;
+  deadlineMs: number = Number.POSITIVE_INFINITY;
   owner: CallOwner | null = null;
   state: unknown = undefined;
   usage: unknown = undefined;
@@ -48,6 +48,8 @@ export class FakeCall implements ServerCall {
   onMessage: (() => void) | null = null;
   /** Called once, when the server has finished the call and the whole response has arrived. */
   onEnd: (() => void) | null = null;
+  /** Called when the server resets the call. */
+  onReset: (() => void) | null = null;
   #queuedBytes = 0;
   #isOwnerWaiting = false;
   #isGone = false;
@@ -113,6 +115,7 @@ export class FakeCall implements ServerCall {
     this.inbox.close();
     this.#source = null;
     source?.body.released?.();
+    this.onReset?.();
   }
 
   resume(): void {

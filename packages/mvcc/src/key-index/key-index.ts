@@ -24,7 +24,7 @@
  */
 import { assert } from "@quorate/platform";
 import { CheckpointReader, CheckpointSave } from "./checkpoint.ts";
-import { KeySlab } from "./key-slab.ts";
+import { HEADER_BYTES, KeySlab } from "./key-slab.ts";
 import { KeyTree } from "./key-tree.ts";
 import { NONE } from "./limits.ts";
 import { type ChainWalk, CompactionFilter, OldRevisionCache, oldestKept } from "./old-revision-cache.ts";
@@ -51,6 +51,13 @@ const WALK_MAX = 64;
 
 /** The memory of a revision node, with its lease. */
 const NODE_BYTES = 48;
+/** The most memory of a key's entry in the tree. */
+const ENTRY_BYTES = 24;
+
+/** Estimates the memory of a new key of this length, with its first revision. */
+export function newKeyBytes(keyBytes: number): number {
+  return keyBytes + HEADER_BYTES + ENTRY_BYTES + NODE_BYTES;
+}
 
 export class KeyIndex {
   readonly #slab: KeySlab;
@@ -119,11 +126,16 @@ export class KeyIndex {
     return this.#slab.memoryBytes + this.#tree.memoryBytes + memoryBytes + derivedBytes;
   }
 
-  /**
-   * Estimates the part of that memory in use: a tree's entry takes up to 24 bytes. {@link keptTombstoneBytes} is left out.
-   */
+  /** Estimates the part of that memory in use. {@link keptTombstoneBytes} is left out. */
   get usedBytes(): number {
-    return this.#slab.usedBytes + 24 * this.#keyCount + NODE_BYTES * this.#nodes.count - this.keptTombstoneBytes;
+    return (
+      this.#slab.usedBytes + ENTRY_BYTES * this.#keyCount + NODE_BYTES * this.#nodes.count - this.keptTombstoneBytes
+    );
+  }
+
+  /** The memory of compacted revisions, which only new revisions can use. */
+  get spareRevisionBytes(): number {
+    return NODE_BYTES * this.#nodes.freeCount;
   }
 
   /** Estimates the memory of the keys that were deleted at the compact revision, and are only a tombstone. */

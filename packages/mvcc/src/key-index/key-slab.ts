@@ -23,7 +23,7 @@ const UNIT_BYTES = 8;
 const SLOT_SHIFT = 13; // a 64 KiB chunk has 2^13 units of 8 bytes
 const UNIT_MASK = (1 << SLOT_SHIFT) - 1;
 const CHUNKS_MAX = 2 ** (32 - SLOT_SHIFT);
-const HEADER_BYTES = 8;
+export const HEADER_BYTES = 8;
 /**
  * The block size of the largest size class. A larger block gets a dedicated chunk, because a chunk with fewer than four
  * blocks would waste too much space.

@@ -114,6 +114,11 @@ export class RevisionNodes {
     return this.#count;
   }
 
+  /** The number of nodes that were freed and not allocated again. */
+  get freeCount(): number {
+    return this.#freshCount - this.#count;
+  }
+
   /** The sum of {@link countedBytes} over the nodes in use. */
   get totalBytes(): number {
     return this.#totalBytes;

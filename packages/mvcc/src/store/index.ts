@@ -1,4 +1,5 @@
 /** The replicated key-value store. Start with store.ts. */
+export { newKeyBytes } from "../key-index/key-index.ts";
 export { DELETED_KEY_BYTES, deleteFits } from "./delete-cost.ts";
 export type { KvHash } from "./hash.ts";
 export { type CheckpointReader, type CheckpointTask, IndexRestore } from "./index-restore.ts";

@@ -1,5 +1,6 @@
 /** The watch subsystem: registers watchers and delivers events to them. Start with watch-hub.ts. */
 
+export { watcherBytes } from "./limits.ts";
 export {
   type ControlFields,
   FRAGMENT_OVERHEAD_SIZE_BYTES,
@@ -11,5 +12,5 @@ export {
 } from "./response.ts";
 export type { SharedEvents } from "./shared-events.ts";
 export type { WatchSource } from "./store-interface.ts";
-export { DuplicateWatchIdError, EmptyWatcherRangeError, TooManyWatchersError, WatchHub } from "./watch-hub.ts";
+export { DuplicateWatchIdError, EmptyWatcherRangeError, WatchHub } from "./watch-hub.ts";
 export { type Watcher, WatchFilter, type WatchSink, type WatchStream } from "./watcher.ts";

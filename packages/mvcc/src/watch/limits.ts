@@ -97,10 +97,12 @@ export const REMOVE_WORK = 2;
 export const REMOVE_RANGE_WORK = 8;
 
 /**
- * The maximum number of watchers per member, far above any known use: a Kubernetes API server has thousands. Each
- * watcher takes about a kilobyte.
+ * Estimates the memory of a watcher, as if no other had its key or range. `keyBytes` is the length of the key and the
+ * range end, which the index holds as bytes and as text.
  */
-export const WATCHER_COUNT: number = 1_000_000;
+export function watcherBytes(keyBytes: number): number {
+  return 720 + 2 * keyBytes;
+}
 
 /**
  * The work budget of watch event delivery: how much work it may still do in this event-loop turn before yielding. One

@@ -886,13 +886,21 @@ test("delivering to watchers of many ranges costs more budget than delivering to
   assert.ok(steps[1]! >= 1.5 * steps[0]!, `${steps[0]} and ${steps[1]} steps`);
 });
 
-test("a watcher beyond the limit is rejected, and accepted again once another is removed", () => {
-  const fixture = new Fixture({ maxWatchers: 2 });
-  const first = fixture.watch("a");
-  fixture.watch("b", { startRevision: 1 });
-  assert.throws(() => fixture.watch("c"), { kind: "TooManyWatchers" });
-  fixture.hub.cancel(first);
-  assert.equal(fixture.watch("c").id, 2n);
+test("a watcher is charged to its stream's client, with its key, until it is cancelled or its stream closes", () => {
+  const fixture = new Fixture({});
+  const { hub } = fixture;
+  const stream = hub.openStream(new RecordingSink(0), "user ann");
+  const short = fixture.watch("a", {}, stream);
+  const shortBytes = hub.usedBytes;
+
+  fixture.watch("b".repeat(1001), {}, stream);
+  assert.deepEqual([hub.holders.countOf("user ann"), hub.usedBytes], [2, 2 * shortBytes + 2000]);
+
+  hub.cancel(short);
+  assert.deepEqual([hub.holders.countOf("user ann"), hub.usedBytes], [1, shortBytes + 2000]);
+
+  hub.closeStream(stream);
+  assert.deepEqual([hub.holders.largest(), hub.usedBytes], [null, 0]);
 });
 
 test("opening and closing ten thousand streams leaks nothing", () => {

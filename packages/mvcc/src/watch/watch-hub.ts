@@ -19,7 +19,7 @@
  * The callers are the store (`committed`, `compacting`), the watch service, and the member's loop, all on one thread.
  * `restored` is called when installing a snapshot has replaced the store.
  */
-import { assert, MemoryMeter, Rejection } from "@quorate/platform";
+import { assert, type Holders, MemoryMeter, Rejection } from "@quorate/platform";
 import { compareKey } from "./key-bytes.ts";
 import {
   REMOVE_RANGE_WORK,
@@ -29,7 +29,6 @@ import {
   REPLAY_SIZE_BYTES,
   REPLAY_WATCHER_COUNT,
   TURN_WORK,
-  WATCHER_COUNT,
   WatchBudget,
 } from "./limits.ts";
 import { variantOf } from "./shared-events.ts";
@@ -57,8 +56,6 @@ export interface WatchHubOptions {
    * Default 20,000.
    */
   readonly turnWork?: number;
-  /** The maximum number of watchers. Default and upper bound: 1,000,000. */
-  readonly maxWatchers?: number;
   /** Measures the free memory. Watchers whose events would use it up are cancelled. Default: unlimited. */
   readonly freeBytes?: () => number;
 }
@@ -66,7 +63,6 @@ export interface WatchHubOptions {
 export class WatchHub {
   #source: WatchSource;
   readonly #turnWork: number;
-  readonly #maxWatchers: number;
   readonly #work: WatchBudget;
   readonly #registry: WatcherRegistry;
   readonly #live: SyncedDelivery;
@@ -81,7 +77,6 @@ export class WatchHub {
     this.#work = new WatchBudget();
     this.#registry = new WatcherRegistry(this.#work);
     this.#turnWork = options.turnWork ?? TURN_WORK;
-    this.#maxWatchers = Math.min(options.maxWatchers ?? WATCHER_COUNT, WATCHER_COUNT);
     const limits = {
       revisionCount: options.replayRevisionCount ?? REPLAY_REVISION_COUNT,
       watcherCount: options.replayWatcherCount ?? REPLAY_WATCHER_COUNT,
@@ -99,6 +94,16 @@ export class WatchHub {
   /** The number of watchers that are not cancelled, including compacted ones. */
   get watcherCount(): number {
     return this.#registry.watcherCount;
+  }
+
+  /** Estimates the memory of those watchers. */
+  get usedBytes(): number {
+    return this.#registry.usedBytes;
+  }
+
+  /** How many of those watchers each client holds. */
+  get holders(): Holders {
+    return this.#registry.holders;
   }
 
   get streamCount(): number {
@@ -141,9 +146,10 @@ export class WatchHub {
     return this.#live.hasPending || this.#registry.ready.length > 0 || this.#leaving.length > 0;
   }
 
-  openStream(sink: WatchSink): WatchStream {
+  /** `holder` names the stream's client. */
+  openStream(sink: WatchSink, holder = ""): WatchStream {
     this.#enter();
-    const stream = new WatchStream(sink);
+    const stream = new WatchStream(sink, holder);
     this.#streams.add(stream);
     this.#leave();
     return stream;
@@ -167,7 +173,7 @@ export class WatchHub {
   /**
    * Adds a watcher. No event is delivered to the watcher before this call returns. A watcher that starts at a compacted
    * revision is still created, and the next call to `step` reports the compaction to its stream. Throws
-   * EmptyWatcherRangeError, DuplicateWatchIdError or TooManyWatchersError, checked in that order.
+   * EmptyWatcherRangeError or DuplicateWatchIdError, checked in that order.
    */
   create(stream: WatchStream, options: WatcherOptions): Watcher {
     const { key, rangeEnd, startRevision } = options;
@@ -178,7 +184,6 @@ export class WatchHub {
       throw new EmptyWatcherRangeError();
     }
     if (options.id !== 0n && stream.watchers.has(options.id)) throw new DuplicateWatchIdError(options.id);
-    if (this.#registry.watcherCount >= this.#maxWatchers) throw new TooManyWatchersError(this.#maxWatchers);
     this.#enter();
     const { revision, newest } = this.#live;
     const next = startRevision === 0 ? newest + 1 : startRevision;
@@ -387,7 +392,7 @@ function freeId(stream: WatchStream): bigint {
 /**
  * The range's end is not after its start, so no key could match.
  *
- * This and the following classes are the reasons for which a watcher is not created. The server then sends one response
+ * This and the following class are the reasons for which a watcher is not created. The server then sends one response
  * with both `created` and `canceled` set, and etcd's text as the reason.
  */
 export class EmptyWatcherRangeError extends Rejection {
@@ -404,14 +409,5 @@ export class DuplicateWatchIdError extends Rejection {
   constructor(id: bigint) {
     super(`watch create: id ${id} is taken on this stream`);
     this.name = "DuplicateWatchIdError";
-  }
-}
-
-/** The member has reached its watcher limit. */
-export class TooManyWatchersError extends Rejection {
-  readonly kind = "TooManyWatchers";
-  constructor(limit: number) {
-    super(`watch create: the member has ${limit} watchers, which is its limit`);
-    this.name = "TooManyWatchersError";
   }
 }

@@ -3,9 +3,9 @@
  * an unsynced watcher is listed in its stream, and a compacted watcher is in no list. State changes take constant time.
  * Deliveries go through this class, because a rejected delivery blocks the stream.
  */
-import { assert } from "@quorate/platform";
+import { assert, Holders } from "@quorate/platform";
 import type { WatchBudget } from "./limits.ts";
-import { STREAM_WORK } from "./limits.ts";
+import { STREAM_WORK, watcherBytes } from "./limits.ts";
 import type { SharedEvents } from "./shared-events.ts";
 import { WatchedKeyBloomFilter } from "./watched-key-bloom-filter.ts";
 import type { Watcher, WatchStream } from "./watcher.ts";
@@ -21,6 +21,8 @@ export class WatcherRegistry {
    * registry advances this cursor if that watcher leaves the list.
    */
   cursor: Watcher | null = null;
+  readonly holders: Holders = new Holders();
+  usedBytes = 0;
   watcherCount = 0;
   syncedCount = 0;
   unsyncedCount = 0;
@@ -37,6 +39,8 @@ export class WatcherRegistry {
     watcher.stream.watchers.set(watcher.id, watcher);
     watcher.group.watcherCount++;
     this.watcherCount++;
+    this.usedBytes += bytesHeldBy(watcher);
+    this.holders.add(watcher.stream.holder);
     this.#link(watcher);
   }
 
@@ -47,6 +51,8 @@ export class WatcherRegistry {
     if (watcher.state !== "compacted") this.#leaveGroup(watcher);
     watcher.state = "cancelled";
     this.watcherCount--;
+    this.usedBytes -= bytesHeldBy(watcher);
+    this.holders.remove(watcher.stream.holder);
   }
 
   /** Marks a watcher as synced, because it has caught up or starts at a future revision. */
@@ -183,4 +189,8 @@ export class WatcherRegistry {
         break;
     }
   }
+}
+
+function bytesHeldBy({ group: { key, rangeEnd } }: Watcher): number {
+  return watcherBytes(key.length + (rangeEnd instanceof Uint8Array ? rangeEnd.length : 0));
 }

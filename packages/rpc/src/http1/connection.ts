@@ -156,6 +156,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Pars
    * response last made progress.
    */
   #sinceMs: number;
+  readonly openedMs: number;
 
   constructor(socket: Duplex, context: Http1Context, accepted: AcceptedHttp1) {
     const { limits } = context;
@@ -163,7 +164,8 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Pars
     this.highWaterBytes = limits.streamHighWaterBytes;
     this.#context = context;
     this.#accepted = accepted;
-    this.#sinceMs = context.clock.monotonicMs();
+    this.openedMs = context.clock.monotonicMs();
+    this.#sinceMs = this.openedMs;
     this.unsent = new BudgetShare(context.unsent, () => this.giveUp());
     this.#input = new BudgetShare(context.input, () => this.giveUp());
     this.outbox = new Outbox(socket, accepted.isTcp ?? false, limits.turnBytes, this.unsent);

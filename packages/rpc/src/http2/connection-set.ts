@@ -44,10 +44,13 @@ export class ConnectionSet<C extends ManagedConnection> {
   readonly unsent: MemoryBudget;
   readonly torn: MemoryBudget;
   readonly input: MemoryBudget;
+  readonly calls: MemoryBudget;
   readonly reading: ReadScheduler;
   readonly spares: SlabPool = new SlabPool();
   readonly #clock: Clock;
   readonly #timers: Timers;
+  readonly #limits: RpcLimits;
+  readonly #memoryBytes: () => number;
   #toFlush: ManagedConnection[] = [];
   #isTurnScheduled = false;
   #sweepTimer: Timer | null = null;
@@ -58,11 +61,15 @@ export class ConnectionSet<C extends ManagedConnection> {
   #endingMsLeft: number = ABORT_MS_PER_TURN;
   #isEndingScheduled = false;
 
-  constructor(clock: Clock, timers: Timers, limits: RpcLimits, isShedding?: () => boolean) {
+  /** For `memoryBytes`, see `RpcServerOptions`. */
+  constructor(clock: Clock, timers: Timers, limits: RpcLimits, memoryBytes = (): number => Number.POSITIVE_INFINITY) {
+    this.#limits = limits;
+    this.#memoryBytes = memoryBytes;
+    this.calls = new MemoryBudget(Number.POSITIVE_INFINITY);
     this.unsent = new MemoryBudget(limits.maxUnsentBytes);
     this.torn = new MemoryBudget(limits.maxTornBytes);
     this.input = new MemoryBudget(limits.maxUnsentBytes);
-    this.reading = new ReadScheduler(clock, timers, LONG_MS_PER_TURN, isShedding);
+    this.reading = new ReadScheduler(clock, timers);
     this.#clock = clock;
     this.#timers = timers;
   }
@@ -70,6 +77,7 @@ export class ConnectionSet<C extends ManagedConnection> {
   add(connection: C): void {
     this.members.add(connection);
     if (this.#sweepTimer !== null) return;
+    this.#resizeBudgets();
     this.#sweptMs = this.#clock.monotonicMs();
     this.#sweepTimer = this.#timers.after(SWEEP_INTERVAL_MS, this.#sweep);
   }
@@ -102,6 +110,17 @@ export class ConnectionSet<C extends ManagedConnection> {
     this.#ending.add(connection);
     this.#scheduleEndMore();
     this.#endSome();
+  }
+
+  #resizeBudgets(): void {
+    const { maxUnsentBytes, maxTornBytes, assemblyBudgetBytes } = this.#limits;
+    const memoryBytes = this.#memoryBytes();
+    this.calls.maxBytes = memoryBytes;
+    this.unsent.maxBytes = Math.min(maxUnsentBytes, memoryBytes);
+    this.input.maxBytes = this.unsent.maxBytes;
+
+    // One connection must be able to hold the messages for which it has been given window.
+    this.torn.maxBytes = Math.min(maxTornBytes, Math.max(memoryBytes, 4 * assemblyBudgetBytes));
   }
 
   #endSome(): void {
@@ -145,6 +164,7 @@ export class ConnectionSet<C extends ManagedConnection> {
     const sinceMs = nowMs - this.#sweptMs;
     this.#sweptMs = nowMs;
     this.spares.sweep();
+    this.#resizeBudgets();
     // Skip the timeout checks after a process pause. Timers run before sockets are read, so the peers' responses may
     // have arrived but still be unread.
     if (sinceMs >= LATEST_SWEEP_MS) return;
@@ -165,21 +185,24 @@ export class ConnectionSet<C extends ManagedConnection> {
  * connections. The connection that holds the most is then evicted (closed), to protect other clients.
  */
 export class MemoryBudget {
-  /**
-   * The most bytes that a connection can hold and still count as small. When a small connection needs memory and too
-   * little is free, larger connections are closed to make room for it.
-   */
-  readonly littleBytes: number;
   /** The number of seconds, roughly, for which the budget has been in use. Its owner increments it. */
   sweeps = 0;
-  readonly maxBytes: number;
+  /** Its owner may change it. What connections hold beyond a lowered limit stays until others need it. */
+  maxBytes: number;
   #heldBytes = 0;
   /** The memory counters of all connections that currently use part of this memory budget. */
   readonly #holders: Set<BudgetShare> = new Set();
 
   constructor(maxBytes: number) {
     this.maxBytes = maxBytes;
-    this.littleBytes = maxBytes / 64;
+  }
+
+  /**
+   * The most bytes that a connection can hold and still count as small. When a small connection needs memory and too
+   * little is free, larger connections are closed to make room for it.
+   */
+  get littleBytes(): number {
+    return this.maxBytes / 64;
   }
 
   get freeBytes(): number {
@@ -347,8 +370,6 @@ export interface Reader {
 export const LONG_CHUNK_BYTES = 4096;
 
 const LONG_MS_PER_TURN = 10;
-/** One pause of a starved process would use up the usual time, and its backlog of requests would never be read. */
-const SHEDDING_MS_PER_TURN = 200;
 /**
  * The time spent reading is measured from the first read of an event-loop turn. A short chunk that arrives within this
  * time of that first read does not restart the measurement, which saves a timer.
@@ -372,7 +393,6 @@ export class ReadScheduler {
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #longMs: number;
-  readonly #isShedding: () => boolean;
   #short: Reader[] = [];
   #long: Reader[] = [];
   /** True if `#next` is scheduled for the next event-loop turn. */
@@ -384,13 +404,12 @@ export class ReadScheduler {
 
   /**
    * `longMs` is how long one event-loop turn may spend reading large chunks from sockets. Small chunks may be read for
-   * twice as long. For `isShedding`, see `RpcServerOptions`.
+   * twice as long.
    */
-  constructor(clock: Clock, timers: Timers, longMs: number = LONG_MS_PER_TURN, isShedding = (): boolean => false) {
+  constructor(clock: Clock, timers: Timers, longMs: number = LONG_MS_PER_TURN) {
     this.#clock = clock;
     this.#timers = timers;
     this.#longMs = longMs;
-    this.#isShedding = isShedding;
   }
 
   /**
@@ -398,11 +417,7 @@ export class ReadScheduler {
    * {@link LONG_CHUNK_BYTES}.
    */
   hasTime(isShort = false, nowMs: number = this.#clock.monotonicMs()): boolean {
-    if (this.#isScheduled) {
-      const spentMs = nowMs - this.#beganMs;
-      if (spentMs < (isShort ? 2 * this.#longMs : this.#longMs)) return true;
-      return spentMs < SHEDDING_MS_PER_TURN && this.#isShedding();
-    }
+    if (this.#isScheduled) return nowMs - this.#beganMs < (isShort ? 2 * this.#longMs : this.#longMs);
 
     if (!isShort || nowMs - this.#beganMs >= LITTLE_MS) this.#begin(nowMs);
     return true;

@@ -109,9 +109,12 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
   protected abstract goAwayReceived(lastStreamId: number, code: number, debugText: string): void;
   protected abstract peerSettings(id: number, value: number): void;
 
+  protected streamCountChanged(): void {}
+
   protected addStream(stream: Stream): void {
     assert(!stream.isGone, "a stream that is gone never enters the table");
     this.streams.add(stream);
+    this.streamCountChanged();
     this.#latest = stream;
     this.#streamsOpened++;
   }
@@ -121,6 +124,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     stream.isGone = true;
     stream.gone();
     this.streams.remove(stream.id);
+    this.streamCountChanged();
     if (this.#latest === stream) this.#latest = null;
     if (stream.sending !== null) this.scheduler.forget(stream);
     this.#windows.forget(stream);

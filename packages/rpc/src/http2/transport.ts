@@ -100,7 +100,7 @@ export abstract class Transport implements SchedulerOwner {
    * `owner.clock`.
    */
   nowMs: number;
-  /** Nothing is written until {@link unblock} is called, usually because the socket is full. */
+  /** True while the socket is full. Nothing is written until it has drained. */
   isBlocked = false;
   /** The connection is being closed: nothing is read any more, and its streams are being aborted. */
   isClosing = false;
@@ -122,7 +122,7 @@ export abstract class Transport implements SchedulerOwner {
   protected lastPeerStreamId = 0;
   /** When the last stream closed. Used for the idle timeout. */
   idleSinceMs: number;
-  protected readonly openedMs: number;
+  readonly openedMs: number;
 
   readonly #owner: TransportOwner;
   #lastReceivedMs: number;
@@ -264,6 +264,11 @@ export abstract class Transport implements SchedulerOwner {
     // Write the remaining output in the next event-loop turn, for fairness to other connections. Output can also be
     // new: an in-process peer may have responded synchronously during this flush.
     if (!this.isBlocked && (this.output.bytes > 0 || this.scheduler.canPump)) this.touched();
+  }
+
+  /** Returns this connection's share of a further budget. */
+  protected shareOf(budget: MemoryBudget): BudgetShare {
+    return new BudgetShare(budget, this.#giveUp);
   }
 
   readonly #giveUp = (): void => {
@@ -504,16 +509,11 @@ export abstract class Transport implements SchedulerOwner {
   }
 
   readonly #onDrain = (): void => {
-    this.unblock();
-  };
-
-  /** Resumes writing after `isBlocked` was set. */
-  protected unblock(): void {
     this.isBlocked = false;
     this.#readAgain();
     this.drained();
     if (this.output.bytes > 0 || this.scheduler.isBusy) this.touched();
-  }
+  };
 
   /** Called when the socket can accept writes again. */
   protected abstract drained(): void;

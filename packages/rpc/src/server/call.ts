@@ -262,6 +262,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     // However, it also tells clients that the call had no effect. A call that had an effect is therefore reset with
     // INTERNAL_ERROR.
     const code = this.isCarriedOut ? ErrorCode.InternalError : ErrorCode.RefusedStream;
+    if (this.isOpen) this.#answered(this.isCarriedOut ? StatusCode.Internal : StatusCode.Unavailable);
     if (!this.isGone) this.connection.resetStream(this, code);
   }
 

@@ -172,6 +172,8 @@ export interface ServerPeer {
   readonly backlogMs?: number;
   /** Per-connection state for services, such as the client's identity. */
   state: unknown;
+  /** The monotonic time at which the connection was opened. Given with `drain`. */
+  readonly openedMs?: number;
   /** Tells the client to use another connection for further calls. Those in progress may finish. */
   drain?(): void;
 }

@@ -10,7 +10,7 @@ import { ErrorCode } from "../http2/frames.ts";
 import { Stream } from "../http2/streams.ts";
 import type { RpcHooks, ServerPeer } from "./method.ts";
 
-export interface RequestConnection extends Connection, Omit<ServerPeer, "drain"> {
+export interface RequestConnection extends Connection, Omit<ServerPeer, "drain" | "openedMs"> {
   readonly unsent: Connection["unsent"];
   readonly deadlines: Deadlines;
   readonly hooks: RpcHooks | null;

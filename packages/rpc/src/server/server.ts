@@ -22,7 +22,6 @@ import type { ReadScheduler } from "../http2/connection-set.ts";
 import { ConnectionSet, type ManagedConnection } from "../http2/connection-set.ts";
 import type { CloseReason } from "../http2/transport.ts";
 import { type RpcLimits, resolveLimits } from "../limits.ts";
-import { LoadShedding } from "./load-shedding.ts";
 import type { AcceptedSocket, ConnectionUse, Method, RpcHooks, ServerPeer } from "./method.ts";
 import { Router } from "./request-head.ts";
 import { ServerConnection, type ServerContext } from "./server-connection.ts";
@@ -38,12 +37,10 @@ export interface RpcServerOptions {
   /** Handles non-gRPC requests. Without a handler they are rejected with status 415. */
   readonly plainHandler?: HttpHandler;
   /**
-   * Returns true while the process lacks CPU time, and clients should go elsewhere. Default: never. Meanwhile:
-   * - After an HTTP/2 connection was drained, new ones from its address get the server's SETTINGS only with their first
-   *   request. grpc-go waits for the SETTINGS, and sends its calls to its other endpoints.
-   * - An event-loop turn may read for longer.
+   * Returns the memory that the open calls may take now, and each budget of `limits` at most. It is asked once a second.
+   * A call that does not fit is refused, and its client may retry it. Default: unlimited.
    */
-  readonly isShedding?: () => boolean;
+  readonly memoryBytes?: () => number;
 }
 
 /** A client's connection, over HTTP/2 or HTTP/1.1. */
@@ -82,8 +79,12 @@ export class RpcServer {
     this.#timers = options.timers;
     this.#log = options.log ?? silentLog;
     this.#hooks = options.hooks ?? null;
-    const { isShedding = () => false } = options;
-    const connections = new ConnectionSet<ClientConnection>(options.clock, options.timers, this.#limits, isShedding);
+    const connections = new ConnectionSet<ClientConnection>(
+      options.clock,
+      options.timers,
+      this.#limits,
+      options.memoryBytes,
+    );
     this.#connections = connections;
     const date = new HttpDate(options.clock);
     this.#context = {
@@ -92,8 +93,8 @@ export class RpcServer {
       deadlines: new Deadlines(options.clock, options.timers),
       hooks: this.#hooks,
       plainHandler: options.plainHandler ?? null,
-      shedding: new LoadShedding(isShedding),
       date,
+      calls: connections.calls,
       unsent: connections.unsent,
       torn: connections.torn,
       input: connections.input,

@@ -48,6 +48,7 @@ function attempt(
       serverSideEncryption: null,
       settings: { to: "" },
     },
+    fitsTestRestore: async () => true,
     carriedCa: () => NO_CA,
     scratch,
     callWorker: callWorker as CallWorker,

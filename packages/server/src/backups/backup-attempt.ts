@@ -3,7 +3,8 @@
  *
  *   prepare the destination ─▶ snapshot and hash the database ─▶ test restore ─▶ claim a name ─▶ upload, read back ─▶ delete expired backups
  *
- * An encrypted backup is verified and encrypted instead of test-restored (backup-encryption.ts).
+ * An encrypted backup is verified in place instead of test-restored (backup-encryption.ts), and so is any other if memory
+ * is short (memory-guard.ts).
  *
  * The destination is prepared first, so that no snapshot is wasted on an unusable one. Expired backups are also deleted
  * at that point, so that shortening --backup-keep frees space in a full destination. A volume may be unmounted at any
@@ -20,6 +21,7 @@ import { type Log, throwIfBroken } from "@quorate/platform";
 import type { BackupConfig } from "../config/backups.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";
 import { type CarriedCa, NO_CA } from "./carried-ca.ts";
+import type { Verdict } from "./restore-verification.ts";
 import type { Capture } from "./snapshot-capture.ts";
 import type { CallWorker } from "./worker-process.ts";
 
@@ -47,6 +49,8 @@ export interface AttemptDeps {
    * Takes a snapshot into `path`. For an encrypted backup, takes it into the file that the worker inherited instead.
    */
   capture(path: string): Promise<Capture>;
+  /** Resolves with false if a plain backup has to be verified in place, for lack of memory. */
+  fitsTestRestore(): Promise<boolean>;
   /** Returns the current state of the built-in CA. */
   carriedCa(): CarriedCa;
 }
@@ -117,9 +121,7 @@ async function verifiedSnapshot(
     const timeoutMs = LONG_TIMEOUT_MS + 1000 * Math.ceil(sizeBytes / SLOWEST_BYTES_PER_SECOND);
     const { state: ca, problem: caProblem } = encryption?.carriesCa ? deps.carriedCa() : NO_CA;
     const verdict = await (encryption === null
-      ? deps
-          .callWorker(timeoutMs, "try", path, expected, link)
-          .catch(failedAt("the test restore of the snapshot failed"))
+      ? verifyPlain(deps, { path, expected, link, timeoutMs })
       : deps
           .callWorker(timeoutMs, "encrypt", { to: path, recipients: encryption.recipients, ca, expected, link })
           .catch(failedAt("the snapshot could not be verified and encrypted")));
@@ -131,6 +133,23 @@ async function verifiedSnapshot(
     await rm(path, { force: true });
   }
   throw new Error(`compactions came between the snapshot and its hash ${CAPTURES_MAX} times in a row`);
+}
+
+interface PlainSnapshot {
+  readonly path: string;
+  readonly expected: Capture["expected"];
+  readonly link: Backup["link"];
+  readonly timeoutMs: number;
+}
+
+async function verifyPlain(deps: AttemptDeps, { path, expected, link, timeoutMs }: PlainSnapshot): Promise<Verdict> {
+  if (await deps.fitsTestRestore()) {
+    const restore = deps.callWorker(timeoutMs, "try", path, expected, link);
+    return restore.catch(failedAt("the test restore of the snapshot failed"));
+  }
+
+  const reading = deps.callWorker(timeoutMs, "verify", path, expected, link);
+  return reading.catch(failedAt("the snapshot could not be verified"));
 }
 
 /**

@@ -20,19 +20,19 @@
 import { randomBytes } from "node:crypto";
 import { close } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
-import { join, resolve } from "node:path";
+import { resolve } from "node:path";
 import { AlarmType } from "@quorate/api";
 import { type Review, review } from "@quorate/backups/catalog/expiry";
 import { type ListingFacts, listingFactsOf } from "@quorate/backups/catalog/listing-facts";
 import { isRecorded } from "@quorate/backups/catalog/ownership";
 import { type ClusterPosition, latestOf } from "@quorate/backups/catalog/retention";
 import { type Backup, isEncryptedName } from "@quorate/backups/format/backup-names";
+import { CHAIN_LIMITS } from "@quorate/backups/writing/chain-writer";
 import { ContinuousBackup } from "@quorate/backups/writing/continuous-backup";
 import type { PeerReport, PolledQuorum } from "@quorate/backups/writing/drain";
 import {
   backoffMsAfter,
   type Candidate,
-  cautionMs,
   encrypts,
   nextBackupMember,
   plaintextObstacle,
@@ -48,28 +48,21 @@ import {
 import { type Lineage, lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { type BackupListing, fanOut, type MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { assert, formatDuration, Intervals, type Log, sleep, throwIfBroken } from "@quorate/platform";
+import { assert, Intervals, type Log, sleep, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import type { BackupConfig } from "../config/backups.ts";
 import { kindOf } from "../config/destination-kinds.ts";
 import { locationOf } from "../data-directory/directory-location.ts";
 import type { PeerClient, ReportOutcome } from "../peers/peer-client.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { readMemory } from "../system/memory-gauge.ts";
+import { readMemory, readMemorySync } from "../system/memory-gauge.ts";
 import { openUnlinked } from "../system/unlinked-file.ts";
 import { checkWritableInBackground } from "../system/write-fence.ts";
 import { type AttemptResult, attemptBackup, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
 import { carriedCaOf } from "./carried-ca.ts";
 import { IncrementUploader } from "./increment-uploader.ts";
 import { Ledger } from "./ledger.ts";
-import {
-  attemptBytes,
-  killCountAt,
-  MemoryGuard,
-  pauseMsAfterKills,
-  WORKER_BYTES,
-  withKillMarker,
-} from "./memory-guard.ts";
+import { FULL_BACKUP, MemoryGuard, type MemoryNeed, SMALL_WORK } from "./memory-guard.ts";
 import { polledQuorum } from "./polled-quorum.ts";
 import { saveSettings } from "./settings-file.ts";
 import { capture, isUpToDate, truncate, type UnlinkedTarget } from "./snapshot-capture.ts";
@@ -101,8 +94,8 @@ const STOP_RETRY_MS = 25;
 /** Error messages are truncated to this length, because they are included in every status report. */
 const CAUSE_LENGTH_MAX = 400;
 const INCREMENT_TICK_MS = 500;
-/** The estimated memory of the worker that compresses, encrypts and uploads an increment. */
-const INCREMENT_WORKER_BYTES = 2 * WORKER_BYTES;
+/** An upload to S3 holds an increment in memory, so in a small container they end at this share of the limit. */
+const INCREMENT_SHARE_OF_MEMORY = 1 / 64;
 
 /** All times in this class are monotonic, so that a wall-clock change neither triggers nor delays a backup. */
 export class BackupController {
@@ -142,18 +135,6 @@ export class BackupController {
   #failureCount = 0;
   #backoffUntilMs = 0;
   /**
-   * The number of consecutive times that this member was killed during a backup while memory was low, and the time
-   * until which backups are paused as a result.
-   */
-  #kills = { count: 0, pauseUntilMs: 0 };
-  /**
-   * Until this time, this member skips backups if its own memory is low, because another member may have been
-   * OOM-killed during a backup.
-   */
-  #cautiousUntilMs = 0;
-  /** The IDs of the members with --backup-to that responded to the latest poll. */
-  #respondingIds: readonly string[] = [];
-  /**
    * When the current backup or initial listing of the destination started, or null if idle. The initial listing counts
    * because the other members must wait for its result.
    */
@@ -175,7 +156,7 @@ export class BackupController {
     this.#scratch = resolve(options.dataDirectory, "backing-up");
     this.#ca = new BuiltInCa(resolve(options.dataDirectory, "authority"));
     this.#workers = new BackupWorkers(timers);
-    this.#memory = new MemoryGuard(timers, readMemory);
+    this.#memory = new MemoryGuard(timers, () => readMemory({ isShared: true }));
     const { dataDirectory } = options;
     const isForked = options.isForked || options.hasBootstrapped;
     const { clusterId } = this.#position();
@@ -189,13 +170,17 @@ export class BackupController {
         config: options.config,
         scratch: this.#scratch,
         saveTimelines: () => this.#timelines!.save(),
-        withWorker: (work, descriptor) => this.#withWorker(INCREMENT_WORKER_BYTES, work, descriptor),
+        withWorker: (work, descriptor) => this.#withWorker(SMALL_WORK, work, descriptor),
         checkVolume: (callWorker) => this.#checkVolume(callWorker),
       });
       return this.#uploader;
     };
+    const affordableBytes = INCREMENT_SHARE_OF_MEMORY * readMemorySync({ isShared: true }).limitBytes;
+    const limits = { ...CHAIN_LIMITS, incrementBytes: Math.min(CHAIN_LIMITS.incrementBytes, affordableBytes) };
     this.#continuous =
-      everyMs === null ? null : new ContinuousBackup({ ...options, everyMs, backupEveryMs, newChainId, openUploader });
+      everyMs === null
+        ? null
+        : new ContinuousBackup({ ...options, everyMs, backupEveryMs, limits, newChainId, openUploader });
   }
 
   /** The number of failed attempts since the member started. */
@@ -212,12 +197,11 @@ export class BackupController {
     // This tells whether the timeline goes on, which must not wait for a destination that hangs.
     void this.#fetchPeerReports();
     void this.#work(async () => {
-      this.#noteKills(await killCountAt(this.#killMarkerPath()));
       await this.#removeScratch();
       saveSettings(dataDirectory, config.settings);
       await this.#ledger.save();
       const { clusterId } = this.#position();
-      const listed = await this.#withWorker(WORKER_BYTES, async (callWorker) => {
+      const listed = await this.#withWorker(SMALL_WORK, async (callWorker) => {
         await this.#checkVolume(callWorker);
         return callWorker(SHORT_TIMEOUT_MS, "prepare", config.destination, clusterId, this.#ledger.records);
       });
@@ -324,14 +308,13 @@ export class BackupController {
         obstacle === null &&
         workingSinceMs === null &&
         this.#continuous?.isReady !== false &&
-        nowMs >= Math.max(this.#backoffUntilMs, this.#kills.pauseUntilMs),
+        nowMs >= this.#backoffUntilMs,
       ...(obstacle === null ? {} : { obstacle }),
       ...(workingSinceMs === null ? {} : { workingMs: nowMs - workingSinceMs }),
       ...(last === null ? {} : { last: { ...last.backup, ageMs: nowMs - last.atMs } }),
       ...(failure === null ? {} : { failure: { cause: failure.cause, ageMs: nowMs - failure.atMs } }),
       ...(this.#removalProblem === null ? {} : { removalProblem: this.#removalProblem }),
       ...(this.#withoutCa === undefined ? {} : { withoutCa: this.#withoutCa }),
-      ...(nowMs < this.#kills.pauseUntilMs ? { killPauseMs: this.#kills.pauseUntilMs - nowMs } : {}),
       ...(this.#isOnOwnDisk ? { isOnOwnDisk: true } : {}),
       ...(this.#continuous === null ? {} : { continuous: this.#continuous.report(obstacle !== null) }),
       series: this.#ledger.records,
@@ -358,7 +341,7 @@ export class BackupController {
   /** Lists the backups in the destination. Concurrent callers share one listing. */
   readonly list = (done: (listing: BackupListing) => void): void => {
     const { destination } = this.#options.config;
-    this.#listing ??= this.#withWorker(WORKER_BYTES, async (callWorker) => {
+    this.#listing ??= this.#withWorker(SMALL_WORK, async (callWorker) => {
       await this.#checkVolume(callWorker);
       return callWorker(SHORT_TIMEOUT_MS, "list", destination);
     })
@@ -398,7 +381,7 @@ export class BackupController {
     if (config.encryption === null) this.#notePlaintextObstacle(others);
     const id = idText(member.id);
     const next = nextBackupMember([...equals, { id, backups: this.report() }], continuous?.needsChain);
-    const isAble = this.#dataObstacle() === null && this.#nowMs() >= this.#kills.pauseUntilMs;
+    const isAble = this.#dataObstacle() === null;
     const shouldBackUp = isFinal ? isAble && continuous?.needsChain : next === id;
     if (this.#stopping.signal.aborted || !shouldBackUp) return;
     await this.#work(() => this.#backUp());
@@ -452,7 +435,7 @@ export class BackupController {
       callWorker(SHORT_TIMEOUT_MS, "findAbandoned", destination, clusterId, records);
 
     const hasForeign = listed.some((backup) => !this.#isOwn(backup));
-    timelines.abandoned = hasForeign ? await this.#withWorker(WORKER_BYTES, find) : null;
+    timelines.abandoned = hasForeign ? await this.#withWorker(SMALL_WORK, find) : null;
     this.#setListing(listed, this.#nowMs());
     if (!this.#stopping.signal.aborted) await timelines.save();
   }
@@ -472,7 +455,7 @@ export class BackupController {
    * --backup-to, or do not respond.
    */
   async #fetchPeerReports(): Promise<Candidate[]> {
-    const { config, member, client } = this.#options;
+    const { member, client } = this.#options;
     const { membership } = member.state;
     const others = membership.members().filter(({ id }) => id !== member.id);
     const { answers } = await fanOut(others, (other) => client.report(other, membership.clusterId, REPORT_TIMEOUT_MS));
@@ -483,9 +466,6 @@ export class BackupController {
     });
     this.#reportOutcomes = others.map((other) => answers.get(other)?.kind);
     this.#hasAllReports = this.#reportOutcomes.every((kind) => kind === "reported");
-    const pauseMs = cautionMs(this.#respondingIds, candidates, config.everyMs);
-    this.#cautiousUntilMs = Math.max(this.#cautiousUntilMs, this.#nowMs() + pauseMs);
-    this.#respondingIds = candidates.map(({ id }) => id);
     const news = candidates.filter(({ backups }) => this.#ledger.learn(backups.series));
     if (news.length > 0 && !this.#stopping.signal.aborted) {
       if (this.#lastListing !== null) this.#setListing(this.#lastListing.listed, this.#lastListing.atMs);
@@ -502,22 +482,14 @@ export class BackupController {
 
   async #backUp(): Promise<void> {
     const { config, member, log } = this.#options;
-    const { store, backend } = member.state;
-    const neededBytes = attemptBytes(store.index.memoryBytes(), backend.sizeInUseBytes());
-    const isTight = await this.#memory.isTight(neededBytes);
-    const isCautious = isTight && this.#nowMs() < this.#cautiousUntilMs;
-    this.#isConfirmed = !isCautious && (await isUpToDate(member));
+    this.#isConfirmed = await isUpToDate(member);
     if (!this.#isConfirmed) {
-      // The backup is skipped because memory is low or no quorum confirmed the read. That does not count as a failure,
-      // and the backoff lets another member make the backup.
+      // No quorum has confirmed the read. That does not count as a failure, and the backoff lets another member try.
       this.#backoffUntilMs = this.#nowMs() + backoffMsAfter(1, config.everyMs);
       return;
     }
     const beganMs = this.#nowMs();
-    const attempt = (): Promise<AttemptResult> => this.#attempt(neededBytes);
-    const killCount = this.#kills.count;
-    const attempting = isTight ? withKillMarker(this.#killMarkerPath(), killCount, attempt) : attempt();
-    const { backup, listed, removalProblem, caProblem } = await attempting.catch((error: unknown) => {
+    const { backup, listed, removalProblem, caProblem } = await this.#attempt().catch((error: unknown) => {
       this.#continuous?.attempted(null);
       throw error;
     });
@@ -531,7 +503,6 @@ export class BackupController {
     this.#last = { backup: summaryOf(backup), atMs: beganMs };
     this.#setListing(listed, this.#nowMs());
     this.#failure = null;
-    this.#kills = { count: 0, pauseUntilMs: 0 };
     this.#removalProblem = removalProblem?.slice(0, CAUSE_LENGTH_MAX) ?? null;
     this.#withoutCa =
       caProblem === null ? undefined : { name: backup.name, cause: caProblem.slice(0, CAUSE_LENGTH_MAX) };
@@ -546,14 +517,14 @@ export class BackupController {
     await this.#checkEmptyStart(listed);
   }
 
-  async #attempt(neededBytes: number): Promise<AttemptResult> {
+  async #attempt(): Promise<AttemptResult> {
     assert(this.#isConfirmed, "a quorum has confirmed the state of a member that makes or deletes a backup");
-    if (this.#options.config.encryption === null) return this.#attemptWith(null, neededBytes);
+    if (this.#options.config.encryption === null) return this.#attemptWith(null);
     await checkWritableInBackground(this.#scratch);
     await mkdir(this.#scratch, { recursive: true, mode: 0o700 });
     const plaintext = { descriptor: openUnlinked(this.#scratch), directory: this.#scratch };
     try {
-      return await this.#attemptWith(plaintext, neededBytes);
+      return await this.#attemptWith(plaintext);
     } finally {
       // Truncating frees the space even if a hung worker still has the file open.
       await truncate(plaintext).catch(() => {});
@@ -561,10 +532,10 @@ export class BackupController {
     }
   }
 
-  #attemptWith(plaintext: UnlinkedTarget | null, neededBytes: number): Promise<AttemptResult> {
+  #attemptWith(plaintext: UnlinkedTarget | null): Promise<AttemptResult> {
     const { config, member, log } = this.#options;
     return this.#withWorker(
-      neededBytes,
+      FULL_BACKUP,
       (callWorker, signal) =>
         attemptBackup({
           config,
@@ -582,10 +553,17 @@ export class BackupController {
             return this.#ledger.add({ ...snapshot, origin }, config, listed, this.#hasAllReports);
           },
           capture: (path) => capture(member, plaintext ?? path, config.settings, signal),
+          fitsTestRestore: () => this.#fitsTestRestore(),
           carriedCa: () => carriedCaOf(this.#ca),
         }),
       plaintext?.descriptor,
     );
+  }
+
+  /** After a failure the estimate is not trusted, because it may be what has failed. */
+  async #fitsTestRestore(): Promise<boolean> {
+    const hasLackedMemory = /not enough memory|when memory runs out/.test(this.#failure?.cause ?? "");
+    return !hasLackedMemory && this.#memory.fitsTestRestore(this.#options.member.state.store.index.memoryBytes());
   }
 
   async #checkVolume(callWorker: CallWorker): Promise<void> {
@@ -607,32 +585,17 @@ export class BackupController {
   /** The next backup may be a day away, and status would vouch until then for backups on a volume that is gone. */
   #recheckVolume(): void {
     if (this.#workingSinceMs !== null || (this.#isOnOwnDisk && this.#volumeFailure === null)) return;
-    this.#withWorker(WORKER_BYTES, (callWorker) => this.#checkVolume(callWorker)).catch(throwIfBroken);
+    this.#withWorker(SMALL_WORK, (callWorker) => this.#checkVolume(callWorker)).catch(throwIfBroken);
   }
 
   #withWorker<Result>(
-    neededBytes: number,
+    need: MemoryNeed,
     work: (callWorker: CallWorker, signal: AbortSignal) => Promise<Result>,
     sharedDescriptor?: number,
   ): Promise<Result> {
-    return this.#memory.run(neededBytes, this.#stopping.signal, (signal) =>
+    return this.#memory.run(need, this.#stopping.signal, (signal) =>
       this.#workers.with((callWorker) => work(callWorker, signal), signal, sharedDescriptor),
     );
-  }
-
-  #noteKills(count: number): void {
-    if (count === 0) return;
-    const { config, log } = this.#options;
-    const pauseMs = pauseMsAfterKills(count);
-    const cause = `not enough memory, it seems: the member was killed during a backup, so backups pause for ${formatDuration(pauseMs)}`;
-    this.#kills = { count, pauseUntilMs: this.#nowMs() + pauseMs };
-    this.#failure = { cause, count, atMs: this.#nowMs() };
-    this.#failureCount++;
-    log.warn("failed to make a backup", { place: config.destination, error: cause });
-  }
-
-  #killMarkerPath(): string {
-    return join(this.#scratch, "kills");
   }
 
   /** Runs `work`, and records and logs its failure. Rejects only for a broken invariant. */

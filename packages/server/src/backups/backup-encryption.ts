@@ -9,13 +9,12 @@
  */
 import { dirname } from "node:path";
 import type { ChainLink } from "@quorate/backups/format/increment-names";
-import { CompactedError, readDatabase, writeTrailerSection } from "@quorate/mvcc";
-import { silentLog } from "@quorate/platform";
+import { writeTrailerSection } from "@quorate/mvcc";
 import { type ExportedCa, encryptCa, encryptFile } from "../offline-tools/encrypted-snapshot.ts";
-import { type KeysHash, keysHashOf } from "../offline-tools/snapshot-file.ts";
+import type { KeysHash } from "../offline-tools/snapshot-file.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { checkFreeSpace } from "./destinations/directory/directory-destination.ts";
-import { appendDigest, type Verdict, verdictOf } from "./restore-verification.ts";
+import { appendDigest, type Verdict, verifyInPlace } from "./restore-verification.ts";
 
 export interface EncryptionRequest {
   /** The path of the encrypted file to create. */
@@ -41,12 +40,7 @@ export async function verifyAndEncrypt(
     checkFreeSpace(dirname(to), "encrypting the backup", file.sizeBytes());
     if (ca !== null) writeTrailerSection(file, file.sizeBytes(), "ca", await encryptCa(ca, recipients));
     await appendDigest(path, link);
-    readDatabase("the snapshot", file, { addRecord: () => {}, addRow: () => {} });
-    const found = await keysHashOf({ path, revision: expected.hashRevision, timeoutMs: 0, log: silentLog });
-    if (verdictOf(found, expected) === "overtaken") return "overtaken";
-  } catch (error) {
-    if (error instanceof CompactedError) return "overtaken";
-    throw error;
+    if (verifyInPlace(file, expected) === "overtaken") return "overtaken";
   } finally {
     file.close();
   }

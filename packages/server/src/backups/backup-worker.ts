@@ -3,14 +3,18 @@
  * with one response each, and exits when the member disconnects or dies.
  */
 import { openSync, readSync, rmSync, writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { constants, getPriority, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { catalogOf } from "@quorate/backups/catalog/catalog";
 import { abandonedHistory } from "@quorate/backups/catalog/empty-start";
 import { isRecorded } from "@quorate/backups/catalog/ownership";
+import { withFile } from "@quorate/platform";
 import type { ServerSideEncryption } from "../config/backups.ts";
 import { isSharedByAll } from "../config/destination-kinds.ts";
-import { V8Heap } from "../system/garbage-collection.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { GarbageLimit } from "../system/garbage-limit.ts";
+import { onMemoryCheck } from "../system/memory-check.ts";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { exitWithParent, SHARED_DESCRIPTOR } from "../system/worker-process.ts";
@@ -30,7 +34,8 @@ const keptOpen = (() => {
     (opened ??= await openDestination(destination, process.env, encryption));
 })();
 
-const heap = new V8Heap();
+const GARBAGE_CHECK_MS = 5;
+const garbage = new GarbageLimit();
 
 const COMMANDS: WorkerCommands = {
   checkVolume: async (destination, dataDirectory) => {
@@ -58,6 +63,12 @@ const COMMANDS: WorkerCommands = {
     await appendDigest(path, link ?? undefined);
     return verifyByRestore(path, expected);
   },
+  verify: async (path, expected, link) => {
+    const { appendDigest, verifyInPlace } = await import("./restore-verification.ts");
+    lowerPriority();
+    await appendDigest(path, link ?? undefined);
+    return withFile(new NodeDisk().open(path, "read"), (file) => verifyInPlace(file, expected));
+  },
   encrypt: async (request) => {
     const { verifyAndEncrypt } = await import("./backup-encryption.ts");
     lowerPriority();
@@ -76,17 +87,13 @@ const COMMANDS: WorkerCommands = {
     await opened.put(path, name, wantsProgress ? progressReporter() : undefined);
   },
   putIncrement: async (destination, { name, sizeBytes, isRetry, path, recipients }, encryption) => {
-    const body = Buffer.allocUnsafeSlow(sizeBytes);
-    for (let at = 0, count = 1; at < sizeBytes; at += count) {
-      count = readSync(SHARED_DESCRIPTOR, body, at, sizeBytes - at, at);
-      if (count === 0) throw new Error("the increment has been discarded");
-    }
     const { packIncrement } = await import("./increment-file.ts");
-    let contents: Uint8Array = packIncrement(name, body);
+    let contents: AsyncIterable<Uint8Array> = packIncrement(name, spooledChunks(sizeBytes));
     if (recipients !== null)
-      contents = await (await import("../offline-tools/encrypted-snapshot.ts")).encryptBytes(contents, recipients);
+      contents = await (await import("../offline-tools/encrypted-snapshot.ts")).encryptChunks(contents, recipients);
+
     try {
-      writeFileSync(path, contents, { mode: 0o600 });
+      await writeFile(path, contents, { mode: 0o600 });
       const opened = await keptOpen(destination, encryption);
       // A directory refuses to replace a file. If a bucket refuses the deletion, the upload replaces the object.
       if (isRetry) await opened.remove(name).catch(() => {});
@@ -100,6 +107,19 @@ const COMMANDS: WorkerCommands = {
   expire: async (destination, backup) => expire(await openDestination(destination), backup),
   remove: async (destination, name) => (await openDestination(destination)).remove(name),
 };
+
+const CHUNK_BYTES = 1024 * 1024;
+
+function* spooledChunks(sizeBytes: number): Generator<Buffer> {
+  for (let position = 0; position < sizeBytes;) {
+    const chunk = Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, sizeBytes - position));
+    const readBytes = readSync(SHARED_DESCRIPTOR, chunk, 0, chunk.length, position);
+    if (readBytes === 0) throw new Error("the increment has been discarded");
+
+    position += readBytes;
+    yield chunk.subarray(0, readBytes);
+  }
+}
 
 const CLAIM_JITTER_MS = 500;
 const PROGRESS_EVERY_MS = 1000;
@@ -133,17 +153,20 @@ try {
 }
 disableV8HelperThreads();
 exitWithParent();
+onMemoryCheck(() => garbage.check());
 // Ctrl-C and systemd signal the member and its workers together, and the member needs them for its last increment.
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => {});
 process.on("message", async ({ kind, args }: WorkerRequest) => {
   const answer = (message: WorkerResponse): void => void process.send!(message, () => {});
+  const checks = setInterval(() => garbage.check(), GARBAGE_CHECK_MS);
   try {
     for (const { roots } of fences) checkWritable(roots[0]!);
     answer({ result: await (COMMANDS[kind] as (...args: readonly unknown[]) => Promise<unknown>)(...args) });
   } catch (error) {
     answer({ problem: (error as Error).message });
   }
+  clearInterval(checks);
 
-  // One worker serves a whole chain. Left alone, V8 would keep the dead buffers of many increments, up to 64 MB.
-  if (kind === "putIncrement") heap.collectAll();
+  // One worker serves a whole chain, and idles between its increments.
+  if (kind === "putIncrement") garbage.collect();
 });

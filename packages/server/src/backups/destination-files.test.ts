@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { after, type TestContext, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import type { FileFault } from "@quorate/backups/reading/backup-files";
@@ -32,8 +33,8 @@ async function encrypted(bytes: Buffer, identity: string = IDENTITY): Promise<Bu
   return Buffer.from(await encryptBytes(bytes, [await identityToRecipient(identity)]));
 }
 
-function packed(name: string): Buffer {
-  return packIncrement(name, Buffer.from(name));
+async function packed(name: string): Promise<Buffer> {
+  return buffer(packIncrement(name, [Buffer.from(name)]));
 }
 
 /** Returns a reader, and a function that stores a file both in a bucket and in a directory. */
@@ -86,14 +87,14 @@ test("an unusable backup has the right fault", async (t) => {
 
 test("an unusable increment fails in its turn, with the right fault", async (t) => {
   const { load, store, places } = await setUp(t, { keepsAll: false });
-  store("sound.age", await encrypted(packed("sound.age")));
+  store("sound.age", await encrypted(await packed("sound.age")));
   const cases: [string, Buffer | null, FileFault][] = [
     ["absent", null, "missing"],
-    ["short", packed("short").subarray(0, -1), "corrupt"],
-    ["foreign", packed("other"), "corrupt"],
-    ["short.age", (await encrypted(packed("short.age"))).subarray(0, -1), "corrupt"],
+    ["short", (await packed("short")).subarray(0, -1), "corrupt"],
+    ["foreign", await packed("other"), "corrupt"],
+    ["short.age", (await encrypted(await packed("short.age"))).subarray(0, -1), "corrupt"],
     ["later", withDigest(Buffer.from("quorate increment 2\n")), "unreadable"],
-    ["other.age", await encrypted(packed("other.age"), OTHER_IDENTITY), "unreadable"],
+    ["other.age", await encrypted(await packed("other.age"), OTHER_IDENTITY), "unreadable"],
   ];
   for (const [name, bytes, fault] of cases) {
     if (bytes !== null) store(name, bytes);
@@ -117,7 +118,7 @@ test("a refusal of the server says nothing about the file", async (t) => {
 test("a missing directory for temporary files does not make a file missing", async (t) => {
   const { files, load, store, places } = await setUp(t, { directory: join(root, "missing") });
   store(NAME, gzipSync(SNAPSHOT));
-  store("a", packed("a"));
+  store("a", await packed("a"));
   for (const place of places) {
     await assert.rejects(files.open({ place, name: NAME }), { fault: "unreadable" });
     await assert.rejects(load(place, ["a"]).next(), { fault: "unreadable" });
@@ -129,7 +130,7 @@ test("increments arrive in order over reused connections, although the first is 
   const onWait = t.mock.fn();
   const { s3, load, store } = await setUp(t, { progress, onWait });
   const names = Array.from({ length: 200 }, (_, index) => `${index}`);
-  for (const name of names) store(name, packed(name));
+  for (const name of names) store(name, await packed(name));
   s3.faults.GetObject = (call) => {
     const isThrottled = call.key === "0" && onWait.mock.callCount() === 0;
     return isThrottled ? call.refuse(503, "SlowDown") : call.serve();
@@ -149,7 +150,7 @@ test("increments arrive in order over reused connections, although the first is 
 
 test("a consumer that stops aborts the requests ahead", async (t) => {
   const { s3, load, store } = await setUp(t);
-  store("a", packed("a"));
+  store("a", await packed("a"));
   s3.faults.GetObject = (call) => (call.key === "a" ? call.serve() : undefined);
   const bodies = load(BUCKET, ["a", "b"]);
   await bodies.next();

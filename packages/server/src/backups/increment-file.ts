@@ -7,7 +7,8 @@
  * Brotli runs at a low level, for speed. Earlier releases share the backups, and read no other compression.
  */
 import { createHash } from "node:crypto";
-import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
+import { pipeline } from "node:stream";
+import { brotliDecompressSync, constants, createBrotliCompress } from "node:zlib";
 
 /** The bytes are not those that were written under this name. The message is a clause for the user. */
 export class CorruptIncrementError extends Error {}
@@ -16,10 +17,22 @@ const MAGIC = "quorate increment 1\n";
 const DIGEST_BYTES = 32;
 const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 0 }, chunkSize: 1024 * 1024 };
 
-/** Returns the contents of the file `name`. */
-export function packIncrement(name: string, body: Uint8Array): Buffer {
-  const parts = [Buffer.from(`${MAGIC}${name}\n`), brotliCompressSync(body, BROTLI)];
-  return Buffer.concat([...parts, createHash("sha256").update(parts[0]!).update(parts[1]!).digest()]);
+/** Yields the contents of the file `name`, and holds only a few chunks of `body` at a time. Rejects like `body`. */
+export async function* packIncrement(
+  name: string,
+  body: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+): AsyncGenerator<Buffer> {
+  const head = Buffer.from(`${MAGIC}${name}\n`);
+  const digest = createHash("sha256").update(head);
+  yield head;
+
+  // The loop rejects with any error of the pipeline.
+  const compressed = pipeline(body, createBrotliCompress(BROTLI), () => {});
+  for await (const chunk of compressed) {
+    digest.update(chunk);
+    yield chunk;
+  }
+  yield digest.digest();
 }
 
 /** Verifies the contents of the file `name`, and returns its compressed body. Throws an Error with a clause for the user. */

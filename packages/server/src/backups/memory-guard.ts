@@ -1,74 +1,56 @@
 /**
- * Prevents a backup from using memory that its member needs. The OOM killer would choose the backup's worker process
- * (backup-worker.ts), but on Kubernetes it kills every process in the container. So the backup must fail before the
- * kernel intervenes.
+ * Keeps backups and their member within one memory limit. The OOM killer would choose the backup's worker process
+ * (backup-worker.ts), but on Kubernetes it kills every process in the container.
  *
- *   before the work   the estimated need plus a reserve must be free
- *   during the work   the work is aborted when less than the reserve is free
- *   after a kill      a member that was killed during a backup while its memory was low pauses its backups;
- *                     peers that are low on memory pause their backups too
+ *   always            the member's account sets aside what a full backup needs at least, so that one fits beside a full member
+ *   before the work   a full backup is test-restored only if a second key index fits, and otherwise verified in place
+ *   during the work   the work is aborted if the memory runs out all the same, as when another process takes it
+ *
+ * Increments need little, and lost changes cannot be made up for. So they are never refused, and are aborted last.
  */
-import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
-import { dirname } from "node:path";
-import { Backoff, type Timer, type Timers, throwIfBroken } from "@quorate/platform";
+import { MEMORY_MARGIN_BYTES, type Timer, type Timers, throwIfBroken } from "@quorate/platform";
 import type { MemoryReading } from "../system/memory-gauge.ts";
-import { checkWritableInBackground } from "../system/write-fence.ts";
 
 const MIB = 1024 * 1024;
-/** The estimated memory of a worker that only lists or deletes backups. */
-export const WORKER_BYTES: number = 24 * MIB;
-/**
- * The base memory that one backup attempt needs: the worker process with its threads, and the member's thread that
- * writes the snapshot.
- */
-const ATTEMPT_BYTES = 56 * MIB;
-/**
- * The upper bound on the estimated memory of buffers that await garbage collection. Up to this bound, the estimate
- * grows with the database size.
- */
-const BUFFERS_BYTES_MAX = 64 * MIB;
-/** The memory that a backup must leave free is 5% of the memory limit, clamped to these bounds. */
-const RESERVE_BYTES_MIN = 24 * MIB;
-const RESERVE_BYTES_MAX = 128 * MIB;
+
+/** The memory of some work, in bytes. */
+export interface MemoryNeed {
+  /** The work is not started unless this much is free beside the reserve. Null: it is always started. */
+  readonly neededBytes: number | null;
+  /** The work is aborted when less is free. */
+  readonly reserveBytes: number;
+}
+
+/** The worker, and the member's thread that writes the snapshot. */
+const FULL_BACKUP_BYTES = 48 * MIB;
+/** The restore's own code and buffers. */
+const TEST_RESTORE_BYTES = 32 * MIB;
+
+/** What a member with backups keeps free beside its own margin: a new chain begins with two workers at once. */
+export const SET_ASIDE_BYTES: number = FULL_BACKUP_BYTES + 16 * MIB;
+/** Work on increments, and the listings and checks of the destination on which a chain depends. */
+export const SMALL_WORK: MemoryNeed = { neededBytes: null, reserveBytes: 8 * MIB };
+export const FULL_BACKUP: MemoryNeed = { neededBytes: FULL_BACKUP_BYTES, reserveBytes: MEMORY_MARGIN_BYTES / 2 };
+
 /** The assumed worst-case allocation rate. Free memory is rechecked before it could run out at this rate. */
 const GROWTH_BYTES_PER_MS = 2 * MIB;
 const CHECK_MS_MIN = 10;
 const CHECK_MS_MAX = 1000;
-/**
- * Free memory counts as ample if it is at least this multiple of a backup's estimated need. If the member is killed
- * during a backup that had ample memory, the backup is not assumed to be the cause.
- */
-const AMPLE_FACTOR = 4;
-const KILL_BACKOFF = new Backoff({ minMs: 5 * 60_000, maxMs: 6 * 3_600_000, factor: 4 });
-
-/** Estimates the memory that one backup attempt needs. The test restore builds a second key index. */
-export function attemptBytes(indexBytes: number, databaseBytes: number): number {
-  return ATTEMPT_BYTES + indexBytes + Math.min(BUFFERS_BYTES_MAX, databaseBytes / 2);
-}
-
-/** Returns how long backups pause after a member was killed during `killCount` consecutive backups. */
-export function pauseMsAfterKills(killCount: number): number {
-  return KILL_BACKOFF.delayMs(killCount);
-}
-
-type FreeMemory = MemoryReading & { readonly freeBytes: number };
 
 export class MemoryGuard {
   readonly #timers: Timers;
-  readonly #freeMemory: () => Promise<FreeMemory | null>;
+  readonly #readMemory: () => Promise<MemoryReading>;
 
   constructor(timers: Timers, readMemory: () => Promise<MemoryReading>) {
     this.#timers = timers;
-    this.#freeMemory = async () => {
-      const { freeBytes, ...limit } = await readMemory();
-      return freeBytes === null ? null : { freeBytes, ...limit };
-    };
+    this.#readMemory = readMemory;
   }
 
-  /** True if free memory is so low that work estimated at `neededBytes` could exhaust it if the estimate is too low. */
-  async isTight(neededBytes: number): Promise<boolean> {
-    const free = await this.#freeMemory();
-    return free !== null && free.freeBytes < AMPLE_FACTOR * neededBytes;
+  /** True if a full backup has room to load this much state once more, or if nothing is known about the memory. */
+  async fitsTestRestore(stateBytes: number): Promise<boolean> {
+    const { freeBytes } = await this.#readMemory();
+    const neededBytes = FULL_BACKUP_BYTES + TEST_RESTORE_BYTES + stateBytes;
+    return freeBytes === null || freeBytes >= neededBytes + MEMORY_MARGIN_BYTES;
   }
 
   /**
@@ -77,33 +59,37 @@ export class MemoryGuard {
    * `work`. After a shortage, that Error is also the signal's reason.
    */
   async run<Result>(
-    neededBytes: number,
+    { neededBytes, reserveBytes }: MemoryNeed,
     stopping: AbortSignal,
     work: (signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
-    const before = await this.#freeMemory();
+    const before = await this.#readMemory();
     stopping.throwIfAborted();
-    if (before === null) return work(stopping);
-    if (spareBytes(before) < neededBytes) {
-      const needs = `it needs about ${mibText(neededBytes)} and leaves ${mibText(reserveBytes(before))} for the member`;
+    if (neededBytes !== null && before.freeBytes !== null && before.freeBytes < neededBytes + reserveBytes) {
+      const needs = `it needs about ${mibText(neededBytes)} and leaves ${mibText(reserveBytes)} for the member`;
       throw new Error(`not enough memory: ${needs}, and ${freeText(before)}`);
     }
+
     const aborting = new AbortController();
     const stop = (): void => aborting.abort();
     let shortage: Error | undefined;
     let timer: Timer | undefined;
-    const watch = (free: FreeMemory | null): void => {
-      if (aborting.signal.aborted) return;
-      if (free !== null && spareBytes(free) < 0) {
-        shortage = new Error(`not enough memory: it was stopped to spare the member, because only ${freeText(free)}`);
-        return aborting.abort(shortage);
-      }
-      const safeMs = spareBytes(free ?? before) / GROWTH_BYTES_PER_MS;
+
+    const checkLater = ({ freeBytes }: MemoryReading): void => {
+      const safeMs = freeBytes === null ? CHECK_MS_MAX : (freeBytes - reserveBytes) / GROWTH_BYTES_PER_MS;
       const delayMs = Math.min(Math.max(safeMs, CHECK_MS_MIN), CHECK_MS_MAX);
-      timer = this.#timers.after(delayMs, () => void this.#freeMemory().then(watch));
+      timer = this.#timers.after(delayMs, () => void this.#readMemory().then(check));
     };
+    const check = (reading: MemoryReading): void => {
+      if (aborting.signal.aborted) return;
+      if (reading.freeBytes === null || reading.freeBytes >= reserveBytes) return checkLater(reading);
+
+      shortage = new Error(`not enough memory: it was stopped to spare the member, because only ${freeText(reading)}`);
+      aborting.abort(shortage);
+    };
+
     stopping.addEventListener("abort", stop);
-    watch(before);
+    checkLater(before);
     try {
       return await work(aborting.signal);
     } catch (error) {
@@ -117,44 +103,8 @@ export class MemoryGuard {
   }
 }
 
-/**
- * Runs `work` while a marker file exists at `path`, so that the marker remains only if the process is killed meanwhile.
- * The marker is not fsynced, because the page cache survives a kill.
- */
-export async function withKillMarker<Result>(
-  path: string,
-  earlierKillCount: number,
-  work: () => Promise<Result>,
-): Promise<Result> {
-  await checkWritableInBackground(path);
-  await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-  await writeFile(path, String(earlierKillCount + 1));
-  try {
-    return await work();
-  } finally {
-    await rm(path, { force: true }).catch(() => {});
-  }
-}
-
-/**
- * Returns the number of consecutive times that the process was killed inside {@link withKillMarker}, or 0 if the last
- * run finished. Never rejects.
- */
-export async function killCountAt(path: string): Promise<number> {
-  const text = await readFile(path, "utf8").catch(() => "");
-  return /^\d{1,6}$/.test(text) ? Number(text) : 0;
-}
-
-function reserveBytes({ limitBytes }: FreeMemory): number {
-  return Math.min(Math.max(limitBytes / 20, RESERVE_BYTES_MIN), RESERVE_BYTES_MAX);
-}
-
-function spareBytes(free: FreeMemory): number {
-  return free.freeBytes - reserveBytes(free);
-}
-
-function freeText({ freeBytes, limitBytes, limitedBy }: FreeMemory): string {
-  return `${mibText(freeBytes)} of the ${limitedBy}'s ${mibText(limitBytes)} are free`;
+function freeText({ freeBytes, limitBytes, limitedBy }: MemoryReading): string {
+  return `${mibText(freeBytes ?? 0)} of the ${limitedBy}'s ${mibText(limitBytes)} are free`;
 }
 
 function mibText(bytes: number): string {

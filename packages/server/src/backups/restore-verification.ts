@@ -1,13 +1,14 @@
 /**
  * Verifies a snapshot before it becomes a backup: restores it like `quorate utl snapshot restore`, and hashes the
- * restored data.
+ * restored data. Or it reads the file in place, with the reader and the checks that a restore uses, and builds no key index.
  */
 
+import { randomInt } from "node:crypto";
 import { rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { type ChainLink, linkText } from "@quorate/backups/format/increment-names";
-import { CompactedError, writeTrailerSection } from "@quorate/mvcc";
-import { silentLog } from "@quorate/platform";
+import { BboltStorage, CompactedError, readDatabase, scannedHashes, writeTrailerSection } from "@quorate/mvcc";
+import { type DiskFile, silentLog } from "@quorate/platform";
 import { restoreSnapshot } from "../offline-tools/restore-snapshot.ts";
 import { digestOfFile, type KeysHash, keysHashOf } from "../offline-tools/snapshot-file.ts";
 import { NodeDisk } from "../system/disk.ts";
@@ -81,8 +82,18 @@ export async function verifyByRestore(snapshotPath: string, expected: KeysHash):
   }
 }
 
+/** Reads the snapshot, and compares its hash with `expected`. Throws if it is corrupt or the hashes differ. */
+export function verifyInPlace(file: DiskFile, expected: KeysHash): Verdict {
+  readDatabase("the snapshot", file, { addRecord: () => {}, addRow: () => {} });
+
+  const { hashRevision } = expected;
+  const hashes = scannedHashes(new BboltStorage("the snapshot", file), hashRevision, randomInt(2 ** 32));
+  const { hash, compactRevision } = hashes.find((each) => each.hash === expected.hash) ?? hashes[0];
+  return verdictOf({ hash, hashRevision, compactRevision }, expected);
+}
+
 /** Compares the hash `found` in a snapshot with the member's. Throws if the hashes differ. */
-export function verdictOf(found: KeysHash, expected: KeysHash): Verdict {
+function verdictOf(found: KeysHash, expected: KeysHash): Verdict {
   if (found.compactRevision > expected.compactRevision) return "overtaken";
   if (found.hash === expected.hash) return "same";
   throw new Error(

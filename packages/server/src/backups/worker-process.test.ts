@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Timers } from "@quorate/platform";
 import { FakeS3 } from "../testing/fake-s3.ts";
-import { MemoryGuard } from "./memory-guard.ts";
+import { MemoryGuard, SMALL_WORK } from "./memory-guard.ts";
 import { BackupWorkers, type CallWorker, type WorkerRequest } from "./worker-process.ts";
 
 test("a worker that times out is killed, and the next worker succeeds", async () => {
@@ -47,7 +47,7 @@ test("the calls of a worker that is stopped to spare the member name the shortag
     checks[0]!();
     await assert.rejects(callWorker(60_000, "list", import.meta.dirname), { message: /^not enough memory: / });
   };
-  await guard.run(0, new AbortController().signal, (signal) => new BackupWorkers(timers).with(work, signal));
+  await guard.run(SMALL_WORK, new AbortController().signal, (signal) => new BackupWorkers(timers).with(work, signal));
 });
 
 test("a member of an earlier release, whose installation was upgraded while it ran, gets no message before its backup is stored", async (t) => {

@@ -31,6 +31,8 @@ export interface WorkerCommands {
   findAbandoned(destination: string, clusterId: string, records: MemberRecords): Promise<AbandonedHistory | null>;
   /** Turns the database at `path` into a snapshot file, and verifies it with a test restore. */
   try(path: string, expected: KeysHash, link?: ChainLink | null): Promise<Verdict>;
+  /** Like `try`, but reads the file in place, which takes little memory. */
+  verify(path: string, expected: KeysHash, link?: ChainLink | null): Promise<Verdict>;
   /** Verifies and encrypts the database in the worker's SHARED_DESCRIPTOR. */
   encrypt(request: EncryptionRequest): Promise<Verdict>;
   /**

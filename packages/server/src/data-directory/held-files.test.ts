@@ -8,7 +8,6 @@ import { writeMarker } from "@quorate/lifecycle";
 import { RevisionStorage, type StoragePlatform, singleThreadPlatform } from "@quorate/mvcc";
 import { batchOf, close, commit } from "@quorate/mvcc/testing";
 import { silentLog, type Timers } from "@quorate/platform";
-import { withKillMarker } from "../backups/memory-guard.ts";
 import { saveSettings } from "../backups/settings-file.ts";
 import { BackupWorkers } from "../backups/worker-process.ts";
 import { oldLogPath, RotatingFile } from "../log/rotating-file.ts";
@@ -223,7 +222,6 @@ test("before a check has noticed, no writer changes the place of the files", asy
       () => writeCachedMemberList(data, ""),
       () => openUnlinked(data),
       () => saveSettings(data, { to: "backups" }),
-      () => withKillMarker(`${data}/backing-up/kills`, 0, async () => {}),
     ]) {
       held.lostPath = null;
       await assert.rejects(async () => write(), /deleted, moved or replaced/, `${what}: ${write}`);

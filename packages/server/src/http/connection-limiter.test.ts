@@ -270,3 +270,16 @@ test("however low the limit, connections leave the member the file descriptors t
     message: "file descriptor limit of etcd process is too low; please set higher: it is 101, and 102 the least",
   });
 });
+
+test("less memory leaves fewer slots, and closes no connection that is in use", () => {
+  const { limiter, enter } = doorWith(10, 0);
+  let memoryBytes = 1024 ** 3;
+  limiter.limitMemory(() => memoryBytes);
+  const held = [enter(true), enter(true), enter(true)];
+  assert.equal(limiter.slots, 10);
+
+  memoryBytes = 64 * 1024;
+  assert.equal(limiter.slots, 2);
+  assert.equal(limiter.admit(new Connection()), false);
+  assert.ok(held.every(({ isOpen }) => isOpen));
+});

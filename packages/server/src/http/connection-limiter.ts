@@ -38,6 +38,8 @@ const PEER_GRACE_MS = 500;
 /** The maximum number of slots for inbound peer connections, more than any cluster needs. */
 const PEER_SLOTS_MAX = 1024;
 const METRICS = 12;
+/** The memory of an idle connection. One without TLS was measured at 13 KiB. */
+const CONNECTION_BYTES = 32 * 1024;
 /**
  * The number of short-lived HTTP/1.1 connections that the client port admits beyond its connection limit. The other
  * ports need no such allowance, because they serve only HTTP/1.1.
@@ -83,7 +85,7 @@ export function createLimiters(
       ...(endpoint === "peer" ? { graceMs: PEER_GRACE_MS } : {}),
       advice: {
         "open-files-limit": descriptorLimit,
-        advice: `find the clients that hold connections open, or raise ${raise}`,
+        advice: `find the clients that hold connections open, or raise ${raise} or the member's memory`,
       },
     });
   return { client: limiterOf("client"), peer: limiterOf("peer"), metrics: limiterOf("metrics") };
@@ -187,11 +189,11 @@ const LOG_INTERVAL_MS = 10_000;
  */
 export class ConnectionLimiter {
   readonly endpoint: string;
-  readonly slots: number;
   /** The number of connections that were rejected or evicted because of the limit. */
   rejectedCount = 0;
   readonly #options: ConnectionLimiterOptions;
   readonly #graceMs: number;
+  #memoryBytes = (): number => Number.POSITIVE_INFINITY;
   // Each connection is in exactly one of these five collections, in order of insertion. The values are the monotonic
   // times of insertion.
   readonly #connecting = new Map<Connection, number>();
@@ -208,9 +210,17 @@ export class ConnectionLimiter {
 
   constructor(options: ConnectionLimiterOptions) {
     this.endpoint = options.endpoint;
-    this.slots = options.slots;
     this.#options = options;
     this.#graceMs = options.graceMs ?? GRACE_MS;
+  }
+
+  get slots(): number {
+    return Math.min(this.#options.slots, Math.floor(this.#memoryBytes() / CONNECTION_BYTES));
+  }
+
+  /** Keeps new connections within what `memoryBytes` returns when they arrive. The ports open before a member exists. */
+  limitMemory(memoryBytes: () => number): void {
+    this.#memoryBytes = memoryBytes;
   }
 
   get count(): number {

@@ -82,6 +82,14 @@ export async function encryptBytes(plaintext: Uint8Array | string, recipients: r
   return (await encrypterFor(recipients)).encrypt(plaintext);
 }
 
+/** Like {@link encryptBytes}, a chunk at a time. */
+export async function encryptChunks(
+  plaintext: AsyncIterable<Uint8Array>,
+  recipients: readonly string[],
+): Promise<AsyncIterable<Uint8Array>> {
+  return (await encrypterFor(recipients)).encrypt(ReadableStream.from(plaintext));
+}
+
 /** Decrypts a small file's contents. Rejects with RefusedError, whose message calls the file "it". */
 export type BytesDecrypter = (encrypted: Uint8Array) => Promise<Buffer>;
 

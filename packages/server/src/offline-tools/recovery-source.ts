@@ -96,7 +96,7 @@ export async function readSnapshotWithCa(
  */
 export function readSnapshot(
   source: SnapshotFile,
-  { clock, log, checkMemory }: Platform,
+  { clock, log }: Platform,
   owner: Pick<CachedMemberList, "clusterId" | "memberId"> | null = null,
 ): Copy {
   const { path, plainPath: snapshotPath } = source;
@@ -106,7 +106,7 @@ export function readSnapshot(
   else if (backupOf(basename(path, ".gz")) !== null) {
     throw new RefusedError(`the backup ${path} is incomplete: it lacks its digest`);
   }
-  const options = { ...configOfDirectory(path), clusterId: owner?.clusterId ?? 0n, clock, log, checkMemory };
+  const options = { ...configOfDirectory(path), clusterId: owner?.clusterId ?? 0n, clock, log };
   const state = AppliedState.open(new BboltStorage(path, source), options);
   const { appliedTerm: term, appliedIndex: index } = state.backend;
   const known = { ...knownOf(state), lastEntry: { term, index } };

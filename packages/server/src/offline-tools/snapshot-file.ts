@@ -21,6 +21,7 @@ import {
   statusOfSnapshot,
 } from "@quorate/mvcc";
 import { type Log, silentLog } from "@quorate/platform";
+import { checkMemory } from "../system/memory-check.ts";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { type StoppedMemberOptions, withStoppedMember } from "./defrag-and-migrate.ts";
 import { decryptToUnlinked } from "./encrypted-snapshot.ts";
@@ -75,6 +76,8 @@ export class SnapshotFile implements BboltSource {
   }
 
   read(into: Uint8Array, length: number, position: number): number {
+    checkMemory();
+
     let at = 0;
     while (at < length) {
       const from = position + at;
@@ -146,14 +149,13 @@ export function digestOfFile(file: BboltSource, sizeBytes: number = file.sizeByt
  * `quorate utl snapshot status`. The file is opened read-only, because inspecting a backup must not change it.
  *
  * Verifies and summarizes a snapshot, or the database of a stopped etcd. Unlike etcdutl, it also warns about a wrong
- * digest. It holds the names of all keys, and calls `checkMemory` as it reads them. Rejects with FileError, RefusedError
- * or IntegrityError.
+ * digest. It holds the names of all keys. Rejects with FileError, RefusedError or IntegrityError.
  */
-export async function snapshotStatus(path: string, log: Log, checkMemory?: () => void): Promise<SnapshotStatus> {
+export async function snapshotStatus(path: string, log: Log): Promise<SnapshotStatus> {
   const source = await SnapshotFile.open(path);
   try {
     source.warnOfDigest(log);
-    return statusOfSnapshot(withMemoryCheck(source, checkMemory));
+    return statusOfSnapshot(source);
   } catch (error) {
     const { kind } = error as { kind?: string };
     const isCorruption = error instanceof BboltDamagedError || kind === "RecordCorrupt" || kind === "SnapshotKey";
@@ -179,8 +181,6 @@ interface KeysHashOptions extends Omit<StoppedMemberOptions, "directory"> {
   readonly path: string;
   /** The revision to hash, or 0 for the latest. */
   readonly revision: number;
-  /** Called as the keys of a file are loaded. */
-  readonly checkMemory?: () => void;
 }
 
 /**
@@ -193,24 +193,13 @@ interface KeysHashOptions extends Omit<StoppedMemberOptions, "directory"> {
  * FutureRevisionError.
  */
 export async function keysHashOf(options: KeysHashOptions): Promise<KeysHash> {
-  const { path, revision, log, checkMemory } = options;
+  const { path, revision, log } = options;
   if (withFile("stat", path, () => statSync(path).isDirectory()))
     return withStoppedMember({ ...options, directory: path }, (storage) => hashOf(storage, revision));
   return (await SnapshotFile.open(path)).use((source) => {
     source.warnOfDigest(log);
-    return hashOf(new BboltStorage(path, withMemoryCheck(source, checkMemory)), revision);
+    return hashOf(new BboltStorage(path, source), revision);
   });
-}
-
-/** Loading a file blocks the event loop, so its reads are the only occasions for a check. */
-function withMemoryCheck(source: BboltSource, checkMemory: (() => void) | undefined): BboltSource {
-  return {
-    sizeBytes: () => source.sizeBytes(),
-    read(into, length, position) {
-      checkMemory?.();
-      return source.read(into, length, position);
-    },
-  };
 }
 
 /** Opens the keys of a database for reading. */

@@ -156,7 +156,7 @@ export function servicesOf(deps: ServiceDeps): Services {
     timers: platform.timers,
     log: log.for("rpc"),
     hooks: callHooks,
-    isShedding: () => member.fitness.isShedding,
+    memoryBytes: () => member.memory.bufferBytes,
   };
   const rpc = new RpcServer({ ...rpcOptions, methods: new Map(methods), plainHandler: http });
 

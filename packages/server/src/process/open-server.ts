@@ -39,6 +39,7 @@ import type { AuditLog } from "../audit/audit-log.ts";
 import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
 import type { BackupController } from "../backups/backup-controller.ts";
+import { SET_ASIDE_BYTES } from "../backups/memory-guard.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import {
@@ -322,6 +323,7 @@ async function openComponents(
   });
   const witness = observerController === null ? core.witness.operations : undefined;
   const services: Services = servicesOf({ ...components, ofProcess, witness });
+  limiters.client.limitMemory(() => member.memory.bufferBytes);
   metrics.watch(member, { rpc: services.rpc, limiters: Object.values(limiters), features: config.features });
   const peers = peerListenerOf(components, ofProcess);
   const handlers = trafficHandlers(
@@ -397,13 +399,12 @@ function coreOf(
     http: client.http,
     registry: registry?.service,
   });
-  const memory = readMemorySync();
   const heap = hooks.heap ?? new V8Heap();
   const member: Member = new Member(
     parts,
     {
       ...memberOptionsOf(config, platform, { tokens, passwords }),
-      ...memoryLimitsFor(memory.limitedBy === "address space" ? memory.limitBytes : Number.POSITIVE_INFINITY),
+      ...memoryLimitsFor(readMemorySync().limitBytes, { setAsideBytes: config.backups === null ? 0 : SET_ASIDE_BYTES }),
       processMemory: { freeBytes: () => allocatableBytes(), collectGarbage: () => heap.releaseNow() },
       traffic: metrics.traffic,
       observes: observerController !== null,

@@ -21,7 +21,6 @@ import { ZapLog } from "../log/zap-log.ts";
 import { conserveAddressSpace } from "../system/address-space.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { paceGarbageCollection, V8Heap } from "../system/garbage-collection.ts";
-import { readMemorySync } from "../system/memory-gauge.ts";
 import { exitProcess } from "../system/process-exit.ts";
 import { hardenProcess } from "../system/process-hardening.ts";
 import { ServiceManager } from "../system/systemd-notify.ts";
@@ -132,7 +131,7 @@ async function run(
   };
   const serverFor = (listener: ServerListener): SupervisedServer => new SupervisedServer(config, log, hooks, listener);
 
-  paceGarbageCollection(heap, readMemorySync().limitBytes, timers);
+  paceGarbageCollection(heap, timers);
   const code = await new Promise<number>(
     (exit) => new ProcessLifecycle(serverFor, { config, log, output, manager, exit }),
   );

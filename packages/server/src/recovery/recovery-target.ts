@@ -97,8 +97,6 @@ export interface RecoveryTargetOptions {
   readonly identityFiles?: readonly string[];
   /** If true, the directory may be an observer's, in which no cluster must be built. Default: false. */
   readonly allowsObserver?: boolean;
-  /** See `Platform.checkMemory`. */
-  readonly checkMemory?: (() => void) | undefined;
 }
 
 export interface CorruptDirectory {
@@ -174,8 +172,8 @@ export class RecoveryTarget {
     return target;
   }
 
-  private constructor({ settings, tls, identityFiles = [], checkMemory }: RecoveryTargetOptions) {
-    this.#platform = filesOf({ ...machinePlatform(silentLog), checkMemory });
+  private constructor({ settings, tls, identityFiles = [] }: RecoveryTargetOptions) {
+    this.#platform = filesOf(machinePlatform(silentLog));
     this.#identities = readIdentities(identityFiles);
     this.config = configOf(settings, true);
     const directory = resolve(this.config.dataDirectory);

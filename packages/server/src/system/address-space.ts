@@ -3,7 +3,10 @@
  * thread's memory. Space is short only under `ulimit -v`, or on small boards with 39-bit addresses.
  */
 import { textOrEmpty } from "./best-effort.ts";
-import { THREAD_EXTRA_BYTES, virtualMemoryLimitBytes } from "./process-stats.ts";
+import { virtualMemoryLimitBytes } from "./process-stats.ts";
+
+/** The address space that V8 reserves for each thread's tables and code, beyond its heap and stack. */
+const THREAD_EXTRA_BYTES = 288 * 1024 ** 2;
 
 /**
  * Below this much free address space, {@link codeRangeLimit} caps a thread's reservation for compiled code at

@@ -9,12 +9,6 @@ test("the record cache is a sixteenth of the memory beyond 256 MiB, in whole chu
   assert.deepEqual(sizes, [4, 4, 18, 64, 64]);
 });
 
-test("the state and the watchers are limited only near the end of the address space", () => {
-  const { stateLimits, watchLimits } = memoryLimitsFor(400 * MIB);
-  assert.deepEqual([stateLimits!.totalBytes, watchLimits!.maxWatchers], [288 * MIB, 503_316]);
-  assert.equal(memoryLimitsFor(Number.POSITIVE_INFINITY).stateLimits!.totalBytes, Number.POSITIVE_INFINITY);
-});
-
 test("watch events are checked against a measurement of the moment, from the very start", () => {
   const freeBytes = memoryLimitsFor(Number.POSITIVE_INFINITY).watchLimits!.freeBytes!();
   assert.ok(freeBytes > 0);

@@ -7,11 +7,13 @@
  *
  * Nothing is changed in the place of a member whose files are gone (write-fence.ts).
  */
+
 import fs, { openSync } from "node:fs";
 // Next.js's file tracing crashes on `fs.constants` in a file that has imported the name `constants`.
 import { constants as osConstants } from "node:os";
 import { type Disk, type DiskFile, NO_BYTES, type VolumeSpace } from "@quorate/platform";
 import { exists } from "./file-lookup.ts";
+import { checkMemory } from "./memory-check.ts";
 import { pathOfDescriptor } from "./unlinked-file.ts";
 import { volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
 import { checkWritable, checkWritableInBackground, fenceAround } from "./write-fence.ts";
@@ -213,6 +215,8 @@ class NodeDiskFile implements DiskFile {
   }
 
   read(into: Uint8Array, length: number, position: number): number {
+    checkMemory();
+
     let done = 0;
     while (done < length) {
       const read = fs.readSync(this.#descriptor, into, done, length - done, position + done);

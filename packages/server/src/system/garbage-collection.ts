@@ -4,19 +4,14 @@
  */
 import { performance } from "node:perf_hooks";
 import { cachedDataVersionTag, getHeapStatistics, setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import type { Timer, Timers } from "@quorate/platform";
 import { isAddressSpaceLow } from "./address-space.ts";
 import { collectInBackground } from "./background-collection.ts";
-import { GarbagePacer, type HeapPolicy, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
+import { type Collect, exposeCollector } from "./garbage-limit.ts";
+import { GarbagePacer, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
 import type { Malloc } from "./libc.ts";
 import { QUIET_INTERVAL_MS } from "./load-gauge.ts";
-
-type Collect = (options?: {
-  readonly type: "major" | "minor";
-  readonly execution: "sync";
-  readonly flavor?: "last-resort";
-}) => void;
+import { type MemoryReading, readMemory, readMemorySync } from "./memory-gauge.ts";
 
 /** The largest heap that {@link V8Heap.releaseMemory} collects in one pause. An idle member's is a third of this. */
 const SMALL_HEAP_BYTES = 48 * 1024 * 1024;
@@ -48,17 +43,7 @@ function setFixedGrowth(isSet: boolean): void {
   if (HAS_BUFFER_FLAGS) setFlagsFromString(`--external-memory-max-growing-factor=${isSet ? 3 : 1.3}`);
 }
 
-/** Makes the full collections of all threads' heaps earlier, and lets them return pages. */
-function setShrinking(isSet: boolean): void {
-  setFlagsFromString(`--${isSet ? "" : "no-"}optimize-for-size`);
-}
-
-/** Keeps the young generations of all threads' heaps from growing, or lets them double. */
-function setFixedYoungSize(isSet: boolean): void {
-  setFlagsFromString(`--semi-space-growth-factor=${isSet ? 1 : 2}`);
-}
-
-const FLAG_SETTERS = [setBufferLimit, setFixedGrowth, setShrinking, setFixedYoungSize];
+const FLAG_SETTERS = [setBufferLimit, setFixedGrowth];
 
 /** Calls `run` under the V8 flags that the process started with, so that the next start accepts code that it caches. */
 export function withStartupFlags(run: () => void): void {
@@ -79,7 +64,7 @@ export function withStartupFlags(run: () => void): void {
 
 /** The main thread's heap. */
 export class V8Heap implements PacedHeap {
-  #collect: Collect | null = null;
+  #collect: Collect | undefined;
   /** False while free pages are being trimmed, and for good if that has failed. */
   #mayTrim = process.platform === "linux";
   #malloc: Malloc | null = null;
@@ -89,8 +74,8 @@ export class V8Heap implements PacedHeap {
   #utilization = performance.eventLoopUtilization();
 
   sizes(): HeapSizes {
-    const { total_heap_size, used_heap_size, external_memory } = getHeapStatistics();
-    return { objectBytes: used_heap_size, bufferBytes: external_memory, unusedBytes: total_heap_size - used_heap_size };
+    const { used_heap_size, external_memory } = getHeapStatistics();
+    return { objectBytes: used_heap_size, bufferBytes: external_memory };
   }
 
   expectLoad(): void {
@@ -111,11 +96,9 @@ export class V8Heap implements PacedHeap {
     this.#collector()();
   }
 
-  setPolicy(policy: HeapPolicy): void {
-    setShrinking(policy === "shrinking");
-    setFixedYoungSize(policy === "shrinking" || policy === "small");
-    setFixedGrowth(policy === "large");
-    if (policy === "large") this.#malloc?.keepFreePages(true);
+  allowGrowth(isAllowed: boolean): void {
+    setFixedGrowth(isAllowed);
+    if (isAllowed) this.#malloc?.keepFreePages(true);
   }
 
   busyShare(): number {
@@ -177,26 +160,34 @@ export class V8Heap implements PacedHeap {
   }
 
   #collector(): Collect {
-    if (this.#collect !== null) return this.#collect;
-    // V8 exposes `gc` only under a flag. A context that is created while the flag is set keeps the function.
-    setFlagsFromString("--expose-gc");
-    this.#collect = runInNewContext("gc") as Collect;
-    setFlagsFromString("--no-expose-gc");
+    this.#collect ??= exposeCollector();
     return this.#collect;
   }
 }
 
+/** The limit is read again this often, to follow a resized pod. */
+const LIMIT_READING_MS = 60_000;
+
 /** Paces the collections of `heap`, and keeps the process alive, until the returned timer is cancelled. */
-export function paceGarbageCollection(heap: PacedHeap, limitBytes: number, timers: Timers): Timer {
-  const pacer = new GarbagePacer(heap, limitBytes);
+export function paceGarbageCollection(heap: PacedHeap, timers: Timers): Timer {
+  const pacer = new GarbagePacer(heap, readMemorySync().limitBytes);
+  const followLimit = ({ limitBytes, freeBytes }: MemoryReading): void => {
+    if (freeBytes !== null) pacer.limitBytes = limitBytes;
+  };
+
   let next: Timer;
-  let dueMs = performance.now();
+  let sinceReadingMs = 0;
   const check = (): void => {
-    const delayMs = pacer.check(performance.now() - dueMs);
+    const delayMs = pacer.check();
+
+    sinceReadingMs += delayMs;
+    if (sinceReadingMs >= LIMIT_READING_MS) {
+      sinceReadingMs = 0;
+      void readMemory().then(followLimit);
+    }
 
     // An idle member is not woken just for this.
     const slackMs = delayMs >= QUIET_INTERVAL_MS ? delayMs / 2 : undefined;
-    dueMs = performance.now() + delayMs + (slackMs ?? 0);
     next = timers.after(delayMs, check, slackMs);
   };
 

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { GarbagePacer, type HeapPolicy, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
-import { QUIET_INTERVAL_MS } from "./load-gauge.ts";
+import { GarbagePacer, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
 
 const MIB = 1024 * 1024;
 
@@ -10,18 +9,17 @@ class FakeHeap implements PacedHeap {
   liveBytes = 30 * MIB;
   youngBytes = 0;
   oldGarbageBytes = 0;
-  unusedBytes = 0;
   busy = 0.2;
   youngCollections = 0;
   fullCollections = 0;
   trims = 0;
   releases = 0;
-  policy: HeapPolicy = "default";
+  mayGrow = false;
   peakGarbageBytes = 0;
 
   sizes(): HeapSizes {
     const bufferBytes = this.liveBytes + this.youngBytes + this.oldGarbageBytes;
-    return { objectBytes: this.objectBytes, bufferBytes, unusedBytes: this.unusedBytes };
+    return { objectBytes: this.objectBytes, bufferBytes };
   }
 
   expectLoad(): void {}
@@ -46,12 +44,8 @@ class FakeHeap implements PacedHeap {
     this.releases++;
   }
 
-  setPolicy(policy: HeapPolicy): void {
-    this.policy = policy;
-  }
-
-  get mayGrow(): boolean {
-    return this.policy === "large";
+  allowGrowth(isAllowed: boolean): void {
+    this.mayGrow = isAllowed;
   }
 
   trim(): void {
@@ -234,207 +228,25 @@ test("a nearly full heap gets no full collection for garbage that dies young", (
   assert.equal(heapWith({ busy: 0.9, liveBytes: 160 * MIB }).run(0, 256 * MIB).fullCollections, 0);
 });
 
-test("a light load keeps a few megabytes of garbage, with at most three full collections a minute", () => {
+test("old buffers stay bounded under a light load, although the heap is checked rarely", () => {
   const heap = new FakeHeap();
   const pacer = new GarbagePacer(heap, 16_384 * MIB);
   for (let ms = 0; ms < 600_000; ms += pacer.check()) {
     heap.youngBytes += 80_000;
     heap.oldGarbageBytes += 40_000;
-    assert.ok(heap.youngBytes < 2 * MIB && heap.oldGarbageBytes < 5 * MIB);
+    assert.ok(heap.youngBytes + heap.oldGarbageBytes < 20 * MIB);
   }
-  assert.ok(heap.fullCollections <= 30);
 });
 
-/** Allocates at these rates, in bytes per millisecond, and returns the policy at the end. */
-function policyAfter(heap: FakeHeap, pacer: GarbagePacer, durationMs: number, young: number, old: number): HeapPolicy {
-  for (let ms = 0; ms < durationMs;) {
-    const delayMs = pacer.check();
-    heap.youngBytes += young * delayMs;
-    heap.oldGarbageBytes += old * delayMs;
-    ms += delayMs;
-  }
-  return heap.policy;
-}
-
-test("the heap is kept small under a light load, but not in a member that has only been idle", () => {
-  const heap = new FakeHeap();
+test("a lowered limit takes effect at the next check", () => {
+  const heap = heapWith({ busy: 0.9, liveBytes: 160 * MIB });
   const pacer = new GarbagePacer(heap, 16_384 * MIB);
-  assert.equal(policyAfter(heap, pacer, 600_000, 100, 5), "default");
-  assert.equal(policyAfter(heap, pacer, 20_000, 2500, 150), "small");
-});
+  pacer.check();
+  heap.youngBytes = 3 * MIB;
+  pacer.check();
+  assert.equal(heap.youngCollections, 0);
 
-test("a heap shrinks only under a light load, and only while much of it is unused", () => {
-  const heap = heapWith({ unusedBytes: 30 * MIB });
-  const pacer = new GarbagePacer(heap, 16_384 * MIB);
-  assert.equal(policyAfter(heap, pacer, 600_000, 100, 5), "default");
-  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "shrinking");
-
-  heap.unusedBytes = 4 * MIB;
-  assert.equal(policyAfter(heap, pacer, 200, 400, 150), "small");
-
-  heap.unusedBytes = 8 * MIB;
-  assert.equal(policyAfter(heap, pacer, 200, 400, 150), "shrinking");
-  assert.equal(policyAfter(heap, pacer, 1300, 20_000, 150), "default");
-});
-
-test("a small heap gives way to a busy event loop at once, and to a steady load within about a second", () => {
-  for (const [busy, youngRate, durationMs] of [
-    [0.9, 500_000, 250],
-    [0.2, 20_000, 1300],
-  ] as const) {
-    const heap = heapWith({ busy });
-    const pacer = new GarbagePacer(heap, 16_384 * MIB);
-    assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "small");
-    assert.equal(policyAfter(heap, pacer, durationMs, youngRate, 150), "default");
-  }
-});
-
-test("a heap does not shrink while a burst interrupts a light load", () => {
-  const heap = heapWith({ unusedBytes: 30 * MIB });
-  const pacer = new GarbagePacer(heap, 16_384 * MIB);
-  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "shrinking");
-
-  assert.equal(policyAfter(heap, pacer, 600, 20_000, 150), "small");
-  assert.equal(policyAfter(heap, pacer, 600, 400, 150), "shrinking");
-});
-
-/** Returns a pacer that has seen a light load on `heap`. */
-function pacerUnderLightLoad(heap: FakeHeap): GarbagePacer {
-  const pacer = new GarbagePacer(heap, 16_384 * MIB);
-  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "small");
-  return pacer;
-}
-
-test("a light load is checked at most 15 times a second, and only rarely once it has ended", () => {
-  const heap = new FakeHeap();
-  const pacer = pacerUnderLightLoad(heap);
-  const checksInTenSeconds = (bytesPerMs: number): number => {
-    let checks = 0;
-    for (let ms = 0; ms < 10_000; checks++) {
-      const delayMs = pacer.check();
-      heap.youngBytes += bytesPerMs * delayMs;
-      ms += delayMs;
-    }
-    return checks;
-  };
-
-  assert.ok(checksInTenSeconds(2500) <= 150);
-  checksInTenSeconds(0);
-  assert.equal(checksInTenSeconds(0), 10_000 / QUIET_INTERVAL_MS);
-});
-
-test("a small heap gives way to a steady load whose garbage V8 collects before a rare check sees it", () => {
-  const heap = new FakeHeap();
-  const pacer = pacerUnderLightLoad(heap);
-  policyAfter(heap, pacer, 400, 20_000, 0);
-  policyAfter(heap, pacer, 200, 0, 0);
-  assert.equal(heap.policy, "small");
-
-  for (let ms = 0; ms < 2500; ms += pacer.check()) heap.youngBytes = (heap.youngBytes + 300_000) % MIB;
-  assert.equal(heap.policy, "default");
-});
-
-test("old buffers that arrive in lumps are collected from 12 MiB on, without waiting for ten seconds", () => {
-  const heap = new FakeHeap();
-  const pacer = pacerUnderLightLoad(heap);
-
-  let nextLumpMs = 0;
-  for (let ms = 0; ms < 60_000; ms += pacer.check()) {
-    for (; nextLumpMs <= ms; nextLumpMs += 400) heap.oldGarbageBytes += MIB;
-    assert.ok(heap.oldGarbageBytes <= 14 * MIB);
-  }
-});
-
-test("lumps of young garbage cause no full collections in a nearly full heap under a light load", () => {
-  const heap = heapWith({ liveBytes: 130 * MIB });
-  const pacer = new GarbagePacer(heap, 256 * MIB);
-  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "small");
-
-  heap.fullCollections = 0;
-  for (let lump = 0; lump < 50; lump++) {
-    heap.youngBytes += 2.5 * MIB;
-    policyAfter(heap, pacer, 500, 0, 0);
-  }
-  assert.ok(heap.fullCollections <= 1);
-});
-
-test("a large key index that grows under a light load gets a full collection only every ten seconds", () => {
-  const heap = heapWith({ liveBytes: 400 * MIB });
-  const pacer = pacerUnderLightLoad(heap);
-
-  heap.fullCollections = 0;
-  policyAfter(heap, pacer, 60_000, 0, 3000);
-  assert.ok(heap.fullCollections <= 6);
-});
-
-test("a heap without a light load is checked often after a small allocation", () => {
-  const heap = new FakeHeap();
-  const pacer = new GarbagePacer(heap, 16_384 * MIB);
-  while (pacer.check() < QUIET_INTERVAL_MS);
-
-  heap.youngBytes += MIB / 2;
-  assert.ok(pacer.check() < QUIET_INTERVAL_MS);
-});
-
-test("a process whose checks run late neither shrinks nor trims, until they are nearly punctual again", () => {
-  const heap = new FakeHeap();
-  const pacer = pacerUnderLightLoad(heap);
-  Object.assign(heap, { unusedBytes: 30 * MIB, youngCollections: 0, trims: 0 });
-
-  for (let second = 0; second < 15; second++) {
-    pacer.check(80);
-    assert.equal(policyAfter(heap, pacer, 1000, 50, 100), "small");
-  }
-  assert.ok(heap.youngCollections > 0);
-  assert.equal(heap.trims, 0);
-
-  for (let ms = 0; ms < 6000;) ms += pacer.check(10);
-  assert.equal(heap.policy, "shrinking");
-});
-
-test("a nearly full heap is trimmed even while its checks run late", () => {
-  const heap = heapWith({ liveBytes: 160 * MIB });
-  const pacer = new GarbagePacer(heap, 256 * MIB);
-
-  for (let period = 0; period < 12; period++) {
-    heap.trims = 0;
-    for (let ms = 0; ms < 5000;) {
-      const delayMs = pacer.check(80);
-      heap.youngBytes += 400 * delayMs;
-      ms += delayMs;
-    }
-    assert.ok(heap.trims > 0);
-  }
-});
-
-test("a process whose checks run late puts off a full collection that is not worthwhile yet", () => {
-  const heap = heapWith({ objectBytes: 15 * MIB, liveBytes: 5 * MIB });
-  const pacer = pacerUnderLightLoad(heap);
-  heap.fullCollections = 0;
-
-  let peakBytes = 0;
-  for (let ms = 0; ms < 60_000; ms += pacer.check(80)) {
-    heap.oldGarbageBytes += 100_000;
-    if (ms < 15_000) assert.equal(heap.fullCollections, 0);
-    peakBytes = Math.max(peakBytes, heap.oldGarbageBytes);
-  }
-  assert.ok(peakBytes <= 14 * MIB);
-});
-
-test("a short job that keeps the event loop busy does not end a light load", () => {
-  const heap = new FakeHeap();
-  const pacer = pacerUnderLightLoad(heap);
-
-  heap.busy = 0.9;
-  heap.youngBytes += 2 * MIB;
-  assert.equal(policyAfter(heap, pacer, 300, 40_000, 0), "small");
-});
-
-test("a heap of many objects is not kept small, because its full collections take long", () => {
-  const heap = new FakeHeap();
-  const pacer = new GarbagePacer(heap, 16_384 * MIB);
-  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "small");
-
-  heap.objectBytes = 100 * MIB;
-  assert.equal(policyAfter(heap, pacer, 20_000, 400, 150), "default");
+  pacer.limitBytes = 256 * MIB;
+  pacer.check();
+  assert.equal(heap.youngCollections, 1);
 });

@@ -3,50 +3,31 @@
  * heap. Left alone, V8 lets 64 MB of dead buffers accumulate, and fills up to 128 MB with young objects. The C library
  * rarely returns such a peak to the operating system.
  *
- * - A young collection takes about a millisecond. It runs whenever a few megabytes have been allocated, so that the
- *   same pages are used again and again.
- * - A full collection also frees the buffers that outlived two young collections. It pauses the event loop for several
- *   milliseconds, so a busy loop gets one only every ten seconds, at the beginning of a burst of load, or when memory
- *   is short. A load with quiet moments gets one as soon as that is worthwhile.
- * - An incremental collection can fall behind a burst of large requests. Before that exhausts a small memory limit, a
- *   full collection blocks the event loop.
- * - A heap that fills most of the memory limit has no room for old garbage or free pages, so both go early.
- * - V8 keeps the pages of dead objects. They are released when a nearly full heap has lost half its objects, at most
- *   every ten seconds.
- * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
- *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
- * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
+ * Under load, for a low peak and a low 99th percentile:
+ * - A young collection takes about a millisecond, and runs whenever a few megabytes have been allocated. While the event
+ *   loop has time to spare, the gaps between live buffers are trimmed too.
+ * - A full collection frees the buffers that outlived two young ones. It pauses the loop for several milliseconds, so a
+ *   busy loop gets one only at the beginning of a burst, and then every ten seconds.
+ * - V8 would run several a second after an idle period. Once the load has outlasted a burst, the heap may triple instead.
+ *
+ * At rest, so that the memory falls again and stays there:
+ * - When a busy period is over, one more full collection frees what it left behind.
  * - Even an idle member leaves old garbage, and its compilers leave free pages for hours. Both go once a minute.
- * - A light load leaves old garbage between quiet moments. The young generation then stops growing, and each megabyte of
- *   young garbage is collected and trimmed (bench/steady-memory.ts).
- * - Under a light load, V8 shrinks the heap only while many of its pages are unused. Most of the time, the pacer checks
- *   such a heap as rarely as an idle one. It notices a heavier load within a few seconds.
- * - A process whose checks run late may lack CPU time, for example under a CPU limit. A full collection could stall it for
- *   a second, so it puts off shrinking, trimming and early full collections (`limited-leader` in bench/gray-failures.ts).
- *   A nearly full heap is still trimmed.
- * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
+ *
+ * Near the memory limit, so that garbage gets no member killed:
+ * - A full collection blocks the loop if incremental ones fall behind a burst of large requests.
+ * - A nearly full heap loses its garbage and free pages early, and V8's pages once half its objects are gone.
  *
  * The sizes were chosen with bench/control-plane.ts, bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
  */
 
-import { LoadGauge } from "./load-gauge.ts";
+import { LoadGauge, QUIET_INTERVAL_MS } from "./load-gauge.ts";
 
 /** The sizes of a heap in bytes, garbage included. */
 export interface HeapSizes {
   readonly objectBytes: number;
   readonly bufferBytes: number;
-  /** The room in V8's pages that holds no object: gaps in the old generation, and the rest of the young one. */
-  readonly unusedBytes: number;
 }
-
-/**
- * How V8 sizes the heap:
- * - "shrinking": it compacts the heap and shrinks the young generation, at the price of more full collections;
- * - "small": the young generation does not grow;
- * - "default": by its own heuristics;
- * - "large": the heap may triple between two of its full collections.
- */
-export type HeapPolicy = "shrinking" | "small" | "default" | "large";
 
 export interface PacedHeap {
   sizes(): HeapSizes;
@@ -60,8 +41,8 @@ export interface PacedHeap {
   collectAll(): void;
   /** Collects the whole heap, and has V8 return the pages that it keeps for new objects. Never rejects. */
   releaseMemory(): Promise<void>;
-  /** A heap begins with the policy "default". */
-  setPolicy(policy: HeapPolicy): void;
+  /** Lets the heap triple between two of V8's full collections, or leaves its growth to V8, as at the start. */
+  allowGrowth(isAllowed: boolean): void;
   /** Starts returning the C library's free pages to the operating system. */
   trim(): void;
   /** Like `trim`, even in a small process, and has the C library return further pages at once until load begins. */
@@ -71,7 +52,7 @@ export interface PacedHeap {
 }
 
 const MIB = 1024 * 1024;
-/** A heap of less than this size, as in a member that starts or has no load, is collected only while it is quiet. */
+/** A heap of less than this size, as in a member that starts or has no load, is collected only while it is idle. */
 const PACED_BYTES_MIN = 40 * MIB;
 /**
  * A young collection runs when this many bytes of objects, or of buffers, have been allocated. A busy event loop waits
@@ -111,19 +92,14 @@ const OBJECT_WEIGHT = 2;
 /** A busy period is over when the event loop has had time to spare for this long. */
 const BUSY_PERIOD_END_MS = 10_000;
 
-/** A quiet heap with fewer objects than {@link PACED_BYTES_MIN} gets a full collection in this interval. */
-const QUIET_FULL_INTERVAL_MS = 60_000;
-/** Such a heap gets a young collection after this much allocation, and an early full one for this much old garbage. */
-const QUIET_YOUNG_BYTES = MIB;
-const QUIET_OLD_BYTES = 4 * MIB;
-/** A load counts as light once it has left this much old garbage. */
-const LIGHT_OLD_BYTES = 1.5 * MIB;
-/** Under a light load, a heap shrinks while this much of it is unused. */
-const SHRINK_UNUSED_BYTES = 8 * MIB;
+/** An idle heap with fewer objects than {@link PACED_BYTES_MIN} gets a full collection in this interval. */
+const IDLE_FULL_INTERVAL_MS = 60_000;
 
 export class GarbagePacer {
+  /** The memory limit of the process, which may change. */
+  limitBytes: number;
+
   readonly #heap: PacedHeap;
-  readonly #limitBytes: number;
   readonly #load = new LoadGauge();
   /** The smallest sizes since the last young collection, which approximate the old generation. */
   #oldObjectBytes = Number.POSITIVE_INFINITY;
@@ -137,7 +113,7 @@ export class GarbagePacer {
   #sinceReleaseMs: number = FULL_INTERVAL_MS;
   #isCollecting = false;
   #isBusy = false;
-  #policy: HeapPolicy = "default";
+  #mayGrow = false;
   /** The number of young collections in a row before which the event loop had time to spare. */
   #spareCollections = 0;
   /** The number of full collections since the event loop last had time to spare. */
@@ -146,30 +122,23 @@ export class GarbagePacer {
   #sinceBusyMs: number | null = null;
   #sinceFullMs: number = FULL_INTERVAL_MS;
 
-  /** @param limitBytes The memory limit of the process. */
   constructor(heap: PacedHeap, limitBytes: number) {
     this.#heap = heap;
-    this.#limitBytes = limitBytes;
+    this.limitBytes = limitBytes;
   }
 
-  /**
-   * Collects garbage if that is due. Returns the delay in milliseconds until it should be called again.
-   *
-   * @param lateMs How much later than planned this call is.
-   */
-  check(lateMs: number = 0): number {
-    const { objectBytes, bufferBytes, unusedBytes } = this.#heap.sizes();
+  /** Collects garbage if that is due. Returns the delay in milliseconds until it should be called again. */
+  check(): number {
+    const { objectBytes, bufferBytes } = this.#heap.sizes();
     this.#oldObjectBytes = Math.min(this.#oldObjectBytes, objectBytes);
     this.#oldBufferBytes = Math.min(this.#oldBufferBytes, bufferBytes);
     this.#liveBufferBytes = Math.min(this.#liveBufferBytes, bufferBytes);
     const totalBytes = objectBytes + bufferBytes;
     this.#liveBytes = Math.min(this.#liveBytes, totalBytes);
     const youngBytes = Math.max(objectBytes - this.#oldObjectBytes, bufferBytes - this.#oldBufferBytes);
-    // This precedes the collections below, because dead buffers are still counted right after a young collection.
-    const oldGarbageBytes = this.#oldBufferBytes - this.#liveBufferBytes;
 
-    const isUrgent = bufferBytes - this.#liveBufferBytes >= this.#limitBytes * URGENT_LIMIT_SHARE;
-    const isNearlyFull = objectBytes * OBJECT_WEIGHT + bufferBytes >= this.#limitBytes * NEARLY_FULL_LIMIT_SHARE;
+    const isUrgent = bufferBytes - this.#liveBufferBytes >= this.limitBytes * URGENT_LIMIT_SHARE;
+    const isNearlyFull = objectBytes * OBJECT_WEIGHT + bufferBytes >= this.limitBytes * NEARLY_FULL_LIMIT_SHARE;
     if (isNearlyFull) this.#fullObjectBytes = Math.max(this.#fullObjectBytes, this.#oldObjectBytes);
 
     if (isUrgent && objectBytes <= URGENT_OBJECT_BYTES_MAX) {
@@ -181,52 +150,20 @@ export class GarbagePacer {
       this.#collect();
     }
 
-    const hasFewObjects = objectBytes < PACED_BYTES_MIN;
-    const isBetweenBursts = this.#sinceBusyMs !== null;
-    this.#load.observe(totalBytes, lateMs);
-    if (isBetweenBursts || !hasFewObjects) this.#load.isLight = false;
-    this.#updatePolicy(totalBytes, unusedBytes);
-
-    const delayMs = this.#load.planNextCheck();
+    const delayMs = this.#load.observe(totalBytes);
     this.#sinceFullMs += delayMs;
 
-    const isQuiet = !this.#load.isActive || this.#load.isLight;
-    if (isQuiet && hasFewObjects && !this.#isCollecting) this.#collectQuiet(youngBytes, oldGarbageBytes, isNearlyFull);
+    const mayGrow = this.#load.isSustained && totalBytes < this.limitBytes * LIMIT_SHARE;
+    if (mayGrow !== this.#mayGrow) this.#heap.allowGrowth(mayGrow);
+    this.#mayGrow = mayGrow;
+
+    const isIdleAndSmall = delayMs === QUIET_INTERVAL_MS && objectBytes < PACED_BYTES_MIN;
+    if (isIdleAndSmall && this.#sinceFullMs >= IDLE_FULL_INTERVAL_MS && !this.#isCollecting)
+      this.#startFullCollection(() => this.#heap.rest());
 
     this.#releaseAfterBusyPeriod(delayMs);
     this.#releaseAfterShrinking(objectBytes, delayMs);
     return delayMs;
-  }
-
-  #updatePolicy(totalBytes: number, unusedBytes: number): void {
-    const mayShrink = !this.#load.isActive && !this.#load.isStarved && unusedBytes >= SHRINK_UNUSED_BYTES;
-    const hasRoomToGrow = totalBytes < this.#limitBytes * LIMIT_SHARE;
-
-    let policy: HeapPolicy = "default";
-    if (this.#load.isLight) policy = mayShrink ? "shrinking" : "small";
-    else if (this.#load.isSustained && hasRoomToGrow) policy = "large";
-
-    if (policy !== this.#policy) this.#heap.setPolicy(policy);
-    this.#policy = policy;
-  }
-
-  #collectQuiet(youngBytes: number, oldGarbageBytes: number, isNearlyFull: boolean): void {
-    const mayCollectEarly = !this.#load.isStarved && oldGarbageBytes >= QUIET_OLD_BYTES;
-    const intervalMs = mayCollectEarly ? FULL_INTERVAL_MS : QUIET_FULL_INTERVAL_MS;
-    const hasMuchOldGarbage = oldGarbageBytes >= this.#worthwhileGarbageBytes();
-    const isBetweenBursts = this.#sinceBusyMs !== null;
-    if (oldGarbageBytes >= LIGHT_OLD_BYTES && !isBetweenBursts) this.#load.isLight = true;
-
-    if (this.#sinceFullMs >= intervalMs || hasMuchOldGarbage) {
-      this.#startFullCollection(() => this.#heap.rest());
-    } else if (youngBytes >= QUIET_YOUNG_BYTES && !isBetweenBursts) {
-      // A starved process needs this collection too, because it reveals the size of the old garbage.
-      this.#collectYoungEarly();
-      if (this.#load.isStarved && !isNearlyFull) return;
-
-      if (this.#load.isLight) this.#heap.rest();
-      else this.#heap.trim();
-    }
   }
 
   /** The next check finds the size of the old generation, when the buffers have been freed. */
@@ -271,7 +208,7 @@ export class GarbagePacer {
   }
 
   #collectNearlyFull(youngBytes: number): void {
-    const garbageBytesMax = this.#limitBytes * NEARLY_FULL_GROWTH_SHARE;
+    const garbageBytesMax = this.limitBytes * NEARLY_FULL_GROWTH_SHARE;
     const grownBytes = this.#oldObjectBytes + this.#oldBufferBytes - this.#liveBytes;
     const isFullCollectionDue = grownBytes >= Math.max(garbageBytesMax, this.#oldObjectBytes / 4);
     if (isFullCollectionDue && !this.#isCollecting) {
@@ -287,7 +224,7 @@ export class GarbagePacer {
     const grownBytes = this.#oldBufferBytes - this.#liveBufferBytes;
     if (grownBytes < this.#worthwhileGarbageBytes()) return false;
     if (this.#sinceFullMs >= FULL_INTERVAL_MS) return true;
-    return this.#busyFullCollections < BURST_COLLECTIONS || grownBytes >= this.#limitBytes * LIMIT_SHARE;
+    return this.#busyFullCollections < BURST_COLLECTIONS || grownBytes >= this.limitBytes * LIMIT_SHARE;
   }
 
   /** The cost of a full collection grows with the objects, so a larger heap must promise to free more. */

@@ -3,14 +3,17 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, totalmem } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { type MemoryReading, readMemory, readMemorySync } from "./memory-gauge.ts";
-import { RESERVED_ADDRESS_BYTES } from "./process-stats.ts";
+import { type MemoryReading, RESERVED_ADDRESS_BYTES, readMemory, readMemorySync } from "./memory-gauge.ts";
 
 const MIB = 1024 * 1024;
 const MACHINE = { "proc/meminfo": "MemTotal:    100 kB\nMemFree:  1 kB\nMemAvailable:   40 kB\nSwapFree:   0 kB\n" };
 const WITH_SWAP = { "proc/meminfo": "MemTotal:    100 kB\nMemAvailable:   40 kB\nSwapFree:   10 kB\n" };
 
-async function readWith(t: TestContext, files: Readonly<Record<string, string>>): Promise<MemoryReading> {
+async function readWith(
+  t: TestContext,
+  files: Readonly<Record<string, string>>,
+  { isShared = false } = {},
+): Promise<MemoryReading> {
   const root = mkdtempSync(join(tmpdir(), "quorate-"));
   t.after(() => rmSync(root, { recursive: true }));
   for (const [name, text] of Object.entries(files)) {
@@ -18,8 +21,8 @@ async function readWith(t: TestContext, files: Readonly<Record<string, string>>)
     writeFileSync(join(root, name), text);
   }
 
-  const reading = await readMemory(root);
-  assert.deepEqual(readMemorySync(root), reading);
+  const reading = await readMemory({ root, isShared });
+  assert.deepEqual(readMemorySync({ root, isShared }), reading);
   return reading;
 }
 
@@ -101,6 +104,7 @@ test("ulimit -v is a limit less what Node reserves, and no more is free than can
   assert.deepEqual(reading, { limitBytes: 500 * MIB, freeBytes: 400 * MIB, limitedBy: "address space" });
   assert.equal((await readWith(t, files(addressBytes, addressBytes - 7 * MIB))).freeBytes, 7 * MIB);
   assert.equal((await readWith(t, files("unlimited", 1500 * MIB))).limitedBy, "machine");
+  assert.equal((await readWith(t, files(addressBytes, 1500 * MIB), { isShared: true })).limitedBy, "machine");
 });
 
 test("the free memory is unknown without /proc, without a cgroup's usage, or if a file fails to be read", async (t) => {

@@ -8,12 +8,10 @@
  *
  * The files are those of the kernel's admin-guide/cgroup-v2.rst and admin-guide/cgroup-v1/memory.rst.
  */
-import { readFileSync } from "node:fs";
-import { readFile } from "node:fs/promises";
-import { totalmem } from "node:os";
-import { join } from "node:path";
-import { getHeapStatistics } from "node:v8";
-import { RESERVED_ADDRESS_BYTES } from "./process-stats.ts";
+
+// Every command loads this file, and an ES import would evaluate all lazy exports of a module.
+const fs = process.getBuiltinModule("node:fs");
+const { join } = process.getBuiltinModule("node:path");
 
 export interface MemoryReading {
   /** The smallest limit, without swap. If `freeBytes` is null, a smaller one may have been missed. */
@@ -24,6 +22,13 @@ export interface MemoryReading {
   readonly limitedBy: "machine" | "container" | "address space";
 }
 
+interface GaugeOptions {
+  /** If true, only limits that processes share count, and so not `ulimit -v`. Default: false. */
+  readonly isShared?: boolean;
+  /** The directory that contains proc/ and sys/. Default: "/". */
+  readonly root?: string;
+}
+
 /** Yields the path of each file that it needs, and is resumed with the text, which is "" if the file was not read. */
 type Reading<Result> = Generator<string, Result, string>;
 
@@ -31,19 +36,24 @@ type Reading<Result> = Generator<string, Result, string>;
 const HIDDEN_FILE_CODES = new Set(["ENOENT", "ENOTDIR", "EACCES"]);
 /** A limit of this size or more is none. For a cgroup without a limit, cgroup v1 reports nearly 2^63. */
 const NO_LIMIT_BYTES = 2 ** 60;
+/**
+ * The address space that a member maps and hardly fills: for compiled code, stacks, the C library's arenas, and the gaps
+ * between its allocations. Three threads may run at once: the storage writer, and those for a snapshot and for passwords.
+ */
+export const RESERVED_ADDRESS_BYTES: number = 2528 * 1024 ** 2;
 /** Under a lower `ulimit -v` than a member reserves, it still works, with fewer threads. */
 const ADDRESSABLE_BYTES_MIN = 128 * 1024 ** 2;
 
-/** Reads the gauge. `root` is the directory that contains proc/ and sys/. Never rejects. */
-export async function readMemory(root = "/"): Promise<MemoryReading> {
-  const reading = readAllLimits(root);
+/** Reads the gauge. Never rejects. */
+export async function readMemory(options: GaugeOptions = {}): Promise<MemoryReading> {
+  const reading = readAllLimits(options);
   const errors: unknown[] = [];
 
   let step = reading.next();
   while (!step.done) {
     let text = "";
     try {
-      text = await readFile(step.value, "utf8");
+      text = await fs.promises.readFile(step.value, "utf8");
     } catch (error) {
       errors.push(error);
     }
@@ -53,15 +63,15 @@ export async function readMemory(root = "/"): Promise<MemoryReading> {
 }
 
 /** Like {@link readMemory}, for a start, or a caller that allocates too fast to wait. It can block for milliseconds. */
-export function readMemorySync(root = "/"): MemoryReading {
-  const reading = readAllLimits(root);
+export function readMemorySync(options: GaugeOptions = {}): MemoryReading {
+  const reading = readAllLimits(options);
   const errors: unknown[] = [];
 
   let step = reading.next();
   while (!step.done) {
     let text = "";
     try {
-      text = readFileSync(step.value, "utf8");
+      text = fs.readFileSync(step.value, "utf8");
     } catch (error) {
       errors.push(error);
     }
@@ -75,7 +85,8 @@ export function readMemorySync(root = "/"): MemoryReading {
  * or the gauge could not look. Node fixes the heap's limit before any code runs, so it does not follow a resized pod.
  */
 export function allocatableBytes({ freeBytes }: MemoryReading = readMemorySync()): number {
-  return Math.min(freeBytes ?? Number.POSITIVE_INFINITY, getHeapStatistics().total_available_size);
+  const { total_available_size } = process.getBuiltinModule("node:v8").getHeapStatistics();
+  return Math.min(freeBytes ?? Number.POSITIVE_INFINITY, total_available_size);
 }
 
 /** An error such as EMFILE may have hidden the tightest limit, so what the other limits leave free proves nothing. */
@@ -90,10 +101,10 @@ function smallest(limits: readonly MemoryReading[], errors: readonly unknown[]):
 }
 
 /** The result begins with the machine. */
-function* readAllLimits(root: string): Reading<MemoryReading[]> {
+function* readAllLimits({ isShared = false, root = "/" }: GaugeOptions): Reading<MemoryReading[]> {
   const meminfo = yield join(root, "proc/meminfo");
   const swapBytes = kibField(meminfo, "SwapFree:") ?? 0;
-  const limits = [machineLimit(meminfo, swapBytes), yield* readAddressSpace(join(root, "proc/self"))];
+  const limits = [machineLimit(meminfo, swapBytes), isShared ? null : yield* readAddressSpace(join(root, "proc/self"))];
 
   const groups = yield join(root, "proc/self/cgroup");
   const v1 = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(groups)?.[1];
@@ -112,7 +123,7 @@ function* readAllLimits(root: string): Reading<MemoryReading[]> {
 function machineLimit(meminfo: string, swapBytes: number): MemoryReading {
   const availableBytes = kibField(meminfo, "MemAvailable:");
   return {
-    limitBytes: kibField(meminfo, "MemTotal:") ?? totalmem(),
+    limitBytes: kibField(meminfo, "MemTotal:") ?? process.getBuiltinModule("node:os").totalmem(),
     freeBytes: availableBytes === undefined ? null : availableBytes + swapBytes,
     limitedBy: "machine",
   };

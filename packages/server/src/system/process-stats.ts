@@ -5,14 +5,6 @@ import { getHeapStatistics } from "node:v8";
 import { type Intervals, type Log, nullOnError } from "@quorate/platform";
 import { textOrEmpty } from "./best-effort.ts";
 
-/** The address space that V8 reserves for each thread's tables and code, beyond its heap and stack. */
-export const THREAD_EXTRA_BYTES: number = 288 * 1024 ** 2;
-/**
- * The address space that a member maps and hardly fills: for compiled code, thread stacks, the C library's arenas, and the
- * gaps between its allocations. Three threads may run at once: the storage writer, and those for a snapshot and for passwords.
- */
-export const RESERVED_ADDRESS_BYTES: number = 1664 * 1024 ** 2 + 3 * THREAD_EXTRA_BYTES;
-
 const OWN = "/proc/self/fd";
 
 /** Returns the limit on open files, or Infinity if there is none or it is unknown. */

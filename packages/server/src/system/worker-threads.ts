@@ -1,10 +1,12 @@
 /** Starts the threads that help a member: those of the storage engine, and the one that hashes passwords. */
+
 import { realpathSync } from "node:fs";
 import { getCompileCacheDir } from "node:module";
 import { dirname } from "node:path";
 import { isMainThread, Worker } from "node:worker_threads";
 import { nullOnError } from "@quorate/platform";
 import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "./address-space.ts";
+import { announceThread } from "./memory-check.ts";
 
 /** Throws if Node cannot start the thread, with the code "ENOMEM" if there is too little address space. */
 export function startHelperThread(name: string, script: URL, workerData?: unknown): Worker {
@@ -14,6 +16,7 @@ export function startHelperThread(name: string, script: URL, workerData?: unknow
   if (isMainThread && nullOnError(() => realpathSync.native(".")) === null)
     process.chdir(process.platform === "linux" ? "/proc" : "/");
   const cache = getCompileCacheDir();
+  announceThread();
   return new Worker(script, {
     name,
     workerData,

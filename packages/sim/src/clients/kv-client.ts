@@ -4,7 +4,7 @@
  * time.
  */
 
-import { type Bound, ERRORS, type ErrorKind, MAX_AGE, MIN_REVISION, UNFIT_REFUSAL } from "@quorate/api";
+import { type Bound, ERRORS, type ErrorKind, KNOWS_UNFIT, MAX_AGE, MIN_REVISION, UNFIT_REFUSAL } from "@quorate/api";
 import { ClusterActor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
@@ -34,7 +34,8 @@ const OTHER_REJECTIONS: readonly ErrorKind[] = [
   "UserEmpty",
 ];
 
-const REQUIRE_LEADER: Metadata = { hasleader: "true" };
+/** As from Quorate's client, which an unfit member refuses. */
+const REQUIRE_LEADER: Metadata = { hasleader: "true", [KNOWS_UNFIT]: "true" };
 
 /**
  * How much later than its deadline a member's response may arrive. Members check for timed-out calls only twice a
@@ -55,21 +56,23 @@ export class KvClient extends ClusterActor<Cluster> {
   inFlight = 0;
   readonly #history: History;
   readonly #mayRequireLeader: boolean;
+  readonly #metadata: Metadata;
   /**
    * The number of calls sent without a staleness bound (a limit on how old a read's data may be). Every third such call
    * carries the require-leader header.
    */
   #unboundedCount = 0;
 
-  /** If `requiresLeader` is false, no call carries the require-leader header. */
+  /** If `requiresLeader` is false, no call carries the require-leader header. The other calls carry `metadata`. */
   constructor(
     name: string,
     cluster: Cluster,
     history: History,
-    { requiresLeader = true }: { requiresLeader?: boolean } = {},
+    { requiresLeader = true, metadata = {} }: { requiresLeader?: boolean; metadata?: Metadata } = {},
   ) {
     super(cluster);
     this.#mayRequireLeader = requiresLeader;
+    this.#metadata = metadata;
     this.name = name;
     this.#history = history;
   }
@@ -103,7 +106,7 @@ export class KvClient extends ClusterActor<Cluster> {
       },
     };
     const requiresLeader = this.#mayRequireLeader && bound === undefined && ++this.#unboundedCount % 3 === 0;
-    const metadata = bound === undefined ? (requiresLeader ? REQUIRE_LEADER : {}) : metadataOf(bound);
+    const metadata = bound === undefined ? (requiresLeader ? REQUIRE_LEADER : this.#metadata) : metadataOf(bound);
     const { path, type, request, read } = callOf(operation);
     this.#history.invoked(kvRequest);
     sim.trace.line(

@@ -6,9 +6,11 @@
  * - Values are evicted from the cache, so reads go to disk and hit injected corruption.
  * - In some simulation runs, the values exceed a tiny quota or a tiny size limit for the revision history. In a few
  *   runs, exceeding the history limit makes the leader compact.
+ * - In others, the members' gauges find no free memory for a while, or cannot look.
  */
 
 import { AlarmType } from "@quorate/api";
+import type { MemoryLimits } from "@quorate/member";
 import { type Actor, Checker, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
@@ -36,11 +38,14 @@ const HISTORY_LIMIT_BYTES = 20_000;
  */
 const SHORT_HISTORY_BYTES = 2000;
 const A_DAY = { mode: "recent", retentionMs: 86_400_000 } as const;
+/** A memory whose budget holds all of a run, with a margin so small that a few keys fill a member which has none free. */
+const SMALL_MEMORY = { limitBytes: 4_000_000, heapBytes: 4_000_000, marginBytes: 600 } as const;
 
 export class LargeValueClient extends Checker<Cluster> implements Actor {
   protected readonly oracle = "nothing-lost";
   readonly #quotaBytes: number;
   readonly #compactsForSpace: boolean;
+  readonly #lacksMemory: boolean;
   #isAlarmed = false;
   #waitingPuts = 0;
 
@@ -50,6 +55,8 @@ export class LargeValueClient extends Checker<Cluster> implements Actor {
     const { profile } = sim.config;
     this.#quotaBytes = profile === "storage" ? sim.prngs.parameter("quota", QUOTAS_BYTES) : 0;
     this.#compactsForSpace = this.#quotaBytes > 0 && sim.prngs.parameter("compacts for space", [false, false, true]);
+    this.#lacksMemory =
+      profile === "storage" && this.#quotaBytes === 0 && sim.prngs.parameter("lacks memory", [false, false, true]);
     if (profile !== "storage" && (profile !== "everything" || sim.prngs.parameter("small values", [true, false])))
       return;
     sim.every("bulk", sim.prngs.parameter("large values every", [100, 300]), (rng) => this.#call(rng));
@@ -60,12 +67,22 @@ export class LargeValueClient extends Checker<Cluster> implements Actor {
     return this.pending("large puts complete after the faults heal", `${this.#waitingPuts} wait`, "liveness");
   }
 
-  opening({ machine }: SimNode): void {
+  opening(node: SimNode): void {
+    const { machine } = node;
+    if (this.#lacksMemory) node.memoryLimits = this.#memoryOf(node);
     if (this.#quotaBytes === 0) return;
     const history = this.#compactsForSpace
       ? { historyLimitBytes: SHORT_HISTORY_BYTES, autoCompaction: A_DAY }
       : { historyLimitBytes: HISTORY_LIMIT_BYTES };
     machine.settings = { ...machine.settings, quotaBytes: this.#quotaBytes, ...history };
+  }
+
+  #memoryOf({ name, process }: SimNode): MemoryLimits {
+    const { sim } = this;
+    const { limitBytes } = SMALL_MEMORY;
+    const rng = sim.prngs.get(`gauge of ${name}`);
+    const read = () => (sim.time.nowMs > WRITES_FOR_MS ? limitBytes : rng.pick([0, 0, 2000, 4000, null]));
+    return { ...SMALL_MEMORY, measure: (done) => process.nextTurn(() => done({ limitBytes, freeBytes: read() })) };
   }
 
   #pendingCompaction(): PendingCondition | null {
@@ -120,9 +137,10 @@ export class LargeValueClient extends Checker<Cluster> implements Actor {
 
   #countAlarms(): void {
     const leader = this.cluster.leader();
-    if (leader === null || this.#quotaBytes === 0) return;
+    if (leader === null || (this.#quotaBytes === 0 && !this.#lacksMemory)) return;
     const isAlarmed = leader.member.state.alarms.list(AlarmType.NOSPACE).length > 0;
-    if (isAlarmed !== this.#isAlarmed) this.sim.count(isAlarmed ? "quotaAlarms" : "quotaAlarmsEnded");
+    const cause = this.#lacksMemory ? "memory" : "quota";
+    if (isAlarmed !== this.#isAlarmed) this.sim.count(isAlarmed ? `${cause}Alarms` : `${cause}AlarmsEnded`);
     this.#isAlarmed = isAlarmed;
   }
 }

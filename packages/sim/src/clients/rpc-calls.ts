@@ -67,7 +67,7 @@ export class Calls extends ClusterActor<ClusterView> {
   readonly rootTokens: Map<SimNode, string> = new Map();
   /** The calls in flight for each process: maps the function that completes a call to the call's RPC path. */
   readonly #waiting: Map<SimProcess, Map<(result: CallResult) => void, string>> = new Map();
-  /** The connection that all calls to a member share. Without an entry, each call has its own. */
+  /** The connection that all calls to a member share. Without an entry, each call has its own, and tells no deadline. */
   readonly sharedConnections: Map<SimNode, FakeCall["connection"]> = new Map();
   #abandonedCount = 0;
   readonly #created = new WeakMap<SimProcess, FakeCall[]>();
@@ -128,6 +128,8 @@ export class Calls extends ClusterActor<ClusterView> {
       end(code === 0 ? { bytes: messages[0]!, messages, error: null } : { bytes: null, error: { code, message } });
     };
     process.deliver(() => {
+      if (at.state === "up" && this.sharedConnections.has(at))
+        call.deadlineMs = at.member.options.clock.monotonicMs() + timeoutMs;
       if (at.state === "up") at.machine.send(path, type, request, call);
       else {
         call.cancel();

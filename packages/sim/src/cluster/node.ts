@@ -9,7 +9,7 @@
  * decides what happens between a start and the exit (supervisor-host.ts).
  */
 import type { Exit, Interruption } from "@quorate/lifecycle";
-import type { DatabaseOffer, ProcessMemory } from "@quorate/member";
+import type { DatabaseOffer, MemoryLimits, ProcessMemory } from "@quorate/member";
 import {
   type Bootstrap,
   MEMBER_DIRECTORY,
@@ -134,6 +134,8 @@ export class SimNode {
   host: NodeHost;
   /** Runs in a graceful stop, between the leadership transfer and the closing of the member. */
   drainBackups: (done: () => void) => void = (done) => done();
+  /** The limits of the account of memory, from the next start on. Default: none. */
+  memoryLimits: MemoryLimits | undefined;
   readonly #listener: SimNodeListener;
   readonly #identity: Bootstrap;
   readonly #memory: ProcessMemory;
@@ -292,6 +294,7 @@ export class SimNode {
         snapshotHoldMs: listener.sim.config.snapshotHoldMs,
         watchLimits: listener.sim.config.watchLimits,
         streamLimits: listener.sim.config.streamLimits,
+        memoryLimits: this.memoryLimits,
         processMemory: this.#memory,
       },
       opened: (parts) => {

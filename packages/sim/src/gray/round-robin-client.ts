@@ -1,7 +1,8 @@
 /**
  * A client that behaves like etcd's Go client with every voter as an endpoint. It sends its calls to the endpoints in turn,
  * whatever became of the earlier ones, and leaves a stream only when the member ends it. It retries a read after any
- * `Unavailable`, and a write only after "there is no connection available".
+ * `Unavailable`, and a write only after "there is no connection available". As gRPC does, it repeats a new stream that was reset once,
+ * and reconnects when it is told to.
  *
  * Each endpoint begins with one watch and one keep-alive stream, so that the fault always hits one of each.
  */
@@ -58,6 +59,7 @@ const RETRY_MS = 25;
 const LEASES_PER_STREAM = 5;
 const LEASE_TTL_MS = 10_000;
 const KEEP_ALIVE_LOOP_MS = 500;
+const GO_CLIENT: Metadata = { "client-api-version": "3.7" };
 
 export class RoundRobinClient extends Checker<Cluster> implements Actor {
   protected readonly oracle = "failover";
@@ -69,7 +71,10 @@ export class RoundRobinClient extends Checker<Cluster> implements Actor {
   /** Called when a member answers "there is no connection available". */
   onRefusal: (at: SimNode) => void = () => {};
   readonly #history: History = new History(this.cluster.ledger, this.sim.verdict);
-  readonly #keys: KvClient = new KvClient("client", this.cluster, this.#history, { requiresLeader: false });
+  readonly #keys: KvClient = new KvClient("client", this.cluster, this.#history, {
+    requiresLeader: false,
+    metadata: GO_CLIENT,
+  });
   readonly #watchers: WatchHistory[] = [];
   #endpoints: readonly SimNode[] = [];
   #pickCount = 0;
@@ -78,7 +83,7 @@ export class RoundRobinClient extends Checker<Cluster> implements Actor {
   start(endpoints: readonly SimNode[]): void {
     this.#endpoints = endpoints;
     for (const at of endpoints) {
-      this.cluster.calls.sharedConnections.set(at, new FakeCall("").connection);
+      this.#connect(at);
       this.#watch(at);
       this.#keepAlive(at);
     }
@@ -101,6 +106,18 @@ export class RoundRobinClient extends Checker<Cluster> implements Actor {
 
   verify(): void {
     this.#history.verify();
+  }
+
+  #connect(at: SimNode): void {
+    const { sharedConnections } = this.cluster.calls;
+    const connection: FakeCall["connection"] = {
+      ...new FakeCall("").connection,
+      openedMs: at.member.options.clock.monotonicMs(),
+      drain: () => {
+        if (sharedConnections.get(at) === connection) this.#connect(at);
+      },
+    };
+    sharedConnections.set(at, connection);
   }
 
   #call(operation: KvOperation, startMs: number = this.sim.time.nowMs, retryCount = 0): void {
@@ -137,7 +154,7 @@ export class RoundRobinClient extends Checker<Cluster> implements Actor {
     this.#openStream(first, {
       path: "/etcdserverpb.Watch/Watch",
       type: WatchRequest,
-      metadata: { "client-api-version": "3.7" },
+      metadata: GO_CLIENT,
       reopenMs: RETRY_MS,
       opened: (send) => send({ createRequest: { ...bytesOfRange(keys), startRevision: watcher.next } }),
       received: (bytes, at) => {
@@ -159,7 +176,7 @@ export class RoundRobinClient extends Checker<Cluster> implements Actor {
     this.#openStream(first, {
       path: "/etcdserverpb.Lease/LeaseKeepAlive",
       type: LeaseKeepAliveRequest,
-      metadata: { hasleader: "true", "client-api-version": "3.7" },
+      metadata: { ...GO_CLIENT, hasleader: "true" },
       reopenMs: KEEP_ALIVE_LOOP_MS,
       opened: (send) => {
         renew = send;
@@ -194,15 +211,23 @@ export class RoundRobinClient extends Checker<Cluster> implements Actor {
   }
 
   /** Opens a stream, and another at the next endpoint whenever a member ends it. */
-  #openStream<Request extends object>(at: SimNode, spec: StreamSpec<Request>): void {
+  #openStream<Request extends object>(at: SimNode, spec: StreamSpec<Request>, isRepeated = false): void {
     const { time, trace } = this.sim;
     const call = this.cluster.calls.newCall(at, spec.path, null, spec.metadata);
 
-    call.onMessage = () => spec.received(call.messages.pop()!, at);
+    let mayRepeat = !isRepeated;
+    call.onMessage = () => {
+      mayRepeat = false;
+      spec.received(call.messages.pop()!, at);
+    };
     call.onEnd = () => {
-      trace.line("client", () => `loses ${spec.path} at ${at.name}: ${call.status?.message}`);
-      if (call.status?.message === UNFIT_REFUSAL) this.onRefusal(at);
+      trace.line("client", () => `loses ${spec.path} at ${at.name}: ${call.status?.message ?? "reset"}`);
       time.after(spec.reopenMs, () => this.#openStream(this.#pick(), spec));
+    };
+    call.onReset = () => {
+      this.onRefusal(at);
+      if (mayRepeat) time.after(0, () => this.#openStream(this.#pick(), spec, true));
+      else call.onEnd!();
     };
 
     at.process.deliver(() => {

@@ -47,11 +47,7 @@ const LOGIN_OBSTACLES: ReadonlyMap<string, string> = new Map([
 const REDIRECT_MS = 500;
 /** The timeout of the second login at a member that has a leader. It allows for a queue of password checks. */
 const PATIENT_LOGIN_MS = 15_000;
-/** Without the second entry, an unfit member says "no leader" even if it has one. */
-const REQUIRE_LEADER: Metadata = [
-  ["hasleader", "true"],
-  [KNOWS_UNFIT, "true"],
-];
+const REQUIRE_LEADER: Metadata = [["hasleader", "true"]];
 /** Matches the errors of a call without an auth token that a login might have prevented. */
 const NEEDS_LOGIN = /user name is empty|permission denied|user name not found/;
 
@@ -298,7 +294,8 @@ export class Endpoint {
     const deadlineMs = this.#time.monotonicMs() + this.#choiceMs + timeoutMs;
     return new Promise((resolve, reject) => {
       const message = method.request.encode(request);
-      const call = this.#client.unary(method.path, message, { deadlineMs, metadata }, (error, response) => {
+      const options = { deadlineMs, metadata: [...metadata, [KNOWS_UNFIT, "true"] as const] };
+      const call = this.#client.unary(method.path, message, options, (error, response) => {
         if (error !== null) {
           if (isUnfit(error)) this.hasRedirected = true;
           const text = isTimeout(error)

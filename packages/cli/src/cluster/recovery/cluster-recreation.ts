@@ -1,4 +1,5 @@
 /** Carries out a recovery's plan: prints its steps, asks, begins the new cluster, and waits until that serves. */
+
 import { backupFlags, newMemberFlags, placeOf, quorumText, unknownSettingsWarnings } from "@quorate/health";
 import { isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import { memberName } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
@@ -6,6 +7,7 @@ import { idText, type Member } from "@quorate/membership";
 import { INSTALLED, isBesideService, isTyped } from "@quorate/server/installed-service";
 import { askOwnMember, ROUTES } from "@quorate/server/own-key-requests";
 import type { NewClusterPlan, OldWitnessAccess, RecoveryTarget } from "@quorate/server/recovery";
+import { ownMemory } from "../../memory/own-process.ts";
 import { CommandFailure, confirmPlan, printLine, sleep, stepLines } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import {
@@ -112,7 +114,7 @@ export async function recreateCluster(
   if (raised > revision)
     printLine(`The revision is raised to ${raised}, because time has passed since the plan was made.`);
   const install = await recoveryTarget.build({ ...recreation, revision: raised });
-  context.memory?.end();
+  ownMemory.beginLastSteps();
 
   const obstacle = await recoveryTarget.lockMembers(recreation, isRunning);
   if (obstacle !== null)

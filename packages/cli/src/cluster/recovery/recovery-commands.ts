@@ -1,7 +1,7 @@
 import { writeSync } from "node:fs";
 import { lacksSpace, nullOnError } from "@quorate/platform";
 import { exitCommand } from "@quorate/server/process-exit";
-import { ownMemoryWatch } from "../../memory/own-process.ts";
+import { ownMemory } from "../../memory/own-process.ts";
 import { CONFIRMATION_OPTIONS, CommandFailure, throwAsFailure } from "../confirmation-prompt.ts";
 import { adviceAfterRefusal } from "../kubeadm/kubeadm-advice.ts";
 import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../option-parser.ts";
@@ -75,16 +75,16 @@ ${HOW_TO_RUN}`,
 };
 
 const MEMORY_ADVICE =
-  "This command loads all keys and leases once more. Raise the container's memory limit to twice what a member with this data uses, " +
-  "plus 128 MiB, and run it again.";
+  "Nothing was changed. This command loads all keys and leases once more. Raise the memory limit to twice what a member " +
+  "with this data uses, plus 128 MiB, and run it again.";
 
 async function run(values: OptionValues, names: readonly string[], isRescue: boolean): Promise<number> {
   if (!isRescue && (names.length > 1 || (names.length === 0 && values.to === undefined)))
     throw new UsageError("name one backup");
   // Imported lazily, because shell completion imports this file.
   const { recover } = await import("./cluster-recovery.ts");
-  const memory = ownMemoryWatch(MEMORY_ADVICE);
-  const context = await openRecoveryContext(values, { memory }).catch(throwRecoveryFailure);
+  ownMemory.advice = MEMORY_ADVICE;
+  const context = await openRecoveryContext(values).catch(throwRecoveryFailure);
 
   // This command writes the recovered data into the running member's directory, for the member to pick up. If a signal
   // interrupts the command, withdraw that data, so that the recovery cannot take effect unexpectedly later.
@@ -92,8 +92,6 @@ async function run(values: OptionValues, names: readonly string[], isRescue: boo
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.once(signal, () => exitCommand(1));
 
   try {
-    await memory.measure();
-    void memory.run();
     await recover(context, isRescue, names).catch((error: Error) => {
       if (context.kubeadm === null || !(error instanceof CommandFailure)) return throwRecoveryFailure(error);
       throw new CommandFailure([...error.message.split("\n"), ...adviceAfterRefusal(error.message, context.kubeadm)], {

@@ -8,7 +8,6 @@ import { exists, existsForThisUser } from "@quorate/server/file-lookup";
 import { directoryWithData } from "@quorate/server/local-ca";
 import type { CachedMemberList, RecoveryTarget } from "@quorate/server/recovery";
 import { waitNoticeAt } from "@quorate/server/wait-notice";
-import type { MemoryWatch } from "../../memory/memory-watch.ts";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import {
@@ -55,8 +54,6 @@ export interface RecoveryContext {
   } | null;
   /** The member's static pod, if kubeadm runs it. */
   readonly kubeadm: KubeadmMember | null;
-  /** Exits before loading a copy uses up the memory of a member in this container; null if nothing is watched. */
-  readonly memory: MemoryWatch | null;
 }
 
 interface ContextOptions {
@@ -64,8 +61,6 @@ interface ContextOptions {
   readonly allowsObserver?: boolean;
   /** True if the command does not mean kubeadm's member. Default: false. */
   readonly ignoresKubeadm?: boolean;
-  /** Default: null. */
-  readonly memory?: MemoryWatch | null;
 }
 
 /**
@@ -74,7 +69,7 @@ interface ContextOptions {
  */
 export async function openRecoveryContext(
   values: OptionValues,
-  { allowsObserver = false, ignoresKubeadm = false, memory = null }: ContextOptions = {},
+  { allowsObserver = false, ignoresKubeadm = false }: ContextOptions = {},
 ): Promise<RecoveryContext> {
   // Import the recovery module lazily, because it loads the storage engine. A static import would make shell
   // completion, which imports this file, load the engine too.
@@ -136,13 +131,12 @@ export async function openRecoveryContext(
     tls,
     identityFiles,
     allowsObserver,
-    checkMemory: memory === null ? undefined : () => memory.check(),
   });
 
   const isRunning = await isRunningIn(recoveryTarget.config.dataDirectory);
   const cachedMembers = readCachedMemberList(recoveryTarget.config.dataDirectory);
   const waitNotice = isRunning ? await waitNoticeAt(clientAddressOf(cachedMembers)) : null;
-  return { recoveryTarget, values, isRunning, waitNotice, cachedMembers, local, kubeadm, memory };
+  return { recoveryTarget, values, isRunning, waitNotice, cachedMembers, local, kubeadm };
 }
 
 /**
@@ -189,12 +183,20 @@ export function backupSearch({ recoveryTarget, values, local }: RecoveryContext)
 
 /**
  * Call with an error from reading a copy of the data. Returns if the copy itself is at fault, so that the caller may
- * skip it. Rethrows programming errors and out-of-space errors: the copy may be fine then, and skipping it could make
- * the recovery use an older copy that lacks acknowledged writes.
+ * skip it. Rethrows programming errors and a lack of space or memory: the copy may be fine then, and skipping it could
+ * make the recovery use an older copy that lacks acknowledged writes.
  */
 export function throwUnlessAboutCopy(error: unknown): void {
   throwIfBroken(error);
-  if (error instanceof TypeError || lacksSpace(error)) throw error;
+  if (error instanceof TypeError || lacksSpace(error) || lacksMemory(error)) throw error;
+}
+
+/** True if an allocation has failed, in V8, Node, zlib or the kernel, and caused this error. */
+function lacksMemory(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+
+  const text = `${(error as NodeJS.ErrnoException).code} ${error.message}`;
+  return /allocation.failed|ENOMEM|Z_MEM_ERROR|_ERROR_ALLOC_/i.test(text) || lacksMemory(error.cause);
 }
 
 /** Runs `read`. If a copy of the data is at fault for its failure, prints `text` and the reason, and resolves with null. */

@@ -1,4 +1,5 @@
 /** `quorate ctl get`, `put`, `del` and `compaction`. */
+
 import { oneWriteLeaseId, SortOrder, SortTarget } from "@quorate/api";
 import {
   type DeleteRangeRequest,
@@ -13,20 +14,13 @@ import {
 import { UnknownOutcomeError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { parseDurationMs } from "@quorate/platform";
+import { checkMemory } from "@quorate/server/memory-check";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../../command-line/flags.ts";
 import { parseInt64, quoted, saturated } from "../../command-line/go-formatting.ts";
 import { messageResult, type Result } from "../../command-line/result-printer.ts";
 import { ENCRYPTION_FLAG } from "../../kubernetes/object-flags.ts";
-import {
-  atFitMember,
-  badArguments,
-  type CtlCommand,
-  errorKindOf,
-  failureOf,
-  onlyOperand,
-  watchMemory,
-} from "../command.ts";
+import { atFitMember, badArguments, type CtlCommand, errorKindOf, failureOf, onlyOperand } from "../command.ts";
 import { bytesOf, type KeyRange, rangeOfPrefix, type Word } from "../input-parsing.ts";
 import type { Session } from "../session.ts";
 import { leaseIdOf } from "./lease.ts";
@@ -91,9 +85,6 @@ export const get: CtlCommand = {
     if (values.isSet("identity") && !values.isSet("from")) throw badArguments("--identity is only for --from");
     if (values.isTrue("raw")) checkRawArguments(values, operands);
 
-    const isRange = request.rangeEnd!.length > 0;
-    if (isRange) await watchMemory(session.io, values);
-
     const read = values.isSet("from") ? rangeOfFile : rangeOfCluster;
     const response = await read(session, request).catch(async (error: unknown) => {
       if (errorKindOf(error) !== "Compacted") throw error;
@@ -119,7 +110,7 @@ export const get: CtlCommand = {
 };
 
 async function printRange({ io, printer }: Session, values: FlagValues, range: PagedRange): Promise<void> {
-  const batches = batchesIn(range, () => io.memory?.check());
+  const batches = batchesIn(range);
   if (printer.format === "yaml") return io.printYaml!(values, batches, io.out);
 
   // The printer rejects this format, and names the others.
@@ -148,8 +139,9 @@ async function rangeOfCluster(session: Session, request: ReturnType<typeof getRe
   const within = isPinned ? await revisionWithin(session, bound, request.key!) : 0;
   if (!values.isTrue("stream")) {
     // Elsewhere, `get` sends the one request that etcdctl sends.
-    const mustSaveMemory = bound === undefined && isWholeRange(request) && session.io.memory?.isActive === true;
-    if (mustSaveMemory) return readInPages(await session.connect(), request, () => session.io.memory?.check());
+    const mustSaveMemory =
+      bound === undefined && isWholeRange(request) && session.io.memory?.isInMemberContainer === true;
+    if (mustSaveMemory) return readInPages(await session.connect(), request);
 
     return session.call(methods.range, request, { isSerializable: request.serializable, bound });
   }
@@ -165,7 +157,7 @@ function rangeOfFile(session: Session, request: Init<RangeRequest>): Promise<Ran
   const needsMember = get.flags!.find(({ name }) => /^(min-|max-|order$|sort-by$)/.test(name) && values.isSet(name));
   if (needsMember !== undefined) throw badArguments(`--${needsMember.name} does not work with --from`);
   session.workOffline();
-  return session.io.rangeOfSnapshot!(values, request, session.io.memory);
+  return session.io.rangeOfSnapshot!(values, request);
 }
 
 function nothingAt(values: FlagValues, [key, end]: readonly Word[]): string {
@@ -390,16 +382,16 @@ export const del: CtlCommand = {
     const { io, printer } = session;
 
     const returnsRange = request.prevKv === true && request.rangeEnd!.length > 0;
-    const memory = returnsRange && io.memory?.sharesLimit() ? io.memory : null;
-    if (memory !== null) await requireMemoryForKeys(cluster, request, memory);
+    if (returnsRange && io.memory?.isInMemberContainer) await requireMemoryForKeys(cluster, request, io.memory);
 
-    const deletion = session.call(PAGED_DELETE_RANGE, request);
-    const response = await (memory?.limitGarbageDuring(deletion) ?? deletion);
+    // The response may be the only copy of the deleted keys.
+    if (returnsRange) io.memory?.beginLastSteps();
+    const response = await session.call(PAGED_DELETE_RANGE, request);
     // The printer rejects this format, and names the others.
     if (printer.format === "table") return printer.print(deleteResult(response));
 
     for (const piece of deletePiecesOf(response, printer)) {
-      memory?.limitGarbage();
+      checkMemory();
       io.out(typeof piece === "string" ? Buffer.from(piece) : piece);
     }
   },

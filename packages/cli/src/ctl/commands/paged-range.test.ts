@@ -20,7 +20,7 @@ for (const format of ["simple", "fields", "json", "protobuf"]) {
 
       const { kvs } = response;
       const paged = { ...response, kvs: kvs.slice(0, 8), laterPages: [kvs.slice(8), []].map(encodePage) };
-      const batches = batchesIn(paged, () => {});
+      const batches = batchesIn(paged);
       const pieces = Array.from(piecesOf(paged, batches, printer), (piece) => Buffer.from(piece));
       assert.deepEqual(Buffer.concat(pieces), Buffer.concat(whole));
     }

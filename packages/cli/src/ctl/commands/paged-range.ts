@@ -2,10 +2,12 @@
  * Reads and prints the result of `get` page by page. Decoded and formatted at once, short keys take over ten times their
  * size in memory. All pages are read before the first is printed, so that a failed read leaves no partial output.
  */
+
 import { keyAfter } from "@quorate/api";
 import { type Init, KeyValue, type MessageType, type RangeRequest, RangeResponse } from "@quorate/api/messages";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { RangeReader } from "@quorate/client/range-reader";
+import { checkMemory } from "@quorate/server/memory-check";
 import { messageJson } from "../../command-line/go-formatting.ts";
 import { fieldLines, type Printer } from "../../command-line/result-printer.ts";
 
@@ -34,16 +36,12 @@ export function isWholeRange(request: Init<RangeRequest>): boolean {
 }
 
 /** Reads a request for which {@link isWholeRange} holds, at one revision. Rejects with StoreError. */
-export async function readInPages(
-  cluster: Cluster,
-  request: Init<RangeRequest>,
-  onPage: () => void,
-): Promise<PagedRange> {
+export async function readInPages(cluster: Cluster, request: Init<RangeRequest>): Promise<PagedRange> {
   const first = await firstPageOf(cluster, request);
 
   const laterPages: Uint8Array[] = [];
   for await (const kvs of pagesAfter(cluster, request, first)) {
-    onPage();
+    checkMemory();
     laterPages.push(encodePage(kvs));
   }
   return { ...first, more: false, laterPages };
@@ -78,13 +76,13 @@ export function encodePage(kvs: readonly KeyValue[]): Uint8Array {
   return Buffer.from(RangeResponse.encode({ kvs }));
 }
 
-/** Yields all keys in small batches, none of which is empty. `onBatch` is called before each. */
-export function* batchesIn(range: PagedRange, onBatch: () => void): Generator<readonly KeyValue[]> {
+/** Yields all keys in small batches, none of which is empty. */
+export function* batchesIn(range: PagedRange): Generator<readonly KeyValue[]> {
   for (const page of [range, ...(range.laterPages ?? [])]) {
     const { kvs } = page instanceof Uint8Array ? RangeResponse.decode(page) : page;
 
     for (const batch of batchesOf(kvs)) {
-      onBatch();
+      checkMemory();
       yield batch;
     }
   }

@@ -21,11 +21,11 @@ export async function requireMemoryForKeys(
   const range = { key, rangeEnd };
   const first = await firstPageOf(cluster, range);
   let neededBytes = memoryBytesOf(first.kvs);
-  await memory.require(neededBytes);
+  memory.require(neededBytes);
 
   for await (const kvs of pagesAfter(cluster, range, first)) {
     neededBytes += memoryBytesOf(kvs);
-    await memory.require(neededBytes);
+    memory.require(neededBytes);
   }
 }
 

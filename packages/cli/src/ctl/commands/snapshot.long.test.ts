@@ -9,6 +9,7 @@ import { test } from "node:test";
 const PROGRAM = `
   import { statSync } from "node:fs";
   import { SnapshotResponse } from ${JSON.stringify(import.meta.resolve("@quorate/api/messages"))};
+  import { onMemoryCheck } from ${JSON.stringify(import.meta.resolve("@quorate/server/memory-check"))};
   import { saveSnapshot } from ${JSON.stringify(import.meta.resolve("./snapshot.ts"))};
 
   const chunk = SnapshotResponse.encode({ blob: Buffer.alloc(512) });
@@ -21,12 +22,10 @@ const PROGRAM = `
       },
     }),
   };
-  const memory = {
-    check() {
-      if (statSync("saved.db.part").size > 0) process.exit(7);
-    },
-  };
-  await saveSnapshot(cluster, "saved.db", Infinity, memory);
+  onMemoryCheck(() => {
+    if (statSync("saved.db.part").size > 0) process.exit(7);
+  });
+  await saveSnapshot(cluster, "saved.db", Infinity);
 `;
 
 test("a save that exits halfway for lack of memory removes its partial file, and keeps the earlier snapshot", (t) => {

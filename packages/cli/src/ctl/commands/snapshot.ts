@@ -8,9 +8,9 @@ import { UnavailableError } from "@quorate/client";
 import { type Cluster, methods, readEndpoints } from "@quorate/client/cluster";
 import { ipsOf } from "@quorate/client/machine";
 import { syncDirectory } from "@quorate/server/directory-sync";
+import { checkMemory } from "@quorate/server/memory-check";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { reasonOf } from "../../command-line/go-formatting.ts";
-import type { MemoryWatch } from "../../memory/memory-watch.ts";
 import { type CtlGroup, DEADLINE_EXCEEDED, onlyOperand, streamText } from "../command.ts";
 import type { Session } from "../session.ts";
 
@@ -48,10 +48,9 @@ export const snapshot: CtlGroup = {
       operands: "<filename>",
       summary: "Stores an etcd node backend snapshot to a given file",
       examples: EXAMPLES,
-      watchesMemory: true,
       async run(session, operands) {
         const path = onlyOperand(operands, "snapshot save expects one argument <filename>");
-        await session.io.memory?.require(MEMBER_THREAD_BYTES);
+        session.io.memory?.require(MEMBER_THREAD_BYTES);
 
         const version = await saveFromAny(session, path);
         const server = version === "" ? "" : `Server version ${version}\n`;
@@ -69,8 +68,7 @@ async function saveFromAny(session: Session, path: string): Promise<string> {
   const cluster = await session.connect();
   const limitMs = session.values.isSet("command-timeout") ? cluster.timeoutMs : Number.POSITIVE_INFINITY;
   const deadlineMs = performance.now() + limitMs;
-  const saveFrom = (source: Cluster): Promise<string> =>
-    saveSnapshot(source, path, deadlineMs - performance.now(), session.io.memory);
+  const saveFrom = (source: Cluster): Promise<string> => saveSnapshot(source, path, deadlineMs - performance.now());
 
   const left = session.values.text("endpoints").split(",");
   if (left.length === 1) {
@@ -171,15 +169,9 @@ const IDLE_TIMEOUT_MS = 600_000;
  * no member is reachable, if the member stops responding, or if it sends nothing for {@link IDLE_TIMEOUT_MS}.
  *
  * Resolves with the cluster version, or "" if the member does not report it. Rejects with CommandError, and then leaves
- * no file behind. `timeoutMs` covers the whole snapshot; Infinity means no limit. `memory` is checked until the
- * whole snapshot has arrived, and then ended.
+ * no file behind. `timeoutMs` covers the whole snapshot; Infinity means no limit.
  */
-export async function saveSnapshot(
-  cluster: Cluster,
-  path: string,
-  timeoutMs: number,
-  memory?: MemoryWatch,
-): Promise<string> {
+export async function saveSnapshot(cluster: Cluster, path: string, timeoutMs: number): Promise<string> {
   const file = new SnapshotFile(path);
 
   // A shortage of memory exits the process, which skips `finally`.
@@ -187,8 +179,7 @@ export async function saveSnapshot(
   process.once("exit", close);
 
   try {
-    const version = await receive(cluster, file, timeoutMs, memory);
-    memory?.end();
+    const version = await receive(cluster, file, timeoutMs);
     await file.finish();
     return version;
   } finally {
@@ -197,7 +188,7 @@ export async function saveSnapshot(
   }
 }
 
-function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number, memory?: MemoryWatch): Promise<string> {
+function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const checksum = new SnapshotChecksum();
     let version = "";
@@ -219,7 +210,7 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number, memory
     const stream = cluster.stream(methods.snapshot, {
       message(buffer, start, stop) {
         // The chunks become garbage faster than the watch's own timer would collect it.
-        memory?.check();
+        checkMemory();
 
         const chunk = SnapshotResponse.decode(buffer, start, stop);
         version = chunk.version || version;

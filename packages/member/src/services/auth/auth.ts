@@ -42,11 +42,12 @@ import {
   InternalAuthenticateRequest,
   type MessageType,
 } from "@quorate/api/messages";
-import { type Listing, type Login, NAME_BYTES_MAX, type StoredPassword } from "@quorate/auth";
+import { authBytes, type Listing, type Login, NAME_BYTES_MAX, type StoredPassword } from "@quorate/auth";
 import type { Method, ServerCall } from "@quorate/rpc";
 import { nameHistory } from "../../history-ids.ts";
 import { afterRead, headerOf, proposeFor, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
+import { withGarbage } from "../../memory/memory-account.ts";
 import { LIST_ITEMS_PER_SLICE, respondList } from "../../responses/large-response.ts";
 import { failWith } from "../../responses/respond.ts";
 import type { ApplyResult } from "../../state-machine/apply-result.ts";
@@ -62,6 +63,9 @@ export function authMethods(member: MemberView): [string, Method][] {
   /** Creates a method whose response is only a header. */
   const change = (method: string, op: AuthOp, type: HeaderOnly) =>
     unary(pathOf(method), AUTH_REQUEST_TYPES[op], (call, request) => operate(member, call, op, request, type));
+  /** Like `change`, for one that takes memory. */
+  const addition = (method: string, op: AuthOp, type: HeaderOnly) =>
+    unary(pathOf(method), AUTH_REQUEST_TYPES[op], (call, request) => grow(member, call, op, request, type));
   return [
     unary(pathOf("AuthEnable"), AuthEnableRequest, (call) => afterRead(member, call, () => enable(member, call))),
     change("AuthDisable", RaftOp.AuthDisable, AuthDisableResponse),
@@ -83,11 +87,11 @@ export function authMethods(member: MemberView): [string, Method][] {
     proposing("UserList", RaftOp.AuthUserList, (call, { names }) =>
       list(member, call, AuthUserListResponse, "users", names),
     ),
-    change("UserGrantRole", RaftOp.AuthUserGrantRole, AuthUserGrantRoleResponse),
+    addition("UserGrantRole", RaftOp.AuthUserGrantRole, AuthUserGrantRoleResponse),
     change("UserRevokeRole", RaftOp.AuthUserRevokeRole, AuthUserRevokeRoleResponse),
     unary(pathOf("RoleAdd"), AuthRoleAddRequest, (call, request) => {
       if (isNameTooLong(request.name)) failWith(call, "RequestTooLarge");
-      else operate(member, call, RaftOp.AuthRoleAdd, request, AuthRoleAddResponse);
+      else grow(member, call, RaftOp.AuthRoleAdd, request, AuthRoleAddResponse);
     }),
     change("RoleDelete", RaftOp.AuthRoleDelete, AuthRoleDeleteResponse),
     proposing("RoleGet", RaftOp.AuthRoleGet, (call, { permissions }) =>
@@ -96,7 +100,7 @@ export function authMethods(member: MemberView): [string, Method][] {
     proposing("RoleList", RaftOp.AuthRoleList, (call, { names }) =>
       list(member, call, AuthRoleListResponse, "roles", names),
     ),
-    change("RoleGrantPermission", RaftOp.AuthRoleGrantPermission, AuthRoleGrantPermissionResponse),
+    addition("RoleGrantPermission", RaftOp.AuthRoleGrantPermission, AuthRoleGrantPermissionResponse),
     change("RoleRevokePermission", RaftOp.AuthRoleRevokePermission, AuthRoleRevokePermissionResponse),
   ];
 }
@@ -132,6 +136,15 @@ function operate(member: MemberView, call: ServerCall, op: AuthOp, request: obje
   );
 }
 
+/** Like {@link operate}, for an operation that adds to the users or roles. */
+function grow(member: MemberView, call: ServerCall, op: AuthOp, request: object, type: HeaderOnly): void {
+  if (!member.spaceQuota.admitsUsers(call)) return;
+
+  operate(member, call, op, request, type);
+  member.proposals.charge(call, withGarbage(authBytes(1, AUTH_REQUEST_TYPES[op].encode(request).length)));
+}
+
+const BCRYPT_BASE64_LENGTH = 80;
 const ROOT = "root";
 const ROOT_LOCKED_OUT =
   "etcdserver: root needs a password, because this member accepts no client certificate in its place";
@@ -152,7 +165,7 @@ function addUser(member: MemberView, call: ServerCall, { name, password, options
   if (isNameTooLong(name)) return failWith(call, "RequestTooLarge");
   const add = (hashedPassword: string): void => {
     const request: Init<AuthUserAddRequest> = { name, options, hashedPassword };
-    operate(member, call, RaftOp.AuthUserAdd, request, AuthUserAddResponse);
+    grow(member, call, RaftOp.AuthUserAdd, request, AuthUserAddResponse);
   };
   // An empty password is stored without a hash, which disables login. With a hash of the empty password, anyone could
   // log in.
@@ -178,7 +191,10 @@ function changePassword(
 
   const change = (newHash: string): void => {
     const request: Init<AuthUserChangePasswordRequest> = { name, hashedPassword: newHash };
-    operate(member, call, RaftOp.AuthUserChangePassword, request, AuthUserChangePasswordResponse);
+
+    // A password can always be replaced. Only a hash that the client made itself can be of any length.
+    const propose = newHash.length > BCRYPT_BASE64_LENGTH ? grow : operate;
+    propose(member, call, RaftOp.AuthUserChangePassword, request, AuthUserChangePasswordResponse);
   };
   if (password === "") change(hashedPassword);
   else hash(member, call, password, change);

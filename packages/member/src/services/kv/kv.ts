@@ -30,14 +30,16 @@ import {
 } from "@quorate/api";
 import { CompactionRequest, CompactionResponse } from "@quorate/api/messages";
 import { Access } from "@quorate/auth";
+import { DELETE_TOO_LARGE } from "@quorate/health";
 import { checkTxn, isReadOnlyTxn, isWithinScanLimit, txnCost } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import { TooManyValues } from "@quorate/protobuf";
-import type { Method, ServerCall } from "@quorate/rpc";
+import { type Method, type ServerCall, StatusCode } from "@quorate/rpc";
 import { auditOf } from "../../audit/request-audit.ts";
 import { callerOf } from "../../interceptors/caller-identity.ts";
 import { headerOf, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
+import { putCharge, txnCharge } from "../../memory/memory-account.ts";
 import type { PendingProposal, ProposalHandler } from "../../proposals/pending-proposals.ts";
 import { failThrown, failWith, respondWith, responseWriter } from "../../responses/respond.ts";
 import type { ApplyResult } from "../../state-machine/apply-result.ts";
@@ -92,6 +94,10 @@ function firstKeysOf(txn: TxnRequest): { readonly key: Uint8Array; readonly rang
 function mayRespond(call: ServerCall, error: ErrorKind | null): boolean {
   if (error !== null) failWith(call, error);
   return error === null && call.isOpen;
+}
+
+function refuseDelete(call: ServerCall): void {
+  call.fail(StatusCode.FailedPrecondition, DELETE_TOO_LARGE);
 }
 
 export class KvWrites {
@@ -152,6 +158,7 @@ export class KvWrites {
       const canonical = encodePutRequest(view);
       this.#member.proposals.propose(RaftOp.Put, canonical, 0, canonical.length, handler, call, key);
     }
+    this.#member.proposals.charge(call, putCharge(view.keyEnd - view.keyStart, view.lease));
   }
 
   deleteRange(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
@@ -167,7 +174,7 @@ export class KvWrites {
     if (view.rangeEndEnd > view.rangeEndStart) {
       const key = buffer.subarray(view.keyStart, view.keyEnd);
       const rangeEnd = buffer.subarray(view.rangeEndStart, view.rangeEndEnd);
-      if (!this.#member.spaceQuota.memory.admitsDelete(call, [{ key, rangeEnd, prevKv: view.prevKv }])) return;
+      if (!this.#member.memory.admitsDelete([{ key, rangeEnd, prevKv: view.prevKv }])) return refuseDelete(call);
     }
     if (view.isCanonical) {
       this.#member.proposals.propose(RaftOp.DeleteRange, buffer, start, end, this.#deleteHandler, call, null);
@@ -194,7 +201,7 @@ export class KvWrites {
       const costBytes = txnCost(txn);
       if (costBytes > 0 && !this.#member.spaceQuota.admitsWrite(call, costBytes)) return;
       checkTxn(txn, maxTxnOps);
-      if (!this.#member.spaceQuota.memory.admitsTxn(call, txn)) return;
+      if (!this.#member.memory.admitsDeletesOf(txn)) return refuseDelete(call);
       if (isReadOnlyTxn(txn)) {
         this.#reads.txn(call, txn, buffer, start, end);
       } else if (!isWithinScanLimit(this.#member.state.store.index, txn)) {
@@ -205,6 +212,7 @@ export class KvWrites {
         const canonical = encodeTxnRequest(txn);
         this.#member.proposals.propose(RaftOp.Txn, canonical, 0, canonical.length, this.#txnHandler, call, null);
       }
+      if (costBytes > 0) this.#member.proposals.charge(call, txnCharge(txn));
     } catch (error) {
       if (error instanceof TooManyValues) failWith(call, "TooManyOperations");
       else failThrown(call, error);

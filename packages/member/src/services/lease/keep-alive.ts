@@ -130,7 +130,6 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     if (rejection !== null) return this.failed(rejection);
     const inquiry = new LeaderRequest<KeepAliveOutcome>(this.#member, {
       isWaiting: true,
-      keepAlive: this.#call,
       ask: (peerUrls, done) => this.#forward(peerUrls, done),
       isAnswer: ({ kind }) => kind === "renewed" || kind === "not found",
       answered: (outcome) =>

@@ -19,6 +19,7 @@ import type { Method, ServerCall } from "@quorate/rpc";
 import { callerOf } from "../../interceptors/caller-identity.ts";
 import { afterRead, headerOf, proposeFor, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
+import { LEASE_CHARGE_BYTES } from "../../memory/memory-account.ts";
 import { type LeaderLink, LeaderRequest, type TimeToLiveOutcome } from "../../peers/peer-requests.ts";
 import { LIST_ITEMS_PER_SLICE, respondList } from "../../responses/large-response.ts";
 import { failWith } from "../../responses/respond.ts";
@@ -42,6 +43,7 @@ export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [strin
           TTL: outcome.leaseTtlSeconds,
         });
       });
+      member.proposals.charge(call, LEASE_CHARGE_BYTES);
     }),
     unary("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, (call, request) => {
       const keyCount = member.state.lessor.keyCount(request.ID);

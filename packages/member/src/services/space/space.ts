@@ -28,14 +28,14 @@ export function spaceMethods(member: MemberView): [string, Method][] {
   ];
 }
 
-function usageOf({ spaceQuota: space, volumes, state }: MemberView): Init<SpaceUsageResponse> {
+function usageOf({ spaceQuota: space, memory, volumes, state }: MemberView): Init<SpaceUsageResponse> {
   const { store, backend, isStorageFull } = state;
   return {
     ...space.usage,
     compactRevision: Math.max(0, store.compactRevision),
     isCompacting: store.pendingCompactions > 0 || (backend.unflushedDrops > 0 && !isStorageFull),
     hasRoom: space.hasEnoughSpace,
-    limitsDeletes: space.memory.limitsDeletes,
+    limitsDeletes: memory.limitsDeletes,
     volumeMissingBytes: Math.ceil(Math.max(0, ...volumes.reports.map(({ missingBytes }) => missingBytes))),
     compactionMissingBytes: Math.ceil(
       volumes.reports.find(({ holds }) => holds === "data")?.compactionMissingBytes ?? 0,

@@ -23,7 +23,7 @@ const EVENT_BYTES = 10_000;
 
 /** Offers events to the streams round-robin until all are full. Returns the bytes queued on each. */
 function heldBytes(streamCount: number): number[] {
-  const backlog = new WatchBacklog();
+  const backlog = new WatchBacklog({ bufferBytes: Infinity });
   const held: number[] = Array(streamCount).fill(0);
   for (let before = -1; before < backlog.waitingBytes;) {
     before = backlog.waitingBytes;

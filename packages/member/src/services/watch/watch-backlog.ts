@@ -3,6 +3,8 @@
  * responses to create, cancel and progress requests ({@link UnreadResponses}).
  */
 
+import type { MemoryAccount } from "../../memory/memory-account.ts";
+
 /**
  * The send-queue budget of all watch streams of a member, in encoded bytes. Watchers share large events, so actual
  * memory use may be lower.
@@ -30,9 +32,12 @@ const PROGRESS_BYTES_MAX: number = 1024 * 1024;
  */
 export class WatchBacklog {
   readonly #budgetBytes: number;
+  readonly #memory: Pick<MemoryAccount, "bufferBytes">;
   #waitingBytes = 0;
 
-  constructor(budgetBytes: number = BUDGET_BYTES) {
+  /** The budget is less than `budgetBytes` while `memory` has less to spare. */
+  constructor(memory: Pick<MemoryAccount, "bufferBytes">, budgetBytes: number = BUDGET_BYTES) {
+    this.#memory = memory;
     this.#budgetBytes = budgetBytes;
   }
 
@@ -43,7 +48,8 @@ export class WatchBacklog {
 
   /** The number of bytes that one stream may currently queue. */
   get shareBytes(): number {
-    return Math.max(0, this.#budgetBytes - this.#waitingBytes) / SHARE;
+    const budgetBytes = Math.min(this.#budgetBytes, this.#memory.bufferBytes);
+    return Math.max(0, budgetBytes - this.#waitingBytes) / SHARE;
   }
 
   /** A progress notification is sent only if at most this many bytes are queued on the stream. */

@@ -17,7 +17,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import { type SharedEvents, TooManyWatchersError, type Watcher, type WatchSink } from "@quorate/mvcc";
+import type { SharedEvents, Watcher, WatchSink } from "@quorate/mvcc";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { sweep } from "@quorate/platform/testing";
 import { type FakeStream, SimulatedMember } from "../../testing/simulated-member.ts";
@@ -165,25 +165,6 @@ test("an invalid create gets a created-and-canceled response without an ID, and 
     "-1 created canceled (mvcc: watcher range is empty) @2",
     "-1 created canceled (mvcc: watcher range is empty) @2",
     "0 created @2",
-  ]);
-});
-
-test("a watch beyond the member's limit is rejected with a reason, and the stream stays open", async () => {
-  const simulated = await SimulatedMember.serving();
-  const stream = simulated.openStream(WATCH);
-  const full = {
-    value: () => {
-      throw new TooManyWatchersError(1);
-    },
-    configurable: true,
-  };
-  Object.defineProperty(simulated.member.state.hub, "create", full);
-  create(stream, "a");
-  Reflect.deleteProperty(simulated.member.state.hub, "create");
-  create(stream, "a");
-  assert.deepEqual(seen(stream), [
-    "-1 created canceled (etcdserver: too many watchers on this member) @1",
-    "0 created @1",
   ]);
 });
 

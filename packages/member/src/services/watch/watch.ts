@@ -20,7 +20,14 @@
  * Hot path: bench/watch.ts, one put to ten thousand watchers.
  */
 
-import { type ErrorKind, FilterType, TOO_MANY_WATCH_EVENTS, watchCancelReasons, watchedKeyOf } from "@quorate/api";
+import {
+  type ErrorKind,
+  FilterType,
+  TOO_MANY_WATCH_EVENTS,
+  TOO_MANY_WATCHERS,
+  watchCancelReasons,
+  watchedKeyOf,
+} from "@quorate/api";
 import type { WatchCreateRequest } from "@quorate/api/messages";
 import { WatchRequest } from "@quorate/api/messages";
 import type { ControlFields } from "@quorate/mvcc";
@@ -32,11 +39,11 @@ import {
   NO_WATCH_ID,
   type SharedEvents,
   type StorageCorruptError,
-  TooManyWatchersError,
   type Watcher,
   WatchFilter,
   type WatchSink,
   type WatchStream,
+  watcherBytes,
   watchIdSizeBytes,
   writeControl,
   writeEventsHead,
@@ -46,6 +53,7 @@ import { MESSAGE_SIZE_MAX } from "@quorate/protobuf";
 import type { CallOwner, Method, ServerCall, StreamHandler } from "@quorate/rpc";
 import { auditOf } from "../../audit/request-audit.ts";
 import { requiresPermissions, StreamCaller } from "../../interceptors/authenticator.ts";
+import { holderOf } from "../../interceptors/caller-identity.ts";
 import type { RecheckedStream } from "../../interceptors/permission-recheck.ts";
 import type { MemberView } from "../../member-view.ts";
 import {
@@ -74,9 +82,9 @@ const OPEN_END = Buffer.from([0]);
 /** Creates the Watch method. `backlog` limits the events queued for the clients of all streams. */
 export function watchMethods(
   member: MemberView,
-  backlog: WatchBacklog = new WatchBacklog(member.options.watchLimits?.backlogBytes),
+  backlog: WatchBacklog = new WatchBacklog(member.memory, member.options.watchLimits?.backlogBytes),
 ): [string, Method][] {
-  const responses = new WatchBacklog();
+  const responses = new WatchBacklog(member.memory);
   const fanOut = new FanOutMessage();
   return [
     [
@@ -129,7 +137,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     this.#backlog = backlog;
     this.#responses = responses;
     this.#fanOut = fanOut;
-    this.#stream = member.state.hub.openStream(this);
+    this.#stream = member.state.hub.openStream(this, holderOf(call));
     member.state.corruption.readers.add(this);
     call.owner = this;
   }
@@ -200,6 +208,10 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
       this.#reject(request, reasonOf(rejection));
       return;
     }
+    if (!this.#member.memory.admitsWatcher(watcherBytes(key.length + request.rangeEnd.length))) {
+      this.#reject(request, TOO_MANY_WATCHERS);
+      return;
+    }
     try {
       const watcher = this.#member.state.hub.create(this.#stream, {
         id: request.watchId,
@@ -216,10 +228,10 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
       this.#enableRecheck();
       if (request.progressNotify) this.#notifications ??= new ProgressNotifications(this.#member, this.#stream, this);
       this.#member.watchReplay.begin();
+      this.#member.memory.changed();
     } catch (error) {
       if (error instanceof EmptyWatcherRangeError) this.#reject(request, watchCancelReasons.EmptyWatcherRange);
       else if (error instanceof DuplicateWatchIdError) this.#reject(request, watchCancelReasons.DuplicateWatchId);
-      else if (error instanceof TooManyWatchersError) this.#reject(request, TOO_MANY_WATCHERS);
       else throw error;
     }
   }
@@ -464,9 +476,6 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     watchAnswerSeconds.end(startedMs);
   }
 }
-
-/** The cancel reason for a watcher beyond the per-member limit. etcd has no such limit. */
-const TOO_MANY_WATCHERS = "etcdserver: too many watchers on this member";
 
 /**
  * Returns the cancel reason for a watcher rejected by auth. As in etcd, all other errors become "permission denied".

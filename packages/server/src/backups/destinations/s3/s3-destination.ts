@@ -5,6 +5,7 @@
  *
  * This file, its imports and the AWS SDK form a separate bundle (build/build.js), which is loaded only when S3 is used.
  */
+
 import { createReadStream } from "node:fs";
 import { open, rm, stat } from "node:fs/promises";
 import type { Readable } from "node:stream";
@@ -24,6 +25,7 @@ import { type Backup, backupOf, byTime } from "@quorate/backups/format/backup-na
 import { INCREMENT_PREFIX } from "@quorate/backups/format/increment-names";
 import type { ServerSideEncryption } from "../../../config/backups.ts";
 import type { DestinationAddress } from "../../../config/destination-kinds.ts";
+import { readMemorySync } from "../../../system/memory-gauge.ts";
 import { type BackupDestination, digestOf, type ListedFile, type WaitOptions } from "../destination.ts";
 import { type BucketClient, openClient, TIMING, type Timing } from "./s3-client.ts";
 import { ArchivedError, BucketError, explained, type SdkError, StalledError } from "./s3-errors.ts";
@@ -54,6 +56,8 @@ const PART_BYTES = 8 * 1024 * 1024;
 const PARTS_MAX = 10_000;
 /** The maximum total size of the parts in flight, unless a single part is larger. */
 const SENDING_BYTES_MAX = 4 * PART_BYTES;
+/** The SDK holds a part twice, and the member beside it needs memory too. */
+const SENDING_SHARE_OF_FREE = 1 / 4;
 
 /**
  * Opens the destination and resolves the credentials. Rejects with an Error that names the missing or invalid setting.
@@ -79,9 +83,10 @@ export function openBucketForReading(
 }
 
 /** Returns the part size and the number of concurrent parts for uploading a file of this size. */
-export function partsOf(sizeBytes: number): { partSize: number; queueSize: number } {
+export function partsOf(sizeBytes: number, freeBytes: number | null = null): { partSize: number; queueSize: number } {
   const partSize = Math.max(PART_BYTES, Math.ceil(sizeBytes / PARTS_MAX));
-  return { partSize, queueSize: Math.max(1, Math.floor(SENDING_BYTES_MAX / partSize)) };
+  const sendingBytes = Math.min(SENDING_BYTES_MAX, SENDING_SHARE_OF_FREE * (freeBytes ?? Number.POSITIVE_INFINITY));
+  return { partSize, queueSize: Math.max(1, Math.floor(sendingBytes / partSize)) };
 }
 
 export class S3Destination implements BackupDestination {
@@ -237,7 +242,9 @@ export class S3Destination implements BackupDestination {
     // We abort failed uploads ourselves, because the SDK would hide the original error if its abort failed too.
     const params = { ...this.newObjectOf(name), Body };
     // An increment is sent in one request, because nothing would abort its unfinished multipart upload.
-    const parts = name.startsWith(INCREMENT_PREFIX) ? { partSize: Math.max(PART_BYTES, size + 1) } : partsOf(size);
+    const parts = name.startsWith(INCREMENT_PREFIX)
+      ? { partSize: Math.max(PART_BYTES, size + 1) }
+      : partsOf(size, readMemorySync().freeBytes);
     const upload = new Upload({ client: s3, params, ...parts, leavePartsOnError: true });
     try {
       await upload.done();
