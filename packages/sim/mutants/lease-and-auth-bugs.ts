@@ -329,8 +329,8 @@ const USERS: readonly KnownBug[] = [
     edits: [
       {
         file: AUTH_STORE,
-        find: "      this.#users.set(user.name, user);\n    });",
-        put: "      user.merged = { generation: 0, roles: [], isAdmin: isAdministrator(user), ...allowedBy([]) };\n      this.#users.set(user.name, user);\n    });",
+        find: "      this.#usedBytes += bytesHeldBy(user);",
+        put: "      user.merged = { generation: 0, roles: [], isAdmin: isAdministrator(user), ...allowedBy([]) };\n      this.#usedBytes += bytesHeldBy(user);",
       },
     ],
   },
