@@ -130,7 +130,11 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
     if (rejection !== null) return this.failed(rejection);
     const inquiry = new LeaderRequest<KeepAliveOutcome>(this.#member, {
       isWaiting: true,
-      ask: (peerUrls, done) => this.#forward(peerUrls, done),
+      // A client renews its leases together, so those that this turn still reads share the round trip.
+      ask: (peerUrls, done) =>
+        this.#member.options.timers.nextTurn(() => {
+          if (this.#work === inquiry) this.#forward(peerUrls, done);
+        }),
       isAnswer: ({ kind }) => kind === "renewed" || kind === "not found",
       answered: (outcome) =>
         outcome.kind === "renewed" ? this.renewed(outcome.ttlSeconds, outcome.furtherTtlsSeconds) : this.renewed(0),

@@ -81,7 +81,7 @@ test("30,000 keep-alives at a follower pause their stream, and all are answered 
   assert.equal(stream.call.status!.code, 0);
 });
 
-test("queued keep-alives are forwarded in one batch, up to the first that has to wait on the leader", async () => {
+test("keep-alives that arrive together are forwarded in one batch, up to the first that has to wait on the leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   const { leader } = cluster;
@@ -94,7 +94,9 @@ test("queued keep-alives are forwarded in one batch, up to the first that has to
     answeredCounts.push(fieldsOf.push(...responses(stream)));
     leaseKeepAlive(ids, done);
   };
-  keepAlive(stream, 1, 2, 3, 1, 99, 3, 2);
+  keepAlive(stream, 1);
+  cluster.settle();
+  keepAlive(stream, 2, 3, 1, 99, 3, 2);
   cluster.settle();
   assert.deepEqual([...fieldsOf, ...responses(stream)], ["1:10", "2:20", "3:30", "1:10", "99:0", "3:30", "2:20"]);
   assert.deepEqual(answeredCounts, [0, 1, 4]);
