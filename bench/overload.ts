@@ -45,7 +45,8 @@ interface Run {
   readonly atCapacity: Phase;
   readonly overloaded: Phase;
   readonly afterwards: Phase;
-  readonly leasesLost: number;
+  /** By their TTL in seconds, of 20 each. */
+  readonly leasesLost: Readonly<Record<number, number>>;
   readonly elections: number;
 }
 
@@ -116,6 +117,6 @@ function servedUnderOverload({ capacity, overloaded: { heavy }, leasesLost, elec
       "% of its capacity": Math.round((100 * perSecond) / capacity),
       "% timed out": Math.round((100 * timedOut) / heavy.sent),
     },
-    worstDetails: { "leases lost": leasesLost, elections },
+    worstDetails: { "leases of 5 s lost": leasesLost[5] ?? 0, "leases of 10 s lost": leasesLost[10] ?? 0, elections },
   };
 }

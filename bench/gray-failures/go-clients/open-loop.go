@@ -17,8 +17,10 @@ import (
 const (
 	quietPerSecond  = 10
 	leasesPerClient = 10
-	shortTTLSeconds = 5
 )
+
+// Half of each client's leases have each of these TTLs.
+var ttlsSeconds = []int64{5, 10}
 
 // These types are described in bench/overload.ts.
 type outcomes struct {
@@ -34,8 +36,8 @@ type phase struct {
 }
 
 type overloadRun struct {
-	Phases     []*phase `json:"phases"`
-	LeasesLost int      `json:"leasesLost"`
+	Phases     []*phase      `json:"phases"`
+	LeasesLost map[int64]int `json:"leasesLost"`
 }
 
 // openLoop has a heavy client at each member, and a quiet one at all. Each has leases. Each line of the input begins a phase:
@@ -49,20 +51,21 @@ func openLoop(endpoints []string) any {
 		heavy = append(heavy, connect(endpoints[i:i+1]))
 	}
 
-	var leases []clientv3.LeaseID
+	leases := map[clientv3.LeaseID]int64{}
 	for _, client := range append(heavy, quiet) {
-		for range leasesPerClient {
-			id := must(client.Grant(background, shortTTLSeconds)).ID
+		for i := range leasesPerClient {
+			ttl := ttlsSeconds[i%len(ttlsSeconds)]
+			id := must(client.Grant(background, ttl)).ID
 			renewals := must(client.KeepAlive(background, id))
 			go func() {
 				for range renewals {
 				}
 			}()
-			leases = append(leases, id)
+			leases[id] = ttl
 		}
 	}
 
-	run := overloadRun{}
+	run := overloadRun{LeasesLost: map[int64]int{}}
 	fmt.Println("ready")
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
 		var kind string
@@ -82,9 +85,9 @@ func openLoop(endpoints []string) any {
 	}
 
 	inFlight.Wait()
-	for _, id := range leases {
+	for id, ttl := range leases {
 		if must(quiet.TimeToLive(background, id)).TTL < 0 {
-			run.LeasesLost++
+			run.LeasesLost[ttl]++
 		}
 	}
 	return run

@@ -154,7 +154,7 @@ class Admission {
 
         const staysHere = fitness.isRedirecting && this.#isSerializable(path, buffer, start, end);
         if (!staysHere && !redirection.admits(methodClass, call, buffer, start, end)) return;
-        if (this.#hasWaitedTooLong(call)) return this.#shed(call);
+        if (methodClass !== "local" && this.#hasWaitedTooLong(call)) return this.#shed(call);
 
         if (this.#needsPromotion(path) && !(path === RANGE && this.#isSerializable(path, buffer, start, end))) {
           handleLater(this.#promotionWaits, call, buffer.subarray(start, end), handle);

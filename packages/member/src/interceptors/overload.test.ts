@@ -2,7 +2,14 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { CompareTarget, RaftOp } from "@quorate/api";
-import { LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest, RangeRequest, TxnRequest } from "@quorate/api/messages";
+import {
+  LeaseGrantRequest,
+  LeaseKeepAliveRequest,
+  PutRequest,
+  RangeRequest,
+  StatusRequest,
+  TxnRequest,
+} from "@quorate/api/messages";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import type { ServerPeer } from "@quorate/rpc";
 import { RequestIds } from "../consensus/request-ids.ts";
@@ -19,6 +26,7 @@ const PUT = "/etcdserverpb.KV/Put";
 const RANGE = "/etcdserverpb.KV/Range";
 const TXN = "/etcdserverpb.KV/Txn";
 const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
+const STATUS = "/etcdserverpb.Maintenance/Status";
 const REFUSAL = "etcdserver: too many requests";
 const KEY = Buffer.from("k");
 
@@ -50,7 +58,7 @@ test("a request that has waited a third of its time to be read is refused, and h
   assert.equal(member.counters.requestsShed, 2);
 });
 
-test("a lease is renewed however long its connection's backlog is", async () => {
+test("a lease is renewed, and the status is given, however long the connection's backlog is", async () => {
   const simulated = await SimulatedMember.serving();
   simulated.send("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: 7n, TTL: 60 });
   simulated.settle();
@@ -59,6 +67,10 @@ test("a lease is renewed however long its connection's backlog is", async () => 
   simulated.openStream(KEEP_ALIVE, call).send(LeaseKeepAliveRequest, { ID: 7n });
   simulated.settle();
   assert.deepEqual([call.messages.length, call.status], [1, null]);
+
+  const status = simulated.send(STATUS, StatusRequest, {}, callOn(call.connection, STATUS, Number.POSITIVE_INFINITY));
+  simulated.settle();
+  assert.equal(status.status?.code, 0);
 });
 
 test("of a flood of listings, those are served that are still in time, and so is another client's", async () => {
@@ -182,6 +194,18 @@ for (const heavyCount of [1, 30]) {
     assert.deepEqual([later.refused, later.longestMs], [0, pipeline.latencyMs]);
   });
 }
+
+test("a load that goes on is not let in all at once because the queue has run empty", () => {
+  const pipeline = new Pipeline();
+  const heavy = new Client(3 * pipeline.capacity);
+  pipeline.run(5, heavy);
+
+  pipeline.run(1.8);
+  const burst = new Client(1_000_000);
+  pipeline.run(0.01, burst);
+  pipeline.run(6);
+  assert.ok(burst.served > 0 && burst.longestMs < 0.6 * TIMEOUT_MS, `${burst.longestMs} ms`);
+});
 
 test("no write is refused for a stall, a slow disk, or a burst that can be served in time", () => {
   const pipeline = new Pipeline();

@@ -180,7 +180,7 @@ export class Proposals {
       }
     }
     const entryBytes = raftRequestSize(ids.high, idLow, username.length, authRevision, op, end - start);
-    const rejection = this.#rejection(op, entryBytes, call);
+    const rejection = this.#rejection(op, entryBytes, pending);
     if (rejection !== null) {
       handler.failed(pending, rejection);
       return;
@@ -277,7 +277,10 @@ export class Proposals {
     if (idHigh !== this.#deps.ids.high) return;
     const pending = this.#pending.take(idLow) ?? this.#takeChange(idLow);
     if (pending === undefined) return;
-    if (pending.call !== null) this.#queue.applied(pending.startedMs, this.#options.clock.monotonicMs());
+    if (pending.call !== null) {
+      const nowMs = this.#options.clock.monotonicMs();
+      this.#queue.applied(nowMs - pending.startedMs + (pending.call.connection.backlogMs ?? 0), nowMs);
+    }
     pending.handler.applied(pending, outcome);
   }
 
@@ -359,27 +362,28 @@ export class Proposals {
    * Returns the error that rejects an operation, or null. Internal operations are never rejected for load: leases must
    * expire, and a starting member must become ready, however busy the clients are.
    */
-  #rejection(op: RaftOp, entryBytes: number, call: ServerCall | null): ErrorKind | null {
+  #rejection(op: RaftOp, entryBytes: number, { call, startedMs }: PendingProposal): ErrorKind | null {
     if (this.#isStopped) return "Stopped";
     if (call === null) return null;
     const { consensus } = this.#deps;
     const lag = consensus.commitIndex - consensus.appliedIndex;
     if (lag > APPLY_LAG_MAX && !(this.#hasPriority(op) && lag <= 2 * APPLY_LAG_MAX)) return "TooManyRequests";
     if (entryBytes > this.#limitBytes) return "RequestTooLarge";
-    if (this.#wouldWaitTooLong(call)) {
+    if (this.#wouldWaitTooLong(call, startedMs)) {
+      this.#queue.refused(startedMs);
       this.#deps.counters.requestsShed++;
       return "TooManyRequests";
     }
     return this.#limiter.admits(call, entryBytes) ? null : "TooManyRequests";
   }
 
-  #wouldWaitTooLong(call: ServerCall): boolean {
-    if (this.#pending.count === 0) this.#queue.emptied();
+  #wouldWaitTooLong(call: ServerCall, nowMs: number): boolean {
+    if (this.#pending.count === 0) this.#queue.emptied(nowMs);
     if (!this.#queue.isStanding) return false;
 
     const { backlogMs = 0 } = call.connection;
-    const leftMs = waitLimitMs(call, this.#options.clock.monotonicMs()) - backlogMs;
-    return !this.#limiter.admitsInTime(call, this.#queue.writesWithin(Math.max(leftMs, this.#waitMsMin)));
+    const leftMs = Math.max(waitLimitMs(call, nowMs), this.#waitMsMin) - backlogMs;
+    return !this.#limiter.admitsInTime(call, this.#queue.writesWithin(leftMs));
   }
 
   #takeChange(idLow: number): PendingProposal | undefined {
