@@ -26,7 +26,7 @@ const FAULTS: readonly (readonly [name: string, fault: Fault, hasQuorum: boolean
 ];
 
 /** The clients that resume a watch which the member ends. */
-const RESUMES_WATCHES = /^(Go|Quorate)/;
+const RESUMES_WATCHES = /^(Go|Quorate|Patroni)/;
 
 function describeCell({ writtenShare, watches, keepsLease, recovers, errors }: Cell): string {
   const facts = [
@@ -45,7 +45,9 @@ function assertNoWorse(ours: Cell, etcds: Cell): void {
   assert.ok(ours.keepsLease || !etcds.keepsLease, "the lease is kept");
   assert.ok(ours.recovers || !etcds.recovers, "the client recovers");
 
-  const errorsMax = etcds.errors.length === 0 ? 0 : etcds.errors.length + ERRORS_SPREAD;
+  // Patroni 4.0 logs an error whenever it moves its watch, which with etcd it does only by chance.
+  const mayReport = etcds.errors.length > 0 || (ours.watches && !etcds.watches);
+  const errorsMax = mayReport ? etcds.errors.length + ERRORS_SPREAD : 0;
   assert.ok(ours.errors.length <= errorsMax, `no more errors are reported: ${ours.errors.join("; ")}`);
 }
 

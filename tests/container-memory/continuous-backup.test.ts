@@ -4,7 +4,14 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { CompactionRequest, CompactionResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse } from "@quorate/api/messages";
+import {
+  CompactionRequest,
+  CompactionResponse,
+  RangeRequest,
+  RangeResponse,
+  TxnRequest,
+  TxnResponse,
+} from "@quorate/api/messages";
 import type { BackupsReport } from "@quorate/health";
 import { withoutMemoryCgroups } from "../harness/memory-cgroup.ts";
 import { MAIN, until } from "../harness/processes.ts";

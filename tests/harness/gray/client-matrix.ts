@@ -43,7 +43,7 @@ export interface Cell {
   readonly writtenShare: number;
   /** True if its watch delivered changes in those seconds. */
   readonly watches: boolean;
-  /** True if it still has its lease after the fault, and knows so. */
+  /** True if it still has its first lease after the fault, and knows so. */
   readonly keepsLease: boolean;
   /** True if it writes and watches after the fault. */
   readonly recovers: boolean;
@@ -157,6 +157,7 @@ export function runMatrix(program: Program, fault: Fault): Promise<Matrix> {
     running.use(changeConfigs(sound[0]!, runs));
     await sleep(WARM_UP_MS);
 
+    const firstLeases = await listLeases(sound[0]!);
     for (const run of runs) run.mark("fault");
     const heal = await fault(testbed, sick);
     await sleep(REACTION_MS);
@@ -168,8 +169,9 @@ export function runMatrix(program: Program, fault: Fault): Promise<Matrix> {
     await cluster.untilHealthy();
     for (const run of runs) run.mark("healthy");
     await until("all clients recover", () => runs.every((run) => run.hasRecovered), RECOVERY_MS).catch(() => {});
-    const keys = await listKeys(sound[0]!);
-    return new Map(runs.map((run) => [run.name, run.cell(keys)]));
+    const lastLeases = await listLeases(sound[0]!);
+    const keptKeys = new Set(firstLeases.keys().filter((key) => lastLeases.get(key) === firstLeases.get(key)));
+    return new Map(runs.map((run) => [run.name, run.cell(keptKeys)]));
   });
 }
 
@@ -217,7 +219,7 @@ class ClientRun implements Disposable {
     return lines.includes("saw") && (lines.includes("wrote") || lines.includes("lost"));
   }
 
-  cell(keys: ReadonlySet<string>): Cell {
+  cell(keptKeys: ReadonlySet<string>): Cell {
     const observed = this.#lines("observation", "healed");
     const writtenCount = observed.filter((line) => line === "wrote").length;
     const failedCount = observed.filter((line) => line.startsWith("failed")).length;
@@ -225,7 +227,7 @@ class ClientRun implements Disposable {
     return {
       writtenShare: writtenCount / Math.max(1, writtenCount + failedCount),
       watches: observed.includes("saw"),
-      keepsLease: keys.has(`${this.prefix}/leader`) && !lines.includes("lost"),
+      keepsLease: keptKeys.has(`${this.prefix}/leader`) && !lines.includes("lost"),
       recovers: this.hasRecovered,
       errors: lines.filter((line) => line.startsWith("error")),
     };
@@ -281,10 +283,11 @@ function changeConfigs({ calls }: ClusterMember, runs: readonly ClientRun[]): Di
   }, CHANGE_EVERY_MS);
 }
 
-async function listKeys({ calls, name }: ClusterMember): Promise<Set<string>> {
-  const request = { key: Buffer.from("/service/"), rangeEnd: Buffer.from("/service0"), keysOnly: true };
+/** Returns the lease of each key. */
+async function listLeases({ calls, name }: ClusterMember): Promise<Map<string, bigint>> {
+  const request = { key: Buffer.from("/service/"), rangeEnd: Buffer.from("/service0") };
   const { kvs } = await throughElections(`${name} lists the keys`, (options) =>
     calls.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request, options),
   );
-  return new Set(kvs.map(({ key }) => Buffer.from(key).toString()));
+  return new Map(kvs.map(({ key, lease }) => [Buffer.from(key).toString(), lease]));
 }

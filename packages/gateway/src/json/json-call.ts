@@ -295,7 +295,10 @@ export class JsonCall
    */
   cutOff(): void {
     if (this.#chunkedResponse !== null) return this.#chunkedResponse.cutOff();
-    if (!this.#hasBegun) return this.fail(ERRORS.LeaderChanged.code, ERRORS.LeaderChanged.message);
+
+    // A stream is cut off to move its client, and Patroni leaves an endpoint only when the connection breaks.
+    const getsStatus = !this.#hasBegun && this.#method.kind !== "stream";
+    if (getsStatus) return this.fail(ERRORS.LeaderChanged.code, ERRORS.LeaderChanged.message);
     if (!this.isOpen) return;
     this.#responded(StatusCode.Unavailable);
     this.#exchange.cutOff();

@@ -13,6 +13,7 @@ const WATCH = "/etcdserverpb.Watch/Watch";
 const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
 const GO = { "client-api-version": "3.7" };
 const OURS = { [KNOWS_UNFIT]: "true" };
+const PATRONI = { "grpcgateway-user-agent": "Patroni/4.0.7 Python/3.11.2 Linux" };
 const UNKNOWN = {};
 
 /** One connection to the member that is made unfit. */
@@ -173,6 +174,30 @@ test("the streams of a Go client that may have no other endpoint stay at a slow 
   fixture.cluster.partition(fixture.sick);
   fixture.advance(4000);
   assert.deepEqual([client.isDrained, ...streams.map(outcomeOf)], [true, "reset", "reset"]);
+});
+
+test("a stalled member resets Patroni's keep-alive, but not again once it has reconnected", async () => {
+  const fixture = await Fixture.create();
+  const client = fixture.connect(PATRONI);
+  fixture.makeUnfit();
+  fixture.advance(1000);
+  assert.equal(outcomeOf(client.keepAlive()), "open");
+
+  fixture.cluster.partition(fixture.sick);
+  fixture.advance(4000);
+  assert.deepEqual([client.keepAlive(), fixture.connect(PATRONI).keepAlive()].map(outcomeOf), ["reset", "open"]);
+});
+
+test("a stalled member ends Patroni's watch without an error, and leaves an unknown client's open", async () => {
+  const fixture = await Fixture.create();
+  const watches = [fixture.connect(PATRONI).watch(), fixture.connect(UNKNOWN).watch()];
+  fixture.makeUnfit();
+  fixture.advance(1000);
+  assert.deepEqual(watches.map(outcomeOf), ["open", "open"]);
+
+  fixture.cluster.partition(fixture.sick);
+  fixture.advance(4000);
+  assert.deepEqual(watches.map(outcomeOf), ["served", "open"]);
 });
 
 test("Quorate's client is refused at once, but its keep-alives are forwarded", async () => {

@@ -2,7 +2,7 @@
  * Sends the clients of an unfit member to the other members (decision 0021), by two rules:
  *
  * 1. **A client that is known to move on is refused**, and its watches are ended. Quorate's client says that it will, until it
- *    insists. etcd's Go client shows it (departure-detector.ts).
+ *    insists. etcd's Go client shows it (departure-detector.ts). Patroni moves when a connection breaks.
  * 2. **Any other client is served** as etcd would serve it, and is told to reconnect now and then. Behind a load balancer, that
  *    leads it to another member.
  *
@@ -136,6 +136,9 @@ export class Redirection {
       if (method === "greeting") episode.greetingCounts.set(connection, greetingCountOf(call, episode) + 1);
       return method !== "keep-alive" && this.#hasLeft(episode, call, nowMs);
     }
+    // A stalled member may still forward keep-alives, and Patroni sends nothing else that would make it move.
+    if (isPatroni(call))
+      return method === "keep-alive" && this.#deps.fitness.isStalled && isDueToReconnect(call, episode);
     if (!isGoClient(call)) return false;
 
     // Go's client repeats a listing only once, and a keep-alive only after 500 ms. So neither can be a probe.
@@ -195,7 +198,7 @@ export class Redirection {
       const lacksLeader = method !== "greeting" && this.#deps.consensus.leader === NO_NODE && requiresLeader(call);
       abortWith(call, "NoLeader", lacksLeader ? undefined : UNFIT_REFUSAL);
     } else if (method === "request" || method === "greeting") abortWith(call, "NoLeader", UNFIT_REFUSAL);
-    else reset(call);
+    else endStream(call, method);
   }
 }
 
@@ -203,17 +206,20 @@ export class Redirection {
  * Go's client has one rotation for all calls, and each refusal moves it on toward this member again. A stream that it reopens
  * after a pause would therefore come back, with two endpoints every time. But gRPC repeats a new stream that is reset at
  * once, at the next endpoint. A reset also overtakes the unsent messages, which a starved member takes seconds to send.
+ *
+ * Patroni logs an error for a watch that is reset, and quietly reopens one that has ended.
  */
-function reset(call: ServerCall): void {
+function endStream(call: ServerCall, method: MethodClass): void {
   const { owner } = call;
   call.owner = null;
-  call.cutOff();
+  if (method === "watch" && isPatroni(call)) call.end();
+  else call.cutOff();
   owner?.cancelled(call, "cancelled");
 }
 
 /** Quorate's client moves its keep-alives by itself, and needs them forwarded while it finds no other member. */
 function isResumed(method: MethodClass, call: ServerCall): boolean {
-  if (method === "watch") return isGoClient(call) || isOwnClient(call);
+  if (method === "watch") return isGoClient(call) || isOwnClient(call) || isPatroni(call);
   return method === "keep-alive" && isGoClient(call);
 }
 
@@ -231,4 +237,8 @@ function isOwnClient(call: ServerCall): boolean {
 
 function isGoClient(call: ServerCall): boolean {
   return call.metadata(CLIENT_API_VERSION) !== undefined;
+}
+
+function isPatroni(call: ServerCall): boolean {
+  return call.metadata("grpcgateway-user-agent")?.startsWith("Patroni/") === true;
 }

@@ -30,6 +30,8 @@ times = {"ttl": 20, "loop_wait": 1, "retry_timeout": 9}
 dcs = get_dcs({"scope": scope, "name": "a", **times, "etcd3": {"hosts": hosts, "use_proxies": len(hosts) == 1}})
 while not dcs.attempt_to_acquire_leader():
     time.sleep(1)
+while dcs.get_cluster().is_unlocked():
+    time.sleep(0.1)
 
 config_version = None
 while True:
@@ -39,8 +41,9 @@ while True:
             config_version = cluster.config.version
             say("saw")
 
-        # Patroni demotes PostgreSQL if this returns False. After a DCSError, its failsafe may keep the primary.
-        say("wrote" if dcs.update_leader(cluster, None) else "lost")
+        # Patroni demotes PostgreSQL if it is not the leader. After a DCSError, its failsafe may keep the primary.
+        is_leader = not cluster.is_unlocked() and dcs.update_leader(cluster, None)
+        say("wrote" if is_leader else "lost")
     except DCSError as error:
         say(f"failed {error!r}")
     time.sleep(1)
