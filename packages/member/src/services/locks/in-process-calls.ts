@@ -29,6 +29,8 @@ import {
 import { auditOf } from "../../audit/request-audit.ts";
 import { REQUIRE_PERMISSIONS } from "../../interceptors/authenticator.ts";
 
+const OVERLOAD_RETRY_MS = 500;
+
 /** Describes a unary method: its gRPC path and its message types. */
 export interface LocalMethod<Request extends object, Response extends object> {
   readonly path: string;
@@ -76,6 +78,19 @@ export class LocalMethods {
     call.sending(bytes);
     method.handle(call, bytes, 0, bytes.length);
     return call;
+  }
+
+  /** Like {@link unary}, but repeats the call for as long as it is refused for load. For work that no client would repeat. */
+  unaryUntilAdmitted<Request extends object, Response extends object>(
+    outer: CallOrigin,
+    method: LocalMethod<Request, Response>,
+    request: Init<Request>,
+    done: () => void,
+  ): void {
+    this.unary(outer, method, request, (failure) => {
+      if (failure?.message !== ERRORS.TooManyRequests.message) done();
+      else this.#timers.after(OVERLOAD_RETRY_MS, () => this.unaryUntilAdmitted(outer, method, request, done));
+    });
   }
 
   /**

@@ -248,7 +248,7 @@ export class LockQueueWait implements CallOwner {
     }
     const { key, createRevision } = this.#position;
     const request = { compare: [isCreatedAt(key, createRevision)], success: [{ requestDeleteRange: { key } }] };
-    this.#methods.unary(call, TXN, request, () => call.releaseSlot());
+    this.#methods.unaryUntilAdmitted(call, TXN, request, () => call.releaseSlot());
   }
 }
 
