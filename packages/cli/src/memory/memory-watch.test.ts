@@ -135,7 +135,7 @@ test("a command without a member is left alone, and a small one beside a full me
 
   const small = started({ memberMiB: 225 });
   small.allocate("liveMiB", 5);
-  assert.deepEqual([small.printed, small.hasVolunteered], ["", false]);
+  assert.deepEqual([small.printed, small.hasVolunteered, small.limitMiB], ["", false, 25 + 16]);
 });
 
 test("while the gauge cannot look, its last reading holds", () => {

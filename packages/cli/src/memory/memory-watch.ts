@@ -165,7 +165,11 @@ export class MemoryWatch {
 
     const validMs = Math.min((freeBytes - RESERVE_BYTES) / GROWTH_BYTES_PER_MS, READING_MS_MAX);
     this.#reading = { freeBytes, limitBytes, residentBytes, validUntilMs: nowMs + validMs };
-    if (this.#isInContainer) this.#process.limitGrowth(Math.max(0, freeBytes - LAST_RESERVE_BYTES));
+    if (!this.#isInContainer) return;
+
+    // V8 maps more than it fills, and would abort a small command that needs nothing.
+    const leastGrowthBytes = residentBytes <= SMALL_BYTES ? RESERVE_BYTES : 0;
+    this.#process.limitGrowth(Math.max(leastGrowthBytes, freeBytes - LAST_RESERVE_BYTES));
   }
 
   /** This throws nothing, because an exception could be taken for a failure of the work, such as a corrupt backup. */

@@ -31,7 +31,8 @@ function v2(path: string, max: string, current: number, high = "max"): Record<st
     [`sys/fs/cgroup/${path}/memory.max`]: `${max}\n`,
     [`sys/fs/cgroup/${path}/memory.high`]: `${high}\n`,
     [`sys/fs/cgroup/${path}/memory.current`]: `${current}\n`,
-    [`sys/fs/cgroup/${path}/memory.stat`]: "anon 1\nfile 500\nshmem 200\ninactive_file 200\nactive_file 100\n",
+    [`sys/fs/cgroup/${path}/memory.stat`]:
+      "anon 1\nfile 500\nshmem 200\ninactive_file 200\nactive_file 60\nslab_reclaimable 40\n",
   };
 }
 

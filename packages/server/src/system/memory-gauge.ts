@@ -161,7 +161,10 @@ function* readCgroupV2(directory: string, swapBytes: number): Reading<MemoryRead
   }
 
   const stat = yield join(directory, "memory.stat");
-  const cacheBytes = (field(stat, "active_file") ?? 0) + (field(stat, "inactive_file") ?? 0);
+  const cacheBytes = ["active_file", "inactive_file", "slab_reclaimable"].reduce(
+    (sum, name) => sum + (field(stat, name) ?? 0),
+    0,
+  );
   const chargedBytes = yield* readNumber(directory, "memory.current");
   return cgroupLimit({ limitBytes, chargedBytes, cacheBytes, usableSwapBytes });
 }
@@ -185,7 +188,7 @@ function* readCgroupV1(directory: string, swapBytes: number): Reading<MemoryRead
 interface CgroupFigures {
   readonly limitBytes: number;
   readonly chargedBytes: number | undefined;
-  /** The page cache. It excludes files in a tmpfs, which the kernel cannot drop. */
+  /** The kernel's caches. They exclude files in a tmpfs, which the kernel cannot drop. */
   readonly cacheBytes: number;
   readonly usableSwapBytes: number;
 }
