@@ -26,6 +26,7 @@ import { DELETED_KEY_BYTES } from "@quorate/mvcc";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
+import { MemoryAccount } from "./memory-account.ts";
 import type { MemoryLimits, MemoryReading } from "./memory-capacity.ts";
 
 const MIB = 1024 * 1024;
@@ -153,6 +154,18 @@ test("without free memory, a large delete is refused, also in a txn, and small o
   simulated.advance(2000);
   assert.equal(deleteFirst(2 * SMALL_DELETE_KEYS), "");
   assert.equal(store.keyCount, 0);
+});
+
+test("a member that starts beyond its budget leaves as much to connections as a full one", () => {
+  const bufferMiBWith = (usedMiB: number): number => {
+    const nothing = { usedBytes: 0 };
+    const store = { index: { usedBytes: usedMiB * MIB, liveKeyCount: 0, spareRevisionBytes: 0 } };
+    const deps = { state: { auth: nothing, hub: nothing, lessor: nothing, store }, proposals: { chargedBytes: 0 } };
+    return Math.round(
+      new MemoryAccount(deps as never, limitsOf({ limitBytes: 1024 * MIB, freeBytes: null })).bufferBytes / MIB,
+    );
+  };
+  assert.deepEqual([0, 768, 940].map(bufferMiBWith), [320, 64, 64]);
 });
 
 test("a larger container clears the alarm without a restart", async () => {

@@ -164,7 +164,7 @@ export class MemoryAccount {
     const chargedBytes = this.#keyBytes() + this.#objectBytes();
     if (capacity.isOutdated(chargedBytes)) capacity.measure(this.#balance());
 
-    const leftBytes = this.#usableBytes(chargedBytes) + capacity.beyondBudgetBytes - chargedBytes;
+    const leftBytes = Math.max(0, this.#usableBytes(chargedBytes) - chargedBytes) + capacity.beyondBudgetBytes;
     this.#bufferBytes = Math.max(BUFFER_MARGINS_MIN * capacity.marginBytes, BUFFER_SHARE * leftBytes);
   }
 

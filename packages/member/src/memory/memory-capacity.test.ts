@@ -43,6 +43,12 @@ test("what is set aside for backups stays free, and costs nothing while the budg
   assert.equal(read(balanceOf(100), 500), 100 + 500 - 24 - 64);
 });
 
+test("in a small container, what is set aside for backups lowers the budget, which the warnings go by", () => {
+  const { capacity, read } = startedWith(balanceOf(0), { setAsideBytes: 64 * MIB });
+  read(balanceOf(0), 192, 256);
+  assert.equal(capacity.budgetBytes / MIB, 256 - 64 - 24 - 64);
+});
+
 test("a shortage leaves a quarter of the free memory for growth, once, and ends with its cause", () => {
   const { read } = startedWith(balanceOf(0));
   assert.equal(read(balanceOf(300), 20), 305);

@@ -89,7 +89,13 @@ export class MemoryCapacity {
   }
 
   get budgetBytes(): number {
-    return this.#budgetIn(this.#limitBytes);
+    const { setAsideBytes = 0 } = this.#limits;
+    const budgetBytes = this.#budgetIn(this.#limitBytes);
+    if (setAsideBytes === 0) return budgetBytes;
+
+    // The warning of a nearly full member must come before the backups' memory stops it.
+    const leftBytes = this.#limitBytes - (BASE_MARGINS + 1) * this.marginBytes - setAsideBytes;
+    return Math.min(budgetBytes, Math.max(leftBytes, LEAST_MARGINS * this.marginBytes));
   }
 
   /** What the budget leaves for buffers, caches and garbage. */
