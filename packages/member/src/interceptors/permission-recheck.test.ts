@@ -76,3 +76,13 @@ test("a stream that closes during its recheck is dropped, and the others are rec
   );
   assert.equal(review.count, 2);
 });
+
+test("a stream that opens before the recheck does not take a held stream's turn", () => {
+  const { world: platform, review, streams } = scene([1, 1]);
+  for (let i = 0; i < 2; i++) {
+    review.changed();
+    review.add(new Stream(1));
+    while (platform.runTurn());
+    assert.ok(streams.every(({ isHeld }) => !isHeld));
+  }
+});

@@ -32,19 +32,14 @@ export class PermissionRecheck {
   /** Sends the client responses that were written during one batch of permission checks. */
   readonly #flush: () => void;
   readonly #open = new Set<RecheckedStream>();
-  /** A round-robin iterator over the open streams. */
-  #round: Iterator<RecheckedStream>;
-  /** The stream that is being rechecked. */
-  #current: RecheckedStream | null = null;
-  /** An upper bound on the number of streams that remain to be rechecked. */
-  #left = 0;
+  /** The streams that remain to be rechecked, the one that has waited longest first. */
+  readonly #held = new Set<RecheckedStream>();
   readonly #pace = new WorkBudget(0);
   readonly #slices: SlicedTask;
 
   constructor(timers: Timers, flush: () => void) {
     this.#slices = new SlicedTask(timers, () => this.#recheckSome());
     this.#flush = flush;
-    this.#round = this.#open.values();
   }
 
   /** The number of registered streams. */
@@ -54,7 +49,7 @@ export class PermissionRecheck {
 
   /** True while streams may be held back, from a change until all of them have been rechecked. */
   get isPending(): boolean {
-    return this.#left > 0;
+    return this.#held.size > 0;
   }
 
   /** Registers a stream whose caller has just been authorized. Call {@link remove} when the stream closes. */
@@ -64,7 +59,7 @@ export class PermissionRecheck {
 
   remove(stream: RecheckedStream): void {
     this.#open.delete(stream);
-    if (this.#current === stream) this.#current = null;
+    this.#held.delete(stream);
   }
 
   /**
@@ -72,9 +67,11 @@ export class PermissionRecheck {
    * status change.
    */
   changed(): void {
-    for (const each of this.#open) each.hold();
-    this.#left = this.#open.size;
-    if (this.#left > 0) this.#slices.begin();
+    for (const each of this.#open) {
+      each.hold();
+      this.#held.add(each);
+    }
+    if (this.isPending) this.#slices.begin();
   }
 
   stop(): void {
@@ -87,22 +84,11 @@ export class PermissionRecheck {
    */
   #recheckSome(): boolean {
     this.#pace.left = RANGES_PER_SLICE;
-    while (this.#left > 0 && this.#pace.left > 0) {
-      this.#current ??= this.#next();
-      if (this.#current === null) this.#left = 0;
-      else if (this.#current.recheck(this.#pace)) {
-        this.#current = null;
-        this.#left--;
-      }
+    for (const stream of this.#held) {
+      if (this.#pace.left <= 0 || !stream.recheck(this.#pace)) break;
+      this.#held.delete(stream);
     }
     this.#flush();
-    return this.#left > 0;
-  }
-
-  #next(): RecheckedStream | null {
-    const { done, value } = this.#round.next();
-    if (done !== true) return value;
-    this.#round = this.#open.values();
-    return this.#round.next().value ?? null;
+    return this.isPending;
   }
 }
