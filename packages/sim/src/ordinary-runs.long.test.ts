@@ -12,7 +12,7 @@ import { expectPassing } from "./testing/passing-runs.ts";
 
 const SEEDS = 56;
 const SECONDS = 15;
-const OBSERVED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
+const OBSERVED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 9];
 const OBSERVED_SECONDS = 10;
 const READ_FAULT_SEEDS = [240, 402, 1467, 2662];
 const READ_FAULT_SECONDS = 10;
