@@ -199,7 +199,8 @@ export class Member implements MemberView {
    * leadership. A component uses callbacks to reach components that are constructed later.
    */
   constructor(resources: MemberResources, options: MemberOptions, peerDeps: PeerDeps, callbacks: MemberCallbacks) {
-    const { id: memberId, ids, wal, databases, logStorage, indexCheckpoint, limits } = resources;
+    // No closure may capture `resources`. It would keep the first state in memory after a snapshot has replaced it.
+    const { id: memberId, ids, wal, databases, logStorage, indexCheckpoint, limits, isObserver } = resources;
     const { clusterId } = resources.state.membership;
     const { clock, timers } = options;
     const requestTimeoutMs = 5000 + 2 * options.electionTicks * options.heartbeatMs;
@@ -277,12 +278,13 @@ export class Member implements MemberView {
         { ...options, clusterId },
         {
           stateReplaced: (old) => this.#stateReplaced(old),
-          diverged: resources.isObserver ? null : (error) => this.#withdraw(error),
+          diverged: isObserver ? null : (error) => this.#withdraw(error),
           failed: (error) => this.#halt(error),
         },
       ),
     );
-    const network = (owner: PeerNetworkCallbacks): PeerNetwork => this.#networkOf(resources, peerDeps, owner);
+    const network = (owner: PeerNetworkCallbacks): PeerNetwork =>
+      this.#networkOf({ isObserver, logStorage }, peerDeps, owner);
     const snapshots = { outgoing: this.outgoingSnapshots, installation: this.#installation };
     this.#peers = own(
       new PeerManager({ memberId, state, consensus, ...snapshots, network }, options, this.#peerCallbacks()),
@@ -311,8 +313,8 @@ export class Member implements MemberView {
     // An observer's storage and memory do not limit writes, because it must not block the cluster with a NOSPACE alarm.
     // Its writes are checked by the member that relays them, against that member's limits.
     const unlimited = { quotaBytes: -1, historyLimitBytes: -1 };
-    const quotas = resources.isObserver ? { ...options, ...unlimited } : options;
-    const memory = resources.isObserver ? new MemoryAccount({ state, proposals }) : this.memory;
+    const quotas = isObserver ? { ...options, ...unlimited } : options;
+    const memory = isObserver ? new MemoryAccount({ state, proposals }) : this.memory;
     this.spaceQuota = new SpaceQuota({ memberId, state, proposals, memory, volumes, guard: this.#spaceGuard }, quotas);
     this.replicationSender = own(
       new ReplicationSender(
@@ -327,7 +329,7 @@ export class Member implements MemberView {
     );
     const compactor = this.#compactorOf();
     this.#compactor = compactor && own(compactor);
-    const openWitness = resources.isObserver ? undefined : peerDeps.openWitness;
+    const openWitness = isObserver ? undefined : peerDeps.openWitness;
     const storage = { openWitness, witnessRetired: peerDeps.witnessRetired };
     this.#witness = new WitnessManager({ ...peering, proposals, ...storage }, options);
     this.#publisher = new Publisher(
@@ -485,7 +487,11 @@ export class Member implements MemberView {
     return new Consensus(deps, this.state.backend.appliedIndex);
   }
 
-  #networkOf({ isObserver, logStorage }: MemberResources, deps: PeerDeps, owner: PeerNetworkCallbacks): PeerNetwork {
+  #networkOf(
+    { isObserver, logStorage }: Pick<MemberResources, "isObserver" | "logStorage">,
+    deps: PeerDeps,
+    owner: PeerNetworkCallbacks,
+  ): PeerNetwork {
     if (!isObserver) return deps.network(owner);
     assert(deps.upstream !== undefined, "an observer has a link to the members");
     const { id: observerId, state, consensus } = this;
