@@ -4,8 +4,10 @@
  *     hash       crc32c( for each bucket by name: its name, then for each pair by key: key, value )
  *     revision   main revision of the last record          keys    keys whose last record is not a tombstone
  */
+
 import { BboltReader, type BboltSource } from "@quorate/bbolt";
 import { crc32c } from "@quorate/crc32c";
+import { ShardedMap } from "@quorate/platform";
 import { RecordView } from "../store/key-value.ts";
 import { isRevisionKey, type Revision, readRevisionKey } from "./revision-key.ts";
 
@@ -51,7 +53,8 @@ export function statusOfSnapshot(source: BboltSource): SnapshotStatus {
 }
 
 class KeyCount {
-  readonly keys = new Set<string>();
+  /** A Set would grow in one large allocation, which can abort a command beside a member. */
+  readonly keys = new ShardedMap<string, true>();
   revision = 0;
   readonly #at: Revision = { main: 0, sub: 0, isTombstone: false };
   readonly #view = new RecordView();
@@ -73,7 +76,7 @@ class KeyCount {
       key = Buffer.from(bytes.buffer, bytes.byteOffset + view.keyStart, view.keyLength).toString("latin1");
     }
     if (isTombstone) this.keys.delete(key);
-    else this.keys.add(key);
+    else this.keys.set(key, true);
   }
 }
 
