@@ -28,7 +28,7 @@ async function emptyContainer(t: TestContext): Promise<Container> {
   const member = await ServerProcess.quorate({ cgroup: cgroup.directory });
   t.after(async () => {
     await member.dispose();
-    cgroup.remove();
+    await cgroup.remove();
   });
 
   const { directory, endpoint } = member;

@@ -16,9 +16,9 @@ test("the gauge finds a parent's limit, counts what is allocated, and follows a 
   const parent = new MemoryCgroup(512);
   const own = join(parent.directory, "own");
   mkdirSync(own);
-  t.after(() => {
+  t.after(async () => {
     rmdirSync(own);
-    parent.remove();
+    await parent.remove();
   });
 
   const script = `

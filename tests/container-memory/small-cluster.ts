@@ -97,7 +97,7 @@ export async function smallCluster(
   const processes: ServerProcess[] = [];
   t.after(async () => {
     for (const each of processes.reverse()) await each.dispose();
-    for (const each of cgroups) each.remove();
+    for (const each of cgroups) await each.remove();
   });
   processes.push(...(await Promise.all(starts.map((start) => ServerProcess.quorate(start)))));
 

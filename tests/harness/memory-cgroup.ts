@@ -11,6 +11,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { nullOnError } from "@quorate/platform";
+import { until } from "./processes.ts";
 
 /** In cgroup v2, a group with processes cannot give the memory controller to its children. */
 function ownDirectory(): string | null {
@@ -63,8 +64,10 @@ export class MemoryCgroup {
     return ["-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', this.directory];
   }
 
-  /** All its processes must have exited. */
-  remove(): void {
+  /** Waits until its processes have exited. A member's backup process outlives it by a moment. */
+  async remove(): Promise<void> {
+    await until("the cgroup is empty", () => readFileSync(join(this.directory, "cgroup.procs"), "utf8") === "");
+
     if (this.directory !== this.#limited) rmdirSync(this.directory);
     rmdirSync(this.#limited);
   }
