@@ -9,7 +9,7 @@ import { isSingleKey, type TxnInput, upperBound } from "./requests.ts";
 import { isShortTxn } from "./txn.ts";
 import { walkOps } from "./txn-check.ts";
 
-/** Visiting this many keys takes about 100 ms. */
+/** Visiting this many keys takes some hundreds of milliseconds. */
 const SCANNED_KEYS_MAX = 2_000_000;
 /** In a larger store, each branch may still read or delete all keys, as a single request could. */
 const WHOLE_SCANS_MAX = 2;
