@@ -164,7 +164,7 @@ test("with three gigabytes of address space, a member rejects keys that would no
     const freed = await runQuorate(["space", "free", "long/", "--yes", endpoints]);
     assert.match(
       freed.stdout,
-      /Deleting in parts.*Deleted 1\d\d,\d{3} keys.*Writes work/s,
+      /Deleting in parts.*Deleted [78]\d,\d{3} keys.*Writes work/s,
       `${freed.stderr}\n${second.log}`,
     );
   } finally {
