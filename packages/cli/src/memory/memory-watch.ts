@@ -6,7 +6,7 @@
  *
  *     it is tight            garbage is collected early
  *     it is nearly used up   the command exits, or stops as after Ctrl-C if it has called `beginWrites`
- *     it is all but gone     the kernel refuses the command any more, and Node aborts it
+ *     it is all but gone     the kernel refuses a command that is not small any more, and Node aborts it
  *
  * The last step needs no check to come in time, so it also holds for a single large allocation. It is taken only in a
  * container. Elsewhere the kernel kills one process at a time, and a command that has grown offers itself first.

@@ -364,7 +364,7 @@ export class Proposals {
    */
   #rejection(op: RaftOp, entryBytes: number, { call, startedMs }: PendingProposal): ErrorKind | null {
     if (this.#isStopped) return "Stopped";
-    if (call === null) return null;
+    if (call === null || call.isCleanup === true) return null;
     const { consensus } = this.#deps;
     const lag = consensus.commitIndex - consensus.appliedIndex;
     if (lag > APPLY_LAG_MAX && !(this.#hasPriority(op) && lag <= 2 * APPLY_LAG_MAX)) return "TooManyRequests";

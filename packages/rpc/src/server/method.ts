@@ -71,6 +71,8 @@ export interface ServerCall {
    * retry the call.
    */
   isCarriedOut: boolean;
+  /** True for a call by which the server cleans up after a client. It is never refused for load. Default: false. */
+  readonly isCleanup?: boolean;
   /**
    * Returns the first value of a request header, given its lower-case name or ":authority". The value has one character
    * per byte, so use {@link metadataBytes} to read non-ASCII text.

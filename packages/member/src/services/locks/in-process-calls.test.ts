@@ -277,22 +277,6 @@ test("a lock waiter whose watch or read fails returns the error and leaves the q
   }
 });
 
-test("a waiter that has left deletes its key although the member is overloaded, for its lease may live on", () => {
-  const scripted = new Scripted();
-  const [lock] = lockMethods(scripted.methods);
-  const call = scripted.start(lock!, LockRequest.encode({ name: Buffer.from("l"), lease: 1n }));
-  scripted.answer(ranges(true, [], [kv("l/9", 4)]));
-  call.cancel();
-
-  for (const message of ["etcdserver: too many requests", "etcdserver: too many requests", "why"]) {
-    assert.deepEqual(scripted.open, [TXN_PATH]);
-    scripted.calls.at(-1)!.fail(2, message);
-    scripted.settle();
-    scripted.world.pass(500);
-  }
-  assert.deepEqual(scripted.open, []);
-});
-
 test("an Observe stream whose watch was compacted sends the current leader", () => {
   const scripted = new Scripted();
   const observe = electionMethods(scripted.methods).find(([path]) => path.endsWith("/Observe"))!;

@@ -29,13 +29,13 @@ import {
 import { auditOf } from "../../audit/request-audit.ts";
 import { REQUIRE_PERMISSIONS } from "../../interceptors/authenticator.ts";
 
-const OVERLOAD_RETRY_MS = 500;
-
 /** Describes a unary method: its gRPC path and its message types. */
 export interface LocalMethod<Request extends object, Response extends object> {
   readonly path: string;
   readonly request: MessageType<Request>;
   readonly response: MessageType<Response>;
+  /** See `ServerCall.isCleanup`. Default: false. */
+  readonly isCleanup?: boolean;
 }
 
 export class LocalMethods {
@@ -59,7 +59,7 @@ export class LocalMethods {
    */
   unary<Request extends object, Response extends object>(
     outer: CallOrigin,
-    { path, request: requestType, response: responseType }: LocalMethod<Request, Response>,
+    { path, request: requestType, response: responseType, isCleanup = false }: LocalMethod<Request, Response>,
     request: Init<Request>,
     done: (failure: CallFailure | null, response: Response | null) => void,
   ): LocalCall {
@@ -74,23 +74,11 @@ export class LocalMethods {
       ended: (failure) => done(failure, answer),
     };
     const call = new LocalCall(path, outer, this.#timers, caller, this.#observation);
+    call.isCleanup = isCleanup;
     const bytes = requestType.encode(request);
     call.sending(bytes);
     method.handle(call, bytes, 0, bytes.length);
     return call;
-  }
-
-  /** Like {@link unary}, but repeats the call for as long as it is refused for load. For work that no client would repeat. */
-  unaryUntilAdmitted<Request extends object, Response extends object>(
-    outer: CallOrigin,
-    method: LocalMethod<Request, Response>,
-    request: Init<Request>,
-    done: () => void,
-  ): void {
-    this.unary(outer, method, request, (failure) => {
-      if (failure?.message !== ERRORS.TooManyRequests.message) done();
-      else this.#timers.after(OVERLOAD_RETRY_MS, () => this.unaryUntilAdmitted(outer, method, request, done));
-    });
   }
 
   /**
@@ -181,6 +169,7 @@ export class LocalCall implements ServerCall, ObservedCall {
   usage: unknown = undefined;
   isRead = false;
   isCarriedOut = false;
+  isCleanup = false;
   /** The monotonic time at which the call started; 0 if the call is not traced. */
   readonly openedMs: number;
   receivedBytes = 0;

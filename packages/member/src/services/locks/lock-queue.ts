@@ -248,7 +248,9 @@ export class LockQueueWait implements CallOwner {
     }
     const { key, createRevision } = this.#position;
     const request = { compare: [isCreatedAt(key, createRevision)], success: [{ requestDeleteRange: { key } }] };
-    this.#methods.unaryUntilAdmitted(call, TXN, request, () => call.releaseSlot());
+
+    // It must be proposed now. A later attempt could delete the key after the client has queued again and got the lock.
+    this.#methods.unary(call, { ...TXN, isCleanup: true }, request, () => call.releaseSlot());
   }
 }
 

@@ -24,10 +24,11 @@ import {
   UnlockRequest,
   UnlockResponse,
 } from "@quorate/api/messages";
-import type { FakeCall } from "../../testing/fake-call.ts";
+import { FakeCall } from "../../testing/fake-call.ts";
 import { SimulatedMember } from "../../testing/simulated-member.ts";
 
 const LOCK = "/v3lockpb.Lock/Lock";
+const PUT = "/etcdserverpb.KV/Put";
 const UNLOCK = "/v3lockpb.Lock/Unlock";
 
 function grant(simulated: SimulatedMember, ...ids: bigint[]): void {
@@ -315,4 +316,29 @@ test("compaction does not disturb waiting clients", async () => {
   unlock(simulated, "l/1");
   simulated.settle();
   assert.equal(state(second), "l/2 @9");
+});
+
+test("a waiter that gives up leaves the queue, although its connection's writes are refused for load", async () => {
+  const simulated = await SimulatedMember.serving();
+  const { member, platform } = simulated;
+  grant(simulated, 1n, 2n);
+  lock(simulated, "l", 1n);
+  const waiter = lock(simulated, "l", 2n);
+  const put = (): FakeCall => {
+    const call = Object.assign(new FakeCall(PUT), { connection: waiter.connection });
+    return simulated.send(PUT, PutRequest, { key: Buffer.from("k") }, call);
+  };
+
+  // Each write takes 5 ms, and the waiter gives up while 2,000 are still pending.
+  platform.monotonicMs = () => platform.nowMs + 5 * member.state.store.revision;
+  const puts = Array.from({ length: 2400 }, put);
+  let outcome = "";
+  puts[400]!.onEnd = () => {
+    outcome = put().status!.message;
+    waiter.cancel();
+  };
+  simulated.settle();
+
+  assert.equal(outcome, "etcdserver: too many requests");
+  assert.deepEqual(queue(simulated, "l"), ["l/1:2"]);
 });
