@@ -36,7 +36,7 @@ export const FITNESS_BUGS: readonly KnownBug[] = [
   }),
   grayMutant("watches-kept", "An unfit member leaves its watches open.", {
     file: REDIRECTION,
-    find: "return isGoClient(call) || isOwnClient(call);",
+    find: "return isGoClient(call) || isOwnClient(call) || isPatroni(call);",
     put: "return false;",
   }),
   grayMutant("keep-alives-kept", "An unfit member leaves a keep-alive stream open although its renewals hang.", {
