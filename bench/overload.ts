@@ -11,7 +11,7 @@ import { interleaved, rowsOf } from "./load/compare.ts";
 import { limitCpu } from "./load/cpu-limit.ts";
 import type { Figures } from "./load/rows.ts";
 import { MeasuredCluster } from "./load/servers.ts";
-import { roundsOr, setting } from "./load/settings.ts";
+import { ROUNDS, setting } from "./load/settings.ts";
 
 const CORES = 0.1;
 const FACTOR = setting("OVERLOAD_FACTOR", 3);
@@ -50,7 +50,7 @@ interface Run {
   readonly elections: number;
 }
 
-const seen = await interleaved(roundsOr(3), (kind) => MeasuredCluster.with(kind, measure, { isTls: true }));
+const seen = await interleaved(ROUNDS, (kind) => MeasuredCluster.with(kind, measure, { isTls: true }));
 const lower = rowsOf(seen);
 const higher = rowsOf(seen, "higher");
 const load = `${FACTOR} times its capacity`;
