@@ -48,7 +48,7 @@ test("a command that does not fit ends alone, where another program takes the me
 
   await machine.run("truncate -s 300M /tmp/large");
   const atOnce = await machine.run(`${IN_CONTAINER} ${QUORATE} get key --client-file /tmp/large || true`);
-  assert.match(atOnce, /allocation failed|out of memory/i);
+  assert.match(atOnce, /cannot be used: Failed to allocate memory/);
 
   assert.equal(await machine.run(`${IN_CONTAINER} ${QUORATE} put still serving`), "OK");
   assert.equal(await killCount(), 0);
