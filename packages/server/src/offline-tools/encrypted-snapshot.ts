@@ -87,7 +87,9 @@ export async function encryptChunks(
   plaintext: AsyncIterable<Uint8Array>,
   recipients: readonly string[],
 ): Promise<AsyncIterable<Uint8Array>> {
-  return (await encrypterFor(recipients)).encrypt(ReadableStream.from(plaintext));
+  // The playground checks this file against a browser's types, whose global ReadableStream has no `from`.
+  const stream = process.getBuiltinModule("node:stream/web").ReadableStream.from(plaintext);
+  return (await encrypterFor(recipients)).encrypt(stream as ReadableStream<Uint8Array>);
 }
 
 /** Decrypts a small file's contents. Rejects with RefusedError, whose message calls the file "it". */
