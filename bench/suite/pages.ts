@@ -35,7 +35,7 @@ export function tableOf(rows: readonly Row[], kinds: readonly ServerKind[]): str
 
 /** Returns the README's table and the sentences below it, from the comparisons that the text of RESULTS.md has. */
 export function summaryOf(results: string, link: string): string {
-  const compared = [...results.matchAll(/^\| (.+) \| (.+) \| (.+) \| ((?:\*\*[\d.,]+x\*\*|about equal) .+) \|$/gm)];
+  const compared = [...results.matchAll(/^\| (.+) \| (.+) \| (.+) \| ((?:\*\*[\d.,∞]+x\*\*|about equal) .+) \|$/gm)];
   const lines = HEADLINES.flatMap(([name, label]) => {
     const [, , etcd, quorate, ratio] = compared.find((each) => each[1] === name) ?? [];
     return ratio === undefined ? [] : [[label, rounded(etcd!), rounded(quorate!), verdictOf(ratio)]];
