@@ -111,7 +111,7 @@ test("a member that leaves its cluster keeps a durable copy of its CA, even of a
 });
 
 test("a withdrawn request to rejoin does not come back", async (t) => {
-  const { requestSwitch, withdrawSwitch } = await import("../../packages/server/src/recovery/cluster-switch.ts");
+  const { requestSwitch, withdrawSwitch } = await import("../../packages/server/src/recovery/switch-request.ts");
   const disk = new RecordedDisk(t);
   disk.given({ "member/owner": "" });
   requestSwitch(disk.root, "request");

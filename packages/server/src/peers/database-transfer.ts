@@ -29,11 +29,9 @@ import { type HttpResponse, text } from "../http/responses.ts";
 import { CHECKSUM_TRAILER, sendFile } from "./file-transfer.ts";
 import { CHECKPOINT_BYTES, CHECKPOINT_IDLE_TIMEOUT_MS, OUTGOING_SNAPSHOTS } from "./limits.ts";
 import type { PeerCall } from "./router.ts";
-import { FILES_FORMAT } from "./routes.ts";
+import { FILES_FORMAT, STATUS_LAGGING } from "./routes.ts";
 import type { TransportDeps } from "./transport-deps.ts";
 
-/** The HTTP status with which a member responds if it has not applied the requested index yet. */
-export const STATUS_LAGGING = 409;
 const NO_CHECKPOINT: HttpResponse = text(404, "this member has no checkpoint of its key index\n");
 
 export class DatabaseDonor {

@@ -40,12 +40,11 @@ import { MEMBER_NAME } from "../config/address-flag.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import type { ServerCheck } from "../tls/dial.ts";
 import { databaseHeaders } from "./database-fetcher.ts";
-import { STATUS_LAGGING } from "./database-transfer.ts";
 import { Dialer, type DialerOptions, urlsOf } from "./dialer.ts";
 import { exchangeAnonymously, HttpClient, specOf, textOf } from "./http-client.ts";
 import { SUMMARY_BYTES } from "./limits.ts";
 import { decodeRejection, HASH_REJECTIONS } from "./rejections.ts";
-import { ROUTES } from "./routes.ts";
+import { ROUTES, STATUS_LAGGING } from "./routes.ts";
 
 export type MembersOutcome =
   { readonly kind: "answered"; readonly clusterId: bigint; readonly members: readonly Member[] } | Unreachable;

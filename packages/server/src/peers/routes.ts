@@ -51,6 +51,9 @@ export type RouteName =
 /** The name of the native storage format, as used in peer requests. */
 export const FILES_FORMAT: string = FORMAT.replace(" ", "-");
 
+/** The HTTP status with which a member responds if it has not applied the requested index yet. */
+export const STATUS_LAGGING = 409;
+
 const FILES_PATH = `/raft/snapshot/${FILES_FORMAT}`;
 const RAFT: Match = "cluster ID and version";
 

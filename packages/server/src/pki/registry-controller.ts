@@ -28,8 +28,9 @@ import { BoundedCache } from "../system/bounded-cache.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
 import { certificateOperationsOf, certificateRoutes } from "./certificate-operations.ts";
 import { hasOwnKey } from "./own-key-routes.ts";
+import { fetchRegistry } from "./registry-fetch.ts";
 import { RegistryGate, WAIT_MS } from "./registry-gate.ts";
-import { fetchRegistry, serveRegistry } from "./registry-route.ts";
+import { serveRegistry } from "./registry-route.ts";
 import { heldWhileStarting } from "./starting-peer-port.ts";
 
 /** What an observer's last replication stream has shown. */

@@ -10,7 +10,7 @@ import type { Copy } from "../offline-tools/recovery-source.ts";
 import type { HttpClient } from "../peers/http-client.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { CA_CRYPTO } from "../pki/ca-certificates.ts";
-import { fetchRegistry } from "../pki/registry-route.ts";
+import { fetchRegistry } from "../pki/registry-fetch.ts";
 
 export interface CaRecovery {
   /** Null if the local member does not use the built-in CA. */

@@ -44,17 +44,10 @@ import { isRunningIn } from "../offline-tools/defrag-and-migrate.ts";
 import { type Copy, readDirectory } from "../offline-tools/recovery-source.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { exists } from "../system/file-lookup.ts";
-import { removeFileDurably, writePrivateFile } from "../system/private-file.ts";
-import { isRoot, ownerFor } from "./file-ownership.ts";
-import { clientOf } from "./member-rejoin.ts";
+import { removeFileDurably } from "../system/private-file.ts";
+import { clientOf } from "./peer-port-client.ts";
+import { writeSwitchOutcome } from "./switch-request.ts";
 import { UnmergedWritesFile } from "./unmerged-writes-file.ts";
-
-export interface SwitchOutcome {
-  /** True if the member has switched clusters. If false, nothing has changed. */
-  readonly isDone: boolean;
-  /** A user-facing message: where the old data is and how to recover it, or why nothing has changed. */
-  readonly text: string;
-}
 
 /**
  * Leaves the old cluster after the other cluster has admitted the member. Quarantines the member's files, and resolves
@@ -65,34 +58,12 @@ type Leave = () => Promise<Config>;
 const RESPONSE_TIMEOUT_MS_MIN = 2000;
 
 /**
- * Writes a request to switch clusters, which the member picks up immediately or at its next start. Throws file system
- * errors.
- */
-export function requestSwitch(dataDirectory: string, text: string): void {
-  rmSync(outcomePath(dataDirectory), { force: true });
-  writePrivateFile(markerPath(dataDirectory, "switchRequested"), text, isRoot() ? ownerFor(dataDirectory) : undefined);
-}
-
-/** Deletes the request to switch clusters. Returns false if the member has already picked up the request. */
-export function withdrawSwitch(dataDirectory: string): boolean {
-  return removeFileDurably(markerPath(dataDirectory, "switchRequested"));
-}
-
-/** Returns the outcome of the last request to switch clusters, or null if there is no outcome yet. */
-export function switchOutcomeIn(dataDirectory: string): SwitchOutcome | null {
-  const path = outcomePath(dataDirectory);
-  return exists(path) ? (JSON.parse(readFileSync(path, "utf8")) as SwitchOutcome) : null;
-}
-
-/**
  * Executes the switch request in the data directory, while the member is closed. Resolves with the configuration to
  * reopen the member with, or with null if nothing has changed. Rejects with file system errors.
  */
 export async function switchAsRequested(config: Config, platform: Platform): Promise<Config | null> {
   const { dataDirectory } = config;
   const path = markerPath(dataDirectory, "switchRequested");
-  const writeOutcome = (outcome: SwitchOutcome): void =>
-    writePrivateFile(outcomePath(dataDirectory), JSON.stringify(outcome));
   let leave: Leave;
   try {
     const text = readFileSync(path, "utf8");
@@ -101,11 +72,11 @@ export async function switchAsRequested(config: Config, platform: Platform): Pro
   } catch (error) {
     throwIfBroken(error);
     platform.log.warn("this member stays in its cluster", { error });
-    writeOutcome({ isDone: false, text: (error as Error).message });
+    writeSwitchOutcome(dataDirectory, { isDone: false, text: (error as Error).message });
     return null;
   }
   const { admitted, text } = await leaveCluster(config, leave, platform);
-  writeOutcome({ isDone: true, text });
+  writeSwitchOutcome(dataDirectory, { isDone: true, text });
   return admitted;
 }
 
@@ -264,8 +235,4 @@ async function contentsOf({ dataDirectory, walDirectory }: Config, platform: Pla
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
-}
-
-function outcomePath(dataDirectory: string): string {
-  return `${dataDirectory}/rejoin.json`;
 }

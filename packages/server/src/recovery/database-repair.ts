@@ -15,7 +15,7 @@ import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { withLocks } from "../data-directory/staging-and-quarantine.ts";
 import { fetchDatabase } from "../peers/database-fetcher.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
-import { clientOf } from "./member-rejoin.ts";
+import { clientOf } from "./peer-port-client.ts";
 
 /**
  * Repairs the member's corrupt database by downloading one from another member. Resolves with true if the data

@@ -10,15 +10,14 @@ import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { isAwaitedReplacement, readmit } from "@quorate/lifecycle/repair/readmission";
 import { BootstrapError, fanOut, type Platform } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
-import { type Config, electionMsOf } from "../config/config.ts";
+import type { Config } from "../config/config.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { rescueCommandFor } from "../data-directory/salvage-advice.ts";
 import { quarantine } from "../data-directory/staging-and-quarantine.ts";
 import { JoiningMember } from "../join/joining-member.ts";
-import { PeerClient } from "../peers/peer-client.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { newKeys } from "../pki/ca-certificates.ts";
-import { Credentials } from "../tls/credentials.ts";
+import { clientOf } from "./peer-port-client.ts";
 
 const RESPONSE_TIMEOUT_MS = 2000;
 const JOIN_TOKEN_TTL_MS = 7 * 24 * 60 * 60 * 1000;
@@ -188,18 +187,4 @@ async function redeemJoinToken(config: Config, needsNewKey: boolean, platform: P
     platform.log.warn("this member cannot rejoin with the token of --join", { error });
     return false;
   }
-}
-
-/**
- * Creates a peer client that authenticates as the member which `config` describes. Throws if a TLS file is unusable.
- */
-export function clientOf(config: Config, { clock, timers, log }: Platform): PeerClient {
-  const tls = new Credentials(config.peerTls, clock, log);
-  return new PeerClient({
-    tls,
-    electionTimeoutMs: electionMsOf(config),
-    timers,
-    localAddress: config.peerLocalAddress,
-    rootPassword: config.rootPassword,
-  });
 }

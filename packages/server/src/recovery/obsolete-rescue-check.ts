@@ -11,7 +11,7 @@ import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import type { Config } from "../config/config.ts";
 import { readCachedMemberListOrThrow } from "../data-directory/member-list-cache.ts";
 import { filesOf } from "../data-directory/staging-and-quarantine.ts";
-import { clientOf } from "./member-rejoin.ts";
+import { clientOf } from "./peer-port-client.ts";
 
 /**
  * Cancels a pending `quorate cluster rescue` (recovery from quorum loss) if the old cluster has regained its quorum.

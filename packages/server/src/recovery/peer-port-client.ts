@@ -1,20 +1,34 @@
 /**
- * Lets a command on a member's machine call the members' peer ports. Those respond without a
+ * Calls the members' peer ports from a command, or from a member that is closed. Those ports respond without a
  * quorum, whereas a restarted member opens its client port only once there is a leader.
  */
 import type { ReportedMember } from "@quorate/health";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import type { Platform } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
-import { configOf } from "../config/config.ts";
+import { type Config, configOf, electionMsOf } from "../config/config.ts";
 import { reportedMemberOf } from "../diagnosis/cluster-report.ts";
 import { machinePlatform } from "../offline-tools/staging-directory.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
-import { clientOf } from "./member-rejoin.ts";
+import { PeerClient } from "../peers/peer-client.ts";
+import { Credentials } from "../tls/credentials.ts";
 
 const RESPONSE_TIMEOUT_MS = 2000;
 
 export type PeerTlsFiles = Readonly<Record<"caFile" | "certFile" | "keyFile", string>>;
+
+/**
+ * Creates a peer client that authenticates as the member which `config` describes. Throws if a TLS file is unusable.
+ */
+export function clientOf(config: Config, { clock, timers, log }: Platform): PeerClient {
+  const tls = new Credentials(config.peerTls, clock, log);
+  return new PeerClient({
+    tls,
+    electionTimeoutMs: electionMsOf(config),
+    timers,
+    localAddress: config.peerLocalAddress,
+    rootPassword: config.rootPassword,
+  });
+}
 
 /** Returns a client that presents these files at https peer URLs. Throws if they are unusable. */
 export function commandClientOf(files: PeerTlsFiles | null, platform: Platform): PeerClient {

@@ -77,8 +77,8 @@ import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyDirec
 import { OldWitnessAccess } from "./old-witness.ts";
 import { commandClientOf, type PeerTlsFiles } from "./peer-port-client.ts";
 
-export { requestSwitch, switchOutcomeIn, withdrawSwitch } from "./cluster-switch.ts";
 export { reportsAtPeerPorts } from "./peer-port-client.ts";
+export { requestSwitch, switchOutcomeIn, withdrawSwitch } from "./switch-request.ts";
 export type { CachedMemberList, Copy, Loss, OldWitnessAccess, RunningPeer, SalvagedCopy };
 export { isRunningIn, readCachedMemberList };
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { HttpClient } from "../peers/http-client.ts";
-import { fetchRegistry } from "./registry-route.ts";
+import { fetchRegistry } from "./registry-fetch.ts";
 
 async function outcomeAt(url: string, status: number): Promise<string> {
   const response = { status, headers: { "x-server-from": "2" }, body: Buffer.from("") };
