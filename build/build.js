@@ -104,15 +104,15 @@ async function buildLazy(name, ...entries) {
 
 /** The scripts that a running member starts. */
 const WORKERS = {
-  "storage-worker": join(ROOT, "packages/server/src/storage/storage-worker.ts"),
+  "storage-worker": join(ROOT, "packages/host/src/storage/storage-worker.ts"),
   "backup-worker": join(ROOT, "packages/server/src/backups/backup-worker.ts"),
-  "witness-worker": join(ROOT, "packages/server/src/witness/witness-worker.ts"),
+  "witness-worker": join(ROOT, "packages/host/src/witness/witness-worker.ts"),
   "password-worker": join(ROOT, "packages/server/src/auth/password-worker.ts"),
 };
 
 /**
  * Builds an archive of the workers and all their imports, for a member whose installation has been removed, and the
- * hash by which a member finds the workers of its own build (server/src/system/worker-scripts.ts).
+ * hash by which a member finds the workers of its own build (host/src/system/worker-scripts.ts).
  */
 async function buildWorkerArchive(s3, age) {
   const { outputFiles } = await build({
@@ -209,10 +209,10 @@ ${readFileSync(join(ROOT, "build/head.sh"), "utf8")}exec node "$0" "$@"
 async function compiled() {
   const s3 = await buildLazy(
     "s3",
-    "packages/server/src/backups/destinations/s3/s3-destination.ts",
-    "packages/server/src/witness/s3-registers.ts",
+    "packages/host/src/backups/destinations/s3/s3-destination.ts",
+    "packages/host/src/witness/s3-registers.ts",
   );
-  const age = await buildLazy("age", "packages/server/src/offline-tools/age-library.ts");
+  const age = await buildLazy("age", "packages/host/src/offline-tools/age-library.ts");
   const { hash, archive } = await buildWorkerArchive(s3, age);
   const define = { WORKERS_HASH: JSON.stringify(hash), BUILT_COMMIT: JSON.stringify(describeCommit(SOURCES)) };
   const ctl = await buildApart("ctl", "packages/cli/src/ctl/ctl.ts", [s3.plugin, age.plugin], define);
@@ -225,7 +225,7 @@ async function compiled() {
       index: join(ROOT, "packages/library/src/index.ts"),
       testing: join(ROOT, "packages/library/src/testing.ts"),
       "test-cluster-keeper": join(ROOT, "packages/local-cluster/src/test-cluster-supervisor.ts"),
-      "conversion-worker": join(ROOT, "packages/server/src/offline-tools/conversion-worker.ts"),
+      "conversion-worker": join(ROOT, "packages/host/src/offline-tools/conversion-worker.ts"),
       "member-worker": join(ROOT, "packages/server/src/process/member-worker.ts"),
       ...WORKERS,
     },

@@ -15,7 +15,7 @@ const FILE_SOURCES = [
   "packages/member/src/startup/*.ts",
   "packages/mvcc/src/storage/*.ts",
   "packages/server/src/{data-directory,offline-tools,recovery}/*.ts",
-  "packages/server/src/system/directory-lock.ts",
+  "packages/host/src/system/directory-lock.ts",
   "packages/wal/src/*.ts",
 ];
 /** Names that the source spells in the same ways, but that are not in a data directory. */

@@ -9,9 +9,9 @@ function advices(path: string, text: string): string[] {
 
 describe("the order of the server's directories", () => {
   it("lets a file import from its own directory, from lower ones and from other packages", () => {
-    const text = 'import "./a.ts";\nimport "../system/a.ts";\nimport "@quorate/raft";\nimport "node:fs";';
+    const text = 'import "./a.ts";\nimport "../tls/a.ts";\nimport "@quorate/raft";\nimport "node:fs";';
     assert.deepEqual(advices("peers/b.ts", text), []);
-    assert.deepEqual(advices("storage/legacy-format/b.ts", 'import "../a.ts";'), []);
+    assert.deepEqual(advices("peers/streams/b.ts", 'import "../a.ts";'), []);
   });
 
   it("rejects every kind of import from a higher directory", () => {
@@ -19,18 +19,18 @@ describe("the order of the server's directories", () => {
     for (const text of [`import type { A } from "${from}";`, `export * from "${from}";`, `await import("${from}");`]) {
       assert.deepEqual(advices("peers/b.ts", text), [`peers must not import ${from}`]);
     }
-    assert.equal(advices("storage/legacy-format/b.ts", 'import "../../process/a.ts";').length, 1);
+    assert.equal(advices("peers/streams/b.ts", 'import "../../process/a.ts";').length, 1);
   });
 
   it("rejects an indirect import through an entry point", () => {
-    for (const from of ["../index.ts", "@quorate/server", "@quorate/server/offline-tools"]) {
+    for (const from of ["../index.ts", "@quorate/server", "@quorate/server/embedding"]) {
       assert.deepEqual(advices("peers/b.ts", `import "${from}";`), [`peers must not import ${from}`]);
     }
   });
 
   it("requires a new directory to be listed, and ignores tests and entry points", () => {
     assert.deepEqual(advices("utils/a.ts", ""), ["add the directory utils to the order in checks/layers.ts"]);
-    for (const path of ["system/a.test.ts", "system/testing/a.ts", "testing/a.ts", "index.ts"]) {
+    for (const path of ["tls/a.test.ts", "tls/testing/a.ts", "testing/a.ts", "index.ts"]) {
       assert.deepEqual(advices(path, 'import "../process/a.ts";'), []);
     }
   });

@@ -9,9 +9,9 @@ function advices(path: string, text: string): string[] {
 
 describe("the table of allowed imports", () => {
   it("lets a package import only what its row lists", () => {
-    const text = 'import type {\n  Log,\n} from "@quorate/platform";\nexport * from "@quorate/server/offline-tools";\n';
+    const text = 'import type {\n  Log,\n} from "@quorate/platform";\nexport * from "@quorate/host/offline-tools";\n';
     const path = "packages/raft/src/a.ts";
-    assert.deepEqual(advices(path, text), [`${path}:4: raft must not import @quorate/server/offline-tools`]);
+    assert.deepEqual(advices(path, text), [`${path}:4: raft must not import @quorate/host/offline-tools`]);
   });
 
   it("can allow a single export of a module", () => {

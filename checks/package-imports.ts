@@ -1,6 +1,6 @@
 /**
  * Defines what each package in packages/ may import: other packages, npm packages and Node's modules. Packages depend
- * only on lower ones (ARCHITECTURE.md). Packages below the server do no I/O of their own: files, sockets, clocks,
+ * only on lower ones (ARCHITECTURE.md). Packages below `host` do no I/O of their own: files, sockets, clocks,
  * threads and randomness are injected through their constructors, as the interfaces of packages/platform. biome.json
  * denies the globals that would bypass this.
  *
@@ -47,22 +47,23 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
     "platform api membership health member node:net{isIP} node:crypto{createHash,createHmac,createPublicKey,KeyObject,timingSafeEqual}",
   // The certificate registry has a checksum, which is also its digest.
   "lifecycle/src/pki/registry-codec.ts": "node:crypto{createHash}",
-  server:
-    "platform crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates gateway member backups lifecycle bcryptjs jose koffi yaml node:*",
-  "server/src/offline-tools/age-library.ts": "age-encryption",
+  host: "platform crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates member backups lifecycle bcryptjs koffi yaml node:*",
+  "host/src/offline-tools/age-library.ts": "age-encryption",
   // The AWS SDK is bundled with these files only.
-  "server/src/backups/destinations/s3/s3-":
+  "host/src/backups/destinations/s3/s3-":
     "platform backups @aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
-  "server/src/witness/s3-": "@aws-sdk/client-s3",
+  "host/src/witness/s3-": "@aws-sdk/client-s3",
+  server:
+    "platform protobuf api raft wal mvcc auth membership health rpc certificates gateway member backups lifecycle host bcryptjs jose node:*",
   console: "platform api health kubernetes key-files preact uplot",
   client: "platform protobuf api rpc node:buffer{isUtf8} node:stream{Duplex}",
   "client/src/machine": "platform api rpc certificates node:*",
   "etcd3-api": "platform api rpc client node:events",
   sim: "platform protobuf api raft wal mvcc membership member backups lifecycle health node:crypto{createHash}",
   "sim/src/run.ts": "node:fs node:util",
-  "local-cluster": "platform server node:*",
-  cli: "platform protobuf api membership rpc health backups kubernetes key-files lifecycle client local-cluster server node:*",
-  "cli/src/kubernetes/encryption-at-rest.ts": "platform kubernetes server @noble/ciphers node:*",
+  "local-cluster": "platform host server node:*",
+  cli: "platform protobuf api membership rpc health backups kubernetes key-files lifecycle client local-cluster host server node:*",
+  "cli/src/kubernetes/encryption-at-rest.ts": "platform kubernetes host @noble/ciphers node:*",
   "cli/src/key-files/env-reader.ts": "key-files dotenv",
   "cli/src/key-files/yaml-": "key-files yaml",
   library: "platform membership local-cluster server node:*",

@@ -20,12 +20,12 @@ export const EXCEPTIONS: Readonly<Record<string, string>> = {
   "packages/console/src/member/api-client.test.ts": "mocks setTimeout",
   "packages/platform/src/testing/manual-time.ts": "polls, and counts its polls instead of the time",
   "packages/platform/src/testing/property.ts": "limits the duration of `npm run fuzz`",
-  "packages/server/src/system/clock.test.ts": "tests the real timers, and asserts only their order",
-  "packages/server/src/system/garbage-collection.test.ts": "keeps the event loop alive",
-  "packages/server/src/system/process-hardening.test.ts":
+  "packages/host/src/system/clock.test.ts": "tests the real timers, and asserts only their order",
+  "packages/host/src/system/garbage-collection.test.ts": "keeps the event loop alive",
+  "packages/host/src/system/process-hardening.test.ts":
     "outwaits a thread of Node, which shows no sign of having done nothing",
-  "packages/server/src/system/wal-crash.long.test.ts": "kills at a random moment, and any moment will do",
-  "packages/server/src/testing/s3-dialects.ts": "makes a mock's write take a while, and any duration will do",
+  "packages/host/src/system/wal-crash.long.test.ts": "kills at a random moment, and any moment will do",
+  "packages/host/src/testing/s3-dialects.ts": "makes a mock's write take a while, and any duration will do",
 };
 
 export function* realTime(

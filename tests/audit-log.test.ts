@@ -13,7 +13,7 @@ import type { ConnectionOptions } from "node:tls";
 import { METHODS_BY_PATH, type MethodRow } from "@quorate/api";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { VERSIONS } from "@quorate/membership";
-import { CertificateMaker } from "../packages/server/src/testing/certificates.ts";
+import { CertificateMaker } from "../packages/host/src/testing/certificates.ts";
 import { FrontEnds, type Seen } from "./audit-log/front-ends.ts";
 import { type Line, linesOf, linesUpTo } from "./audit-log/lines.ts";
 import { freePorts, runQuorate, ServerProcess, until } from "./harness/processes.ts";

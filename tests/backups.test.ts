@@ -8,8 +8,8 @@ import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
+import { openDestination } from "@quorate/host/backups";
 import { freePort } from "@quorate/local-cluster/free-ports";
-import { openDestination } from "@quorate/server/backups";
 import { verifyByRestore } from "../packages/server/src/backups/restore-verification.ts";
 import {
   allocateMembers,

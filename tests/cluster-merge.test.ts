@@ -10,7 +10,7 @@ import { type TestContext, test } from "node:test";
 import { mergeCopy } from "../packages/cli/src/cluster/recovery/merge-lost-writes.ts";
 import { Cluster, readEndpoints } from "../packages/client/src/cluster/index.ts";
 import { nodePlatform } from "../packages/client/src/machine/node-platform.ts";
-import { RecoveryTarget } from "../packages/server/src/recovery/recovery-target.ts";
+import { RecoveryTarget } from "../packages/host/src/recovery/recovery-target.ts";
 import { type ClusterMember, withCluster } from "./harness/cluster.ts";
 import { freePorts, runQuorate, ServerProcess } from "./harness/processes.ts";
 import { enableUsers } from "./harness/rpc.ts";

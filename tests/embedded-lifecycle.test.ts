@@ -13,8 +13,8 @@ import {
 } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { Etcd3 } from "etcd3";
+import { FileLock } from "../packages/host/src/system/file-lock.ts";
 import type * as library from "../packages/library/src/index.ts";
-import { FileLock } from "../packages/server/src/system/file-lock.ts";
 import { libraryModule, NODE, ServerProcess, until } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
 import { Checkout } from "./manual/terminal.ts";

@@ -19,8 +19,8 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
-import { BuiltInCa } from "../packages/server/src/pki/built-in-ca.ts";
-import { FakeS3 } from "../packages/server/src/testing/fake-s3.ts";
+import { BuiltInCa } from "../packages/host/src/pki/built-in-ca.ts";
+import { FakeS3 } from "../packages/host/src/testing/fake-s3.ts";
 import { MINIO_KEYS } from "./harness/minio.ts";
 import {
   type CommandResult,

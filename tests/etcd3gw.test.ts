@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { CertificateMaker } from "../packages/server/src/testing/certificates.ts";
+import { CertificateMaker } from "../packages/host/src/testing/certificates.ts";
 import { STABLE_LEADER, withCluster } from "./harness/cluster.ts";
 import { freePorts, ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";

@@ -4,7 +4,7 @@ import fs, { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "node:test";
 import { markerPath } from "@quorate/lifecycle";
-import { readFiles } from "../packages/server/src/offline-tools/salvage-directory.ts";
+import { readFiles } from "../packages/host/src/offline-tools/salvage-directory.ts";
 import { runQuorate, ServerProcess, until } from "./harness/processes.ts";
 
 test("a member serves on while its polls fail, and a salvage reads past a corrupt inode", async (t) => {

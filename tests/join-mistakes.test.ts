@@ -6,7 +6,7 @@ import { get } from "node:https";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { before, describe, it } from "node:test";
-import { BuiltInCa } from "../packages/server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "../packages/host/src/pki/built-in-ca.ts";
 import {
   dataOf,
   directory,

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { Cluster, methods, readEndpoints } from "@quorate/client/cluster";
 import { nodePlatform } from "@quorate/client/machine";
-import { CertificateMaker } from "../packages/server/src/testing/certificates.ts";
+import { CertificateMaker } from "../packages/host/src/testing/certificates.ts";
 import { ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 

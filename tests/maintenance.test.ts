@@ -29,7 +29,7 @@ import {
 } from "@quorate/api/messages";
 import { RevisionStorage, removeDirectory } from "@quorate/mvcc";
 import { close, startSnapshotRead, writeSnapshot } from "@quorate/mvcc/testing";
-import { storageMachine } from "../packages/server/src/storage/storage-threads.ts";
+import { storageMachine } from "../packages/host/src/storage/storage-threads.ts";
 import { Cluster, type ClusterMember } from "./harness/cluster.ts";
 import { until as untilTrue } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";

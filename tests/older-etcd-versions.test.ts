@@ -30,7 +30,7 @@ import {
   StatusRequest,
   StatusResponse,
 } from "@quorate/api/messages";
-import { parseArguments } from "../packages/server/src/config/read-config.ts";
+import { parseArguments } from "../packages/host/src/config/read-config.ts";
 import {
   freePorts,
   type Ports,

@@ -6,11 +6,11 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
+import { PeerClient } from "../packages/host/src/peers/peer-client.ts";
+import { MachineClock, MachineTimers } from "../packages/host/src/system/clock.ts";
+import { noCredentials } from "../packages/host/src/testing/certificates.ts";
 import { Message, MessageType } from "../packages/raft/src/index.ts";
 import { LeaderClient } from "../packages/server/src/peers/leader-client.ts";
-import { PeerClient } from "../packages/server/src/peers/peer-client.ts";
-import { MachineClock, MachineTimers } from "../packages/server/src/system/clock.ts";
-import { noCredentials } from "../packages/server/src/testing/certificates.ts";
 import { CLUSTER_ID, ESTABLISHED, PeerNode } from "../packages/server/src/testing/peer-node.ts";
 import { type PortRequest, peerHeaders, requestPeerPort } from "../packages/server/src/testing/peer-requests.ts";
 import { ServerProcess } from "./harness/processes.ts";

@@ -10,7 +10,7 @@ import { get } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
-import { CertificateMaker } from "../packages/server/src/testing/certificates.ts";
+import { CertificateMaker } from "../packages/host/src/testing/certificates.ts";
 import { allocateMembers, freePorts, ServerProcess, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";

@@ -9,8 +9,8 @@ import { ISSUED_MAX, type Issued, Registry } from "@quorate/lifecycle/pki/regist
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { newClientFile } from "../packages/cli/src/cluster/certificates/client-credentials-file.ts";
-import { BuiltInCa } from "../packages/server/src/pki/built-in-ca.ts";
-import { inviteObservers } from "../packages/server/src/pki/local-ca.ts";
+import { BuiltInCa } from "../packages/host/src/pki/built-in-ca.ts";
+import { inviteObservers } from "../packages/host/src/pki/local-ca.ts";
 import { linesOf } from "./audit-log/lines.ts";
 import { CHEAP_PASSWORDS, type CommandResult, MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 

@@ -8,8 +8,8 @@ import { text } from "node:stream/consumers";
 import { after, describe, type TestContext, test } from "node:test";
 import { GetObjectRetentionCommand, HeadObjectCommand } from "@aws-sdk/client-s3";
 import { bytes, connect } from "@quorate/client";
+import { FakeS3, listen } from "../packages/host/src/testing/fake-s3.ts";
 import { BackupWorkers } from "../packages/server/src/backups/worker-process.ts";
-import { FakeS3, listen } from "../packages/server/src/testing/fake-s3.ts";
 import { MINIO_KEYS, startMinio } from "./harness/minio.ts";
 import {
   type CommandResult,

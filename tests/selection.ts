@@ -47,9 +47,9 @@ const CHIEF_LONG_TESTS: Readonly<Record<string, readonly string[]>> = {
 
 /** The slowest unit tests, which .ci/run runs instead of `npm test`. The names are paths from packages/. */
 const CHIEF_UNIT_TESTS: Readonly<Record<string, readonly string[]>> = {
-  "S3's protocol": ["server/src/backups/destinations/s3/s3-destination", "server/src/witness/s3-registers"],
+  "S3's protocol": ["host/src/backups/destinations/s3/s3-destination", "host/src/witness/s3-registers"],
   "other implementations": ["server/src/tls/go-compatibility", "rpc/src/interop/grpc-js", "etcd-wal/src/etcd"],
-  "corrupt files": ["server/src/offline-tools/restore-snapshot", "member/src/salvage/salvage.property"],
+  "corrupt files": ["host/src/offline-tools/restore-snapshot", "member/src/salvage/salvage.property"],
   "large sizes": ["member/src/responses/large-response", "mvcc/src/store/snapshot", "rpc/src/server/attacks"],
 };
 

@@ -19,9 +19,9 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
+import { exportEtcd, exportInPlace } from "@quorate/host/offline-tools";
 import { FENCE_NAME } from "@quorate/lifecycle";
 import { silentLog } from "@quorate/platform";
-import { exportEtcd, exportInPlace } from "@quorate/server/offline-tools";
 import {
   freePorts,
   MAIN,

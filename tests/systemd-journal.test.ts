@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { openJournal } from "../packages/server/src/log/outputs.ts";
+import { openJournal } from "../packages/host/src/log/outputs.ts";
 import { NotifySocket } from "./harness/notify-socket.ts";
 
 test("the journal receives lines in etcd's format, and lines that it rejects go to a fallback", async () => {

@@ -14,7 +14,7 @@ import { connect, type TLSSocket } from "node:tls";
 import { PutRequest, PutResponse } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { RpcClient } from "@quorate/rpc";
-import { CertificateMaker } from "../packages/server/src/testing/certificates.ts";
+import { CertificateMaker } from "../packages/host/src/testing/certificates.ts";
 import { makeSelfSigned } from "../packages/server/src/tls/self-signed.ts";
 import { allocateMembers, freePorts, runQuorate, ServerProcess, sleep, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
-import { witnessDirectory } from "../packages/server/src/testing/witness-records.ts";
+import { witnessDirectory } from "../packages/host/src/testing/witness-records.ts";
 import { STABLE_LEADER, withCluster } from "./harness/cluster.ts";
 import { witness } from "./harness/witness-command.ts";
 

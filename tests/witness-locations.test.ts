@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { DeleteObjectCommand, ListObjectsV2Command } from "@aws-sdk/client-s3";
-import { FakeS3 } from "../packages/server/src/testing/fake-s3.ts";
+import { FakeS3 } from "../packages/host/src/testing/fake-s3.ts";
 import { SharedCluster, STABLE_LEADER, withCluster } from "./harness/cluster.ts";
 import { MINIO_KEYS, startMinio } from "./harness/minio.ts";
 import { runQuorate } from "./harness/processes.ts";

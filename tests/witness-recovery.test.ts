@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { cpSync, globSync, mkdirSync, readdirSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, test } from "node:test";
-import { readCachedMemberList } from "../packages/server/src/data-directory/member-list-cache.ts";
+import { readCachedMemberList } from "../packages/host/src/data-directory/member-list-cache.ts";
 import { type Cluster, type ClusterMember, withCluster } from "./harness/cluster.ts";
 import { runQuorate, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";

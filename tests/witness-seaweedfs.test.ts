@@ -1,8 +1,8 @@
 /** SeaweedFS queues competing writes for a second each, so its storage test takes about 20 seconds. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import "../packages/server/src/testing/no-aws.ts";
-import { witnessDirectory } from "../packages/server/src/testing/witness-records.ts";
+import "../packages/host/src/testing/no-aws.ts";
+import { witnessDirectory } from "../packages/host/src/testing/witness-records.ts";
 import { withCluster } from "./harness/cluster.ts";
 import { runQuorate } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";

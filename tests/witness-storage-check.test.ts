@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { type ProbedMember, runProbe } from "@quorate/lifecycle/witness/probe-responder";
 import type { WitnessStore } from "@quorate/lifecycle/witness/store";
+import { TIMING } from "../packages/host/src/backups/destinations/s3/s3-client.ts";
+import { etagOf, FakeS3, type S3Call } from "../packages/host/src/testing/fake-s3.ts";
+import { ceph, EXPRESS_BUCKET, express, r2 } from "../packages/host/src/testing/s3-dialects.ts";
+import { decodeRecord, encodeKey, encodeRecord } from "../packages/host/src/witness/record-codec.ts";
+import { openS3Registers } from "../packages/host/src/witness/s3-registers.ts";
 import { checkStorage, type Prober } from "../packages/lifecycle/src/witness/storage-check.ts";
-import { TIMING } from "../packages/server/src/backups/destinations/s3/s3-client.ts";
-import { etagOf, FakeS3, type S3Call } from "../packages/server/src/testing/fake-s3.ts";
-import { ceph, EXPRESS_BUCKET, express, r2 } from "../packages/server/src/testing/s3-dialects.ts";
-import { decodeRecord, encodeKey, encodeRecord } from "../packages/server/src/witness/record-codec.ts";
-import { openS3Registers } from "../packages/server/src/witness/s3-registers.ts";
 import { MINIO_KEYS } from "./harness/minio.ts";
 
 /** Its clock stands still, so no outcome depends on the machine's speed. */

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { CreateBucketCommand, DeleteObjectCommand } from "@aws-sdk/client-s3";
+import { WitnessStores } from "@quorate/host/witness/witness-stores";
 import type { WitnessStore } from "@quorate/lifecycle/witness/store";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { WitnessStores } from "@quorate/server/witness-stores";
-import { FakeS3 } from "../packages/server/src/testing/fake-s3.ts";
-import { ceph, EXPRESS_BUCKET, express, r2 } from "../packages/server/src/testing/s3-dialects.ts";
-import { firstRecord, KEY, successorOf, witnessDirectory } from "../packages/server/src/testing/witness-records.ts";
+import { FakeS3 } from "../packages/host/src/testing/fake-s3.ts";
+import { ceph, EXPRESS_BUCKET, express, r2 } from "../packages/host/src/testing/s3-dialects.ts";
+import { firstRecord, KEY, successorOf, witnessDirectory } from "../packages/host/src/testing/witness-records.ts";
 import { MINIO_KEYS, startMinio } from "./harness/minio.ts";
 import { without } from "./harness/programs.ts";
 

@@ -22,7 +22,7 @@ const REPLACEMENTS: Readonly<Record<string, string>> = {
 };
 
 /** Matches the static imports that node/absent.ts replaces. So does it every dynamic import of a command. */
-const ABSENT = /^(node:os|@quorate\/server\/(backups|unlinked-file)|\.\.\/backup\/.*)$/;
+const ABSENT = /^(node:os|@quorate\/host\/(backups|system\/unlinked-file)|\.\.\/backup\/.*)$/;
 
 /** Writes a self-contained page into `outDirectory`. Tests pass `plugins` to inject a bug. */
 export async function buildPlayground(outDirectory: string, plugins: readonly Plugin[] = []): Promise<void> {

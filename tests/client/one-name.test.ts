@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "@quorate/client";
-import { CertificateMaker } from "../../packages/server/src/testing/certificates.ts";
+import { CertificateMaker } from "../../packages/host/src/testing/certificates.ts";
 import { withCluster } from "../harness/cluster.ts";
 import { NamespacedNetwork, withoutNamespaces } from "../harness/network.ts";
 import { MAIN, NODE, RunningCommand, runQuorate, until } from "../harness/processes.ts";

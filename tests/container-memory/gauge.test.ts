@@ -8,7 +8,7 @@ import { MemoryCgroup, withoutMemoryCgroups } from "../harness/memory-cgroup.ts"
 import { NODE } from "../harness/processes.ts";
 
 const MIB = 1024 * 1024;
-const GAUGE = join(import.meta.dirname, "../../packages/server/src/system/memory-gauge.ts");
+const GAUGE = join(import.meta.dirname, "../../packages/host/src/system/memory-gauge.ts");
 
 test("the gauge finds a parent's limit, counts what is allocated, and follows a resize", {
   skip: withoutMemoryCgroups(),

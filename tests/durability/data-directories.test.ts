@@ -7,8 +7,8 @@ import fs from "node:fs";
 import { test } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { readLog } from "@quorate/wal/log-reading";
-import { createDataDirectory, machinePlatform } from "../../packages/server/src/offline-tools/staging-directory.ts";
-import { NodeDisk } from "../../packages/server/src/system/disk.ts";
+import { createDataDirectory, machinePlatform } from "../../packages/host/src/offline-tools/staging-directory.ts";
+import { NodeDisk } from "../../packages/host/src/system/disk.ts";
 import { RecordedDisk } from "./recorded-disk.ts";
 
 // Tests import their own subjects, because sync-removal.long.test.ts runs them one at a time.
@@ -35,9 +35,9 @@ test("a member that is built or restored from a snapshot is durable, and so is i
   const { SnapshotRequest, SnapshotResponse } = await import("@quorate/api/messages");
   const { buildMember } = await import("@quorate/lifecycle/disaster-recovery/restored-member");
   const { SimulatedMember } = await import("../../packages/member/src/testing/simulated-member.ts");
-  const { exportEtcd } = await import("../../packages/server/src/offline-tools/export-etcd.ts");
-  const { restoreSnapshot } = await import("../../packages/server/src/offline-tools/restore-snapshot.ts");
-  const { storageMachine } = await import("../../packages/server/src/storage/storage-threads.ts");
+  const { exportEtcd } = await import("../../packages/host/src/offline-tools/export-etcd.ts");
+  const { restoreSnapshot } = await import("../../packages/host/src/offline-tools/restore-snapshot.ts");
+  const { storageMachine } = await import("../../packages/host/src/storage/storage-threads.ts");
   const source = await SimulatedMember.serving();
   const { messages } = source.send("/etcdserverpb.Maintenance/Snapshot", SnapshotRequest, {});
   source.settle();
@@ -75,7 +75,7 @@ test("a member that is built or restored from a snapshot is durable, and so is i
 });
 
 test("the thread that converts a database of format 1 leaves it durable", async (t) => {
-  const { convertInThread } = await import("../../packages/server/src/storage/legacy-format/conversion-thread.ts");
+  const { convertInThread } = await import("../../packages/host/src/storage/legacy-format/conversion-thread.ts");
   const disk = new RecordedDisk(t);
   disk.given({ "db/version": "quorate-storage 1\n", "db/db-lock": "" });
   await convertInThread([disk.path("db")], { log: silentLog, onProgress: () => {} });
@@ -84,7 +84,7 @@ test("the thread that converts a database of format 1 leaves it durable", async 
 
 test("a refusal to bootstrap is durable, even if the data directory did not exist", async (t) => {
   const { bootstrapRefusal } = await import("@quorate/lifecycle/bootstrap/former-member");
-  const { makePrivate } = await import("../../packages/server/src/data-directory/open-data-directory.ts");
+  const { makePrivate } = await import("../../packages/host/src/data-directory/open-data-directory.ts");
   const disk = new RecordedDisk(t);
   const platform = machinePlatform(silentLog);
   const files = { disk: platform.disk, makeDirectory: (path: string) => makePrivate(path, platform) };
@@ -94,7 +94,7 @@ test("a refusal to bootstrap is durable, even if the data directory did not exis
 });
 
 test("the keys that a removed member deletes do not come back", async (t) => {
-  const { BuiltInCa } = await import("../../packages/server/src/pki/built-in-ca.ts");
+  const { BuiltInCa } = await import("../../packages/host/src/pki/built-in-ca.ts");
   const disk = new RecordedDisk(t);
   disk.given({ "authority.key": "secret", "member.key": "secret", "member.pem": "certificate" });
   new BuiltInCa(disk.root).deleteAllKeys();
@@ -111,7 +111,7 @@ test("a member that leaves its cluster keeps a durable copy of its CA, even of a
 });
 
 test("a withdrawn request to rejoin does not come back", async (t) => {
-  const { requestSwitch, withdrawSwitch } = await import("../../packages/server/src/recovery/switch-request.ts");
+  const { requestSwitch, withdrawSwitch } = await import("../../packages/host/src/recovery/switch-request.ts");
   const disk = new RecordedDisk(t);
   disk.given({ "member/owner": "" });
   requestSwitch(disk.root, "request");

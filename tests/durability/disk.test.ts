@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import fs from "node:fs";
 import { describe, type TestContext, test } from "node:test";
 import type { DiskFile } from "@quorate/platform";
-import { type DurableWriteMethod, NodeDisk } from "../../packages/server/src/system/disk.ts";
+import { type DurableWriteMethod, NodeDisk } from "../../packages/host/src/system/disk.ts";
 import { RecordedDisk } from "./recorded-disk.ts";
 
 const TEXT = Buffer.from("0123456789");

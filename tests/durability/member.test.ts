@@ -7,7 +7,7 @@ import { freePort } from "@quorate/local-cluster/free-ports";
 import { clusterIdOf, memberIdOf } from "@quorate/membership";
 import { Entry, EntryType, index, Message, MessageType, term } from "@quorate/raft";
 import { type LogReading, readLog } from "@quorate/wal/log-reading";
-import { NodeDisk } from "../../packages/server/src/system/disk.ts";
+import { NodeDisk } from "../../packages/host/src/system/disk.ts";
 import { ESTABLISHED, PeerNode } from "../../packages/server/src/testing/peer-node.ts";
 import { DEFAULT_SEGMENT_BYTES } from "../../packages/wal/src/format.ts";
 import { allocateMembers, ServerProcess, type StartOptions, until } from "../harness/processes.ts";

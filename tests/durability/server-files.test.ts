@@ -10,7 +10,7 @@ import { RecordedDisk } from "./recorded-disk.ts";
 
 test("a private file is durable before it replaces the old one, and its name when the call ends", async (t) => {
   const { writePrivateFile, writePrivateFileInBackground } = await import(
-    "../../packages/server/src/system/private-file.ts"
+    "../../packages/host/src/system/private-file.ts"
   );
   const disk = new RecordedDisk(t);
   disk.given({ key: "old" });
@@ -26,7 +26,7 @@ test("a private file is durable before it replaces the old one, and its name whe
 });
 
 test("the private file that marks an observer does not come back after a promotion to voter", async (t) => {
-  const { removeObserverState } = await import("../../packages/server/src/data-directory/observer-state-file.ts");
+  const { removeObserverState } = await import("../../packages/host/src/data-directory/observer-state-file.ts");
   const disk = new RecordedDisk(t);
   disk.given({ "observer.json": "{}" });
   removeObserverState(disk.root);
@@ -35,7 +35,7 @@ test("the private file that marks an observer does not come back after a promoti
 
 test("a backup is durable before it gets its name, and so are its new directories and its markers", async (t) => {
   const { DirectoryDestination } = await import(
-    "../../packages/server/src/backups/destinations/directory/directory-destination.ts"
+    "../../packages/host/src/backups/destinations/directory/directory-destination.ts"
   );
   const disk = new RecordedDisk(t);
   // The file is longer than the chunk that is synced at once.
@@ -57,7 +57,7 @@ const KEY = "quorate-witness";
 const [FIRST, NEXT, LAST] = [`${KEY}.1`, `${KEY}.2`, `${KEY}.3`];
 
 async function witnessIn(disk: RecordedDisk) {
-  const { DirectoryRegisters } = await import("../../packages/server/src/witness/directory-registers.ts");
+  const { DirectoryRegisters } = await import("../../packages/host/src/witness/directory-registers.ts");
   return new DirectoryRegisters(disk.path("witness"));
 }
 
@@ -90,7 +90,7 @@ test("a power failure cannot leave a witness just one of several records that ar
 });
 
 test("the witness marker is durable when it is reported as written, and so is its removal", async (t) => {
-  const { WitnessMarkerFile } = await import("../../packages/server/src/data-directory/witness-marker.ts");
+  const { WitnessMarkerFile } = await import("../../packages/host/src/data-directory/witness-marker.ts");
   const disk = new RecordedDisk(t);
   const marker = new WitnessMarkerFile(disk.root, silentLog);
   await new Promise<void>((done) => marker.write(done));
@@ -100,7 +100,7 @@ test("the witness marker is durable when it is reported as written, and so is it
 });
 
 test("a rotated log is deleted only when its compressed copy is durable", async (t) => {
-  const { RotatingFile } = await import("../../packages/server/src/log/rotating-file.ts");
+  const { RotatingFile } = await import("../../packages/host/src/log/rotating-file.ts");
   const disk = new RecordedDisk(t);
   const old = "audit-2026-12-23T13-57-04.466.log";
   disk.given({ "audit.log": "", [old]: "a line\n" });

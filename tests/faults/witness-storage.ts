@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { CreateBucketCommand, GetObjectCommand, ListObjectsV2Command } from "@aws-sdk/client-s3";
 import type { WitnessRecord } from "@quorate/raft";
-import { decodeRecord } from "../../packages/server/src/witness/record-codec.ts";
+import { decodeRecord } from "../../packages/host/src/witness/record-codec.ts";
 import type { ClusterMember } from "../harness/cluster.ts";
 import { startMinio } from "../harness/minio.ts";
 import type { Host, NamespacedNetwork } from "../harness/network.ts";

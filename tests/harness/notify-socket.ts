@@ -1,7 +1,7 @@
 /** A Unix datagram socket on which a test listens as systemd does. Node has no such sockets, so libc is called. */
 import { closeSync } from "node:fs";
 import koffi from "koffi";
-import { socketAddress } from "../../packages/server/src/system/libc.ts";
+import { socketAddress } from "../../packages/host/src/system/libc.ts";
 import { until } from "./processes.ts";
 
 const AF_UNIX = 1;

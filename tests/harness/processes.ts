@@ -11,7 +11,7 @@ import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-fla
 import { isServing } from "@quorate/local-cluster/member-probes";
 import { type MemberExit, MemberProcess } from "@quorate/local-cluster/member-process";
 import { SHORT_COMMANDS } from "../../packages/cli/src/subcommands.ts";
-import "../../packages/server/src/testing/no-aws.ts";
+import "../../packages/host/src/testing/no-aws.ts";
 import { pathOf, unless } from "./programs.ts";
 
 /**

@@ -35,7 +35,7 @@ const EXT4_IOC_SHUTDOWN = 0x8004587d;
 const EXT4_GOING_FLAGS_NOLOGFLUSH = 2;
 
 /** Null without koffi's native module. */
-const system = await import("../../packages/server/src/system/libc.ts").catch(() => null);
+const system = await import("../../packages/host/src/system/libc.ts").catch(() => null);
 let hasOwnNamespace = false;
 
 export class Volume {

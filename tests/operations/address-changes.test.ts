@@ -7,7 +7,7 @@ import { execFileSync } from "node:child_process";
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { invite } from "../../packages/server/src/pki/local-ca.ts";
+import { invite } from "../../packages/host/src/pki/local-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { NODE } from "../harness/processes.ts";
 import { move } from "./data-directory-faults.ts";

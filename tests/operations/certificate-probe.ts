@@ -4,8 +4,8 @@ import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { json, text } from "node:stream/consumers";
 import { connect, type SecureVersion } from "node:tls";
-import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
-import { issueClientCertificate } from "../../packages/server/src/pki/local-ca.ts";
+import { BuiltInCa } from "../../packages/host/src/pki/built-in-ca.ts";
+import { issueClientCertificate } from "../../packages/host/src/pki/local-ca.ts";
 import { until } from "../harness/processes.ts";
 import type { Machine } from "./simulated-machines.ts";
 

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { alternativeNames, basicConstraints, buildCertificate } from "@quorate/certificates/testing";
 import { decodeClientFile, encodeClientFile } from "@quorate/client/client-file";
-import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "../../packages/host/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { MAIN, NODE, RunningCommand } from "../harness/processes.ts";
 import { pathOf, without } from "../harness/programs.ts";

@@ -8,7 +8,7 @@ import { createPublicKey, X509Certificate } from "node:crypto";
 import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it, type TestContext } from "node:test";
-import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "../../packages/host/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import {

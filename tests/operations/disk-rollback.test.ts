@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { readCachedMemberList } from "@quorate/server/recovery";
+import { readCachedMemberList } from "@quorate/host/recovery/recovery-target";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { untilReported } from "./commands.ts";

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { type ConnectOptions, connect, type Store } from "@quorate/client";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
-import { invite } from "../../packages/server/src/pki/local-ca.ts";
+import { invite } from "../../packages/host/src/pki/local-ca.ts";
 import { type Host, NamespacedNetwork } from "../harness/network.ts";
 import { CTL_TIMEOUTS, MAIN, NODE, RunningCommand, sleep, until, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 import { oneLine, untilReported } from "./commands.ts";

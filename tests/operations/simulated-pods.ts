@@ -10,9 +10,9 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
-import { settingsOfFields } from "../../packages/server/src/config/embedded-options.ts";
-import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
-import { MachineClock } from "../../packages/server/src/system/clock.ts";
+import { settingsOfFields } from "../../packages/host/src/config/embedded-options.ts";
+import { BuiltInCa } from "../../packages/host/src/pki/built-in-ca.ts";
+import { MachineClock } from "../../packages/host/src/system/clock.ts";
 import { type Host, NamespacedNetwork } from "../harness/network.ts";
 import { libraryModule, MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { readCachedMemberList } from "../../packages/server/src/recovery/recovery-target.ts";
+import { readCachedMemberList } from "../../packages/host/src/recovery/recovery-target.ts";
 import { type Cluster, type ClusterMember, withCluster } from "../harness/cluster.ts";
 import { until } from "../harness/processes.ts";
 import { dataOf, FLAGS, has, put, quorate, untilStatus } from "./commands.ts";

@@ -1,7 +1,7 @@
 /** Members that run, but that no client can write to: `cluster status` names the cause, and its advice is followed. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { readCachedMemberList } from "@quorate/server/recovery";
+import { readCachedMemberList } from "@quorate/host/recovery/recovery-target";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { move } from "./data-directory-faults.ts";

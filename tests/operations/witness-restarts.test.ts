@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it, type TestContext } from "node:test";
-import { readCachedMemberList } from "@quorate/server/recovery";
+import { readCachedMemberList } from "@quorate/host/recovery/recovery-target";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { clientOf, type Identity, verdictAt } from "./certificate-probe.ts";

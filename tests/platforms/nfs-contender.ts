@@ -2,8 +2,8 @@
  * Runs in a guest of nfs-witness.test.ts, once for each NFS client: `node nfs-contender.ts DIRECTORY VOTE LAST_SEQUENCE`.
  * Three writers read the record and replace it, until it has that sequence number. Prints a {@link Contention} as JSON.
  */
-import { DirectoryRegisters } from "../../packages/server/src/witness/directory-registers.ts";
-import { decodeRecord, encodeRecord } from "../../packages/server/src/witness/record-codec.ts";
+import { DirectoryRegisters } from "../../packages/host/src/witness/directory-registers.ts";
+import { decodeRecord, encodeRecord } from "../../packages/host/src/witness/record-codec.ts";
 
 export interface Contention {
   /** The sequence numbers of the confirmed writes. */

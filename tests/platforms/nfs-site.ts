@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import type { WitnessRecord } from "@quorate/raft";
-import { decodeRecord } from "../../packages/server/src/witness/record-codec.ts";
+import { decodeRecord } from "../../packages/host/src/witness/record-codec.ts";
 import { type Host, NamespacedNetwork } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { Calls } from "../harness/rpc.ts";

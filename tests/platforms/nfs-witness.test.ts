@@ -10,7 +10,7 @@ import { after, before, describe, it } from "node:test";
 import { RangeRequest, RangeResponse, StatusRequest, StatusResponse } from "@quorate/api/messages";
 import { type CallOptions, RpcError } from "@quorate/rpc";
 import { buildSync } from "esbuild";
-import { FIRST, KEY } from "../../packages/server/src/testing/witness-records.ts";
+import { FIRST, KEY } from "../../packages/host/src/testing/witness-records.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { type CommandResult, RunningCommand, sleep, until } from "../harness/processes.ts";
 import { ROOT, withoutRoot, withoutTools } from "./harness.ts";

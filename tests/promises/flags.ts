@@ -1,6 +1,6 @@
 /** The flags of `quorate serve`, one line each: kind, default, variable, and key in a configuration file. */
-import { environmentName, IGNORED_FLAGS, SETTING_BY_NAME } from "../../packages/server/src/config/flags.ts";
-import { DROPPED_FLAGS, RENAMED_FLAGS } from "../../packages/server/src/config/old-flags.ts";
+import { environmentName, IGNORED_FLAGS, SETTING_BY_NAME } from "../../packages/host/src/config/flags.ts";
+import { DROPPED_FLAGS, RENAMED_FLAGS } from "../../packages/host/src/config/old-flags.ts";
 
 export function flags(): string[] {
   const settings = [...SETTING_BY_NAME.values(), ...RENAMED_FLAGS.filter(({ fileKey }) => fileKey !== null)].map(

@@ -1,11 +1,11 @@
 /** What a member serves, one line each: the methods of gRPC and of the JSON API, and the endpoints with the status and type of their answers. */
 import { METHODS_BY_PATH } from "@quorate/api";
+import { Access } from "../../packages/host/src/http/browser-access.ts";
+import type { HttpResponse } from "../../packages/host/src/http/responses.ts";
+import { requestOf } from "../../packages/host/src/testing/http-request.ts";
 import type { MemberStatus } from "../../packages/member/src/services/maintenance/member-status.ts";
-import { Access } from "../../packages/server/src/http/browser-access.ts";
 import { DebugRoutes } from "../../packages/server/src/http/debug-routes.ts";
 import { Endpoints } from "../../packages/server/src/http/monitoring-endpoints.ts";
-import type { HttpResponse } from "../../packages/server/src/http/responses.ts";
-import { requestOf } from "../../packages/server/src/testing/http-request.ts";
 
 /** A new path needs a line here. */
 const PATHS = [

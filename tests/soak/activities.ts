@@ -18,7 +18,7 @@ import type { SelfReport } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import type { ClientCall } from "@quorate/rpc";
 import { REPORT } from "../../packages/cli/src/own-methods.ts";
-import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "../../packages/host/src/pki/built-in-ca.ts";
 import { repeatWhile, sleep, until } from "../harness/processes.ts";
 import { machineClock, send, throughElections } from "../harness/rpc.ts";
 import { grpcOnce, httpOnce, plain, secure, untilClosed, webSocketOnce } from "./clients.ts";

@@ -1,6 +1,6 @@
 /**
  * Tests the first start on a format 1 data directory, with real processes. ../stored-data.test.ts checks the converted
- * data, and packages/server/src/storage/legacy-format tests power failures at every step.
+ * data, and packages/host/src/storage/legacy-format tests power failures at every step.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { cpSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "../../packages/host/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { NODE, until } from "../harness/processes.ts";
 import { type Machine, Machines, untilHealthy, Writer } from "../operations/simulated-machines.ts";

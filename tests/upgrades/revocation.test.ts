@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { it } from "node:test";
-import { invite, inviteObservers } from "../../packages/server/src/pki/local-ca.ts";
+import { invite, inviteObservers } from "../../packages/host/src/pki/local-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { NODE, RunningCommand, until } from "../harness/processes.ts";
 import { clientOf, type Identity, isOnRecord, revoke, verdictAt } from "../operations/certificate-probe.ts";

@@ -8,8 +8,8 @@
  */
 
 import { basename, join } from "node:path";
+import { exitCommand, exitProcess } from "@quorate/host/system/process-exit";
 import type { Terminal } from "@quorate/server";
-import { exitCommand, exitProcess } from "@quorate/server/process-exit";
 import type { LoopbackMember } from "./cluster/connection/loopback-port.ts";
 import { ignoresHangup, restoreDroppedEnvironment } from "./launcher-environment.ts";
 import { ADMIN_COMMANDS, type AdminCommand, COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "./subcommands.ts";

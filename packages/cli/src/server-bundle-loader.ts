@@ -4,8 +4,8 @@
  * time.
  */
 import { join } from "node:path";
+import { disableV8HelperThreads } from "@quorate/host/system/v8-thread-flags";
 import type * as server from "@quorate/server";
-import { disableV8HelperThreads } from "@quorate/server/main-thread";
 import { runCompiled, versionTag } from "./compile-cache.ts";
 
 /** The file name of the server bundle, which is in the same directory. build.js substitutes the value. */

@@ -7,7 +7,7 @@ import { RaftOp, RaftRequestView } from "@quorate/api";
 import { decodeConfChange, EntryType } from "@quorate/raft";
 import { ServerProcess } from "../../../tests/harness/processes.ts";
 import { pathOf, without } from "../../../tests/harness/programs.ts";
-import { NodeDisk } from "../../server/src/system/disk.ts";
+import { NodeDisk } from "../../host/src/system/disk.ts";
 import { type EtcdLog, readEtcdLog } from "./read-log.ts";
 import { readSnapFile } from "./snap-file.ts";
 

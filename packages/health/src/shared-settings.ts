@@ -1,4 +1,4 @@
-/** Chooses the settings for a new member, among those that members report (server/src/config/shared-settings.ts). */
+/** Chooses the settings for a new member, among those that members report (host/src/config/shared-settings.ts). */
 import { backupFlags } from "./backup-reports.ts";
 import { backupSettingsOf, type ReportedMember } from "./report.ts";
 import { flagsText, type SharedSettings } from "./shell-quoting.ts";

@@ -11,7 +11,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { nodeProgram } from "@quorate/server/node-program";
+import { nodeProgram } from "@quorate/host/system/node-executable";
 
 /** How long {@link MemberProcess.stop} waits for a graceful shutdown. */
 export const STOP_TIMEOUT_MS = 15_000;

@@ -12,7 +12,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { performance } from "node:perf_hooks";
 import { measure, median, report } from "../../../bench/timing.ts";
-import { storageMachine } from "../../server/src/storage/storage-threads.ts";
+import { storageMachine } from "../../host/src/storage/storage-threads.ts";
 import { Backend } from "../src/backend/backend.ts";
 import { RecordSpan } from "../src/backend/storage.ts";
 import { RevisionStorage } from "../src/storage/revision-storage.ts";

@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { silentLog } from "@quorate/platform";
-import { storageMachine } from "../../server/src/storage/storage-threads.ts";
+import { storageMachine } from "../../host/src/storage/storage-threads.ts";
 import { Backend, noLeases, RevisionStorage, Store } from "../src/index.ts";
 
 const KEY_COUNT = 100_000;

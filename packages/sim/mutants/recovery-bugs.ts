@@ -53,7 +53,7 @@ const RESTORES: readonly KnownBug[] = [
     id: "SN-12b",
     outside:
       "The check that rejects a restore into a directory with an old WAL uses the real file system (offline-tools/staging-directory.ts). " +
-      "packages/server/src/offline-tools/restore-snapshot.test.ts covers it.",
+      "packages/host/src/offline-tools/restore-snapshot.test.ts covers it.",
   },
 ];
 

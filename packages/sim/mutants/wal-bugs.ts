@@ -161,7 +161,7 @@ export const WAL_BUGS: readonly KnownBug[] = [
   },
   {
     id: "WA-15",
-    outside: "The flag affects only the real disk, server/src/system/disk.ts. tests/kill.test.ts covers it.",
+    outside: "The flag affects only the real disk, host/src/system/disk.ts. tests/kill.test.ts covers it.",
   },
   {
     id: "failed-read-ends-log",

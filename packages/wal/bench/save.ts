@@ -14,8 +14,8 @@ import os from "node:os";
 import { silentLog } from "@quorate/platform";
 import { Entry, EntryType, type HardState, index, term } from "@quorate/raft";
 // The real disk implementation is in the server package, which library packages must not import. Benchmarks are exempt.
-import { type DurableWriteMethod, NodeDisk } from "../../server/src/system/disk.ts";
-import { MachineRandom } from "../../server/src/system/random.ts";
+import { type DurableWriteMethod, NodeDisk } from "../../host/src/system/disk.ts";
+import { MachineRandom } from "../../host/src/system/random.ts";
 import { Wal } from "../src/index.ts";
 
 const ENTRY_BYTES = 300;

@@ -7,7 +7,7 @@ import { withRestarts } from "../../../packages/cli/src/cluster/status/restart-a
 import { diagnoseStatus } from "../../../packages/cli/src/cluster/status/status-collector.ts";
 import type { StatusReport } from "../../../packages/cli/src/cluster/status/status-report.ts";
 import { statusScreen } from "../../../packages/cli/src/cluster/status/status-text.ts";
-import { reportedMemberOf } from "../../../packages/server/src/diagnosis/cluster-report.ts";
+import { reportedMemberOf } from "../../../packages/host/src/peers/cluster-report.ts";
 import type { Cluster } from "../../../packages/sim/src/cluster/cluster.ts";
 import type { SimNode } from "../../../packages/sim/src/cluster/node.ts";
 import type { MachineView, StatusView } from "../protocol.ts";

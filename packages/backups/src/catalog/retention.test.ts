@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parseRetention } from "../../../server/src/config/backups.ts";
+import { parseRetention } from "../../../host/src/config/backups.ts";
 import { type Backup, backupName, backupOf } from "../format/backup-names.ts";
 import { type ClusterPosition, expiredOf, latestOf } from "./retention.ts";
 

@@ -1,6 +1,6 @@
 /**
  * Encodes and decodes the changes in an increment, in the order in which the cluster applied them. The server wraps
- * this body in a file (server/src/backups/increment-file.ts). Numbers are varints, and bytes have their length first.
+ * this body in a file (host/src/backups/increment-file.ts). Numbers are varints, and bytes have their length first.
  *
  *     body       the writer's time │ change …
  *     change     1 │ revision │ time │ 0 │ user │ 0 │ address │ request │ record … │ row …    a request that made a revision

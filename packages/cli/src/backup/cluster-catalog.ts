@@ -5,7 +5,7 @@ import type { OwnCluster, ReportingMember } from "@quorate/backups/catalog/own-c
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { type ClusterReport, nameOf, type SelfReport } from "@quorate/health";
-import { isSharedByAll, listSource } from "@quorate/server/backups";
+import { isSharedByAll, listSource } from "@quorate/host/backups";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { Session } from "../ctl/session.ts";
 import { printable, printableLines } from "../ctl/terminal.ts";

@@ -6,7 +6,7 @@ import { BackupListRequest, BackupListResponse } from "@quorate/api/messages";
 import { type Backup, backupOf, byTime } from "@quorate/backups/format/backup-names";
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
-import { listWithMarkers, openDestination } from "@quorate/server/backups";
+import { listWithMarkers, openDestination } from "@quorate/host/backups";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { withFlagNames } from "../ctl/connection-options.ts";
 import type { Session } from "../ctl/session.ts";

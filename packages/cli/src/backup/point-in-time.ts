@@ -6,9 +6,9 @@ import type { Caveat, Refusal } from "@quorate/backups/catalog/outcomes";
 import { planRestore, type RestorePlan } from "@quorate/backups/catalog/restore-plan";
 import { UnusableFileError } from "@quorate/backups/reading/backup-files";
 import { type PastStore, storeAt } from "@quorate/backups/reading/past-store";
+import { isSharedByAll } from "@quorate/host/backups";
+import { DestinationFiles, type DestinationFilesOptions } from "@quorate/host/backups/destination-files";
 import { zonedTimeText } from "@quorate/platform/formats";
-import { isSharedByAll } from "@quorate/server/backups";
-import { DestinationFiles, type DestinationFilesOptions } from "@quorate/server/destination-files";
 import { printable } from "../ctl/terminal.ts";
 import type { Output } from "../history/output-format.ts";
 

@@ -1,6 +1,6 @@
 /** Interprets the arguments that say where backups are. `parseSource` does the parsing for every command. */
 import { backupOf } from "@quorate/backups/format/backup-names";
-import { type ParsedSource, parseSource } from "@quorate/server/backups";
+import { type ParsedSource, parseSource } from "@quorate/host/backups";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 
 /** Parses the value of --from, or a destination as an operand. Throws CommandError. */

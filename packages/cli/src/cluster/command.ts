@@ -3,7 +3,7 @@
  * file.
  */
 
-import { isSystemError } from "@quorate/server/file-lookup";
+import { isSystemError } from "@quorate/host/system/file-lookup";
 import { printable } from "../ctl/terminal.ts";
 import { COMPLETION_REQUEST } from "../subcommands.ts";
 import { CommandFailure, outliveOutput } from "./confirmation-prompt.ts";

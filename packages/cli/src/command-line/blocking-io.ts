@@ -1,6 +1,6 @@
 /** Synchronous I/O on the standard streams, which may be pipes in non-blocking mode. */
 import { writeSync } from "node:fs";
-import { exitCommand } from "@quorate/server/process-exit";
+import { exitCommand } from "@quorate/host/system/process-exit";
 import { CommandError, EXIT } from "./command-tree.ts";
 
 /**

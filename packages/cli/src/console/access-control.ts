@@ -10,9 +10,9 @@
  * a cookie to every port of its host, including another user's server.
  */
 import { randomBytes, timingSafeEqual } from "node:crypto";
+import { Origins } from "@quorate/host/http/browser-access";
 import { nullOnError } from "@quorate/platform";
 import type { HttpRequest } from "@quorate/rpc";
-import { Origins } from "@quorate/server/browser-access";
 
 export type Decision =
   /** `target` is the path and query without the secret. `endpoint` is the `host:port` that the path names, or null. */

@@ -3,8 +3,8 @@
  * cluster status` does.
  */
 
-import { readCachedMemberList } from "@quorate/server/certificate-inspection";
-import { directoryWithCa, ownCertificates } from "@quorate/server/local-ca";
+import { readCachedMemberList } from "@quorate/host/pki/certificate-inspection";
+import { directoryWithCa, ownCertificates } from "@quorate/host/pki/local-ca";
 import { announce, kubeadmMemberToReach, tlsFlagsOf } from "../cluster/kubeadm/kubeadm-member.ts";
 
 /**

@@ -6,9 +6,9 @@ import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { type Backup, isEncryptedName } from "@quorate/backups/format/backup-names";
 import { type FileAddress, UnusableFileError } from "@quorate/backups/reading/backup-files";
 import type { Gap, RevisionsRead, RevisionsRequest, RevisionVisitor } from "@quorate/backups/reading/past-revisions";
+import { checkMemory } from "@quorate/host/system/memory-check";
 import { throwIfBroken } from "@quorate/platform";
 import { zonedTimeText } from "@quorate/platform/formats";
-import { checkMemory } from "@quorate/server/memory-check";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { FlagValues } from "../command-line/flags.ts";
 import { printable } from "../ctl/terminal.ts";
@@ -30,7 +30,7 @@ const REPLACED_ADVICE =
 export async function identitiesOf(values: FlagValues): Promise<string[]> {
   if (!values.isSet("identity")) return [];
 
-  const { readIdentities } = await import("@quorate/server/offline-tools");
+  const { readIdentities } = await import("@quorate/host/offline-tools");
   const text = values.text("identity");
   try {
     // If the path cannot be examined, reading it reports why.
@@ -74,7 +74,7 @@ export async function readBackups(
   }
 
   const { ContradictionError, visitRevisions } = await import("@quorate/backups/reading/past-revisions");
-  const { DestinationFiles } = await import("@quorate/server/destination-files");
+  const { DestinationFiles } = await import("@quorate/host/backups/destination-files");
   const files = new DestinationFiles({
     ...request,
     directory: tmpdir(),
@@ -109,8 +109,8 @@ export async function readBackups(
 
 /** Resolves with the IDs of the members that a full backup lists, in hexadecimal. Rejects with CommandError. */
 export async function memberIdsInBackup(backup: FileAddress, request: BackupsRequest): Promise<string[]> {
-  const { memberIdsIn } = await import("@quorate/server/offline-tools");
-  const { DestinationFiles } = await import("@quorate/server/destination-files");
+  const { memberIdsIn } = await import("@quorate/host/offline-tools");
+  const { DestinationFiles } = await import("@quorate/host/backups/destination-files");
   const files = new DestinationFiles({ ...request, directory: tmpdir(), keepsAll: false });
   try {
     return memberIdsIn(backup.name, await files.open(backup));

@@ -2,8 +2,8 @@
 
 import { isUtf8 } from "node:buffer";
 import type { Stamp } from "@quorate/api/messages";
+import { checkMemory } from "@quorate/host/system/memory-check";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
-import { checkMemory } from "@quorate/server/memory-check";
 import { losslessText, quoted } from "../command-line/go-formatting.ts";
 import type { CommandIo } from "../ctl/session.ts";
 import { printable } from "../ctl/terminal.ts";

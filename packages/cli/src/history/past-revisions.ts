@@ -14,7 +14,7 @@ import type { KeyValue, Stamp } from "@quorate/api/messages";
 import type { HistoryBackup } from "@quorate/backups/catalog/history";
 import { mayBeUnseen, narrowed, type ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { CompactedError } from "@quorate/client";
-import { checkMemory } from "@quorate/server/memory-check";
+import { checkMemory } from "@quorate/host/system/memory-check";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type KeyRange, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";

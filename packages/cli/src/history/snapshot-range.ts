@@ -1,8 +1,8 @@
 /** `quorate get --from FILE`: answers a range request from a snapshot or backup file, as a member with that data would. */
 import type { Init, KeyValue, RangeRequest, RangeResponse } from "@quorate/api/messages";
 import { isInRange } from "@quorate/backups/reading/past-revisions";
+import { visitSnapshotRecords } from "@quorate/host/offline-tools";
 import { NO_BYTES } from "@quorate/platform";
-import { visitSnapshotRecords } from "@quorate/server/offline-tools";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { FlagValues } from "../command-line/flags.ts";
 import { identitiesOf } from "./backup-reader.ts";

@@ -5,7 +5,7 @@
  */
 import { closeSync, readSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { openUnlinked } from "@quorate/server/unlinked-file";
+import { openUnlinked } from "@quorate/host/system/unlinked-file";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { reasonOf } from "../command-line/go-formatting.ts";
 

@@ -69,7 +69,7 @@ async function readConfiguration(path: string): Promise<unknown> {
     throw unusable(path, reasonOf(error as NodeJS.ErrnoException));
   }
 
-  const { readYaml } = await import("@quorate/server/yaml");
+  const { readYaml } = await import("@quorate/host/config/yaml");
   // The parser's own errors may quote a secret.
   const config = nullOnError(() => readYaml(bytes));
   if (!KINDS.includes(fieldOf(config, "kind"))) {

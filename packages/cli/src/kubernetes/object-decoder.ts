@@ -1,9 +1,9 @@
 /** Decodes Kubernetes' objects for the commands, decrypting them if --encryption-provider-config is given. */
 
 import type { KeyValue } from "@quorate/api/messages";
+import { checkMemory } from "@quorate/host/system/memory-check";
 import { type Decoded, decodeObject } from "@quorate/kubernetes/decoding/decode-object";
 import { yamlOf } from "@quorate/kubernetes/decoding/yaml";
-import { checkMemory } from "@quorate/server/memory-check";
 import type { FlagValues } from "../command-line/flags.ts";
 import { bytesJson } from "../history/output-format.ts";
 import { hasLocalKeys, readEncryptionKeys } from "./encryption-at-rest.ts";

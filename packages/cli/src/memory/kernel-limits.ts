@@ -5,7 +5,7 @@
  * RLIMIT_DATA makes an allocation fail where the cgroup's limit would get processes killed. V8 then collects garbage, and
  * if that does not help it throws a RangeError or aborts. The abort leaves no core file, because RLIMIT_CORE is 0.
  */
-import { withoutWarnings } from "@quorate/server/node-warnings";
+import { withoutWarnings } from "@quorate/host/system/node-warnings";
 import { dataBytes, procFile } from "./proc-files.ts";
 
 const RLIMIT_DATA = 2;

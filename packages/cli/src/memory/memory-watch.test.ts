@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { MemoryReading } from "@quorate/server/memory-gauge";
+import type { MemoryReading } from "@quorate/host/system/memory-gauge";
 import { MemoryWatch, type WatchedProcess } from "./memory-watch.ts";
 
 const MIB = 1024 * 1024;

@@ -11,8 +11,8 @@
  * The last step needs no check to come in time, so it also holds for a single large allocation. It is taken only in a
  * container. Elsewhere the kernel kills one process at a time, and a command that has grown offers itself first.
  */
-import { type CollectedHeap, GarbageLimit } from "@quorate/server/garbage-limit";
-import type { MemoryReading } from "@quorate/server/memory-gauge";
+import { type CollectedHeap, GarbageLimit } from "@quorate/host/system/garbage-limit";
+import type { MemoryReading } from "@quorate/host/system/memory-gauge";
 
 export interface WatchedProcess extends CollectedHeap {
   isBesideMember(): boolean;

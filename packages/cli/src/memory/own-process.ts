@@ -1,8 +1,8 @@
 /** The memory watch of this process. Every command loads this file, so Node's modules are loaded on first use. */
-import { ownHeap } from "@quorate/server/garbage-limit";
-import { onMemoryCheck, onThreadStart } from "@quorate/server/memory-check";
-import { readMemorySync } from "@quorate/server/memory-gauge";
-import { exitCommand } from "@quorate/server/process-exit";
+import { ownHeap } from "@quorate/host/system/garbage-limit";
+import { onMemoryCheck, onThreadStart } from "@quorate/host/system/memory-check";
+import { readMemorySync } from "@quorate/host/system/memory-gauge";
+import { exitCommand } from "@quorate/host/system/process-exit";
 import { KernelLimits } from "./kernel-limits.ts";
 import { MemoryWatch } from "./memory-watch.ts";
 import { isBesideMember, procFile, residentBytes } from "./proc-files.ts";

@@ -50,7 +50,7 @@ const start: Command = {
       isDiscoveryInsecure: values.isTrue("insecure-discovery"),
       trustedCaFile: values.text("trusted-ca-file"),
     };
-    const { startGateway } = await import("@quorate/server/tcp-gateway");
+    const { startGateway } = await import("./start-gateway.ts");
     await startGateway(options);
     // The gateway runs until a signal terminates the process.
     await new Promise(() => {});

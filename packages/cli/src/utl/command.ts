@@ -2,7 +2,7 @@
  * `quorate utl`: the commands of `etcdutl`, for the files of both Quorate and etcd. `quorate serve` does not load this
  * module.
  */
-import { VERSIONS } from "@quorate/server/offline-tools";
+import { VERSIONS } from "@quorate/host/offline-tools";
 import {
   type Command,
   type CommandGroup,

@@ -1,5 +1,5 @@
 /** The `quorate utl` commands that operate on snapshot files and on the data directories of stopped members. */
-import { sizeText } from "@quorate/platform/formats";
+
 import {
   consoleLog,
   defragmentDirectory,
@@ -14,7 +14,8 @@ import {
   parseDurationMs,
   restoreSnapshot,
   snapshotStatus as statusOf,
-} from "@quorate/server/offline-tools";
+} from "@quorate/host/offline-tools";
+import { sizeText } from "@quorate/platform/formats";
 import { type Command, CommandError, EXIT, TERMINAL } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
 import { Printer, rowResult } from "../command-line/result-printer.ts";

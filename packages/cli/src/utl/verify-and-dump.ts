@@ -1,7 +1,7 @@
 /** `quorate utl verify` and `dump`: read-only inspection of a stopped member's files. */
 
+import { type DumpRow, InspectedDirectory } from "@quorate/host/offline-tools";
 import { quoted } from "@quorate/platform";
-import { type DumpRow, InspectedDirectory } from "@quorate/server/offline-tools";
 import { corruptionText, lossLines, revisionsText } from "../cluster/recovery/salvage-report.ts";
 import { type Command, CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";

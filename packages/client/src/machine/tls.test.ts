@@ -17,7 +17,7 @@ import {
 import { ManualTime } from "@quorate/platform/testing";
 import { type Method, RpcServer } from "@quorate/rpc";
 import { without } from "../../../../tests/harness/programs.ts";
-import { CertificateMaker } from "../../../server/src/testing/certificates.ts";
+import { CertificateMaker } from "../../../host/src/testing/certificates.ts";
 import { authStatus, put } from "../cluster/rpc-methods.ts";
 import { type ConnectOptions, connect } from "../connect.ts";
 import { nodePlatform, type TlsOptions } from "./node-platform.ts";

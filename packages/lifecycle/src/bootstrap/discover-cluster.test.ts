@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterIdOf, idText, type Member, memberIdOf } from "@quorate/membership";
 import { decodeConfChange } from "@quorate/raft";
+import { type Config, configOf } from "../../../host/src/config/config.ts";
 import {
   type Bootstrap,
   BootstrapError,
   bootstrapEntries,
   bootstrapHardState,
 } from "../../../member/src/startup/bootstrap.ts";
-import { type Config, configOf } from "../../../server/src/config/config.ts";
 import { discoverAgain, discoverCluster } from "./discover-cluster.ts";
 import { FakeDiscoveryDeps } from "./testing/fake-discovery-deps.ts";
 

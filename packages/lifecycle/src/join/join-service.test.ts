@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import type { Member } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
-import type { MembersOutcome } from "../../../server/src/peers/peer-client.ts";
-import { BuiltInCa } from "../../../server/src/pki/built-in-ca.ts";
+import type { MembersOutcome } from "../../../host/src/peers/peer-client.ts";
+import { BuiltInCa } from "../../../host/src/pki/built-in-ca.ts";
 import { type JoinHost, type JoinRegistry, type JoinRequest, JoinService } from "./join-service.ts";
 import { encodeJoinToken } from "./join-token.ts";
 

@@ -4,7 +4,7 @@ import type { ErrorKind } from "@quorate/api";
 import { CompactionRequest, CompactionResponse, PutRequest, PutResponse } from "@quorate/api/messages";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { parseAutoCompaction } from "../../../server/src/config/config.ts";
+import { parseAutoCompaction } from "../../../host/src/config/config.ts";
 import type { EtcdCompaction } from "../member-options.ts";
 import type { PendingProposal } from "../proposals/pending-proposals.ts";
 import { ApplyResult } from "../state-machine/apply-result.ts";

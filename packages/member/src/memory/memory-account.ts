@@ -38,7 +38,7 @@ export interface MemoryAccountDeps {
   readonly proposals: Pick<Proposals, "chargedBytes">;
 }
 
-/** Objects grow by up to a quarter between two full collections (server/src/system/garbage-pacer.ts). */
+/** Objects grow by up to a quarter between two full collections (host/src/system/garbage-pacer.ts). */
 const GARBAGE_SHARE = 1 / 4;
 /** Watchers may take this share of what the replicated state leaves of the budget. */
 const WATCHERS_SHARE = 1 / 2;

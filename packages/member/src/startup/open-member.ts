@@ -1,7 +1,7 @@
 /**
  * Opens a member's WAL and database. The WAL holds the member's identity, and the database holds the applied index.
  * Entries after that index are reapplied when the member runs. A new member's WAL is created here too.
- * server/src/data-directory/open-data-directory.ts passes in the real disk, and tests pass in a simulated one.
+ * host/src/data-directory/open-data-directory.ts passes in the real disk, and tests pass in a simulated one.
  *
  *   createWal ──▶ an empty WAL with the identity ── a crash may happen here ──▶ openMember writes a new cluster's initial
  *                                                        entries; a joining member waits for the leader's entries

@@ -5,7 +5,7 @@ import { MemoryStorage } from "@quorate/mvcc/testing";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { EMPTY_CONF_STATE, type HardState } from "@quorate/raft";
-import { configOf } from "../../../server/src/config/config.ts";
+import { configOf } from "../../../host/src/config/config.ts";
 import { CompactionTimes } from "../counters/member-counters.ts";
 import { FULL_QUEUE_LIMITS, type QueueLimits } from "../queue-limits.ts";
 import { CompactionDriver } from "./compaction-driver.ts";

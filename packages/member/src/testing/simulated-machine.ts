@@ -355,7 +355,7 @@ const NO_PEERS: PeerDeps = {
 
 /**
  * The settings of simulated members. The defaults are etcd's, like those of the server's flags
- * (server/src/config/config.test.ts compares them).
+ * (host/src/config/config.test.ts compares them).
  */
 export type MachineSettings = MemberSettings &
   StartupSettings &

@@ -1,6 +1,6 @@
 /**
  * The platform interface of the storage engine, and the messages that it exchanges with its worker threads. The server
- * runs the writer and the snapshot tasks in threads (server/src/storage); the simulator runs the same code on one
+ * runs the writer and the snapshot tasks in threads (host/src/storage); the simulator runs the same code on one
  * thread (single-thread-platform.ts). The message fields must not be renamed: after an in-place upgrade, a running
  * member of 0.1.0 or early 1.0.0 may start a worker of the newer release.
  */

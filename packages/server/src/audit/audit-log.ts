@@ -9,12 +9,12 @@
 import type { Duplex } from "node:stream";
 import { isMainThread } from "node:worker_threads";
 import type { AuditReport } from "@quorate/health";
+import type { AuditConfig } from "@quorate/host/config/audit";
+import { ConfigError } from "@quorate/host/config/settings";
 import type { MemberView } from "@quorate/member";
 import { type AuditEvent, AuditedConnection, AuditTrail, CallAuditor } from "@quorate/member/audit";
 import { type Clock, Intervals, type Log, type Timers } from "@quorate/platform";
 import type { HttpExchange, HttpHandler, Method, RpcHooks, ServerPeer } from "@quorate/rpc";
-import type { AuditConfig } from "../config/audit.ts";
-import { ConfigError } from "../config/settings.ts";
 import type { AuditCounts } from "../metrics/feature-metrics.ts";
 import type { PeerAudit } from "../peers/router.ts";
 import { AuditWriter } from "./audit-writer.ts";

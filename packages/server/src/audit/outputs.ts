@@ -4,7 +4,7 @@ import { type FileHandle, open, stat } from "node:fs/promises";
 import { Socket } from "node:net";
 import { promisify } from "node:util";
 import { isMainThread } from "node:worker_threads";
-import { checkWritableInBackground } from "../system/write-fence.ts";
+import { checkWritableInBackground } from "@quorate/host/system/write-fence";
 
 export interface AuditOutput {
   /**

@@ -3,9 +3,9 @@
  * members. A new route is therefore logged unless it is added to {@link ROUTINE}.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { allows, ROUTES, type RouteName, routeNameOf } from "@quorate/host/peers/routes";
 import type { AuditTrail } from "@quorate/member/audit";
 import type { AuditNote, PeerAudit } from "../peers/router.ts";
-import { allows, ROUTES, type RouteName, routeNameOf } from "../peers/routes.ts";
 import { remoteEndOf } from "./remotes.ts";
 
 /** The routes that members call all the time, or that only report on a member. */

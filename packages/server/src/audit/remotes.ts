@@ -2,9 +2,9 @@
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { peerCertificateOf } from "@quorate/certificates/machine";
+import { remoteOf } from "@quorate/host/system/sockets";
+import { commonNameOf } from "@quorate/host/tls/certificate-verification";
 import type { Remote } from "@quorate/member/audit";
-import { remoteOf } from "../system/sockets.ts";
-import { commonNameOf } from "../tls/certificate-verification.ts";
 
 /** Returns the socket's remote address, and the certificate presented on it, whether or not that was accepted. */
 export function remoteEndOf(socket: Duplex): Remote {

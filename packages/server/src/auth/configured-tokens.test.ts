@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NoTokens, SimpleTokens } from "@quorate/auth";
+import { parseAuthToken, refusalToIssue } from "@quorate/host/config/auth-token";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { parseAuthToken, refusalToIssue } from "../config/auth-token.ts";
 import { tokensOf } from "./configured-tokens.ts";
 
 const clock = new ManualPlatform();

@@ -1,8 +1,8 @@
 /** Creates the auth token provider that --auth-token selects, once at startup. */
 import { NoTokens, SimpleTokens, type Tokens } from "@quorate/auth";
+import type { BuiltInCaConfig } from "@quorate/host/config/address-flag";
+import type { AuthTokenConfig } from "@quorate/host/config/auth-token";
 import type { Clock, Log, Random } from "@quorate/platform";
-import type { BuiltInCaConfig } from "../config/address-flag.ts";
-import type { AuthTokenConfig } from "../config/auth-token.ts";
 
 export interface TokensDeps {
   readonly clock: Clock;

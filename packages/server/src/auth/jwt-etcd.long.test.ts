@@ -6,11 +6,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import type { Identity } from "@quorate/auth";
+import { type JwtConfig, parseAuthToken } from "@quorate/host/config/auth-token";
+import { MachineClock } from "@quorate/host/system/clock";
 import { silentLog } from "@quorate/platform";
 import { ServerProcess } from "../../../../tests/harness/processes.ts";
 import { without } from "../../../../tests/harness/programs.ts";
-import { type JwtConfig, parseAuthToken } from "../config/auth-token.ts";
-import { MachineClock } from "../system/clock.ts";
 import { JwtTokens } from "./jwt-tokens.ts";
 
 for (const method of ["RS256", "ES384", "HS512", "PS256", "EdDSA"]) {

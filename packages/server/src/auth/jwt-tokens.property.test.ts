@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after } from "node:test";
 import type { Identity } from "@quorate/auth";
+import { type JwtConfig, parseAuthToken } from "@quorate/host/config/auth-token";
 import { silentLog } from "@quorate/platform";
 import { property } from "@quorate/platform/testing";
-import { type JwtConfig, parseAuthToken } from "../config/auth-token.ts";
 import { JwtTokens } from "./jwt-tokens.ts";
 
 const SECRET = "a secret that only the members have";

@@ -14,8 +14,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import type { Identity } from "@quorate/auth";
+import { type JwtConfig, parseAuthToken, SIGN_METHODS, type SignMethod } from "@quorate/host/config/auth-token";
 import { type LogFields, silentLog } from "@quorate/platform";
-import { type JwtConfig, parseAuthToken, SIGN_METHODS, type SignMethod } from "../config/auth-token.ts";
 import { JwtTokens } from "./jwt-tokens.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "quorate-jwt-"));

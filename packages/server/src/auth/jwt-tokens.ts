@@ -21,11 +21,11 @@
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 import { readFileSync } from "node:fs";
 import type { Identity, Login, Resolved, Tokens } from "@quorate/auth";
+import type { JwtConfig, SignMethod } from "@quorate/host/config/auth-token";
+import { textOf } from "@quorate/host/config/config-file";
+import { BoundedCache } from "@quorate/host/system/bounded-cache";
 import { FairQueue } from "@quorate/member";
 import type { Clock, Log } from "@quorate/platform";
-import type { JwtConfig, SignMethod } from "../config/auth-token.ts";
-import { textOf } from "../config/config-file.ts";
-import { BoundedCache } from "../system/bounded-cache.ts";
 
 type Jose = typeof import("jose");
 

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { getPriority, platform } from "node:os";
 import { test } from "node:test";
+import { MachineRandom } from "@quorate/host/system/random";
 import { type LogFields, silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { ManualTime } from "@quorate/platform/testing";
 import type { PasswordCall } from "../../../member/src/services/auth/passwords.ts";
-import { MachineRandom } from "../system/random.ts";
 import {
   type PasswordRequest,
   Passwords,

@@ -21,6 +21,9 @@
 
 import { createHmac, randomBytes } from "node:crypto";
 import type { Worker } from "node:worker_threads";
+import { BoundedCache } from "@quorate/host/system/bounded-cache";
+import { workerScript } from "@quorate/host/system/worker-scripts";
+import { startHelperThread } from "@quorate/host/system/worker-threads";
 import {
   BCRYPT_INPUT_BYTES,
   FairQueue,
@@ -31,9 +34,6 @@ import {
   truncatedForBcrypt,
 } from "@quorate/member";
 import { assert, type Log, type Random, type Timer, type Timers } from "@quorate/platform";
-import { BoundedCache } from "../system/bounded-cache.ts";
-import { workerScript } from "../system/worker-scripts.ts";
-import { startHelperThread } from "../system/worker-threads.ts";
 
 interface PasswordsOptions {
   /** bcrypt's cost for new hashes, 4 to 31. */

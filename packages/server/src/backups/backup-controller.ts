@@ -45,28 +45,28 @@ import {
   type LastBackup,
   type UnreadableFile,
 } from "@quorate/health";
+import { Ledger } from "@quorate/host/backups/ledger";
+import { saveSettings } from "@quorate/host/backups/settings-file";
+import { TimelineFile } from "@quorate/host/backups/timeline-file";
+import type { BackupConfig } from "@quorate/host/config/backups";
+import { kindOf } from "@quorate/host/config/destination-kinds";
+import { locationOf } from "@quorate/host/data-directory/directory-location";
+import type { PeerClient, ReportOutcome } from "@quorate/host/peers/peer-client";
+import { BuiltInCa } from "@quorate/host/pki/built-in-ca";
+import { readMemory, readMemorySync } from "@quorate/host/system/memory-gauge";
+import { openUnlinked } from "@quorate/host/system/unlinked-file";
+import { checkWritableInBackground } from "@quorate/host/system/write-fence";
 import { type Lineage, lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { type BackupListing, fanOut, type MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert, Intervals, type Log, sleep, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
-import type { BackupConfig } from "../config/backups.ts";
-import { kindOf } from "../config/destination-kinds.ts";
-import { locationOf } from "../data-directory/directory-location.ts";
-import type { PeerClient, ReportOutcome } from "../peers/peer-client.ts";
-import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { readMemory, readMemorySync } from "../system/memory-gauge.ts";
-import { openUnlinked } from "../system/unlinked-file.ts";
-import { checkWritableInBackground } from "../system/write-fence.ts";
 import { type AttemptResult, attemptBackup, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
 import { carriedCaOf } from "./carried-ca.ts";
 import { IncrementUploader } from "./increment-uploader.ts";
-import { Ledger } from "./ledger.ts";
 import { FULL_BACKUP, MemoryGuard, type MemoryNeed, SMALL_WORK } from "./memory-guard.ts";
 import { polledQuorum } from "./polled-quorum.ts";
-import { saveSettings } from "./settings-file.ts";
 import { capture, isUpToDate, truncate, type UnlinkedTarget } from "./snapshot-capture.ts";
-import { TimelineFile } from "./timeline-file.ts";
 import { BackupWorkers, type CallWorker } from "./worker-process.ts";
 
 type BackupControllerMember = Pick<

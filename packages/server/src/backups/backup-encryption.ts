@@ -9,11 +9,11 @@
  */
 import { dirname } from "node:path";
 import type { ChainLink } from "@quorate/backups/format/increment-names";
+import { checkFreeSpace } from "@quorate/host/backups/destinations/directory/directory-destination";
+import { type ExportedCa, encryptCa, encryptFile } from "@quorate/host/offline-tools/encrypted-snapshot";
+import type { KeysHash } from "@quorate/host/offline-tools/snapshot-file";
+import { NodeDisk } from "@quorate/host/system/disk";
 import { writeTrailerSection } from "@quorate/mvcc";
-import { type ExportedCa, encryptCa, encryptFile } from "../offline-tools/encrypted-snapshot.ts";
-import type { KeysHash } from "../offline-tools/snapshot-file.ts";
-import { NodeDisk } from "../system/disk.ts";
-import { checkFreeSpace } from "./destinations/directory/directory-destination.ts";
 import { appendDigest, type Verdict, verifyInPlace } from "./restore-verification.ts";
 
 export interface EncryptionRequest {

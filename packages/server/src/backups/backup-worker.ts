@@ -9,22 +9,29 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { catalogOf } from "@quorate/backups/catalog/catalog";
 import { abandonedHistory } from "@quorate/backups/catalog/empty-start";
 import { isRecorded } from "@quorate/backups/catalog/ownership";
+import type { BackupDestination } from "@quorate/host/backups/destinations/destination";
+import { tailOf } from "@quorate/host/backups/destinations/directory/directory-destination";
+import { openDestination } from "@quorate/host/backups/destinations/open-destination";
+import {
+  claim,
+  DIGEST_BYTES,
+  expire,
+  listWithMarkers,
+  prepareAndList,
+  release,
+} from "@quorate/host/backups/owner-markers";
+import { listSource } from "@quorate/host/backups/source-listing";
+import type { ServerSideEncryption } from "@quorate/host/config/backups";
+import { isSharedByAll } from "@quorate/host/config/destination-kinds";
+import { NodeDisk } from "@quorate/host/system/disk";
+import { GarbageLimit } from "@quorate/host/system/garbage-limit";
+import { onMemoryCheck } from "@quorate/host/system/memory-check";
+import { pathOfDescriptor } from "@quorate/host/system/unlinked-file";
+import { disableV8HelperThreads } from "@quorate/host/system/v8-thread-flags";
+import { exitWithParent, SHARED_DESCRIPTOR } from "@quorate/host/system/worker-process";
+import { checkWritable, fences, fenceWith } from "@quorate/host/system/write-fence";
 import { withFile } from "@quorate/platform";
-import type { ServerSideEncryption } from "../config/backups.ts";
-import { isSharedByAll } from "../config/destination-kinds.ts";
-import { NodeDisk } from "../system/disk.ts";
-import { GarbageLimit } from "../system/garbage-limit.ts";
-import { onMemoryCheck } from "../system/memory-check.ts";
-import { pathOfDescriptor } from "../system/unlinked-file.ts";
-import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
-import { exitWithParent, SHARED_DESCRIPTOR } from "../system/worker-process.ts";
-import { checkWritable, fences, fenceWith } from "../system/write-fence.ts";
-import type { BackupDestination } from "./destinations/destination.ts";
 import { checkVolume } from "./destinations/directory/destination-volume.ts";
-import { tailOf } from "./destinations/directory/directory-destination.ts";
-import { openDestination } from "./destinations/open-destination.ts";
-import { claim, DIGEST_BYTES, expire, listWithMarkers, prepareAndList, release } from "./owner-markers.ts";
-import { listSource } from "./source-listing.ts";
 import type { WorkerCommands, WorkerRequest, WorkerResponse } from "./worker-process.ts";
 
 /** Opens the destination of increments once, so that not every increment needs new credentials and a new connection. */
@@ -87,10 +94,13 @@ const COMMANDS: WorkerCommands = {
     await opened.put(path, name, wantsProgress ? progressReporter() : undefined);
   },
   putIncrement: async (destination, { name, sizeBytes, isRetry, path, recipients }, encryption) => {
-    const { packIncrement } = await import("./increment-file.ts");
+    const { packIncrement } = await import("@quorate/host/backups/increment-file");
     let contents: AsyncIterable<Uint8Array> = packIncrement(name, spooledChunks(sizeBytes));
     if (recipients !== null)
-      contents = await (await import("../offline-tools/encrypted-snapshot.ts")).encryptChunks(contents, recipients);
+      contents = await (await import("@quorate/host/offline-tools/encrypted-snapshot")).encryptChunks(
+        contents,
+        recipients,
+      );
 
     try {
       await writeFile(path, contents, { mode: 0o600 });

@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { backupCaIn } from "../recovery/ca-recovery.ts";
-import { MachineClock } from "../system/clock.ts";
+import { BuiltInCa } from "@quorate/host/pki/built-in-ca";
+import { backupCaIn } from "@quorate/host/recovery/ca-recovery";
+import { MachineClock } from "@quorate/host/system/clock";
 import { carriedCaOf, NO_CA } from "./carried-ca.ts";
 
 function createdCa(t: TestContext): BuiltInCa {

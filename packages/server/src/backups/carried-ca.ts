@@ -1,9 +1,9 @@
 /** Reads the built-in CA for an encrypted backup to carry. recovery/ca-recovery.ts takes it out again. */
 
+import type { ExportedCa } from "@quorate/host/offline-tools/encrypted-snapshot";
+import type { BuiltInCa } from "@quorate/host/pki/built-in-ca";
 import { parseCaState } from "@quorate/lifecycle/pki/ca-files";
 import { throwIfBroken } from "@quorate/platform";
-import type { ExportedCa } from "../offline-tools/encrypted-snapshot.ts";
-import type { BuiltInCa } from "../pki/built-in-ca.ts";
 
 export interface CarriedCa {
   /** Null if the backup carries no CA. */

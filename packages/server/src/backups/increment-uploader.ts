@@ -13,9 +13,9 @@ import {
   type SpooledIncrement,
   type Uploader,
 } from "@quorate/backups/writing/continuous-backup";
-import type { BackupConfig } from "../config/backups.ts";
-import { openUnlinked } from "../system/unlinked-file.ts";
-import { checkWritableInBackground } from "../system/write-fence.ts";
+import type { BackupConfig } from "@quorate/host/config/backups";
+import { openUnlinked } from "@quorate/host/system/unlinked-file";
+import { checkWritableInBackground } from "@quorate/host/system/write-fence";
 import { SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
 import { truncate } from "./snapshot-capture.ts";
 import type { CallWorker } from "./worker-process.ts";

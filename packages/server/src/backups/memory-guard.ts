@@ -8,8 +8,9 @@
  *
  * Increments need little, and lost changes cannot be made up for. So they are never refused, and are aborted last.
  */
+
+import type { MemoryReading } from "@quorate/host/system/memory-gauge";
 import { MEMORY_MARGIN_BYTES, type Timer, type Timers, throwIfBroken } from "@quorate/platform";
-import type { MemoryReading } from "../system/memory-gauge.ts";
 
 const MIB = 1024 * 1024;
 

@@ -1,8 +1,8 @@
 /** Tells a stopping member whether it can still make a full backup, and whether the others can after it has exited. */
 import type { PolledQuorum } from "@quorate/backups/writing/drain";
 import { countVotes, PRESUMED_WITNESS, type VoterState } from "@quorate/health";
+import type { ReportOutcome } from "@quorate/host/peers/peer-client";
 import type { Membership } from "@quorate/membership";
-import type { ReportOutcome } from "../peers/peer-client.ts";
 
 /** `answers` are the other members' responses, by ID. Members that make no backups, or run etcd, vote too. */
 export function polledQuorum(

@@ -7,13 +7,13 @@ import { randomInt } from "node:crypto";
 import { rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { type ChainLink, linkText } from "@quorate/backups/format/increment-names";
+import { checkFreeSpace } from "@quorate/host/backups/destinations/directory/directory-destination";
+import { DIGEST_BYTES } from "@quorate/host/backups/owner-markers";
+import { restoreSnapshot } from "@quorate/host/offline-tools/restore-snapshot";
+import { digestOfFile, type KeysHash, keysHashOf } from "@quorate/host/offline-tools/snapshot-file";
+import { NodeDisk } from "@quorate/host/system/disk";
 import { BboltStorage, CompactedError, readDatabase, scannedHashes, writeTrailerSection } from "@quorate/mvcc";
 import { type DiskFile, silentLog } from "@quorate/platform";
-import { restoreSnapshot } from "../offline-tools/restore-snapshot.ts";
-import { digestOfFile, type KeysHash, keysHashOf } from "../offline-tools/snapshot-file.ts";
-import { NodeDisk } from "../system/disk.ts";
-import { checkFreeSpace } from "./destinations/directory/directory-destination.ts";
-import { DIGEST_BYTES } from "./owner-markers.ts";
 
 /**
  * The result of comparing the restored snapshot's hash with the member's. "overtaken" means that a compaction ran

@@ -9,11 +9,11 @@
 import { ftruncate } from "node:fs";
 import { promisify } from "node:util";
 import type { BackupSettings } from "@quorate/health";
+import type { KeysHash } from "@quorate/host/offline-tools/snapshot-file";
+import { pathOfDescriptor } from "@quorate/host/system/unlinked-file";
 import { backupSettingsRow } from "@quorate/lifecycle/disaster-recovery/backup-settings";
 import { hashKv, type MemberView } from "@quorate/member";
 import type { SnapshotTask } from "@quorate/mvcc";
-import type { KeysHash } from "../offline-tools/snapshot-file.ts";
-import { pathOfDescriptor } from "../system/unlinked-file.ts";
 
 export interface Capture {
   readonly revision: number;

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Timers } from "@quorate/platform";
-import { FakeS3 } from "../testing/fake-s3.ts";
+import { FakeS3 } from "../../../host/src/testing/fake-s3.ts";
 import { MemoryGuard, SMALL_WORK } from "./memory-guard.ts";
 import { BackupWorkers, type CallWorker, type WorkerRequest } from "./worker-process.ts";
 

@@ -5,11 +5,11 @@ import type { Backup } from "@quorate/backups/format/backup-names";
 import type { ChainLink } from "@quorate/backups/format/increment-names";
 import type { SpooledIncrement } from "@quorate/backups/writing/continuous-backup";
 import type { AbandonedHistory, BackupSeries } from "@quorate/health";
+import type { ServerSideEncryption } from "@quorate/host/config/backups";
+import type { KeysHash } from "@quorate/host/offline-tools/snapshot-file";
+import { WorkerProcess } from "@quorate/host/system/worker-process";
+import { workerScript } from "@quorate/host/system/worker-scripts";
 import { formatDuration, type Timer, type Timers } from "@quorate/platform";
-import type { ServerSideEncryption } from "../config/backups.ts";
-import type { KeysHash } from "../offline-tools/snapshot-file.ts";
-import { WorkerProcess } from "../system/worker-process.ts";
-import { workerScript } from "../system/worker-scripts.ts";
 import type { EncryptionRequest } from "./backup-encryption.ts";
 import type { Verdict } from "./restore-verification.ts";
 

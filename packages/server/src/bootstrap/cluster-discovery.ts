@@ -1,11 +1,11 @@
 /** Runs the cluster discovery of lifecycle/src/bootstrap with real sockets and DNS. */
 
+import type { Config } from "@quorate/host/config/config";
+import type { PeerClient } from "@quorate/host/peers/peer-client";
+import { machineNames } from "@quorate/host/system/dns";
 import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/discover-cluster";
 import type { DiscoveryDeps } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { Bootstrap, Platform, WalIdentity } from "@quorate/member";
-import type { Config } from "../config/config.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
-import { machineNames } from "../system/dns.ts";
 import { EtcdRegistry } from "./v3-discovery-client.ts";
 
 /**

@@ -4,9 +4,9 @@ import { createServer } from "node:https";
 import { type AddressInfo, createServer as createTcpServer, type Server } from "node:net";
 import { type TestContext, test } from "node:test";
 import { connect, createServer as createTlsServer } from "node:tls";
+import type { HostPort } from "@quorate/host/config/join-flags";
 import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { ManualTime } from "@quorate/platform/testing";
-import type { HostPort } from "../config/join-flags.ts";
 import { Handshakes } from "./discovery-handshake.ts";
 import { temporaryCertificate } from "./pre-join-listeners.ts";
 

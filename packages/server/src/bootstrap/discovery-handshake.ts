@@ -12,16 +12,16 @@
 import { createHmac, scrypt, timingSafeEqual } from "node:crypto";
 import type { IncomingMessage, RequestListener } from "node:http";
 import type { TLSSocket } from "node:tls";
+import { exchangeAnonymously, specOf } from "@quorate/host/peers/http-client";
+import { SMALL_BODY_BYTES } from "@quorate/host/peers/limits";
+import { ROUTES } from "@quorate/host/peers/routes";
+import { machineNames } from "@quorate/host/system/dns";
 import type { PeerStatus } from "@quorate/lifecycle/bootstrap/peer-status";
 import type { DiscoveryNetwork, Endpoint } from "@quorate/lifecycle/bootstrap/secret-discovery";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import { idText } from "@quorate/membership";
 import type { Timers } from "@quorate/platform";
-import { exchangeAnonymously, specOf } from "../peers/http-client.ts";
-import { SMALL_BODY_BYTES } from "../peers/limits.ts";
 import { anonymousRouter, type PeerCall } from "../peers/router.ts";
-import { ROUTES } from "../peers/routes.ts";
-import { machineNames } from "../system/dns.ts";
 
 const PROOF_HEADER = "x-quorate-proof";
 const RESPONSE_TIMEOUT_MS = 3000;

@@ -3,9 +3,9 @@
 import { connect } from "node:net";
 import type { Duplex } from "node:stream";
 import type { Init, MessageType } from "@quorate/api/messages";
+import type { ClientTls, ServerAddress } from "@quorate/host/tls/client-tls";
 import { ioTimeout } from "@quorate/platform";
 import { type CallOptions, RpcClient, type RpcClientOptions } from "@quorate/rpc";
-import type { ClientTls, ServerAddress } from "../tls/client-tls.ts";
 
 /** Does not connect yet. `tls` is null for plaintext, and a `dialTimeoutMs` of 0 sets no limit. */
 export function etcdClientOf(

@@ -5,13 +5,13 @@ import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { configOf } from "@quorate/host/config/config";
+import { PeerClient } from "@quorate/host/peers/peer-client";
+import { BuiltInCa } from "@quorate/host/pki/built-in-ca";
+import { MachineClock } from "@quorate/host/system/clock";
+import { Credentials } from "@quorate/host/tls/credentials";
 import { silentLog } from "@quorate/platform";
 import { ManualTime } from "@quorate/platform/testing";
-import { configOf } from "../config/config.ts";
-import { PeerClient } from "../peers/peer-client.ts";
-import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { MachineClock } from "../system/clock.ts";
-import { Credentials } from "../tls/credentials.ts";
 import { PreJoinListeners } from "./pre-join-listeners.ts";
 
 test("a machine that is waiting to join detects a dialing member, although the member rejects its certificate", async (t) => {

@@ -8,15 +8,15 @@ import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import type { RequestListener, Server } from "node:http";
 import type { TLSSocket } from "node:tls";
+import { WAITING_NAME } from "@quorate/host/config/address-flag";
+import type { Addresses } from "@quorate/host/config/listen-urls";
+import { issue, KeyUsage, Purpose } from "@quorate/host/tls/certificate-issuer";
 import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import { plainAddress } from "@quorate/platform";
-import { WAITING_NAME } from "../config/address-flag.ts";
-import type { Addresses } from "../config/listen-urls.ts";
 import { ListenError } from "../http/listener.ts";
 import { answerProbe } from "../http/startup-probes.ts";
-import { issue, KeyUsage, Purpose } from "../tls/certificate-issuer.ts";
 
 const IDLE_TIMEOUT_MS = 5000;
 const CONNECTIONS_MAX = 256;

@@ -3,14 +3,14 @@
  * Kubernetes API.
  */
 import { randomUUID } from "node:crypto";
+import type { Config } from "@quorate/host/config/config";
+import type { AutoBootstrapConfig } from "@quorate/host/config/join-flags";
 import {
   type DiscoveryListener,
   discoverBySecret,
   type SecretDiscoveryDeps,
   type SecretDiscoveryOptions,
 } from "@quorate/lifecycle/bootstrap/secret-discovery";
-import type { Config } from "../config/config.ts";
-import type { AutoBootstrapConfig } from "../config/join-flags.ts";
 import { StatefulSet } from "../kubernetes/stateful-set.ts";
 import { Handshakes } from "./discovery-handshake.ts";
 import { PreJoinListeners } from "./pre-join-listeners.ts";

@@ -13,12 +13,12 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
+import { configOf } from "@quorate/host/config/config";
 import type { Registry } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import { ManualTime, turns } from "@quorate/platform/testing";
 import { type Method, RpcServer, type ServerCall } from "@quorate/rpc";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { BootstrapError } from "../../../member/src/startup/bootstrap.ts";
-import { configOf } from "../config/config.ts";
 import { EtcdRegistry } from "./v3-discovery-client.ts";
 
 const time = new ManualTime();

@@ -13,12 +13,12 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
+import { ClientTls, type ServerAddress } from "@quorate/host/tls/client-tls";
 import type { Registry, RegistryRow, RegistryView, RegistryWatch } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { DiscoveryConfig } from "@quorate/lifecycle/bootstrap/initial-cluster";
 import { BootstrapError, type Platform } from "@quorate/member";
 import type { Clock } from "@quorate/platform";
 import { type ClientStreamHandler, type Metadata, type RpcClient, RpcError, StatusCode } from "@quorate/rpc";
-import { ClientTls, type ServerAddress } from "../tls/client-tls.ts";
 import { type Call, callOf, etcdClientOf } from "./etcd-connection.ts";
 
 type RegistryDeps = Pick<Platform, "clock" | "timers">;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { configOf } from "../config/config.ts";
-import { parseArguments } from "../config/read-config.ts";
-import { secretFlagsIn } from "../config/secret-redaction.ts";
+import { configOf } from "@quorate/host/config/config";
+import { parseArguments } from "@quorate/host/config/read-config";
+import { secretFlagsIn } from "@quorate/host/config/secret-redaction";
 import { insecureSettingsOf, listensOnlyLocally, type SecurityState } from "./insecure-settings.ts";
 
 /** Flags by name. Null removes a flag. */

@@ -8,12 +8,12 @@
  */
 import { resolve } from "node:path";
 import { type InsecureSetting, shellQuote } from "@quorate/health";
+import type { Config } from "@quorate/host/config/config";
+import { kindOf } from "@quorate/host/config/destination-kinds";
+import { environmentName } from "@quorate/host/config/flags";
+import { isLoopback } from "@quorate/host/config/listen-urls";
+import type { TlsConfig } from "@quorate/host/config/tls";
 import { isTls, type ServiceUrl } from "@quorate/membership";
-import type { Config } from "../config/config.ts";
-import { kindOf } from "../config/destination-kinds.ts";
-import { environmentName } from "../config/flags.ts";
-import { isLoopback } from "../config/listen-urls.ts";
-import type { TlsConfig } from "../config/tls.ts";
 
 /** What the checks need to know beyond the configuration. */
 export interface SecurityState {

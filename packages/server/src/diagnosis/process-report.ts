@@ -1,13 +1,13 @@
 /** Builds the process-level part of a member's report: certificates, peer probes, file descriptors and memory. */
 import { leakedCertificateBytes } from "@quorate/certificates/machine";
 import type { Link } from "@quorate/health";
+import type { Config } from "@quorate/host/config/config";
+import { readMemorySync } from "@quorate/host/system/memory-gauge";
+import { anonymousBytes, descriptorLimit, descriptorsUsed } from "@quorate/host/system/process-stats";
+import { expiriesOf } from "@quorate/host/tls/certificate-expiry";
+import type { PortCredentials } from "@quorate/host/tls/credentials";
 import type { ProcessReport } from "@quorate/member";
-import type { Config } from "../config/config.ts";
 import type { ConnectionLimiter } from "../http/connection-limiter.ts";
-import { readMemorySync } from "../system/memory-gauge.ts";
-import { anonymousBytes, descriptorLimit, descriptorsUsed } from "../system/process-stats.ts";
-import { expiriesOf } from "../tls/certificate-expiry.ts";
-import type { PortCredentials } from "../tls/credentials.ts";
 
 export interface ProcessSources {
   readonly config: Pick<Config, "advertisePeerUrls" | "builtInCa" | "isPeerUrlGiven" | "isSynced">;

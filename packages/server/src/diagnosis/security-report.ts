@@ -2,11 +2,11 @@
 
 import { statSync } from "node:fs";
 import type { SecurityReport } from "@quorate/health";
+import type { Config } from "@quorate/host/config/config";
+import { secretFlagsIn } from "@quorate/host/config/secret-redaction";
+import { debuggerAddress } from "@quorate/host/system/process-hardening";
 import type { MemberView } from "@quorate/member";
 import { type Log, nullOnError } from "@quorate/platform";
-import type { Config } from "../config/config.ts";
-import { secretFlagsIn } from "../config/secret-redaction.ts";
-import { debuggerAddress } from "../system/process-hardening.ts";
 import { insecureSettingsOf, listensOnlyLocally, type SecurityState } from "./insecure-settings.ts";
 
 type CheckedMember = Pick<MemberView, "isObserver" | "state" | "upstream">;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { extraDatabaseFiles } from "@quorate/host/system/process-stats";
 import { type LogFields, silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import type { ConnectionUse } from "@quorate/rpc";
-import { extraDatabaseFiles } from "../system/process-stats.ts";
 import { ConnectionLimiter, createLimiters, slotsWithin } from "./connection-limiter.ts";
 
 class Connection {

@@ -13,9 +13,9 @@
  * not start below 102, which would leave too few connections for a cluster.
  */
 
+import { extraDatabaseFiles } from "@quorate/host/system/process-stats";
 import type { Clock, Log, LogFields } from "@quorate/platform";
 import type { ConnectionUse } from "@quorate/rpc";
-import { extraDatabaseFiles } from "../system/process-stats.ts";
 
 type Endpoint = "client" | "peer" | "metrics";
 
@@ -410,7 +410,7 @@ export class ConnectionLimiter {
 
   /**
    * Writes an empty line to a peer-port connection that has sent nothing, just before closing it. A probe
-   * (bootstrap/peer-probes.ts) takes a close without any bytes to mean a proxy whose member is down, and the empty line
+   * (host/src/peers/peer-probes.ts) takes a close without any bytes to mean a proxy whose member is down, and the empty line
    * prevents that. It is neither an HTTP response nor a TLS record, so other callers only see the connection close.
    */
   #signalAlive(connection: Connection): void {

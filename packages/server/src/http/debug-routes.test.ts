@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { HttpResponse } from "@quorate/host/http/responses";
 import { DebugRoutes, type DebugSources } from "./debug-routes.ts";
-import type { HttpResponse } from "./responses.ts";
 
 const file = Uint8Array.of(1, 2, 3);
 const secondsAsked: number[] = [];

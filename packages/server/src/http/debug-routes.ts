@@ -3,14 +3,14 @@
  * a Go-only profile returns an explanation, which `go tool pprof` displays.
  */
 
+import type { Config } from "@quorate/host/config/config";
+import { redactedArguments } from "@quorate/host/config/secret-redaction";
+import { type HttpResponse, PLAIN_TEXT, type Respond } from "@quorate/host/http/responses";
+import { descriptorLimit, memoryUse } from "@quorate/host/system/process-stats";
 import type { MemberView, Platform } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { ProgressState, Role, Status } from "@quorate/raft";
-import type { Config } from "../config/config.ts";
-import { redactedArguments } from "../config/secret-redaction.ts";
 import { Profiles } from "../profiling/profiles.ts";
-import { descriptorLimit, memoryUse } from "../system/process-stats.ts";
-import { type HttpResponse, PLAIN_TEXT, type Respond } from "./responses.ts";
 
 export interface DebugSources {
   /** The process's command line. */

@@ -9,16 +9,16 @@ import { join } from "node:path";
 import { Duplex } from "node:stream";
 import { after, type TestContext, test } from "node:test";
 import { connect as connectTls } from "node:tls";
+import { MachineClock } from "@quorate/host/system/clock";
+import { Credentials } from "@quorate/host/tls/credentials";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import { silentLog } from "@quorate/platform";
 import { ManualTime, turns, until } from "@quorate/platform/testing";
 import { type ConnectionUse, type HttpExchange, type HttpHandler, RpcServer } from "@quorate/rpc";
+import { tlsConfigFrom } from "../../../host/src/testing/certificates.ts";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import type { ServiceUrl } from "../../../membership/src/urls.ts";
-import { MachineClock } from "../system/clock.ts";
-import { tlsConfigFrom } from "../testing/certificates.ts";
 import { TlsAcceptor } from "../tls/acceptor.ts";
-import { Credentials } from "../tls/credentials.ts";
 import { makeSelfSigned } from "../tls/self-signed.ts";
 import { ConnectionLimiter } from "./connection-limiter.ts";
 import { type ClientHandlers, Listener } from "./listener.ts";
@@ -496,7 +496,7 @@ async function serveBurst(t: TestContext, slots: number): Promise<number> {
     log: silentLog,
     advice: {},
   });
-  await import("../system/libc.ts");
+  await import("@quorate/host/system/libc");
   const listener = new Listener([{ scheme: "http", host: "127.0.0.1", port: 0, path: "", text: "" }], null, silentLog, {
     limiter,
   });

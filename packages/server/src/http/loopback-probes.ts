@@ -6,9 +6,9 @@
  */
 import { resolve } from "node:path";
 import { CERTIFICATE_REFUSED, DATA_DIRECTORY_HEADER } from "@quorate/api";
+import type { Config } from "@quorate/host/config/config";
+import { PLAIN_TEXT } from "@quorate/host/http/responses";
 import { type HttpHandler, type Method, StatusCode } from "@quorate/rpc";
-import type { Config } from "../config/config.ts";
-import { PLAIN_TEXT } from "./responses.ts";
 
 const PROBE_PATH = /^\/(health|livez|readyz|metrics|version)([/?]|$)/;
 const HEALTH_SERVICE = "/grpc.health.v1.Health/";

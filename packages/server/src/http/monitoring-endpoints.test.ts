@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
+import { Access } from "@quorate/host/http/browser-access";
+import type { HttpResponse } from "@quorate/host/http/responses";
+import { type RequestOverrides, requestOf } from "../../../host/src/testing/http-request.ts";
 import type { MemberStatus } from "../../../member/src/services/maintenance/member-status.ts";
-import { type RequestOverrides, requestOf } from "../testing/http-request.ts";
-import { Access } from "./browser-access.ts";
 import { Endpoints } from "./monitoring-endpoints.ts";
-import type { HttpResponse } from "./responses.ts";
 
 const healthy: MemberStatus = {
   versions: { etcd: "3.7.1", own: "0.1.0" },

@@ -6,11 +6,11 @@
  * The access rules of {@link Access} are checked first.
  */
 import { FILES_GONE } from "@quorate/health";
+import type { Access } from "@quorate/host/http/browser-access";
+import { Compression, type HttpResponse, json, type Respond, text } from "@quorate/host/http/responses";
 import { type MemberStatus, versionBody } from "@quorate/member";
 import type { HttpRequest } from "@quorate/rpc";
-import type { Access } from "./browser-access.ts";
 import type { DebugRoutes } from "./debug-routes.ts";
-import { Compression, type HttpResponse, json, type Respond, text } from "./responses.ts";
 
 type CheckName =
   "data_corruption" | "serializable_read" | "linearizable_read" | "non_learner" | "rollout" | "certificate_registry";

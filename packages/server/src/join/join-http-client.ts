@@ -3,14 +3,14 @@
  * trusts only the CA named in the join token.
  */
 import { CaPool, readCertificate, verifyPeer } from "@quorate/certificates";
+import { exchangeAnonymously, specOf } from "@quorate/host/peers/http-client";
+import { isObserverCertificate } from "@quorate/host/pki/built-in-ca";
+import type { ServerCheck } from "@quorate/host/tls/dial";
 import { FEATURES, FEATURES_HEADER } from "@quorate/lifecycle/identity/compatibility";
 import { JoinClient, type JoinClientDeps, type PostJoin } from "@quorate/lifecycle/join/join-client";
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
 import { fingerprintOf, type JoinToken } from "@quorate/lifecycle/join/join-token";
 import { parseUrl } from "@quorate/membership";
-import { exchangeAnonymously, specOf } from "../peers/http-client.ts";
-import { isObserverCertificate } from "../pki/built-in-ca.ts";
-import type { ServerCheck } from "../tls/dial.ts";
 
 const RESPONSE_TIMEOUT_MS = 10_000;
 

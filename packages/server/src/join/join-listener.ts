@@ -5,6 +5,9 @@
  */
 
 import type { TLSSocket } from "node:tls";
+import { hostIn } from "@quorate/host/config/join-flags";
+import { SMALL_BODY_BYTES } from "@quorate/host/peers/limits";
+import type { BuiltInCa } from "@quorate/host/pki/built-in-ca";
 import { statusOfMember } from "@quorate/lifecycle/bootstrap/peer-status";
 import { supportsWitness } from "@quorate/lifecycle/identity/compatibility";
 import type { SplitDetector } from "@quorate/lifecycle/identity/split-brain-detector";
@@ -19,12 +22,9 @@ import { type Check, either, isText, listOf, oneOf, optional, parsed, shape } fr
 import { parseUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/platform";
 import type { Handshakes } from "../bootstrap/discovery-handshake.ts";
-import { hostIn } from "../config/join-flags.ts";
 import { PeerHttpServer } from "../http/peer-http-server.ts";
 import { summaryHandler } from "../peers/identity-routes.ts";
-import { SMALL_BODY_BYTES } from "../peers/limits.ts";
 import { anonymousRouter, jsonHandler, type PeerAudit } from "../peers/router.ts";
-import type { BuiltInCa } from "../pki/built-in-ca.ts";
 import { verifyRenewal } from "./observer-certificate-request.ts";
 
 interface JoinListenerOptions extends Omit<JoinServiceOptions, "admitObserver"> {

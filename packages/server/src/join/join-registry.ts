@@ -1,12 +1,12 @@
 /** Gives the join service (lifecycle/src/join) its view of the certificate registry. */
 import { X509Certificate } from "node:crypto";
 import { addressBytes, addressText } from "@quorate/certificates";
+import type { BuiltInCa } from "@quorate/host/pki/built-in-ca";
+import { presentedOf } from "@quorate/host/pki/certificate-facts";
 import type { JoinRegistry } from "@quorate/lifecycle/join/join-service";
 import { presentedToken, tokenIdOf } from "@quorate/lifecycle/join/join-token";
 import { mayMissRotationOf } from "@quorate/lifecycle/pki/rotation";
 import { observerIssuedAfter, type Presented } from "@quorate/lifecycle/pki/verdict";
-import type { BuiltInCa } from "../pki/built-in-ca.ts";
-import { presentedOf } from "../pki/certificate-facts.ts";
 import type { RegistryController } from "../pki/registry-controller.ts";
 
 export function joinRegistryOf(registry: RegistryController, ca: BuiltInCa): JoinRegistry {

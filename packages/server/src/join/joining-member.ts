@@ -3,13 +3,13 @@
  * and then promotion to voter.
  */
 import { createPublicKey, type KeyObject } from "node:crypto";
+import type { BuiltInCa } from "@quorate/host/pki/built-in-ca";
 import type { JoinClient, JoinClientDeps } from "@quorate/lifecycle/join/join-client";
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { promotersOf } from "@quorate/lifecycle/join/start-plan";
 import { type Bootstrap, BootstrapError } from "@quorate/member";
 import { decodeMember, type Membership, mayJoin, VERSIONS } from "@quorate/membership";
-import type { BuiltInCa } from "../pki/built-in-ca.ts";
 import { joinClientOf } from "./join-http-client.ts";
 
 export class JoiningMember {

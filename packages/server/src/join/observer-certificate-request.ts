@@ -4,8 +4,8 @@
  */
 import { type KeyObject, sign, verify, X509Certificate } from "node:crypto";
 import { certificatesIn } from "@quorate/certificates";
+import { isObserverCertificate, validityOf } from "@quorate/host/pki/built-in-ca";
 import type { Subject } from "@quorate/lifecycle/join/observer-admission";
-import { isObserverCertificate, validityOf } from "../pki/built-in-ca.ts";
 
 /**
  * Verifies a request to renew the certificate of an observer. Returns null unless both hold: one of the CAs in `caPem`

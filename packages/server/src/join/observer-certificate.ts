@@ -4,12 +4,12 @@
  * current certificate for renewals, which are due after half of the lifetime.
  */
 import { createPublicKey, X509Certificate } from "node:crypto";
+import type { BuiltInCaConfig } from "@quorate/host/config/address-flag";
+import { BuiltInCa, isObserverCertificate } from "@quorate/host/pki/built-in-ca";
+import { couldNotLook } from "@quorate/host/system/file-lookup";
 import type { JoinClientDeps } from "@quorate/lifecycle/join/join-client";
 import { codeIn, decodeJoinToken, fingerprintOf, peerOf } from "@quorate/lifecycle/join/join-token";
 import { Backoff, throwIfBroken, type Warning, warningOnce } from "@quorate/platform";
-import type { BuiltInCaConfig } from "../config/address-flag.ts";
-import { BuiltInCa, isObserverCertificate } from "../pki/built-in-ca.ts";
-import { couldNotLook } from "../system/file-lookup.ts";
 import { joinClientOf } from "./join-http-client.ts";
 import { signatureOf } from "./observer-certificate-request.ts";
 

@@ -4,10 +4,10 @@
  */
 
 import { readFileSync } from "node:fs";
+import { readSmallBody } from "@quorate/host/peers/dialer";
+import { existsForThisUser } from "@quorate/host/system/file-lookup";
 import type { StatefulSetView } from "@quorate/lifecycle/stateful-set/pod";
 import type { Log, Timers } from "@quorate/platform";
-import { readSmallBody } from "../peers/dialer.ts";
-import { existsForThisUser } from "../system/file-lookup.ts";
 
 const ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount";
 const RESPONSE_TIMEOUT_MS = 3000;

@@ -3,10 +3,10 @@
  * same RPC hooks also update the per-client traffic statistics, so that one clock reading serves both purposes.
  */
 import { METHODS, StatusCode } from "@quorate/api";
+import { remoteOf } from "@quorate/host/system/sockets";
 import { type Counter, Histogram, LATENCY_BOUNDS, type Traffic } from "@quorate/member";
 import { type Clock, formatDuration, type Log } from "@quorate/platform";
 import type { ObservedCall, RpcHooks } from "@quorate/rpc";
-import { remoteOf } from "../system/sockets.ts";
 import { type LabeledValues, type MetricsRegistry, onFirstUse } from "./exposition.ts";
 
 interface CallMetricsOptions {

@@ -3,7 +3,6 @@
  */
 
 import { availableParallelism } from "node:os";
-import type { ConnectionLimiter } from "../http/connection-limiter.ts";
 import {
   descriptorLimit,
   descriptorsUsed,
@@ -12,7 +11,8 @@ import {
   threadCount,
   virtualMemoryBytes,
   virtualMemoryLimitBytes,
-} from "../system/process-stats.ts";
+} from "@quorate/host/system/process-stats";
+import type { ConnectionLimiter } from "../http/connection-limiter.ts";
 import type { LabeledValues, MetricTable, Summary } from "./exposition.ts";
 
 /** `startSeconds` is the Unix time at which the process has started. */

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PutRequest } from "@quorate/api/messages";
+import { featuresOf, parseFeatureGates } from "@quorate/host/config/feature-gates";
 import { silentLog } from "@quorate/platform";
 import { type ObservedCall, type RpcServer, StatusCode } from "@quorate/rpc";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
-import { featuresOf, parseFeatureGates } from "../config/feature-gates.ts";
 import { ETCD_METRICS, WITHOUT_MEANING } from "../testing/etcd-metrics.ts";
 import { ServerMetrics } from "./server-metrics.ts";
 

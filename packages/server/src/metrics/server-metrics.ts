@@ -7,12 +7,13 @@
  *   member ─▶ MemberCounters and each package's own counts ─▶ consensus-metrics, store-metrics, read at scrape time
  *   process ─▶ process-metrics
  */
+
+import type { Feature } from "@quorate/host/config/feature-gates";
 import { type Counter, type MemberStatus, type MemberView, Traffic } from "@quorate/member";
 import { idText, VERSIONS } from "@quorate/membership";
 import type { Clock, Log } from "@quorate/platform";
 import { NO_NODE, type NodeId } from "@quorate/raft";
 import type { RpcHooks, RpcServer } from "@quorate/rpc";
-import type { Feature } from "../config/feature-gates.ts";
 import type { ConnectionLimiter } from "../http/connection-limiter.ts";
 import { callMetrics, RequestTimes } from "./call-metrics.ts";
 import { consensusMetrics } from "./consensus-metrics.ts";

@@ -10,6 +10,8 @@ import {
   MemberRemoveRequest,
   MemberRemoveResponse,
 } from "@quorate/api/messages";
+import type { Config } from "@quorate/host/config/config";
+import { ClientTls } from "@quorate/host/tls/client-tls";
 import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { MembersApi } from "@quorate/lifecycle/observer/learner";
 import type { Platform } from "@quorate/member";
@@ -17,8 +19,6 @@ import { isTls, parseUrl } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
 import type { RpcClient } from "@quorate/rpc";
 import { type Call, callOf, etcdClientOf } from "../bootstrap/etcd-connection.ts";
-import type { Config } from "../config/config.ts";
-import { ClientTls } from "../tls/client-tls.ts";
 
 type TlsConfigs = Pick<Config, "peerTls" | "tls">;
 

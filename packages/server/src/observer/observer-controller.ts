@@ -8,6 +8,20 @@
  *   start   keeps the state file and the certificate current; while there is no leader, checks whether the cluster was replaced
  */
 
+import type { BuiltInCaConfig } from "@quorate/host/config/address-flag";
+import type { Config } from "@quorate/host/config/config";
+import { isLoopback } from "@quorate/host/config/listen-urls";
+import {
+  hasObserverState,
+  type ObserverState,
+  readObserverState,
+  removeObserverState,
+  writeObserverState,
+} from "@quorate/host/data-directory/observer-state-file";
+import { makePrivate } from "@quorate/host/data-directory/open-data-directory";
+import type { PeerClient } from "@quorate/host/peers/peer-client";
+import { randomId } from "@quorate/host/pki/built-in-ca";
+import { machineNames } from "@quorate/host/system/dns";
 import type { Resync } from "@quorate/lifecycle";
 import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { Decision } from "@quorate/lifecycle/bootstrap/election";
@@ -31,21 +45,7 @@ import { type Intervals, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { discover } from "../bootstrap/cluster-discovery.ts";
-import type { BuiltInCaConfig } from "../config/address-flag.ts";
-import type { Config } from "../config/config.ts";
-import { isLoopback } from "../config/listen-urls.ts";
-import {
-  hasObserverState,
-  type ObserverState,
-  readObserverState,
-  removeObserverState,
-  writeObserverState,
-} from "../data-directory/observer-state-file.ts";
-import { makePrivate } from "../data-directory/open-data-directory.ts";
 import { ObserverCertificate } from "../join/observer-certificate.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
-import { randomId } from "../pki/built-in-ca.ts";
-import { machineNames } from "../system/dns.ts";
 import { membersApiOf } from "./learner-registration.ts";
 import { quarantineForResync } from "./resync.ts";
 import { givenSeeds, seedsInDns } from "./seed-urls.ts";

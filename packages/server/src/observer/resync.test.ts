@@ -3,13 +3,13 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { MachineClock } from "@quorate/host/system/clock";
+import { NodeDisk } from "@quorate/host/system/disk";
+import { MachineRandom } from "@quorate/host/system/random";
 import type { ResyncCause } from "@quorate/lifecycle";
 import { createWal, MemberIdFile } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
 import { ManualTime } from "@quorate/platform/testing";
-import { MachineClock } from "../system/clock.ts";
-import { NodeDisk } from "../system/disk.ts";
-import { MachineRandom } from "../system/random.ts";
 import { quarantineForResync } from "./resync.ts";
 
 /**

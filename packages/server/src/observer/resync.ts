@@ -4,15 +4,20 @@
  */
 
 import { readdirSync, rmSync, statSync } from "node:fs";
+import { hasDatabase } from "@quorate/host/data-directory/database-directories";
+import {
+  bytesOf,
+  filesBelow,
+  quarantine,
+  quarantineDirectoryOf,
+} from "@quorate/host/data-directory/staging-and-quarantine";
+import { exists } from "@quorate/host/system/file-lookup";
 import type { Resync } from "@quorate/lifecycle";
 import { hasWalElsewhere, type MemberPaths } from "@quorate/lifecycle";
 import { displacedBy, resyncPauseMs } from "@quorate/lifecycle/observer/resync";
 import { DataDirectoryError, MemberIdFile, type Platform } from "@quorate/member";
 import { sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import { hasDatabase } from "../data-directory/database-directories.ts";
-import { bytesOf, filesBelow, quarantine, quarantineDirectoryOf } from "../data-directory/staging-and-quarantine.ts";
-import { exists } from "../system/file-lookup.ts";
 
 /** Matches the directories that may be deleted. Those from before a recovery may hold writes that are still to be merged. */
 const SUFFIX = /-observer-(?!superseded)[a-z]+$/;

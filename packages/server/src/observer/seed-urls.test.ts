@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { configOf } from "../config/config.ts";
+import { configOf } from "@quorate/host/config/config";
 import { givenSeeds, seedsInDns } from "./seed-urls.ts";
 
 const OWN_URL = "http://10.0.0.9:2380";

@@ -1,12 +1,12 @@
 /** Computes the seed URLs: the peer URLs that an observer contacts while it knows no reachable member. */
 import { isIPv6 } from "node:net";
+import type { Config } from "@quorate/host/config/config";
 import { isWrittenTheSame } from "@quorate/lifecycle/bootstrap/configured-cluster";
 import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import { discoverByDns } from "@quorate/lifecycle/bootstrap/dns-discovery";
 import { parseClusterMap } from "@quorate/lifecycle/bootstrap/initial-cluster";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { silentLog } from "@quorate/platform";
-import type { Config } from "../config/config.ts";
 
 export type SeedConfig = Pick<
   Config,

@@ -20,16 +20,16 @@
  */
 import { open } from "node:fs/promises";
 import type { ServerResponse } from "node:http";
+import { type HttpResponse, text } from "@quorate/host/http/responses";
+import { CHECKSUM_TRAILER, sendFile } from "@quorate/host/peers/file-transfer";
+import { CHECKPOINT_BYTES, CHECKPOINT_IDLE_TIMEOUT_MS, OUTGOING_SNAPSHOTS } from "@quorate/host/peers/limits";
+import { FILES_FORMAT, STATUS_LAGGING } from "@quorate/host/peers/routes";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot, PeerRequests } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { NO_BYTES, throwIfBroken } from "@quorate/platform";
 import { encodeSnapshot, NO_NODE, type NodeId } from "@quorate/raft";
-import { type HttpResponse, text } from "../http/responses.ts";
-import { CHECKSUM_TRAILER, sendFile } from "./file-transfer.ts";
-import { CHECKPOINT_BYTES, CHECKPOINT_IDLE_TIMEOUT_MS, OUTGOING_SNAPSHOTS } from "./limits.ts";
 import type { PeerCall } from "./router.ts";
-import { FILES_FORMAT, STATUS_LAGGING } from "./routes.ts";
 import type { TransportDeps } from "./transport-deps.ts";
 
 const NO_CHECKPOINT: HttpResponse = text(404, "this member has no checkpoint of its key index\n");

@@ -6,6 +6,10 @@
  * a separate server handles them, which has no access to data.
  */
 import type { TLSSocket } from "node:tls";
+import { type HttpResponse, json, text } from "@quorate/host/http/responses";
+import { urlsOf } from "@quorate/host/peers/dialer";
+import { SUMMARY_BYTES } from "@quorate/host/peers/limits";
+import { ROUTES } from "@quorate/host/peers/routes";
 import type { DivergedPeers } from "@quorate/lifecycle";
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, idOf, SUPERSEDED_HEADER, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
@@ -14,11 +18,7 @@ import { INQUIRY_BYTES_MAX, parseIdentityRequest } from "@quorate/lifecycle/iden
 import { callerSummaryIn, type SplitDetector } from "@quorate/lifecycle/identity/split-brain-detector";
 import type { Timers } from "@quorate/platform";
 import { PeerHttpServer } from "../http/peer-http-server.ts";
-import { type HttpResponse, json, text } from "../http/responses.ts";
-import { urlsOf } from "./dialer.ts";
-import { SUMMARY_BYTES } from "./limits.ts";
 import { formerPeerRouter, jsonHandler, type PeerCall, type RouteHandlers } from "./router.ts";
-import { ROUTES } from "./routes.ts";
 
 const HEAD_MS = 5000;
 

@@ -9,6 +9,9 @@ import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
+import { type BufferedResponse, type HttpClient, type RequestSpec, textOf } from "@quorate/host/peers/http-client";
+import { decodeRejection, LEASE_REJECTIONS, PROMOTE_REJECTIONS } from "@quorate/host/peers/rejections";
+import { ROUTES } from "@quorate/host/peers/routes";
 import type {
   Failed,
   KeepAliveOutcome,
@@ -18,10 +21,7 @@ import type {
   Unreachable,
 } from "@quorate/member";
 import { decodeMembers } from "@quorate/membership";
-import { type BufferedResponse, type HttpClient, type RequestSpec, textOf } from "./http-client.ts";
 import { extraValuesIn, LeaseRenewals, withExtraValues } from "./lease-renewals.ts";
-import { decodeRejection, LEASE_REJECTIONS, PROMOTE_REJECTIONS } from "./rejections.ts";
-import { ROUTES } from "./routes.ts";
 
 /** The maximum size of a response that lists all keys of a lease. This is etcd's limit. */
 const LEASE_RESPONSE_BYTES = 100 * 1024 * 1024;

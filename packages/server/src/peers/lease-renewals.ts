@@ -6,10 +6,11 @@
  *   renewals ─▶ one queue per leader ─▶ at most 16 requests ─▶ lease is in the response: its caller's callback runs
  *                        ▲───────────────────────────────────── lease is not in it: back to the front of the queue
  */
+
+import { RENEWAL_CONNECTIONS } from "@quorate/host/peers/limits";
 import { type KeepAliveOutcome, RENEWALS_PER_REQUEST_MAX } from "@quorate/member";
 import type { Timer, Timers } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
-import { RENEWAL_CONNECTIONS } from "./limits.ts";
 
 /**
  * Protobuf field 2000, a repeated varint. It holds the IDs of additional leases in a request, and their TTLs in a

@@ -7,6 +7,8 @@
  *
  * A link heartbeat is a MsgHeartbeat from 0 to 0. Older members encode its zero fields, and newer ones omit them.
  */
+
+import { MESSAGE_BYTES } from "@quorate/host/peers/limits";
 import {
   decodeEntry,
   decodeMessage,
@@ -24,7 +26,6 @@ import {
   writeEntryHead,
   writeMessage,
 } from "@quorate/raft";
-import { MESSAGE_BYTES } from "./limits.ts";
 import { FrameTooLarge, ReceiveBuffer } from "./receive-buffer.ts";
 
 /** Encodes the messages of one connection. An encoder may be stateful, so it must see every message, in send order. */

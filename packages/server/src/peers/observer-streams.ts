@@ -12,15 +12,15 @@
 
 import { rmSync } from "node:fs";
 import type { ClientRequest, IncomingMessage, ServerResponse } from "node:http";
+import { fetchCheckpoint, fetchDatabase } from "@quorate/host/peers/database-fetcher";
+import { readSmallBody, urlsOf } from "@quorate/host/peers/dialer";
+import { LACKED_FEATURES, lackedFeatures } from "@quorate/host/peers/feature-negotiation";
+import type { HttpClient } from "@quorate/host/peers/http-client";
+import { MESSAGE_BYTES } from "@quorate/host/peers/limits";
+import { ROUTES } from "@quorate/host/peers/routes";
 import { type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { PeerRequests, ReplicationStream, ReplicationStreamListener, UpstreamLink } from "@quorate/member";
-import { fetchCheckpoint, fetchDatabase } from "./database-fetcher.ts";
-import { readSmallBody, urlsOf } from "./dialer.ts";
-import { LACKED_FEATURES, lackedFeatures } from "./feature-negotiation.ts";
-import type { HttpClient } from "./http-client.ts";
-import { MESSAGE_BYTES } from "./limits.ts";
 import { FrameTooLarge, ReceiveBuffer } from "./receive-buffer.ts";
-import { ROUTES } from "./routes.ts";
 
 /** The request header with which an observer says that its release enforces revocations. Its value has no meaning. */
 export const ENFORCES_HEADER = "x-quorate-revocation";

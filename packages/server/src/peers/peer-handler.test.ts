@@ -10,18 +10,18 @@ import {
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
 import type { SelfReport } from "@quorate/health";
+import { PeerClient } from "@quorate/host/peers/peer-client";
 import type { KeepAliveOutcome, PromoteOutcome, TimeToLiveOutcome } from "@quorate/member";
 import { BrokenInvariant } from "@quorate/platform";
 import { ManualTime, turns } from "@quorate/platform/testing";
 import { encodeMessage, type Index, Message, MessageType, type Term } from "@quorate/raft";
+import { noCredentials } from "../../../host/src/testing/certificates.ts";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import type { PeerRequests } from "../../../member/src/peers/peer-requests.ts";
-import { noCredentials } from "../testing/certificates.ts";
 import { CLUSTER_ID, PeerNode } from "../testing/peer-node.ts";
 import { type PortRequest, peerHeaders, requestPeerPort } from "../testing/peer-requests.ts";
 import { LeaderClient } from "./leader-client.ts";
 import { encodeFrame } from "./message-frames.ts";
-import { PeerClient } from "./peer-client.ts";
 
 const TOO_SMALL: PromoteOutcome = {
   kind: "not in sync",

@@ -12,6 +12,11 @@ import {
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
 import { forPeerPort, reportText } from "@quorate/health";
+import { type HttpResponse, json, text } from "@quorate/host/http/responses";
+import { readSmallBody } from "@quorate/host/peers/dialer";
+import { POSTED_BYTES, POSTED_MESSAGE_BYTES } from "@quorate/host/peers/limits";
+import { encodeRejection, HASH_REJECTIONS, LEASE_REJECTIONS, PROMOTE_REJECTIONS } from "@quorate/host/peers/rejections";
+import { FILES_FORMAT, ROUTES } from "@quorate/host/peers/routes";
 import { FEATURES, FEATURES_HEADER, headerOf, idOf, supportsWitness } from "@quorate/lifecycle/identity/compatibility";
 import { DUPLICATE_HEADER, decodeClaim, IDENTITY_HEADER } from "@quorate/lifecycle/identity/identity-header";
 import { type HashKv, OBSERVERS_MAX, type PeerRequests } from "@quorate/member";
@@ -19,16 +24,11 @@ import { encodeMember, idText, type Member } from "@quorate/membership";
 import type { LogFields } from "@quorate/platform";
 import { MalformedMessage as MalformedProto } from "@quorate/protobuf";
 import { decodeMessage, MalformedMessage, type Message } from "@quorate/raft";
-import { type HttpResponse, json, text } from "../http/responses.ts";
 import { DatabaseDonor } from "./database-transfer.ts";
-import { readSmallBody } from "./dialer.ts";
 import { extraValuesIn, withExtraValues } from "./lease-renewals.ts";
-import { POSTED_BYTES, POSTED_MESSAGE_BYTES } from "./limits.ts";
 import { acceptObserverStream } from "./observer-streams.ts";
-import { encodeRejection, HASH_REJECTIONS, LEASE_REJECTIONS, PROMOTE_REJECTIONS } from "./rejections.ts";
 import type { RootPasswordGate } from "./root-password-gate.ts";
 import type { PeerCall, RouteHandlers } from "./router.ts";
-import { FILES_FORMAT, ROUTES } from "./routes.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { responseFor, type StreamKind, type TransportDeps } from "./transport-deps.ts";
 import { vitalsHeaders, vitalsIn } from "./vitals-header.ts";

@@ -3,15 +3,15 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { PeerClient } from "@quorate/host/peers/peer-client";
+import { Credentials } from "@quorate/host/tls/credentials";
 import { type Log, silentLog } from "@quorate/platform";
 import { ManualTime } from "@quorate/platform/testing";
 import { Message, MessageType, type Term } from "@quorate/raft";
 import { without } from "../../../../tests/harness/programs.ts";
+import { CertificateMaker, noCredentials, tlsConfigFrom } from "../../../host/src/testing/certificates.ts";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
-import { CertificateMaker, noCredentials, tlsConfigFrom } from "../testing/certificates.ts";
 import { PeerNode } from "../testing/peer-node.ts";
-import { Credentials } from "../tls/credentials.ts";
-import { PeerClient } from "./peer-client.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "peer-tls-"));
 const made = new CertificateMaker(directory);

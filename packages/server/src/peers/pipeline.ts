@@ -5,19 +5,19 @@
  */
 
 import type { Agent, ClientRequest } from "node:http";
-import { headerOf, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
-import { idText, type ServiceUrl } from "@quorate/membership";
-import { ioTimeout } from "@quorate/platform";
-import { encodeMessage, type Message, MessageType } from "@quorate/raft";
-import { whenAnswered } from "./dialer.ts";
-import { LACKED_FEATURES, lackedFeatures } from "./feature-negotiation.ts";
+import { whenAnswered } from "@quorate/host/peers/dialer";
+import { LACKED_FEATURES, lackedFeatures } from "@quorate/host/peers/feature-negotiation";
 import {
   PIPELINE_CONNECTIONS,
   PIPELINE_QUEUE_MESSAGES,
   PIPELINE_QUEUE_REQUESTS,
   PIPELINE_RESPONSE_TIMEOUT_MS,
-} from "./limits.ts";
-import { ROUTES } from "./routes.ts";
+} from "@quorate/host/peers/limits";
+import { ROUTES } from "@quorate/host/peers/routes";
+import { headerOf, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
+import { idText, type ServiceUrl } from "@quorate/membership";
+import { ioTimeout } from "@quorate/platform";
+import { encodeMessage, type Message, MessageType } from "@quorate/raft";
 import type { PeerLink } from "./transport-deps.ts";
 
 export class Pipeline {

@@ -4,13 +4,13 @@
  * established.
  */
 import type { ClientRequest } from "node:http";
+import { whenAnswered, whenConnected } from "@quorate/host/peers/dialer";
+import { CLOCK_DRIFT_MS, PROBE_WARN_MS } from "@quorate/host/peers/limits";
+import { ROUTES } from "@quorate/host/peers/routes";
 import type { Probe, ProbeOutcome } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { ioTimeout, type Timer } from "@quorate/platform";
-import { whenAnswered, whenConnected } from "./dialer.ts";
-import { CLOCK_DRIFT_MS, PROBE_WARN_MS } from "./limits.ts";
 import { ProbeResults } from "./probe-results.ts";
-import { ROUTES } from "./routes.ts";
 import type { PeerLink } from "./transport-deps.ts";
 import { vitalsHeaders, vitalsIn } from "./vitals-header.ts";
 

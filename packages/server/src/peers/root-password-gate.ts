@@ -7,12 +7,12 @@
  * is cut while that entry is applied, so it carries nothing that was written later.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { type HttpResponse, text } from "@quorate/host/http/responses";
+import { ROOT_PASSWORD_HEADER, ROOT_PASSWORD_RULES, type RouteName } from "@quorate/host/peers/routes";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import type { MemberView } from "@quorate/member";
 import { NO_BYTES } from "@quorate/platform";
-import { type HttpResponse, text } from "../http/responses.ts";
 import type { PeerCall } from "./router.ts";
-import { ROOT_PASSWORD_HEADER, ROOT_PASSWORD_RULES, type RouteName } from "./routes.ts";
 
 const ROOT = "root";
 // None of these has the status 403, which would tell a member that it was removed.

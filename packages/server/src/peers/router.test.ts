@@ -9,9 +9,10 @@ import { readFileSync } from "node:fs";
 import { createServer, type OutgoingHttpHeaders, type RequestListener } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { type TestContext, test } from "node:test";
+import { text } from "@quorate/host/http/responses";
+import { type Credential, ROUTES, type Route } from "@quorate/host/peers/routes";
 import { silentLog } from "@quorate/platform";
 import { ManualTime } from "@quorate/platform/testing";
-import { text } from "../http/responses.ts";
 import { peerHeaders, requestPeerPort } from "../testing/peer-requests.ts";
 import {
   anonymousRouter,
@@ -21,7 +22,6 @@ import {
   peerRouter,
   type RouteHandlers,
 } from "./router.ts";
-import { type Credential, ROUTES, type Route } from "./routes.ts";
 
 const ROWS = Object.entries(ROUTES);
 const CERTIFIED = ROWS.filter(([, { credential }]) => credential.endsWith("certificate"));

@@ -7,16 +7,16 @@
  * Invariant: a handler sees only requests that have the credential, method and headers which its route requires.
  */
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import { mayBeRebound } from "@quorate/host/http/browser-access";
+import { type HttpResponse, json, text } from "@quorate/host/http/responses";
+import { readSmallBody } from "@quorate/host/peers/dialer";
+import { allows, type Credential, type Match, ROUTES, type RouteName, routeNameOf } from "@quorate/host/peers/routes";
+import { couldNotLook } from "@quorate/host/system/file-lookup";
 import { headerOf, incompatibilityOf, type LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import { PEER_TEXTS } from "@quorate/member";
 import type { AuditFields, Outcome } from "@quorate/member/audit";
 import { idText } from "@quorate/membership";
 import { assert, type Log, type Timers } from "@quorate/platform";
-import { mayBeRebound } from "../http/browser-access.ts";
-import { type HttpResponse, json, text } from "../http/responses.ts";
-import { couldNotLook } from "../system/file-lookup.ts";
-import { readSmallBody } from "./dialer.ts";
-import { allows, type Credential, type Match, ROUTES, type RouteName, routeNameOf } from "./routes.ts";
 import type { WitnessGate } from "./witness-gate.ts";
 
 export interface PeerCall {

@@ -14,13 +14,13 @@
  * start.
  */
 import type { IncomingMessage } from "node:http";
+import { type HttpResponse, text } from "@quorate/host/http/responses";
+import { BrokenBody, IncomingBody } from "@quorate/host/peers/file-transfer";
+import { INCOMING_SNAPSHOTS, SNAPSHOT_ENVELOPE_BYTES } from "@quorate/host/peers/limits";
 import { idText } from "@quorate/membership";
 import { assert, throwIfBroken } from "@quorate/platform";
 import { MalformedMessage, type Message, MessageType, messageSizeBytes, messageTypeName, NO_NODE } from "@quorate/raft";
-import { type HttpResponse, text } from "../http/responses.ts";
 import { UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
-import { BrokenBody, IncomingBody } from "./file-transfer.ts";
-import { INCOMING_SNAPSHOTS, SNAPSHOT_ENVELOPE_BYTES } from "./limits.ts";
 import { MessageDecoder } from "./message-frames.ts";
 import { FrameTooLarge } from "./receive-buffer.ts";
 import { responseFor, type TransportDeps } from "./transport-deps.ts";

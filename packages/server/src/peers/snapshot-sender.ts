@@ -13,18 +13,18 @@
  * when that transfer finishes.
  */
 
+import { CHECKSUM_TRAILER, sendFile } from "@quorate/host/peers/file-transfer";
+import { HttpClient, specOf } from "@quorate/host/peers/http-client";
+import { OUTGOING_SNAPSHOTS, SNAPSHOT_RESPONSE_TIMEOUT_MS } from "@quorate/host/peers/limits";
+import { FILES_FORMAT, ROUTES } from "@quorate/host/peers/routes";
 import { requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
 import { type Timer, throwIfBroken } from "@quorate/platform";
 import type { Message, NodeId } from "@quorate/raft";
-import { CHECKSUM_TRAILER, sendFile } from "./file-transfer.ts";
-import { HttpClient, specOf } from "./http-client.ts";
-import { OUTGOING_SNAPSHOTS, SNAPSHOT_RESPONSE_TIMEOUT_MS } from "./limits.ts";
 import { encodeFrame } from "./message-frames.ts";
 import { whenPosted } from "./pipeline.ts";
-import { FILES_FORMAT, ROUTES } from "./routes.ts";
 import type { PeerLink } from "./transport-deps.ts";
 
 export class SnapshotSender {

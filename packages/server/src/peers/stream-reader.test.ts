@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { Socket } from "node:net";
 import { test } from "node:test";
+import { REMOVED_INTERVAL_MS } from "@quorate/host/peers/limits";
 import { parseUrl } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { REMOVED_INTERVAL_MS } from "./limits.ts";
 import { StreamReader } from "./stream-reader.ts";
 import type { PeerLink, TransportDeps } from "./transport-deps.ts";
 

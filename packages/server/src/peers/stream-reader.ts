@@ -9,6 +9,10 @@
  */
 
 import type { ClientRequest, IncomingMessage } from "node:http";
+import { readSmallBody } from "@quorate/host/peers/dialer";
+import { LACKED_FEATURES, lackedFeatures } from "@quorate/host/peers/feature-negotiation";
+import { DIAL_INTERVAL_MS, REMOVED_INTERVAL_MS } from "@quorate/host/peers/limits";
+import type { ResponseSocket } from "@quorate/host/peers/response-socket";
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, requestHeaders, SUPERSEDED_HEADER, servesStreams } from "@quorate/lifecycle/identity/compatibility";
 import { DUPLICATE_HEADER, decodeClaim, IDENTITY_HEADER, urlIn } from "@quorate/lifecycle/identity/identity-header";
@@ -16,12 +20,8 @@ import type { Counter } from "@quorate/member";
 import { idText, type ServiceUrl } from "@quorate/membership";
 import { Backoff, type LogFields, type Timer } from "@quorate/platform";
 import { MalformedMessage } from "@quorate/raft";
-import { readSmallBody } from "./dialer.ts";
-import { LACKED_FEATURES, lackedFeatures } from "./feature-negotiation.ts";
-import { DIAL_INTERVAL_MS, REMOVED_INTERVAL_MS } from "./limits.ts";
 import { AppendDecoder, type FrameDecoder, isLinkHeartbeat, MalformedFrame, MessageDecoder } from "./message-frames.ts";
 import { FrameTooLarge } from "./receive-buffer.ts";
-import type { ResponseSocket } from "./response-socket.ts";
 import type { PeerLink, StreamKind, TransportDeps } from "./transport-deps.ts";
 
 const PATHS: Readonly<Record<StreamKind, string>> = {

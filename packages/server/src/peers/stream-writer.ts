@@ -12,8 +12,6 @@
  * `offer` runs once per message and `flush` once per turn, so neither allocates a closure or a promise.
  */
 import type { ServerResponse } from "node:http";
-import type { LogFields } from "@quorate/platform";
-import { type Message, MessageType, messageSizeBytes } from "@quorate/raft";
 import {
   LARGE_ENTRY_BYTES,
   linkPauseMs,
@@ -21,7 +19,9 @@ import {
   STREAM_QUEUE_BYTES,
   STREAM_QUEUE_MESSAGES,
   STREAM_WRITE_BYTES,
-} from "./limits.ts";
+} from "@quorate/host/peers/limits";
+import type { LogFields } from "@quorate/platform";
+import { type Message, MessageType, messageSizeBytes } from "@quorate/raft";
 import type { FrameEncoder } from "./message-frames.ts";
 import type { PeerLink, StreamKind, TransportDeps } from "./transport-deps.ts";
 

@@ -4,16 +4,16 @@
  */
 
 import type { ServerResponse } from "node:http";
+import { type HttpResponse, json, text } from "@quorate/host/http/responses";
+import type { Dialer } from "@quorate/host/peers/dialer";
+import type { LinkTimeouts } from "@quorate/host/peers/limits";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import type { PeerGate } from "@quorate/lifecycle/identity/peer-gate";
 import { LinkActivity, type PeerNetwork, type PeerNetworkCallbacks } from "@quorate/member";
 import { idText, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log, LogFields, Timers } from "@quorate/platform";
 import { type Message, messageTypeName, type NodeId } from "@quorate/raft";
-import { type HttpResponse, json, text } from "../http/responses.ts";
 import type { PeerMetrics, PeerSeries } from "../metrics/peer-metrics.ts";
-import type { Dialer } from "./dialer.ts";
-import type { LinkTimeouts } from "./limits.ts";
 import type { WitnessGate } from "./witness-gate.ts";
 
 export interface TransportDeps {

@@ -8,6 +8,8 @@ import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
+import { DIAL_INTERVAL_MS, STREAM_BACKLOG_BYTES, STREAM_QUEUE_BYTES } from "@quorate/host/peers/limits";
+import { FILES_FORMAT, ROUTES } from "@quorate/host/peers/routes";
 import { turns } from "@quorate/platform/testing";
 import {
   Entry,
@@ -21,9 +23,7 @@ import {
 } from "@quorate/raft";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { ESTABLISHED, type LogLine, PeerNode, type PeerNodeOptions } from "../testing/peer-node.ts";
-import { DIAL_INTERVAL_MS, STREAM_BACKLOG_BYTES, STREAM_QUEUE_BYTES } from "./limits.ts";
 import { encodeFrame, MessageEncoder } from "./message-frames.ts";
-import { FILES_FORMAT, ROUTES } from "./routes.ts";
 
 const LOST = "lost TCP streaming connection with remote peer";
 const INACTIVE = "peer became inactive (message send to peer failed)";

@@ -16,6 +16,8 @@
 
 import type { ServerResponse } from "node:http";
 import type { Link } from "@quorate/health";
+import { type DialerOptions, urlsOf } from "@quorate/host/peers/dialer";
+import { linkHeartbeatMs, REMOTES } from "@quorate/host/peers/limits";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import type {
   OutgoingSnapshot,
@@ -43,8 +45,6 @@ import {
   UnknownPeer,
 } from "@quorate/raft";
 import { UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
-import { type DialerOptions, urlsOf } from "./dialer.ts";
-import { linkHeartbeatMs, REMOTES } from "./limits.ts";
 import { EncodedEntries } from "./message-frames.ts";
 import { Peer } from "./peer.ts";
 import { PeerHandler } from "./peer-handler.ts";

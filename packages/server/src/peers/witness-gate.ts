@@ -5,12 +5,12 @@
  * GET /members stays open to them. A member that has lost its data learns from it that it must not bootstrap again.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { type HttpResponse, json, text } from "@quorate/host/http/responses";
+import { needsWitnessSupport, type RouteName } from "@quorate/host/peers/routes";
 import { FEATURES, FEATURES_HEADER, headerOf, supportsWitness } from "@quorate/lifecycle/identity/compatibility";
 import { WITNESS_UNSUPPORTED } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import type { Clock, Log } from "@quorate/platform";
-import { type HttpResponse, json, text } from "../http/responses.ts";
-import { needsWitnessSupport, type RouteName } from "./routes.ts";
 
 /** A rejected program retries several times a second, so each is logged once in this interval. */
 const LOG_INTERVAL_MS = 60_000;

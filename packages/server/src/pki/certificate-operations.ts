@@ -3,12 +3,13 @@
  * client port, and the peer port routes for commands that hold this member's key. The code behind them is loaded at the
  * first call.
  */
+
+import { MEMBER_NAME, OBSERVER_NAME } from "@quorate/host/config/address-flag";
+import type { BuiltInCa } from "@quorate/host/pki/built-in-ca";
 import { isGenuine } from "@quorate/lifecycle/join/join-token";
 import type { Admission } from "@quorate/lifecycle/pki/admission";
 import { type CertificateOperations, type Member, revocationText } from "@quorate/member";
-import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
 import type { RouteHandlers } from "../peers/router.ts";
-import type { BuiltInCa } from "./built-in-ca.ts";
 import { jsonRoute } from "./own-key-routes.ts";
 
 export function certificateOperationsOf(member: Member, admission: Admission<BuiltInCa>): CertificateOperations {
@@ -16,7 +17,7 @@ export function certificateOperationsOf(member: Member, admission: Admission<Bui
   const { clock } = admission.deps;
   const load = async (): Promise<CertificateOperations> => {
     const { CertificateAdmin } = await import("@quorate/lifecycle/pki/certificate-admin");
-    const { inspectCertificate, listedMembers } = await import("./registry-view.ts");
+    const { inspectCertificate, listedMembers } = await import("@quorate/host/pki/registry-view");
     return new CertificateAdmin({
       service,
       role: () => {

@@ -1,11 +1,11 @@
 /** The member's side of the peer port routes with the credential "own key"; own-key-requests.ts is the other side. */
 import type { IncomingMessage } from "node:http";
 import { peerCertificateOf } from "@quorate/certificates/machine";
+import { json, text } from "@quorate/host/http/responses";
+import { readSmallBody } from "@quorate/host/peers/dialer";
+import type { BuiltInCa } from "@quorate/host/pki/built-in-ca";
 import { nullOnError, throwIfBroken } from "@quorate/platform";
-import { json, text } from "../http/responses.ts";
-import { readSmallBody } from "../peers/dialer.ts";
 import type { PeerCall } from "../peers/router.ts";
-import type { BuiltInCa } from "./built-in-ca.ts";
 
 const BODY_LIMITS = { idleTimeoutMs: 5000, sizeBytes: 1024 * 1024 } as const;
 

@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { BuiltInCa } from "@quorate/host/pki/built-in-ca";
+import { MachineClock } from "@quorate/host/system/clock";
 import type { Member } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
 import { ManualTime } from "@quorate/platform/testing";
-import { MachineClock } from "../system/clock.ts";
-import { BuiltInCa } from "./built-in-ca.ts";
 import { RegistryController } from "./registry-controller.ts";
 
 test("the routes can be built before the start, when a moved member already answers identity requests", (t) => {

@@ -11,6 +11,9 @@ import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import type { Certificate } from "@quorate/certificates";
+import { keyFingerprintOf, OWN_CA_NAME } from "@quorate/host/pki/ca-certificates";
+import { presentedOf } from "@quorate/host/pki/certificate-facts";
+import { type CertificateGate, REJECTED_LATER } from "@quorate/host/tls/certificate-gate";
 import {
   type Admission,
   type GateRejection,
@@ -20,9 +23,6 @@ import {
 } from "@quorate/lifecycle/pki/admission";
 import type { Presented } from "@quorate/lifecycle/pki/verdict";
 import type { Log, Timer, Timers } from "@quorate/platform";
-import { type CertificateGate, REJECTED_LATER } from "../tls/certificate-gate.ts";
-import { keyFingerprintOf, OWN_CA_NAME } from "./ca-certificates.ts";
-import { presentedOf } from "./certificate-facts.ts";
 
 export interface RegistryGateDeps extends Pick<Admission, "verdict" | "unsynced"> {
   readonly formerCas: CertificateGate["formerCas"];

@@ -1,8 +1,9 @@
 /** Serves the certificate registry on the peer port. registry-fetch.ts is the other end, and describes the route. */
+
+import { DELTA_HEADER, LOST_HEADER, MAJORITY_HEADER, MEMBER_HEADER } from "@quorate/host/pki/registry-fetch";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
 import type { PeerCall } from "../peers/router.ts";
-import { DELTA_HEADER, LOST_HEADER, MAJORITY_HEADER, MEMBER_HEADER } from "./registry-fetch.ts";
 
 /** Handles a request to the route. `selfId` is this member's ID, in hexadecimal. */
 export function serveRegistry(service: RegistryService, selfId: string, isObserver: boolean, call: PeerCall): void {

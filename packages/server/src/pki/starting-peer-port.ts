@@ -6,8 +6,8 @@
  * connections, so their requests never reach a handler.
  */
 import type { IncomingMessage, RequestListener } from "node:http";
+import { ROUTES } from "@quorate/host/peers/routes";
 import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
-import { ROUTES } from "../peers/routes.ts";
 
 /**
  * Members that start together ask each other for the registry. Members that have moved ask each other for their identity

@@ -2,12 +2,13 @@
  * Prepares the address change of a member that uses the built-in CA. The `Move` class of the lifecycle package makes
  * the decisions.
  */
+
+import type { BuiltInCaConfig } from "@quorate/host/config/address-flag";
+import { peerUrlOf } from "@quorate/host/config/join-flags";
+import { BuiltInCa, isValidForHost } from "@quorate/host/pki/built-in-ca";
 import { Move, type MoveOptions } from "@quorate/lifecycle/address/address-change";
 import { decodeJoinToken, FOR_OBSERVERS } from "@quorate/lifecycle/join/join-token";
 import { idText } from "@quorate/membership";
-import type { BuiltInCaConfig } from "../config/address-flag.ts";
-import { peerUrlOf } from "../config/join-flags.ts";
-import { BuiltInCa, isValidForHost } from "../pki/built-in-ca.ts";
 
 /**
  * Creates the {@link Move} that changes the member's address. If the member has the CA key, call this after its

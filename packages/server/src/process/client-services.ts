@@ -1,5 +1,10 @@
 /** Assembles the client-facing components: the gRPC services, the monitoring endpoints and the HTTP router. */
 
+import type { Config } from "@quorate/host/config/config";
+import { Access, BrowserHostCheck, Origins } from "@quorate/host/http/browser-access";
+import type { ZapLog } from "@quorate/host/log/zap-log";
+import { collectClusterReport, sharedReports } from "@quorate/host/peers/cluster-report";
+import type { PeerClient } from "@quorate/host/peers/peer-client";
 import type { QuorumGuard } from "@quorate/lifecycle/stateful-set/quorum-guard";
 import {
   type AdmissionOptions,
@@ -16,19 +21,14 @@ import type { Member as ClusterMember } from "@quorate/membership";
 import { type HttpHandler, type Method, RpcServer } from "@quorate/rpc";
 import type { AuditLog } from "../audit/audit-log.ts";
 import type { BackupController } from "../backups/backup-controller.ts";
-import type { Config } from "../config/config.ts";
-import { collectClusterReport, sharedReports } from "../diagnosis/cluster-report.ts";
 import { FindingLog } from "../diagnosis/finding-log.ts";
 import { PeerZones } from "../diagnosis/peer-zones.ts";
-import { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import { debugRoutesOf } from "../http/debug-routes.ts";
 import { loopbackProbesOf } from "../http/loopback-probes.ts";
 import { Endpoints } from "../http/monitoring-endpoints.ts";
-import type { ZapLog } from "../log/zap-log.ts";
 import { diagnosisMetrics } from "../metrics/diagnosis-metrics.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { LeaderClient } from "../peers/leader-client.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
 import type { RegistryController } from "../pki/registry-controller.ts";
 import type { UnmergedWritesFile } from "../recovery/unmerged-writes-file.ts";
 import type { Tracing } from "../tracing/tracing.ts";

@@ -5,18 +5,18 @@
 import { readdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { networkInterfaces } from "node:os";
+import type { Config } from "@quorate/host/config/config";
+import { isLoopback } from "@quorate/host/config/listen-urls";
+import { configFrom, type FoundSettings } from "@quorate/host/config/read-config";
+import { ConfigError } from "@quorate/host/config/settings";
+import { readCachedMemberList } from "@quorate/host/data-directory/member-list-cache";
+import { BuiltInCa } from "@quorate/host/pki/built-in-ca";
+import { DirectoryLock, isLockName } from "@quorate/host/system/directory-lock";
+import { couldNotLook, existsForThisUser, isAbsence, isDenial } from "@quorate/host/system/file-lookup";
 import { chooseDirectory, observerFilePath, type Sibling } from "@quorate/lifecycle";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { idText, parseUrl } from "@quorate/membership";
 import { nullOnError } from "@quorate/platform";
-import type { Config } from "../config/config.ts";
-import { isLoopback } from "../config/listen-urls.ts";
-import { configFrom, type FoundSettings } from "../config/read-config.ts";
-import { ConfigError } from "../config/settings.ts";
-import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
-import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
-import { couldNotLook, existsForThisUser, isAbsence, isDenial } from "../system/file-lookup.ts";
 
 /**
  * Returns `config` with the data directory to use, plus a warning if the working directory contains other members.

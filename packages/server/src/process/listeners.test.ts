@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
+import { configOf } from "@quorate/host/config/config";
 import type { ServiceUrl } from "../../../membership/src/urls.ts";
-import { configOf } from "../config/config.ts";
 import { embeddedConfig } from "./embedded-member.ts";
 import { EarlyRequests, withBoundPorts } from "./listeners.ts";
 

@@ -9,21 +9,21 @@ import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { CONSOLE_PROTOCOL } from "@quorate/api";
 import { peerCertificateOf } from "@quorate/certificates/machine";
+import type { Config } from "@quorate/host/config/config";
+import { text } from "@quorate/host/http/responses";
+import { ROUTES } from "@quorate/host/peers/routes";
+import { directWriter, SharedReadBuffer } from "@quorate/host/system/socket-fast-path";
+import { commonNameOf, NO_CERTIFICATE } from "@quorate/host/tls/certificate-verification";
+import type { PortCredentials } from "@quorate/host/tls/credentials";
 import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { isTls, parseUrl, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import type { AcceptedSocket, ConnectionUse, HttpHandler, RpcServer } from "@quorate/rpc";
 import type { AuditLog } from "../audit/audit-log.ts";
-import type { Config } from "../config/config.ts";
 import type { ConnectionLimiter, ConnectionLimiters } from "../http/connection-limiter.ts";
 import { type ClientHandlers, DECIDE_MS, Listener, type ListenerHandlers } from "../http/listener.ts";
-import { text } from "../http/responses.ts";
 import { answerProbe } from "../http/startup-probes.ts";
-import { ROUTES } from "../peers/routes.ts";
-import { directWriter, SharedReadBuffer } from "../system/socket-fast-path.ts";
 import { TlsAcceptor, type TlsAcceptorOptions } from "../tls/acceptor.ts";
-import { commonNameOf, NO_CERTIFICATE } from "../tls/certificate-verification.ts";
-import type { PortCredentials } from "../tls/credentials.ts";
 import { RejectedClients } from "../tls/rejected-clients.ts";
 
 /**

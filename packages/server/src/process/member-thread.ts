@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { getHeapStatistics } from "node:v8";
 import type { Worker } from "node:worker_threads";
-import type { Settings } from "../config/settings.ts";
+import type { Settings } from "@quorate/host/config/settings";
 import { memberScript } from "./member-script.ts";
 
 /** The URLs and the data directory of a serving member. */

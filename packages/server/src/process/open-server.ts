@@ -9,6 +9,29 @@
  */
 
 import type { RequestListener } from "node:http";
+import { type Config, electionMsOf, memberOptionsOf } from "@quorate/host/config/config";
+import { hasObserverState } from "@quorate/host/data-directory/observer-state-file";
+import {
+  makePrivate,
+  openDataDirectory,
+  rejectEtcdData,
+  rejectLostFiles,
+  rejectMissingVolume,
+  snapshotDirectoryOf,
+} from "@quorate/host/data-directory/open-data-directory";
+import { text } from "@quorate/host/http/responses";
+import type { ZapLog } from "@quorate/host/log/zap-log";
+import { FeatureNegotiation } from "@quorate/host/peers/feature-negotiation";
+import { hashFetcherOf, PeerClient, versionFetcherOf } from "@quorate/host/peers/peer-client";
+import { RequestTracker } from "@quorate/host/peers/request-hooks";
+import { memoryLimitsFor } from "@quorate/host/system/cache-sizes";
+import type { DirectoryLock } from "@quorate/host/system/directory-lock";
+import { NodeDisk } from "@quorate/host/system/disk";
+import { exists } from "@quorate/host/system/file-lookup";
+import { V8Heap } from "@quorate/host/system/garbage-collection";
+import { allocatableBytes, readMemorySync } from "@quorate/host/system/memory-gauge";
+import { fences } from "@quorate/host/system/write-fence";
+import { logTls, type PortCredentials } from "@quorate/host/tls/credentials";
 import { DivergedPeers, type Interruption, removeMarker } from "@quorate/lifecycle";
 import { lineageOf, replacedMemberIds } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { positionText, rescuePointOf } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
@@ -40,29 +63,14 @@ import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
 import type { BackupController } from "../backups/backup-controller.ts";
 import { SET_ASIDE_BYTES } from "../backups/memory-guard.ts";
-import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
-import { hasObserverState } from "../data-directory/observer-state-file.ts";
-import {
-  makePrivate,
-  openDataDirectory,
-  rejectEtcdData,
-  rejectLostFiles,
-  rejectMissingVolume,
-  snapshotDirectoryOf,
-} from "../data-directory/open-data-directory.ts";
 import { processReportOf } from "../diagnosis/process-report.ts";
 import { securityReportOf } from "../diagnosis/security-report.ts";
-import { text } from "../http/responses.ts";
 import type { JoinController } from "../join/join-controller.ts";
-import type { ZapLog } from "../log/zap-log.ts";
 import { auditMetrics, backupMetrics, registryMetrics } from "../metrics/feature-metrics.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
 import type { ObserverController } from "../observer/observer-controller.ts";
-import { FeatureNegotiation } from "../peers/feature-negotiation.ts";
 import { identityHandlers, supersededResponse } from "../peers/identity-routes.ts";
 import { upstreamLinkOf } from "../peers/observer-streams.ts";
-import { hashFetcherOf, PeerClient, versionFetcherOf } from "../peers/peer-client.ts";
-import { RequestTracker } from "../peers/request-hooks.ts";
 import { RootPasswordGate } from "../peers/root-password-gate.ts";
 import { peerRouter } from "../peers/router.ts";
 import { PeerTransport } from "../peers/transport.ts";
@@ -71,14 +79,6 @@ import type { RegistryController } from "../pki/registry-controller.ts";
 import { recordCorruption, restoreCorruptionState } from "../recovery/corruption-marker.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
 import { UnmergedWritesFile } from "../recovery/unmerged-writes-file.ts";
-import { memoryLimitsFor } from "../system/cache-sizes.ts";
-import type { DirectoryLock } from "../system/directory-lock.ts";
-import { NodeDisk } from "../system/disk.ts";
-import { exists } from "../system/file-lookup.ts";
-import { V8Heap } from "../system/garbage-collection.ts";
-import { allocatableBytes, readMemorySync } from "../system/memory-gauge.ts";
-import { fences } from "../system/write-fence.ts";
-import { logTls, type PortCredentials } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import { WitnessLoader } from "../witness/witness-loader.ts";
 import { type Services, servicesOf } from "./client-services.ts";
@@ -254,7 +254,7 @@ function openDirectory(host: Host, config: Config): ReturnType<typeof openDataDi
   };
   const askSurvivors: FindSurvivors = async (others, membership) => {
     const { Callers, findSurvivors } = await import("@quorate/lifecycle/disaster-recovery/surviving-members");
-    const { peerProbesOf } = await import("../bootstrap/peer-probes.ts");
+    const { peerProbesOf } = await import("@quorate/host/peers/peer-probes");
     const callers = new Callers(membership);
     listeners.listenForPeers((headers) => callers.heard(headers));
     const { timers } = platform;

@@ -2,23 +2,24 @@
  * Creates the process resources that exist before the member: the platform, connection limiters, TLS credentials and
  * probe listeners.
  */
+
+import type { Config } from "@quorate/host/config/config";
+import type { TlsConfig } from "@quorate/host/config/tls";
+import { HeldFiles } from "@quorate/host/data-directory/held-files";
+import { makePrivate } from "@quorate/host/data-directory/open-data-directory";
+import type { ZapLog } from "@quorate/host/log/zap-log";
+import { recordMemoryFor } from "@quorate/host/system/cache-sizes";
+import { MachineClock, MachineTimers } from "@quorate/host/system/clock";
+import type { DirectoryLock } from "@quorate/host/system/directory-lock";
+import { NodeDisk, openingWith } from "@quorate/host/system/disk";
+import { readMemorySync } from "@quorate/host/system/memory-gauge";
+import { descriptorLimit } from "@quorate/host/system/process-stats";
+import { MachineRandom } from "@quorate/host/system/random";
+import type { CertificateGate } from "@quorate/host/tls/certificate-gate";
+import { Credentials, type PortCredentials } from "@quorate/host/tls/credentials";
 import type { Platform } from "@quorate/member";
 import type { Log, Timers } from "@quorate/platform";
-import type { Config } from "../config/config.ts";
-import type { TlsConfig } from "../config/tls.ts";
-import { HeldFiles } from "../data-directory/held-files.ts";
-import { makePrivate } from "../data-directory/open-data-directory.ts";
 import { type ConnectionLimiters, createLimiters } from "../http/connection-limiter.ts";
-import type { ZapLog } from "../log/zap-log.ts";
-import { recordMemoryFor } from "../system/cache-sizes.ts";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
-import type { DirectoryLock } from "../system/directory-lock.ts";
-import { NodeDisk, openingWith } from "../system/disk.ts";
-import { readMemorySync } from "../system/memory-gauge.ts";
-import { descriptorLimit } from "../system/process-stats.ts";
-import { MachineRandom } from "../system/random.ts";
-import type { CertificateGate } from "../tls/certificate-gate.ts";
-import { Credentials, type PortCredentials } from "../tls/credentials.ts";
 import { ensureSelfSigned } from "../tls/self-signed.ts";
 import { Listeners } from "./listeners.ts";
 

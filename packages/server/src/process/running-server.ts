@@ -11,6 +11,11 @@
  */
 
 import { resolve as absolutePath } from "node:path";
+import type { Config } from "@quorate/host/config/config";
+import { temporarySnapshotFiles } from "@quorate/host/data-directory/database-directories";
+import type { ZapLog } from "@quorate/host/log/zap-log";
+import { watchDescriptors } from "@quorate/host/system/process-stats";
+import { RECHECK_MS } from "@quorate/host/tls/credentials";
 import { type Interruption, interruptionOf, type ResyncCause } from "@quorate/lifecycle";
 import type { Move } from "@quorate/lifecycle/address/address-change";
 import { supersessionIn } from "@quorate/lifecycle/identity/identity-protocol";
@@ -19,14 +24,9 @@ import { checkBeforeServing } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { Intervals, sleep, throwIfBroken } from "@quorate/platform";
 import type { AuditLog } from "../audit/audit-log.ts";
-import type { Config } from "../config/config.ts";
-import { temporarySnapshotFiles } from "../data-directory/database-directories.ts";
 import { logInsecureSettings } from "../diagnosis/security-report.ts";
-import type { ZapLog } from "../log/zap-log.ts";
 import { formerPeerAcceptor } from "../peers/identity-routes.ts";
 import { RecoveryMonitor } from "../recovery/recovery-monitor.ts";
-import { watchDescriptors } from "../system/process-stats.ts";
-import { RECHECK_MS } from "../tls/credentials.ts";
 import { type OpenedServer, openServer } from "./open-server.ts";
 import { answerProbesDuring, releaseResources } from "./process-resources.ts";
 import { publishServing, type ServerHooks } from "./server-hooks.ts";

@@ -7,25 +7,25 @@
  * already ignored by cli/src/main.ts, before this file is loaded.
  */
 
+import type { Config } from "@quorate/host/config/config";
+import { environmentName } from "@quorate/host/config/flags";
+import { flagList, USAGE, versionText } from "@quorate/host/config/help";
+import { isBesideService, isTyped, serviceAdvice } from "@quorate/host/config/installed-service";
+import { configFrom, findSettings, parseArguments, rootPasswordIn } from "@quorate/host/config/read-config";
+import { redactedArguments } from "@quorate/host/config/secret-redaction";
+import { ConfigError, HelpRequested, isTrue, UsageError } from "@quorate/host/config/settings";
+import { openLog } from "@quorate/host/log/outputs";
+import { ZapLog } from "@quorate/host/log/zap-log";
+import { conserveAddressSpace } from "@quorate/host/system/address-space";
+import { MachineClock, MachineTimers } from "@quorate/host/system/clock";
+import { paceGarbageCollection, V8Heap } from "@quorate/host/system/garbage-collection";
+import { exitProcess } from "@quorate/host/system/process-exit";
+import { hardenProcess } from "@quorate/host/system/process-hardening";
+import { ServiceManager } from "@quorate/host/system/systemd-notify";
+import { disableV8HelperThreads } from "@quorate/host/system/v8-thread-flags";
+import { removeUnpackedScripts } from "@quorate/host/system/worker-scripts";
 import { returnAdvice } from "@quorate/lifecycle/bootstrap/operator-advice";
 import { BrokenInvariant } from "@quorate/platform";
-import type { Config } from "../config/config.ts";
-import { environmentName } from "../config/flags.ts";
-import { flagList, USAGE, versionText } from "../config/help.ts";
-import { isBesideService, isTyped, serviceAdvice } from "../config/installed-service.ts";
-import { configFrom, findSettings, parseArguments, rootPasswordIn } from "../config/read-config.ts";
-import { redactedArguments } from "../config/secret-redaction.ts";
-import { ConfigError, HelpRequested, isTrue, UsageError } from "../config/settings.ts";
-import { openLog } from "../log/outputs.ts";
-import { ZapLog } from "../log/zap-log.ts";
-import { conserveAddressSpace } from "../system/address-space.ts";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
-import { paceGarbageCollection, V8Heap } from "../system/garbage-collection.ts";
-import { exitProcess } from "../system/process-exit.ts";
-import { hardenProcess } from "../system/process-hardening.ts";
-import { ServiceManager } from "../system/systemd-notify.ts";
-import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
-import { removeUnpackedScripts } from "../system/worker-scripts.ts";
 import type { ServerHooks } from "./server-hooks.ts";
 import type { ServerExit, ServerListener, SupervisedServer } from "./supervised-server.ts";
 import { type Terminal, TerminalOutput } from "./terminal-output.ts";
@@ -79,7 +79,7 @@ export async function serve(
       config = await (await import("./default-data-directory.ts")).withChosenDirectory(config, found);
     config = { ...config, rootPassword: rootPasswordIn(process.env, log) };
     if (isPrinting) {
-      const { printedConfig } = await import("../config/print-config.ts");
+      const { printedConfig } = await import("@quorate/host/config/print-config");
       process.stdout.write(printedConfig(config, found));
       return 0;
     }

@@ -1,7 +1,7 @@
 /** What connects a server to the process or thread that runs it. */
 import { channel } from "node:diagnostics_channel";
+import type { V8Heap } from "@quorate/host/system/garbage-collection";
 import type { Timers } from "@quorate/platform";
-import type { V8Heap } from "../system/garbage-collection.ts";
 
 export interface ServerHooks {
   /** The timers of the process, with which the member shares its wake-ups. Default: the member has its own. */

@@ -5,16 +5,16 @@
  */
 
 import { networkInterfaces } from "node:os";
+import type { Config } from "@quorate/host/config/config";
+import { isWildcard } from "@quorate/host/config/listen-urls";
+import { formatAdvice } from "@quorate/host/data-directory/salvage-advice";
+import type { ZapLog } from "@quorate/host/log/zap-log";
+import { portOwnerOf } from "@quorate/host/system/port-owner";
 import { UNREACHABLE_JOINER } from "@quorate/lifecycle/bootstrap/operator-advice";
 import { BootstrapError } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { lacksSpace } from "@quorate/platform";
-import type { Config } from "../config/config.ts";
-import { isWildcard } from "../config/listen-urls.ts";
-import { formatAdvice } from "../data-directory/salvage-advice.ts";
 import { ListenError } from "../http/listener.ts";
-import type { ZapLog } from "../log/zap-log.ts";
-import { portOwnerOf } from "../system/port-owner.ts";
 
 export function logStartupError(error: unknown, config: Config, log: ZapLog): void {
   if ((error as { kind?: string }).kind === "Discovery") {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { configOf } from "@quorate/host/config/config";
 import { silentLog } from "@quorate/platform";
-import { configOf } from "../config/config.ts";
 import { logReady } from "./startup-log.ts";
 
 const SECURE = "serving client traffic securely";

@@ -1,9 +1,9 @@
 /** The log lines at the beginning and end of startup. Tools wait for them, so they use etcd's wording. */
 import { existsSync } from "node:fs";
+import { type Config, electionMsOf } from "@quorate/host/config/config";
+import { isLoopback } from "@quorate/host/config/listen-urls";
 import { isTls, type ServiceUrl, VERSIONS } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
-import { type Config, electionMsOf } from "../config/config.ts";
-import { isLoopback } from "../config/listen-urls.ts";
 
 /** Logs the versions and the most important settings, with etcd's field names. */
 export function logStart(config: Config, log: Log): void {

@@ -4,6 +4,13 @@
  */
 
 import { rmSync } from "node:fs";
+import type { Config } from "@quorate/host/config/config";
+import { adoptStaged, stageFollower } from "@quorate/host/data-directory/staging-and-quarantine";
+import type { ZapLog } from "@quorate/host/log/zap-log";
+import { MachineClock, MachineTimers } from "@quorate/host/system/clock";
+import { NodeDisk } from "@quorate/host/system/disk";
+import { MachineRandom } from "@quorate/host/system/random";
+import { WaitNotice } from "@quorate/host/system/wait-notice";
 import {
   type Action,
   type Admission,
@@ -16,13 +23,6 @@ import {
 import { MemberHalted, type Platform } from "@quorate/member";
 import { assert, type Disk } from "@quorate/platform";
 import type { AuditLog } from "../audit/audit-log.ts";
-import type { Config } from "../config/config.ts";
-import { adoptStaged, stageFollower } from "../data-directory/staging-and-quarantine.ts";
-import type { ZapLog } from "../log/zap-log.ts";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
-import { NodeDisk } from "../system/disk.ts";
-import { MachineRandom } from "../system/random.ts";
-import { WaitNotice } from "../system/wait-notice.ts";
 import { ClusterWait } from "./cluster-wait.ts";
 import { answerProbesDuring } from "./process-resources.ts";
 import { RunningServer, type ServeCallbacks } from "./running-server.ts";
@@ -265,7 +265,9 @@ export class SupervisedServer implements Host {
   async #convert({ kind }: ActionOf<"convert" | "finishConversion">): Promise<void> {
     const config = this.#config;
     const log = this.#log.for("conversion");
-    const { checkImport, finishInPlace, importInPlace } = await import("../offline-tools/in-place-conversion.ts");
+    const { checkImport, finishInPlace, importInPlace } = await import(
+      "@quorate/host/offline-tools/in-place-conversion"
+    );
     if (kind === "convert") checkImport(config, log);
     else if (config.builtInCa !== null) return this.#answeringProbes(() => finishInPlace(config, log));
     const onProgress = (text: string): void => this.#hooks.converting?.(text);

@@ -4,13 +4,13 @@
  */
 import { resolve } from "node:path";
 import { shellQuote } from "@quorate/health";
+import type { Config } from "@quorate/host/config/config";
+import { isLoopback, isWildcard } from "@quorate/host/config/listen-urls";
+import { entryText, parseLogLine, ReadableWarnings } from "@quorate/host/log/readable-log";
+import { type ZapLevel, ZapLog } from "@quorate/host/log/zap-log";
 import { isTls, type ServiceUrl, VERSIONS } from "@quorate/membership";
 import type { Clock } from "@quorate/platform";
 import { lineWidth, printable, wrapped } from "@quorate/platform/terminal-text";
-import type { Config } from "../config/config.ts";
-import { isLoopback, isWildcard } from "../config/listen-urls.ts";
-import { entryText, parseLogLine, ReadableWarnings } from "../log/readable-log.ts";
-import { type ZapLevel, ZapLog } from "../log/zap-log.ts";
 
 /** The messages of the level "info" that somebody may be waiting for. */
 const PROGRESS =

@@ -1,8 +1,9 @@
 /** Exits on the first uncaught error, because a member whose state may be inconsistent must not respond to requests. */
+
+import type { ZapLog } from "@quorate/host/log/zap-log";
+import { exitProcess } from "@quorate/host/system/process-exit";
+import { fenceAround } from "@quorate/host/system/write-fence";
 import { BrokenInvariant } from "@quorate/platform";
-import type { ZapLog } from "../log/zap-log.ts";
-import { exitProcess } from "../system/process-exit.ts";
-import { fenceAround } from "../system/write-fence.ts";
 
 /**
  * Installs handlers that log an uncaught error and exit the process, or the worker thread, with code 2. `notify` is

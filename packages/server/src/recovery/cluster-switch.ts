@@ -14,6 +14,22 @@
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { shellQuote } from "@quorate/health";
+import { type Config, electionMsOf } from "@quorate/host/config/config";
+import { readCachedMemberList } from "@quorate/host/data-directory/member-list-cache";
+import {
+  adoptStaged,
+  filesOf,
+  quarantine,
+  quarantineDirectoryOf,
+  stageFollower,
+} from "@quorate/host/data-directory/staging-and-quarantine";
+import { isRunningIn } from "@quorate/host/offline-tools/defrag-and-migrate";
+import { type Copy, readDirectory } from "@quorate/host/offline-tools/recovery-source";
+import { BuiltInCa } from "@quorate/host/pki/built-in-ca";
+import { clientOf } from "@quorate/host/recovery/peer-port-client";
+import { writeSwitchOutcome } from "@quorate/host/recovery/switch-request";
+import { exists } from "@quorate/host/system/file-lookup";
+import { removeFileDurably } from "@quorate/host/system/private-file";
 import { copyTree, layoutProblem, markerPath } from "@quorate/lifecycle";
 import { askForJoinToken } from "@quorate/lifecycle/bootstrap/secret-discovery";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
@@ -30,23 +46,7 @@ import { BootstrapError, fanOut, type Platform } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import { silentLog, throwIfBroken } from "@quorate/platform";
 import { Handshakes } from "../bootstrap/discovery-handshake.ts";
-import { type Config, electionMsOf } from "../config/config.ts";
-import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
-import {
-  adoptStaged,
-  filesOf,
-  quarantine,
-  quarantineDirectoryOf,
-  stageFollower,
-} from "../data-directory/staging-and-quarantine.ts";
 import { JoiningMember } from "../join/joining-member.ts";
-import { isRunningIn } from "../offline-tools/defrag-and-migrate.ts";
-import { type Copy, readDirectory } from "../offline-tools/recovery-source.ts";
-import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { exists } from "../system/file-lookup.ts";
-import { removeFileDurably } from "../system/private-file.ts";
-import { clientOf } from "./peer-port-client.ts";
-import { writeSwitchOutcome } from "./switch-request.ts";
 import { UnmergedWritesFile } from "./unmerged-writes-file.ts";
 
 /**

@@ -1,12 +1,13 @@
 /**
  * Persists across restarts that a member's database is corrupt, in a marker file (lifecycle/src/directory/markers.ts).
  */
+
+import type { Config } from "@quorate/host/config/config";
+import { rescueCommandFor } from "@quorate/host/data-directory/salvage-advice";
+import { NodeDisk } from "@quorate/host/system/disk";
 import { recallCorruption, writeMarker } from "@quorate/lifecycle";
 import type { Member } from "@quorate/member";
 import type { Log } from "@quorate/platform";
-import type { Config } from "../config/config.ts";
-import { rescueCommandFor } from "../data-directory/salvage-advice.ts";
-import { NodeDisk } from "../system/disk.ts";
 
 export function recordCorruption(text: string, config: Config, log: Log): void {
   writeMarker(config.dataDirectory, "corrupt", text, { disk: new NodeDisk(), log });

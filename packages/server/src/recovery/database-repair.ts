@@ -2,6 +2,14 @@
  * Repairs a corrupt database by downloading one from another member (member/src/startup/database-repair.ts), using real
  * locks and sockets.
  */
+
+import type { Config } from "@quorate/host/config/config";
+import { DatabaseDirectories } from "@quorate/host/data-directory/database-directories";
+import { readCachedMemberList } from "@quorate/host/data-directory/member-list-cache";
+import { withLocks } from "@quorate/host/data-directory/staging-and-quarantine";
+import { fetchDatabase } from "@quorate/host/peers/database-fetcher";
+import { clientOf } from "@quorate/host/recovery/peer-port-client";
+import { storageMachine } from "@quorate/host/storage/storage-threads";
 import { stagedIn } from "@quorate/lifecycle";
 import { encodeClaim } from "@quorate/lifecycle/identity/identity-header";
 import { readIdentity } from "@quorate/lifecycle/identity/member-identity";
@@ -9,13 +17,6 @@ import { donorsOf, waitsForDonors } from "@quorate/lifecycle/repair/donors";
 import { DatabaseRepair, type Donor, OfflineWal, type Platform } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
-import type { Config } from "../config/config.ts";
-import { DatabaseDirectories } from "../data-directory/database-directories.ts";
-import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
-import { withLocks } from "../data-directory/staging-and-quarantine.ts";
-import { fetchDatabase } from "../peers/database-fetcher.ts";
-import { storageMachine } from "../storage/storage-threads.ts";
-import { clientOf } from "./peer-port-client.ts";
 
 /**
  * Repairs the member's corrupt database by downloading one from another member. Resolves with true if the data

@@ -3,6 +3,10 @@
  * the WAL: say what would be lost, begin a new history, and fence the witness. There is no copy to choose and no ID or
  * revision to plan, because the flag keeps etcd's meaning.
  */
+
+import type { Config } from "@quorate/host/config/config";
+import { BuiltInCa } from "@quorate/host/pki/built-in-ca";
+import { OldWitnessAccess } from "@quorate/host/recovery/old-witness";
 import { unseenQuorum, witnessLossOf } from "@quorate/lifecycle/disaster-recovery/witness-loss";
 import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
 import { mayMissChanges, recoveryMark } from "@quorate/lifecycle/pki/recovered-ca";
@@ -10,9 +14,6 @@ import type { PullState } from "@quorate/lifecycle/pki/registry-quorum";
 import type { ForceNewClusterPlan, Platform } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
-import type { Config } from "../config/config.ts";
-import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { OldWitnessAccess } from "./old-witness.ts";
 
 const KEEP_ADVICE = 'keep their data directories for "quorate cluster merge"';
 

@@ -3,6 +3,13 @@
  * lifecycle/src/repair/readmission.ts with real files and sockets.
  */
 
+import type { Config } from "@quorate/host/config/config";
+import { readCachedMemberList } from "@quorate/host/data-directory/member-list-cache";
+import { rescueCommandFor } from "@quorate/host/data-directory/salvage-advice";
+import { quarantine } from "@quorate/host/data-directory/staging-and-quarantine";
+import { BuiltInCa } from "@quorate/host/pki/built-in-ca";
+import { newKeys } from "@quorate/host/pki/ca-certificates";
+import { clientOf } from "@quorate/host/recovery/peer-port-client";
 import { type RejoinCause, whenToRejoin } from "@quorate/lifecycle";
 import { JOIN_TOKEN_ADVICE } from "@quorate/lifecycle/bootstrap/operator-advice";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
@@ -10,14 +17,7 @@ import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { isAwaitedReplacement, readmit } from "@quorate/lifecycle/repair/readmission";
 import { BootstrapError, fanOut, type Platform } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
-import type { Config } from "../config/config.ts";
-import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
-import { rescueCommandFor } from "../data-directory/salvage-advice.ts";
-import { quarantine } from "../data-directory/staging-and-quarantine.ts";
 import { JoiningMember } from "../join/joining-member.ts";
-import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { newKeys } from "../pki/ca-certificates.ts";
-import { clientOf } from "./peer-port-client.ts";
 
 const RESPONSE_TIMEOUT_MS = 2000;
 const JOIN_TOKEN_TTL_MS = 7 * 24 * 60 * 60 * 1000;

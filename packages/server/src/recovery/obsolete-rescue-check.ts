@@ -3,15 +3,16 @@
  * By the time the member is about to switch to it, the old cluster may have regained its quorum. This file probes the
  * old cluster's members first, and cancels the rescue in that case (lifecycle/src/disaster-recovery/staged-rescue.ts).
  */
+
+import type { Config } from "@quorate/host/config/config";
+import { readCachedMemberListOrThrow } from "@quorate/host/data-directory/member-list-cache";
+import { filesOf } from "@quorate/host/data-directory/staging-and-quarantine";
+import { peerProbesOf } from "@quorate/host/peers/peer-probes";
+import { clientOf } from "@quorate/host/recovery/peer-port-client";
 import { withdraw } from "@quorate/lifecycle";
 import { isRescueObsolete } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import { probeAll } from "@quorate/lifecycle/disaster-recovery/surviving-members";
 import type { Platform } from "@quorate/member";
-import { peerProbesOf } from "../bootstrap/peer-probes.ts";
-import type { Config } from "../config/config.ts";
-import { readCachedMemberListOrThrow } from "../data-directory/member-list-cache.ts";
-import { filesOf } from "../data-directory/staging-and-quarantine.ts";
-import { clientOf } from "./peer-port-client.ts";
 
 /**
  * Cancels a pending `quorate cluster rescue` (recovery from quorum loss) if the old cluster has regained its quorum.

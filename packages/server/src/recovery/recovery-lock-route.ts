@@ -3,13 +3,14 @@
  * `cluster restore`). The lock keeps two concurrent commands from both using this member in their new clusters
  * (lifecycle/src/disaster-recovery/recovery-lock.ts).
  */
+
+import { json, text } from "@quorate/host/http/responses";
+import { urlsOf } from "@quorate/host/peers/dialer";
 import { RecoveryLock } from "@quorate/lifecycle";
 import { isForming } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import type { MemberView } from "@quorate/member";
 import type { Clock } from "@quorate/platform";
-import { json, text } from "../http/responses.ts";
-import { urlsOf } from "../peers/dialer.ts";
 import type { PeerCall } from "../peers/router.ts";
 
 export function recoveryLockRoute(member: Pick<MemberView, "state">, clock: Clock): (call: PeerCall) => void {

@@ -5,17 +5,17 @@
  * - if the database is corrupt, it asks the peers whether one can supply an intact database (database-repair.ts).
  */
 
+import { fingerprintOf } from "@quorate/host/data-directory/directory-location";
+import { writeCachedMemberList } from "@quorate/host/data-directory/member-list-cache";
+import { filesOf } from "@quorate/host/data-directory/staging-and-quarantine";
+import type { PeerClient } from "@quorate/host/peers/peer-client";
+import { NodeDisk } from "@quorate/host/system/disk";
 import { type Interruption, markerPath, RepairMonitor, type StagedKind, stagedIn, withdraw } from "@quorate/lifecycle";
 import { cachedMemberListOf, encodeCachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import type { Member } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { type Disk, type Intervals, type Log, throwIfBroken, type Warning, warningOnce } from "@quorate/platform";
-import { fingerprintOf } from "../data-directory/directory-location.ts";
-import { writeCachedMemberList } from "../data-directory/member-list-cache.ts";
-import { filesOf } from "../data-directory/staging-and-quarantine.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
-import { NodeDisk } from "../system/disk.ts";
 
 const POLL_INTERVAL_MS = 500;
 

@@ -9,6 +9,8 @@
  */
 import type { DismissUnmergedRequest } from "@quorate/api/messages";
 import type { ClusterReport, UnmergedWrites, UnreadableFile } from "@quorate/health";
+import { couldNotLook, textIfPresent } from "@quorate/host/system/file-lookup";
+import { writePrivateFile } from "@quorate/host/system/private-file";
 import {
   type Ledger,
   recordsAmong,
@@ -17,8 +19,6 @@ import {
   withOpen,
 } from "@quorate/lifecycle/disaster-recovery/unmerged-ledger";
 import type { Log } from "@quorate/platform";
-import { couldNotLook, textIfPresent } from "../system/file-lookup.ts";
-import { writePrivateFile } from "../system/private-file.ts";
 
 const FILES = { open: "unmerged.json", dismissed: "dismissed.json" } as const;
 

@@ -4,10 +4,10 @@ import { mkdirSync, mkdtempSync, readlinkSync, renameSync, rmSync, symlinkSync, 
 import { tmpdir } from "node:os";
 import { after, test } from "node:test";
 import type { UnmergedWrites } from "@quorate/health";
+import { configOf } from "@quorate/host/config/config";
+import { readObserverState } from "@quorate/host/data-directory/observer-state-file";
 import type { Platform } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
-import { configOf } from "../config/config.ts";
-import { readObserverState } from "../data-directory/observer-state-file.ts";
 import { cancelRescueIfObsolete } from "./obsolete-rescue-check.ts";
 import { UnmergedWritesFile } from "./unmerged-writes-file.ts";
 

@@ -6,25 +6,25 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { Dialer } from "@quorate/host/peers/dialer";
+import { FeatureNegotiation } from "@quorate/host/peers/feature-negotiation";
+import { MachineClock } from "@quorate/host/system/clock";
+import type { Credentials } from "@quorate/host/tls/credentials";
 import type { Probe, ProbeOutcome, Vitals } from "@quorate/member";
 import type { SnapshotForm } from "@quorate/mvcc";
 import type { Clock, Log, LogFields, LogLevel, Timers } from "@quorate/platform";
 import { ManualTime, until } from "@quorate/platform/testing";
 import type { Message, NodeId } from "@quorate/raft";
+import { noCredentials } from "../../../host/src/testing/certificates.ts";
 import type { OutgoingSnapshot } from "../../../member/src/consensus/peer-network.ts";
 import type { PeerRequests } from "../../../member/src/peers/peer-requests.ts";
 import { parseUrls } from "../../../membership/src/urls.ts";
 import { Listener } from "../http/listener.ts";
 import { MetricsRegistry } from "../metrics/exposition.ts";
 import { PeerMetrics } from "../metrics/peer-metrics.ts";
-import { Dialer } from "../peers/dialer.ts";
-import { FeatureNegotiation } from "../peers/feature-negotiation.ts";
 import { peerRouter } from "../peers/router.ts";
 import { PeerTransport } from "../peers/transport.ts";
-import { MachineClock } from "../system/clock.ts";
 import { TlsAcceptor } from "../tls/acceptor.ts";
-import type { Credentials } from "../tls/credentials.ts";
-import { noCredentials } from "./certificates.ts";
 
 export const CLUSTER_ID = 0x346a7a4867ccef9en;
 

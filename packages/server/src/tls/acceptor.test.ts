@@ -5,14 +5,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
+import { commonNameOf } from "@quorate/host/tls/certificate-verification";
+import { Credentials } from "@quorate/host/tls/credentials";
 import { type LogFields, silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { ManualTime, until } from "@quorate/platform/testing";
 import { without } from "../../../../tests/harness/programs.ts";
-import { CertificateMaker, tlsConfigFrom } from "../testing/certificates.ts";
+import { CertificateMaker, tlsConfigFrom } from "../../../host/src/testing/certificates.ts";
 import { HandshakeQueue, TlsAcceptor } from "./acceptor.ts";
-import { commonNameOf } from "./certificate-verification.ts";
-import { Credentials } from "./credentials.ts";
 
 describe("TLS connections", { skip: without("openssl") }, () => {
   const made = new CertificateMaker(mkdtempSync(join(tmpdir(), "acceptor-")));

@@ -9,12 +9,17 @@
 import type { Socket } from "node:net";
 import type { SecureContext, TLSSocket } from "node:tls";
 import { addressText } from "@quorate/certificates";
+import { remoteOf } from "@quorate/host/system/sockets";
+import { type GateWait, REJECTED_LATER } from "@quorate/host/tls/certificate-gate";
+import {
+  checkAccepted,
+  NO_CERTIFICATE,
+  type Rejection,
+  type Resolver,
+} from "@quorate/host/tls/certificate-verification";
+import type { Credentials, LoadedFiles } from "@quorate/host/tls/credentials";
+import { causeOf } from "@quorate/host/tls/pem-files";
 import type { Clock, Log, Timers } from "@quorate/platform";
-import { remoteOf } from "../system/sockets.ts";
-import { type GateWait, REJECTED_LATER } from "./certificate-gate.ts";
-import { checkAccepted, NO_CERTIFICATE, type Rejection, type Resolver } from "./certificate-verification.ts";
-import type { Credentials, LoadedFiles } from "./credentials.ts";
-import { causeOf } from "./pem-files.ts";
 
 export interface TlsAcceptorOptions {
   /**

@@ -7,14 +7,14 @@ import { after, describe, test } from "node:test";
 import { TLSSocket } from "node:tls";
 import type { BuiltCertificate } from "@quorate/certificates/testing";
 import { acceptedAs, chainPem, rows, trustedPem } from "@quorate/certificates/testing/table";
+import { MachineClock } from "@quorate/host/system/clock";
+import { Credentials } from "@quorate/host/tls/credentials";
+import { dialMember } from "@quorate/host/tls/dial";
 import { silentLog } from "@quorate/platform";
 import { ManualTime } from "@quorate/platform/testing";
-import { MachineClock } from "../system/clock.ts";
-import { tlsConfigFrom } from "../testing/certificates.ts";
+import { tlsConfigFrom } from "../../../host/src/testing/certificates.ts";
 import { contextOf, requestWithCertificate } from "../testing/tls-test-client.ts";
 import { TlsAcceptor } from "./acceptor.ts";
-import { Credentials } from "./credentials.ts";
-import { dialMember } from "./dial.ts";
 
 // tests/certificates-vs-etcd.test.ts runs the same certificates against a real etcd.
 describe("certificates are accepted exactly where etcd accepts them", () => {

@@ -15,10 +15,10 @@
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { CERTIFICATE_REFUSED, METHODS_BY_PATH, StatusCode } from "@quorate/api";
+import type { Config } from "@quorate/host/config/config";
+import { NO_CERTIFICATE, type Rejection } from "@quorate/host/tls/certificate-verification";
 import type { Platform } from "@quorate/member";
 import { type HttpExchange, type HttpHandler, type Method, RpcServer } from "@quorate/rpc";
-import type { Config } from "../config/config.ts";
-import { NO_CERTIFICATE, type Rejection } from "./certificate-verification.ts";
 
 /** The settings that determine how a browser can reach the console. */
 export interface ConsoleAccess extends Pick<Config, "servesConsole"> {

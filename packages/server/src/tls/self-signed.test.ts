@@ -6,13 +6,13 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
 import { buildCertificate } from "@quorate/certificates/testing";
+import { makePrivate } from "@quorate/host/data-directory/open-data-directory";
+import { NodeDisk } from "@quorate/host/system/disk";
+import { Credentials } from "@quorate/host/tls/credentials";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import { silentLog } from "@quorate/platform";
 import { without } from "../../../../tests/harness/programs.ts";
-import { makePrivate } from "../data-directory/open-data-directory.ts";
-import { NodeDisk } from "../system/disk.ts";
-import { tlsConfigFrom } from "../testing/certificates.ts";
-import { Credentials } from "./credentials.ts";
+import { tlsConfigFrom } from "../../../host/src/testing/certificates.ts";
 import { ensureSelfSigned, makeSelfSigned } from "./self-signed.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "self-signed-"));

@@ -8,12 +8,12 @@
 
 import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
+import type { TlsConfig } from "@quorate/host/config/tls";
+import { exists } from "@quorate/host/system/file-lookup";
+import { writePrivateFile } from "@quorate/host/system/private-file";
+import { issue, KeyUsage, type Name, Purpose } from "@quorate/host/tls/certificate-issuer";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import { type Clock, type Log, nullOnError } from "@quorate/platform";
-import type { TlsConfig } from "../config/tls.ts";
-import { exists } from "../system/file-lookup.ts";
-import { writePrivateFile } from "../system/private-file.ts";
-import { issue, KeyUsage, type Name, Purpose } from "./certificate-issuer.ts";
 
 interface AutoTlsDeps {
   /** Creates a directory that only its owner can read, unless it exists. The parent directory must exist. */

@@ -5,10 +5,10 @@
  */
 
 import { connect } from "node:net";
+import type { TracingConfig } from "@quorate/host/config/tracing";
 import type { Clock, Log, Timer, Timers } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 import { RpcClient, type RpcError, StatusCode } from "@quorate/rpc";
-import type { TracingConfig } from "../config/tracing.ts";
 import { readable } from "./operation-spans.ts";
 import type { Attributes, Scope, Span } from "./span.ts";
 

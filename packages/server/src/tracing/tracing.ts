@@ -2,9 +2,9 @@
 
 import type { Socket } from "node:net";
 import { LeaseGrantResponse, WatchRequest } from "@quorate/api/messages";
+import type { TracingConfig } from "@quorate/host/config/tracing";
 import { type Clock, plainAddress, type Random } from "@quorate/platform";
 import { type ObservedCall, type RpcHooks, StatusCode } from "@quorate/rpc";
-import type { TracingConfig } from "../config/tracing.ts";
 import { operationOf, readable, watchAttributes } from "./operation-spans.ts";
 import { type Attributes, Span, SpanKind, type TraceContext, traceContextOf } from "./span.ts";
 import { type ExporterDeps, encodeSpan, SpanExporter } from "./span-exporter.ts";

@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeExchange } from "@quorate/gateway/testing";
 import type { ClusterReport } from "@quorate/health";
+import type { ReportOutcome } from "@quorate/host/peers/peer-client";
 import { idText } from "@quorate/membership";
 import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { selfReportOf } from "../../../member/src/services/maintenance/health-report.ts";
 import { AuthClient } from "../../../member/src/testing/auth-client.ts";
 import { SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
-import type { ReportOutcome } from "../peers/peer-client.ts";
 import { clusterReportHandler } from "./cluster-report.ts";
 
 class Console {

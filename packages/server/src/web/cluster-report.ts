@@ -10,9 +10,9 @@
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import { type CallOrigin, certificateUserOf, httpStatusOf, type Services } from "@quorate/gateway";
 import { reportText } from "@quorate/health";
+import { type ClusterReportSources, sharedReports } from "@quorate/host/peers/cluster-report";
 import type { Clock } from "@quorate/platform";
 import type { HttpExchange, HttpHandler } from "@quorate/rpc";
-import { type ClusterReportSources, sharedReports } from "../diagnosis/cluster-report.ts";
 
 const REPORT = { path: "/quorate.Diagnosis/Report", request: ReportRequest, response: ReportResponse } as const;
 const JSON_HEADERS = {

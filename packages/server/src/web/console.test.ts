@@ -7,6 +7,7 @@ import { after, test } from "node:test";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { MemberAddRequest } from "@quorate/api/messages";
 import { FakeExchange } from "@quorate/gateway/testing";
+import { Access, BrowserHostCheck, Origins } from "@quorate/host/http/browser-access";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { selfReportOf } from "../../../member/src/services/maintenance/health-report.ts";
@@ -14,7 +15,6 @@ import type { MemberStatus } from "../../../member/src/services/maintenance/memb
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
 import { AuthClient } from "../../../member/src/testing/auth-client.ts";
 import { peerUrlOf, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
-import { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import { Endpoints } from "../http/monitoring-endpoints.ts";
 import { ConsoleFiles } from "./console.ts";
 import { loadFrontEnds } from "./front-ends.ts";

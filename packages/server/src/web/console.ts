@@ -8,10 +8,10 @@ import { createHash } from "node:crypto";
 import { extname, join } from "node:path";
 import { promisify } from "node:util";
 import { certificateUserOf, type Services } from "@quorate/gateway";
+import { acceptsGzip } from "@quorate/host/http/responses";
+import type { ClusterReportSources } from "@quorate/host/peers/cluster-report";
 import type { Clock, Timer, Timers } from "@quorate/platform";
 import type { HeaderFields, HttpExchange } from "@quorate/rpc";
-import type { ClusterReportSources } from "../diagnosis/cluster-report.ts";
-import { acceptsGzip } from "../http/responses.ts";
 import { clusterReportHandler } from "./cluster-report.ts";
 import type { FrontEnd } from "./http-router.ts";
 

@@ -1,10 +1,10 @@
 /** Lazily loads the HTTP front ends: the JSON API, the /kv/ API and the web console. */
 
+import type { Config } from "@quorate/host/config/config";
+import type { ClusterReportSources } from "@quorate/host/peers/cluster-report";
 import type { Member, Platform } from "@quorate/member";
 import { LocalMethods } from "@quorate/member";
 import type { Method, RpcHooks } from "@quorate/rpc";
-import type { Config } from "../config/config.ts";
-import type { ClusterReportSources } from "../diagnosis/cluster-report.ts";
 import type { FrontEnd, FrontEnds } from "./http-router.ts";
 
 export interface FrontEndDeps {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeExchange, type FakeRequest } from "@quorate/gateway/testing";
+import { Access, BrowserHostCheck, Origins } from "@quorate/host/http/browser-access";
 import type { Log } from "@quorate/platform";
-import { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import type { Endpoints } from "../http/monitoring-endpoints.ts";
 import { type FrontEnds, HttpRouter } from "./http-router.ts";
 

@@ -7,11 +7,11 @@
  *   everything else  the monitoring endpoints: /health, /metrics, /version, /debug/
  */
 
+import type { Access, BrowserHostCheck, Origins } from "@quorate/host/http/browser-access";
+import { PLAIN_TEXT } from "@quorate/host/http/responses";
 import type { Log } from "@quorate/platform";
 import type { HttpExchange, HttpRequest } from "@quorate/rpc";
-import type { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import type { Endpoints } from "../http/monitoring-endpoints.ts";
-import { PLAIN_TEXT } from "../http/responses.ts";
 
 /** Handles the requests under one path prefix. */
 export type FrontEnd = (exchange: HttpExchange, path: string) => void;

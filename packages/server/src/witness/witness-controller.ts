@@ -1,14 +1,14 @@
 /** Connects the witness's administration (lifecycle/src/witness) to the real storage and the peer port. */
 
+import { type HttpClient, specOf } from "@quorate/host/peers/http-client";
+import { WitnessStores, type WitnessStoresOptions } from "@quorate/host/witness/witness-stores";
 import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
 import { PROBE_BYTES_MAX, type Probe, parseProbe, parseProbeResult } from "@quorate/lifecycle/witness/probe-protocol";
 import { runProbe } from "@quorate/lifecycle/witness/probe-responder";
 import { type ProbeOutcome, WitnessAdmin } from "@quorate/lifecycle/witness/witness-admin";
 import type { MemberView } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
-import { type HttpClient, specOf } from "../peers/http-client.ts";
 import { jsonHandler, type PeerCall } from "../peers/router.ts";
-import { WitnessStores, type WitnessStoresOptions } from "./witness-stores.ts";
 
 /** Longer than the time limit of a storage operation, so that the operator gets the storage's error. */
 const STORAGE_PROBE_MS = 30_000;

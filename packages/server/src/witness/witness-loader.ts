@@ -1,8 +1,9 @@
 /** Loads the {@link WitnessController} at its first use, so that a cluster without a witness never does. */
+
+import { text } from "@quorate/host/http/responses";
 import type { MemberView, WitnessOperations } from "@quorate/member";
 import type { Witness } from "@quorate/membership";
 import type { WitnessStorage } from "@quorate/raft";
-import { text } from "../http/responses.ts";
 import type { PeerCall } from "../peers/router.ts";
 import type { WitnessController, WitnessDeps } from "./witness-controller.ts";
 

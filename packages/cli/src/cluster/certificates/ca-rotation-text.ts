@@ -1,7 +1,7 @@
 /** Formats the plan and the outcome of a CA rotation. */
 
+import type { ObserverPin, OldClientList, Pins, RotationStatus } from "@quorate/host/pki/rotation-requests";
 import { utcTimeText } from "@quorate/platform/formats";
-import type { ObserverPin, OldClientList, Pins, RotationStatus } from "@quorate/server/rotation-requests";
 import { alignedLines } from "../../history/output-format.ts";
 
 /** `program` is what the user types to run `quorate`. */

@@ -3,7 +3,7 @@
  * carry out a rotation themselves (lifecycle/src/pki/rotation-controller.ts). This command only begins one and follows
  * it, so it can be interrupted and run again at any point.
  */
-import { askOwnMember, OwnMemberError, OwnMemberUnreachable, ROUTES } from "@quorate/server/own-key-requests";
+import { askOwnMember, OwnMemberError, OwnMemberUnreachable, ROUTES } from "@quorate/host/pki/own-key-requests";
 import {
   type DropOutcome,
   type OldClientList,
@@ -11,7 +11,7 @@ import {
   type Pins,
   type RotationRequest,
   type RotationStatus,
-} from "@quorate/server/rotation-requests";
+} from "@quorate/host/pki/rotation-requests";
 import { CommandFailure, confirmPlan, printLine, sleep, stepLines, throwAsFailure } from "../confirmation-prompt.ts";
 import { onVoter } from "../connection/member-on-this-host.ts";
 import type { OptionValues } from "../option-parser.ts";

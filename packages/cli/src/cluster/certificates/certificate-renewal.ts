@@ -6,9 +6,9 @@
 
 import { ClientFileSource } from "@quorate/client/client-file";
 import { expiresSoon } from "@quorate/health";
-import { requestRenewal } from "@quorate/server/certificate-inspection";
-import { caCertificates, fromMsOf, signingCertificate, untilMsOf } from "@quorate/server/local-ca";
-import { mayBeForged, storedListing } from "@quorate/server/registry-view";
+import { requestRenewal } from "@quorate/host/pki/certificate-inspection";
+import { caCertificates, fromMsOf, signingCertificate, untilMsOf } from "@quorate/host/pki/local-ca";
+import { mayBeForged, storedListing } from "@quorate/host/pki/registry-view";
 import { CommandFailure, confirmPlan, printLine, sleep, stepLines, throwAsFailure } from "../confirmation-prompt.ts";
 import { STATUS_TIMEOUTS } from "../connection/connection-options.ts";
 import { onVoter, voterEndpoints } from "../connection/member-on-this-host.ts";

@@ -11,10 +11,10 @@
  */
 
 import { methods } from "@quorate/client/cluster";
+import { certificatesAt, readCachedMemberList } from "@quorate/host/pki/certificate-inspection";
+import { directoryWithData, fromMsOf, untilMsOf } from "@quorate/host/pki/local-ca";
 import { type Member, parseUrl } from "@quorate/membership";
 import { nullOnError } from "@quorate/platform";
-import { certificatesAt, readCachedMemberList } from "@quorate/server/certificate-inspection";
-import { directoryWithData, fromMsOf, untilMsOf } from "@quorate/server/local-ca";
 import {
   type ConnectionOptions,
   credentialsAsOf,

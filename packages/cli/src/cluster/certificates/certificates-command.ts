@@ -6,8 +6,8 @@
 import type { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { ClientFileSource, hasEndpoints } from "@quorate/client/client-file";
+import { caCertificates, directoryWithCa } from "@quorate/host/pki/local-ca";
 import { nullOnError } from "@quorate/platform";
-import { caCertificates, directoryWithCa } from "@quorate/server/local-ca";
 import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
 import {
   CONNECTION_OPTIONS,
@@ -86,7 +86,7 @@ async function run(flags: OptionValues, names: readonly string[]): Promise<numbe
     return (await import("./ca-rotation.ts")).rotationCommand(flags);
   }
   // Imported lazily: these modules load much of the server, and shell completion imports this file.
-  const { certificatesInFile, checkKeyInFile } = await import("@quorate/server/certificate-inspection");
+  const { certificatesInFile, checkKeyInFile } = await import("@quorate/host/pki/certificate-inspection");
   const { scanCertificates } = await import("./certificate-scan.ts");
   const { renewFiles, renewMembers } = await import("./certificate-renewal.ts");
   const { isOfAnotherCluster, trustOf } = await import("./trust-check.ts");

@@ -5,10 +5,10 @@
 
 import { fchmodSync, fstatSync, openSync, readFileSync } from "node:fs";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, pemsOf } from "@quorate/client/client-file";
+import { signingCertificate } from "@quorate/host/pki/local-ca";
+import { exists } from "@quorate/host/system/file-lookup";
 import { nullOnError } from "@quorate/platform";
 import { utcTimeText } from "@quorate/platform/formats";
-import { exists } from "@quorate/server/file-lookup";
-import { signingCertificate } from "@quorate/server/local-ca";
 import { printLine, throwAsFailure } from "../confirmation-prompt.ts";
 import { HOST_MEMBER_OPTIONS, signingDirectory, voterEndpoints } from "../connection/member-on-this-host.ts";
 import {

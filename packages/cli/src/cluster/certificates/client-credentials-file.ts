@@ -17,8 +17,8 @@ import {
 } from "node:fs";
 import { dirname } from "node:path";
 import { type ClientFile, encodeClientFile } from "@quorate/client/client-file";
-import { syncDirectory } from "@quorate/server/directory-sync";
-import { issueClientCertificate, issuedAtMsOf } from "@quorate/server/local-ca";
+import { issueClientCertificate, issuedAtMsOf } from "@quorate/host/pki/local-ca";
+import { syncDirectory } from "@quorate/host/system/directory-sync";
 
 export const DAY_MS: number = 24 * 60 * 60 * 1000;
 export const DAYS_MAX = 36_500;

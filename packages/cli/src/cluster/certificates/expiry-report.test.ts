@@ -4,14 +4,14 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { BuiltInCa } from "@quorate/host/pki/built-in-ca";
 import { certificatesIn } from "../../../../certificates/src/pem.ts";
 import {
   type BuiltCertificate,
   basicConstraints,
   buildCertificate,
 } from "../../../../certificates/src/testing/certificate-builder.ts";
-import { BuiltInCa } from "../../../../server/src/pki/built-in-ca.ts";
-import { asLegacy } from "../../../../server/src/testing/legacy-certificates.ts";
+import { asLegacy } from "../../../../host/src/testing/legacy-certificates.ts";
 import {
   type CertificateFile,
   type CertificateInventory,

@@ -5,8 +5,8 @@
 
 import type { X509Certificate } from "node:crypto";
 import { expiresSoon, remainingText } from "@quorate/health";
+import { fromMsOf, isBuiltInCa, isSignedBy, issuingCasOf, untilMsOf } from "@quorate/host/pki/local-ca";
 import { utcTimeText } from "@quorate/platform/formats";
-import { fromMsOf, isBuiltInCa, isSignedBy, issuingCasOf, untilMsOf } from "@quorate/server/local-ca";
 import { alignedLines } from "../../history/output-format.ts";
 import { shellQuote } from "../suggested-commands.ts";
 import { DAY_MS } from "./client-credentials-file.ts";

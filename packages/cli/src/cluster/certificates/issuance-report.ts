@@ -3,9 +3,9 @@
  * what is revoked, and whether the user's files are.
  */
 import type { Credential } from "@quorate/api/messages";
+import { isBuiltInCa, isIssuedByBuiltInCa } from "@quorate/host/pki/local-ca";
+import { storedListing } from "@quorate/host/pki/registry-view";
 import { nullOnError } from "@quorate/platform";
-import { isBuiltInCa, isIssuedByBuiltInCa } from "@quorate/server/local-ca";
-import { storedListing } from "@quorate/server/registry-view";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { type ConnectionOptions, resolveConnection } from "../connection/connection-options.ts";
 import { UsageError } from "../option-parser.ts";

@@ -13,9 +13,9 @@ import {
   type Init,
 } from "@quorate/api/messages";
 import { type Method, methods } from "@quorate/client/cluster";
+import { askOwnMember, OwnMemberUnreachable, ROUTES } from "@quorate/host/pki/own-key-requests";
 import { nullOnError } from "@quorate/platform";
 import { RpcError } from "@quorate/rpc";
-import { askOwnMember, OwnMemberUnreachable, ROUTES } from "@quorate/server/own-key-requests";
 import { ownMethod } from "../../own-methods.ts";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { type ConnectionOptions, STATUS_TIMEOUTS } from "../connection/connection-options.ts";

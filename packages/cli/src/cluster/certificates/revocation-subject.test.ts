@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { inviteObservers } from "@quorate/server/local-ca";
-import { BuiltInCa } from "../../../../server/src/pki/built-in-ca.ts";
+import { BuiltInCa } from "@quorate/host/pki/built-in-ca";
+import { inviteObservers } from "@quorate/host/pki/local-ca";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { UsageError } from "../option-parser.ts";
 import { newClientFile } from "./client-credentials-file.ts";

@@ -3,10 +3,10 @@ import { readFileSync, statSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename } from "node:path";
 import type { CertificateRevokeRequest } from "@quorate/api/messages";
+import { certificatesInFile, pemText } from "@quorate/host/pki/certificate-inspection";
+import { isIssuedByBuiltInCa } from "@quorate/host/pki/local-ca";
 import { isJoinTokenText, joinTokenIn } from "@quorate/lifecycle/join/join-token";
 import { nullOnError, quoted } from "@quorate/platform";
-import { certificatesInFile, pemText } from "@quorate/server/certificate-inspection";
-import { isIssuedByBuiltInCa } from "@quorate/server/local-ca";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { UsageError } from "../option-parser.ts";
 

@@ -7,10 +7,10 @@ import { readFileSync } from "node:fs";
 import type { Confirmation } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
 import type { SelfReport } from "@quorate/health";
+import { certificatesInFile } from "@quorate/host/pki/certificate-inspection";
+import { directoryWithCa, hasMember, unreadableDirectory } from "@quorate/host/pki/local-ca";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
 import { isAcknowledged } from "@quorate/lifecycle/pki/registry-quorum";
-import { certificatesInFile } from "@quorate/server/certificate-inspection";
-import { directoryWithCa, hasMember, unreadableDirectory } from "@quorate/server/local-ca";
 import { REPORT } from "../../own-methods.ts";
 import { CommandFailure, confirmPlan, printLine, sleep } from "../confirmation-prompt.ts";
 import {

@@ -7,7 +7,7 @@
  * it trusts for clients. In that case the report notes that the file could not be verified.
  */
 import type { X509Certificate } from "node:crypto";
-import { rejectionApartFromDates } from "@quorate/server/certificate-inspection";
+import { rejectionApartFromDates } from "@quorate/host/pki/certificate-inspection";
 import {
   fromMsOf,
   isBuiltInCa,
@@ -15,7 +15,7 @@ import {
   isOfEarlierRelease,
   isSignedBy,
   issuingCasOf,
-} from "@quorate/server/local-ca";
+} from "@quorate/host/pki/local-ca";
 import { shellQuote } from "../suggested-commands.ts";
 import type { CertificateFile, CertificateInventory, Trust } from "./expiry-report.ts";
 

@@ -9,9 +9,9 @@
 import { resolve } from "node:path";
 import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
 import { TlsDialer, type TlsOptions } from "@quorate/client/machine";
-import { ClientTls } from "@quorate/server/client-tls";
-import { existsForThisUser } from "@quorate/server/file-lookup";
-import { directoryWithCa, divergedDirectory, hasRunningMember, ownCertificates } from "@quorate/server/local-ca";
+import { directoryWithCa, divergedDirectory, hasRunningMember, ownCertificates } from "@quorate/host/pki/local-ca";
+import { existsForThisUser } from "@quorate/host/system/file-lookup";
+import { ClientTls } from "@quorate/host/tls/client-tls";
 import {
   type ClientFileChoice,
   chooseClientFile,
@@ -196,7 +196,7 @@ function addressesOf(endpoints: string, values: OptionValues): Address[] {
 async function peerEndpointsIfDiverged(given: string | undefined): Promise<string | null> {
   const directory = divergedDirectory(given, process.cwd());
   if (directory === null) return null;
-  const cachedMembers = (await import("@quorate/server/recovery")).readCachedMemberList(directory);
+  const cachedMembers = (await import("@quorate/host/recovery/recovery-target")).readCachedMemberList(directory);
   return (
     cachedMembers?.members.flatMap(({ id, clientUrls }) => (id === cachedMembers.memberId ? [] : clientUrls)).join() ||
     null

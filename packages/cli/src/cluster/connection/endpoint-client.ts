@@ -10,9 +10,9 @@ import type { Init } from "@quorate/api/messages";
 import { isUnfit, type Method, messageOf, methods } from "@quorate/client/cluster";
 import { nodePlatform } from "@quorate/client/machine";
 import { CLIENT_PORT_CLOSED } from "@quorate/health";
+import type { ClientTls } from "@quorate/host/tls/client-tls";
 import { afterRunning, type Clock, type Timers, withoutUrlPasswords } from "@quorate/platform";
 import type { Metadata, RpcClient } from "@quorate/rpc";
-import type { ClientTls } from "@quorate/server/client-tls";
 import { CHOICE_MS, clientOfBestAddress } from "./address-choice.ts";
 
 export interface Address {

@@ -40,7 +40,7 @@ export async function memberAtLoopback(
   // A port that speaks only TLS, as kubeadm's does, is silent too.
   if (answer.kind === "silence" && endpoints.includes("https:")) return null;
 
-  const { directoryWithCa, ownCertificates } = await import("@quorate/server/local-ca");
+  const { directoryWithCa, ownCertificates } = await import("@quorate/host/pki/local-ca");
   const memberIn = (dataDirectory: string | null): LoopbackMember | null => {
     const files = dataDirectory === null ? null : ownCertificates(dataDirectory);
     return files === null ? null : { dataDirectory: dataDirectory!, files };
@@ -52,7 +52,7 @@ export async function memberAtLoopback(
   // The command may outlast the silence, so it goes by the URL that the member has advertised.
   const member = found();
   if (member === null) return null;
-  const { readCachedMemberList } = await import("@quorate/server/certificate-inspection");
+  const { readCachedMemberList } = await import("@quorate/host/pki/certificate-inspection");
   const cached = readCachedMemberList(member.dataDirectory);
   const own = cached?.members.find(({ id }) => id === cached.memberId);
   return own?.clientUrls.some((url) => url.startsWith("http://")) ? null : member;

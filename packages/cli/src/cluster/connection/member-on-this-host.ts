@@ -4,9 +4,9 @@
  */
 import type { Member } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
+import { directoryWithCa, unreadableDirectory } from "@quorate/host/pki/local-ca";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { idText } from "@quorate/membership";
-import { directoryWithCa, unreadableDirectory } from "@quorate/server/local-ca";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { type OptionTable, type OptionValues, UsageError } from "../option-parser.ts";
 import {
@@ -125,7 +125,7 @@ export async function clusterMismatch(directory: string | undefined, clusterId: 
 
 async function cachedMembersIn(directory: string): Promise<CachedMemberList | null> {
   // Imported lazily: this module loads much of the server, and shell completion imports this file.
-  return (await import("@quorate/server/certificate-inspection")).readCachedMemberList(directory);
+  return (await import("@quorate/host/pki/certificate-inspection")).readCachedMemberList(directory);
 }
 
 /**

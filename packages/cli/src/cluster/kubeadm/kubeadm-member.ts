@@ -11,11 +11,11 @@
 import { accessSync, constants, existsSync, readFileSync, realpathSync } from "node:fs";
 import { connect } from "node:net";
 import { join, resolve } from "node:path";
+import { readCachedMemberList } from "@quorate/host/data-directory/member-list-cache";
+import { hasRunningMember } from "@quorate/host/pki/local-ca";
+import { exists } from "@quorate/host/system/file-lookup";
 import { nullOnError, throwIfBroken } from "@quorate/platform";
 import { printable } from "@quorate/platform/terminal-text";
-import { exists } from "@quorate/server/file-lookup";
-import { hasRunningMember } from "@quorate/server/local-ca";
-import { readCachedMemberList } from "@quorate/server/member-list-cache";
 import { type StaticPod, staticPodOf, type TlsFiles } from "./static-pod.ts";
 
 export interface KubeadmMember extends StaticPod {
@@ -189,7 +189,7 @@ async function lookUp({ directory }: Host): Promise<Lookup> {
 /** Rejects with an Error that names the file. */
 async function readStaticPod(path: string): Promise<StaticPod> {
   const bytes = readFileSync(path);
-  const { readYaml } = await import("@quorate/server/yaml");
+  const { readYaml } = await import("@quorate/host/config/yaml");
 
   let pod: StaticPod;
   try {

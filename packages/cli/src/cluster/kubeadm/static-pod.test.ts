@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { readYaml } from "@quorate/server/yaml";
+import { readYaml } from "@quorate/host/config/yaml";
 import { type StaticPod, staticPodOf } from "./static-pod.ts";
 
 const MANIFEST = readFileSync(`${import.meta.dirname}/testing/etcd-manifest.txt`, "utf8");

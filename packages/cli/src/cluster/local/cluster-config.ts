@@ -20,12 +20,12 @@ import { randomBytes } from "node:crypto";
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { hasMajority, PRESUMED_WITNESS, quorumText } from "@quorate/health";
+import { NodeDisk } from "@quorate/host/system/disk";
+import { exists, isSystemError } from "@quorate/host/system/file-lookup";
 import { isSwapUnfinished } from "@quorate/lifecycle/directory/swap";
 import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import type { ListedMember } from "@quorate/local-cluster/member-probes";
 import { type Disk, writeFileDurably } from "@quorate/platform";
-import { NodeDisk } from "@quorate/server/disk";
-import { exists, isSystemError } from "@quorate/server/file-lookup";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
 

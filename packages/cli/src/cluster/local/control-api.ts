@@ -21,8 +21,8 @@ import type { IncomingMessage, RequestOptions, ServerResponse } from "node:http"
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { text as textOf } from "node:stream/consumers";
+import { couldNotLook, isDenial } from "@quorate/host/system/file-lookup";
 import { throwIfBroken } from "@quorate/platform";
-import { couldNotLook, isDenial } from "@quorate/server/file-lookup";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import type { MemberConfig } from "./cluster-config.ts";
 

@@ -132,7 +132,7 @@ async function probeMembers({ members }: ClusterConfig, ended: readonly string[]
 
 async function withWitnessViews(members: MemberLiveness[], list?: CachedMemberList): Promise<MemberLiveness[]> {
   if (list?.witness === undefined) return members;
-  const reported = await (await import("@quorate/server/recovery")).reportsAtPeerPorts(list, null);
+  const reported = await (await import("@quorate/host/recovery/recovery-target")).reportsAtPeerPorts(list, null);
   return members.map((member) => {
     const report = reported.find(({ name }) => name === member.name)?.report ?? null;
     return { ...member, witness: witnessViewOf({ report }, reported) };

@@ -5,7 +5,7 @@
  * Each event is shown once for the whole cluster: every member logs an election, but only the new leader's line is
  * shown.
  */
-import { parseLogLine, ReadableWarnings } from "@quorate/server/readable-log";
+import { parseLogLine, ReadableWarnings } from "@quorate/host/log/readable-log";
 
 /**
  * What a removed member logs. Its advice applies only to members that were started by hand: `cluster up` moves the data

@@ -11,9 +11,9 @@
  */
 import { mkdirSync, readdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
+import { exists } from "@quorate/host/system/file-lookup";
 import { freePort, portProblem } from "@quorate/local-cluster/free-ports";
 import type { ListedMember } from "@quorate/local-cluster/member-probes";
-import { exists } from "@quorate/server/file-lookup";
 import { type ClusterConfig, DEFAULT_CLIENT_PORTS, type MemberConfig, peerUrl } from "./cluster-config.ts";
 
 /** The directory, next to the members' data directories, that holds the data of removed members. */

@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { clientFileIn } from "@quorate/client/client-file";
 import { type Change, type MemberState, planOf } from "@quorate/health";
-import { existsForThisUser } from "@quorate/server/file-lookup";
+import { existsForThisUser } from "@quorate/host/system/file-lookup";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { credentialsOf } from "../connection/connection-options.ts";
 import { parseAddress } from "../connection/endpoint-client.ts";

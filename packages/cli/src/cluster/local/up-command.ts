@@ -3,11 +3,11 @@
  * then runs the cluster.
  */
 
+import { newDirectoryProblem } from "@quorate/host/config/unexpanded-paths";
+import { limitDebugger } from "@quorate/host/system/process-hardening";
 import { freePort, portProblem } from "@quorate/local-cluster/free-ports";
 import { flagAmong, PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags";
 import { type LogFields, silentLog } from "@quorate/platform";
-import { limitDebugger } from "@quorate/server/exposure";
-import { newDirectoryProblem } from "@quorate/server/unexpanded";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { type OptionValues, type Subcommand, textOf, UsageError, wholeNumber } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT, directoryFlag, directoryOf, ownCommand, shownDirectory } from "../suggested-commands.ts";

@@ -3,8 +3,8 @@
  * uses the token. A token admits either one new member, or any number of observers.
  */
 import { type ClusterReport, newMemberFlags, unknownSettingsWarnings } from "@quorate/health";
+import { invite, inviteObservers } from "@quorate/host/pki/local-ca";
 import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
-import { invite, inviteObservers } from "@quorate/server/local-ca";
 import { durationOf } from "../../time/time-arguments.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import {

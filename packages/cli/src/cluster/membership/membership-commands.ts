@@ -17,8 +17,8 @@ import {
   sentencesOf,
   unknownSettingsWarnings,
 } from "@quorate/health";
+import { invite, isBuiltInCaFile } from "@quorate/host/pki/local-ca";
 import { parseUrl } from "@quorate/membership";
-import { invite, isBuiltInCaFile } from "@quorate/server/local-ca";
 import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
 import {
   CONNECTION_OPTIONS,

@@ -1,8 +1,8 @@
 /** `quorate cluster witness`: asks the leader to add, move or remove the witness (lifecycle/src/witness/witness-admin.ts). */
 import { WitnessRemoveRequest, WitnessResponse, WitnessSetRequest } from "@quorate/api/messages";
 import { diagnose, leaderOf } from "@quorate/health";
-import { readDestination } from "@quorate/server/backups";
-import { exists } from "@quorate/server/file-lookup";
+import { readDestination } from "@quorate/host/backups";
+import { exists } from "@quorate/host/system/file-lookup";
 import { ownMethod } from "../../own-methods.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS, resolveConnection } from "../connection/connection-options.ts";

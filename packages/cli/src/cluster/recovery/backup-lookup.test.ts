@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import "../../../../server/src/testing/no-aws.ts";
+import "../../../../host/src/testing/no-aws.ts";
 import { type BackupSearch, type FoundBackup, findBackup } from "./backup-lookup.ts";
 
 const NAME = "quorate-20260101T000000Z-rev1-c1.db";

@@ -10,6 +10,9 @@
 
 import { join, resolve } from "node:path";
 import { backupSettingsOf, compareLogEnds, hasMajority, quorumText } from "@quorate/health";
+import { hasDeletedKeys } from "@quorate/host/pki/local-ca";
+import type { CachedMemberList, Copy, RecoveryTarget, RunningPeer } from "@quorate/host/recovery/recovery-target";
+import { exists } from "@quorate/host/system/file-lookup";
 import type { OldMember } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import {
   hasIntactDatabase,
@@ -21,9 +24,6 @@ import {
   rejectBetterMember,
 } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { wasUsedBetween } from "@quorate/lifecycle/disaster-recovery/witness-loss";
-import { exists } from "@quorate/server/file-lookup";
-import { hasDeletedKeys } from "@quorate/server/local-ca";
-import type { CachedMemberList, Copy, RecoveryTarget, RunningPeer } from "@quorate/server/recovery";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { textOf } from "../option-parser.ts";
 import { ownCommand } from "../suggested-commands.ts";

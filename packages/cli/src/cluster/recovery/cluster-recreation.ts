@@ -1,12 +1,12 @@
 /** Carries out a recovery's plan: prints its steps, asks, begins the new cluster, and waits until that serves. */
 
 import { backupFlags, newMemberFlags, placeOf, quorumText, unknownSettingsWarnings } from "@quorate/health";
+import { INSTALLED, isBesideService, isTyped } from "@quorate/host/config/installed-service";
+import { askOwnMember, ROUTES } from "@quorate/host/pki/own-key-requests";
+import type { NewClusterPlan, OldWitnessAccess, RecoveryTarget } from "@quorate/host/recovery/recovery-target";
 import { isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import { memberName } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { idText, type Member } from "@quorate/membership";
-import { INSTALLED, isBesideService, isTyped } from "@quorate/server/installed-service";
-import { askOwnMember, ROUTES } from "@quorate/server/own-key-requests";
-import type { NewClusterPlan, OldWitnessAccess, RecoveryTarget } from "@quorate/server/recovery";
 import { ownMemory } from "../../memory/own-process.ts";
 import { CommandFailure, confirmPlan, printLine, sleep, stepLines } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";

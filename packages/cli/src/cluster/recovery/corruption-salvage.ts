@@ -6,15 +6,15 @@
 import type { StoredBackup } from "@quorate/backups/catalog/archive";
 import { caveatLines } from "@quorate/backups/catalog/explanations";
 import { salvageSources } from "@quorate/backups/catalog/history-choice";
-import { foreignCopyError, preferredTo } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
-import { isLostBytesError, lacksSpace } from "@quorate/platform";
 import {
   type Copy,
   type CorruptDirectory,
   isRunningIn,
   readCachedMemberList,
   type SalvagedCopy,
-} from "@quorate/server/recovery";
+} from "@quorate/host/recovery/recovery-target";
+import { foreignCopyError, preferredTo } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
+import { isLostBytesError, lacksSpace } from "@quorate/platform";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { fetched } from "./backup-lookup.ts";
 import { optionalCatalog } from "./recovery-catalog.ts";

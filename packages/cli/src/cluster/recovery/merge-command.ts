@@ -9,6 +9,9 @@
 import { realpathSync } from "node:fs";
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
 import { compareLogEnds, divergedIn, nameOf, type RescuePoint, type UnmergedWrites } from "@quorate/health";
+import { divergedDirectory } from "@quorate/host/pki/local-ca";
+import type { Copy } from "@quorate/host/recovery/recovery-target";
+import { exists } from "@quorate/host/system/file-lookup";
 import {
   coverageOf,
   dismissalOf,
@@ -16,9 +19,6 @@ import {
   recordsOfCopy,
 } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
-import { exists } from "@quorate/server/file-lookup";
-import { divergedDirectory } from "@quorate/server/local-ca";
-import type { Copy } from "@quorate/server/recovery";
 import { counted } from "../../history/output-format.ts";
 import { ownMethod } from "../../own-methods.ts";
 import {
@@ -161,7 +161,7 @@ async function dismissAll(target: Target, values: OptionValues): Promise<void> {
   if (diverged !== null) printLine(`Give up the unmerged writes in ${diverged}: ${RELEASE}.`);
   if (!(await confirmPlan(values))) return;
   for (const record of target.records) await dismiss(target, record, record.revision);
-  if (diverged !== null) (await import("@quorate/server/recovery")).markMerged(diverged);
+  if (diverged !== null) (await import("@quorate/host/recovery/recovery-target")).markMerged(diverged);
   printLine("Done.");
 }
 
@@ -264,7 +264,7 @@ async function mergeFrom(
   }
   if (isPart) throw new CommandFailure(`${applied}, but ${lead}`);
   for (const each of records) await dismiss(target, each, copy.revision);
-  if (releases) (await import("@quorate/server/recovery")).markMerged(copy.path);
+  if (releases) (await import("@quorate/host/recovery/recovery-target")).markMerged(copy.path);
   const rest = target.records.filter((each) => !records.includes(each));
   const other =
     rest.length > 0 || (record === undefined && !releases) ? locationAdvice({ ...target, records: rest }) : null;

@@ -1,6 +1,6 @@
 import { writeSync } from "node:fs";
+import { exitCommand } from "@quorate/host/system/process-exit";
 import { lacksSpace, nullOnError } from "@quorate/platform";
-import { exitCommand } from "@quorate/server/process-exit";
 import { ownMemory } from "../../memory/own-process.ts";
 import { CONFIRMATION_OPTIONS, CommandFailure, throwAsFailure } from "../confirmation-prompt.ts";
 import { adviceAfterRefusal } from "../kubeadm/kubeadm-advice.ts";

@@ -3,11 +3,11 @@
  * and `restore`. They work in that member's data directory.
  */
 import { join, resolve } from "node:path";
+import { directoryWithData } from "@quorate/host/pki/local-ca";
+import type { CachedMemberList, RecoveryTarget } from "@quorate/host/recovery/recovery-target";
+import { exists, existsForThisUser } from "@quorate/host/system/file-lookup";
+import { waitNoticeAt } from "@quorate/host/system/wait-notice";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
-import { exists, existsForThisUser } from "@quorate/server/file-lookup";
-import { directoryWithData } from "@quorate/server/local-ca";
-import type { CachedMemberList, RecoveryTarget } from "@quorate/server/recovery";
-import { waitNoticeAt } from "@quorate/server/wait-notice";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import {
@@ -73,7 +73,7 @@ export async function openRecoveryContext(
 ): Promise<RecoveryContext> {
   // Import the recovery module lazily, because it loads the storage engine. A static import would make shell
   // completion, which imports this file, load the engine too.
-  const { isRunningIn, readCachedMemberList, RecoveryTarget } = await import("@quorate/server/recovery");
+  const { isRunningIn, readCachedMemberList, RecoveryTarget } = await import("@quorate/host/recovery/recovery-target");
   const [caFile, certFile, keyFile] = ["cacert", "cert", "key"].map((name) => textOf(values, name));
   const givenTls =
     caFile === undefined || certFile === undefined || keyFile === undefined ? null : { caFile, certFile, keyFile };
@@ -144,7 +144,7 @@ export async function openRecoveryContext(
  * need. It has published its client URLs a moment before that. Gives up silently, because it may have much to catch up on.
  */
 export async function untilServing(dataDirectory: string): Promise<void> {
-  const { readCachedMemberList } = await import("@quorate/server/recovery");
+  const { readCachedMemberList } = await import("@quorate/host/recovery/recovery-target");
   for (const deadlineMs = performance.now() + SERVING_WITHIN_MS; performance.now() < deadlineMs; await sleep(100)) {
     const address = clientAddressOf(readCachedMemberList(dataDirectory));
     if (address.port !== 0 && (await waitNoticeAt(address)) === null) return;

@@ -3,10 +3,10 @@
  * command only writes a request; the member's process performs the switch.
  */
 
+import { directoryWithCa, directoryWithData } from "@quorate/host/pki/local-ca";
+import type { CachedMemberList } from "@quorate/host/recovery/recovery-target";
 import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
 import { idText } from "@quorate/membership";
-import { directoryWithCa, directoryWithData } from "@quorate/server/local-ca";
-import type { CachedMemberList } from "@quorate/server/recovery";
 import {
   CONFIRMATION_OPTIONS,
   CommandFailure,
@@ -75,7 +75,7 @@ async function run(values: OptionValues, names: readonly string[]): Promise<numb
 async function rejoin(text: string | null, values: OptionValues): Promise<void> {
   const request = text === null ? { peerUrls: [] } : requestIn(text);
   // Imported lazily: this module loads much of the server, and shell completion imports this file.
-  const { readCachedMemberList, switchOutcomeIn } = await import("@quorate/server/recovery");
+  const { readCachedMemberList, switchOutcomeIn } = await import("@quorate/host/recovery/recovery-target");
   const directory = givenDirectory(values) ?? directoryWithData(process.cwd()) ?? (await kubeadmDirectory());
   const cachedMembers = directory === undefined ? null : readCachedMemberList(directory);
   if (directory === undefined || cachedMembers === null) {
@@ -146,7 +146,9 @@ async function replaceAndSwitch(
 }
 
 async function switchMember(directory: string, text: string): Promise<void> {
-  const { isRunningIn, requestSwitch, switchOutcomeIn, withdrawSwitch } = await import("@quorate/server/recovery");
+  const { isRunningIn, requestSwitch, switchOutcomeIn, withdrawSwitch } = await import(
+    "@quorate/host/recovery/recovery-target"
+  );
   const isRunning = await isRunningIn(directory);
   requestSwitch(directory, text);
   if (!isRunning) {

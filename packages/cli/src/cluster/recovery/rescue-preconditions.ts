@@ -1,10 +1,10 @@
 /** Checks that a rescue is needed at all: it changes nothing if the old cluster works, or only has to be started. */
 import { resolve } from "node:path";
 import { hasMajority, quorumText, UNCHECKED_WITNESS, type VoterState } from "@quorate/health";
+import type { CachedMemberList, Copy, OldWitnessAccess, RunningPeer } from "@quorate/host/recovery/recovery-target";
 import { BEFORE_STOP_WARNING, memberName, removedIdsOf } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { isElectableWithWitness, type WitnessReading } from "@quorate/lifecycle/disaster-recovery/witness-loss";
 import type { Member } from "@quorate/membership";
-import type { CachedMemberList, Copy, OldWitnessAccess, RunningPeer } from "@quorate/server/recovery";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { KUBEADM_ADDITION } from "../kubeadm/kubeadm-advice.ts";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";

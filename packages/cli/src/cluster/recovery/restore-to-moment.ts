@@ -1,8 +1,8 @@
 /** Reads the source of `quorate cluster restore --to`: the store at a past moment, as one more copy for the recovery. */
 import { dirname } from "node:path";
 import type { Moment } from "@quorate/backups/catalog/archive";
-import { readIdentities } from "@quorate/server/offline-tools";
-import type { Copy } from "@quorate/server/recovery";
+import { readIdentities } from "@quorate/host/offline-tools";
+import type { Copy } from "@quorate/host/recovery/recovery-target";
 import { writePointInTime } from "../../backup/point-in-time.ts";
 import { selectionOf } from "../../backup/source-arguments.ts";
 import { terminal } from "../../ctl/terminal.ts";

@@ -4,8 +4,8 @@
  * escapes.
  */
 
+import type { Loss, SalvagedCopy } from "@quorate/host/recovery/recovery-target";
 import { type Corruption, quoted } from "@quorate/platform";
-import type { Loss, SalvagedCopy } from "@quorate/server/recovery";
 import { printable } from "../../ctl/terminal.ts";
 
 /**

@@ -6,6 +6,7 @@
  * keys, not with the size of the databases.
  */
 import { createHash } from "node:crypto";
+import { type SnapshotOutline, visitSnapshotRecords } from "@quorate/host/offline-tools";
 import {
   commonRevision,
   emptyHistory,
@@ -18,7 +19,6 @@ import {
 } from "@quorate/lifecycle/disaster-recovery/merge-plan";
 import { NO_BYTES } from "@quorate/platform";
 import { latin1Text } from "@quorate/platform/bytes";
-import { type SnapshotOutline, visitSnapshotRecords } from "@quorate/server/offline-tools";
 import { ExternalSorter, foldedByKey } from "../../history/external-sort.ts";
 
 type Side = "copy" | "cluster";

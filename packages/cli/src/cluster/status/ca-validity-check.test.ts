@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { BuiltInCa } from "../../../../server/src/pki/built-in-ca.ts";
-import { asLegacy } from "../../../../server/src/testing/legacy-certificates.ts";
+import { BuiltInCa } from "@quorate/host/pki/built-in-ca";
+import { asLegacy } from "../../../../host/src/testing/legacy-certificates.ts";
 import { trustedCaFindings } from "./ca-validity-check.ts";
 
 const DAY_MS = 86_400_000;

@@ -6,8 +6,8 @@
 
 import { readFileSync } from "node:fs";
 import { type Finding, finding } from "@quorate/health";
+import { isBuiltInCaFile } from "@quorate/host/pki/local-ca";
 import { utcTimeText } from "@quorate/platform/formats";
-import { isBuiltInCaFile } from "@quorate/server/local-ca";
 
 /**
  * Returns a finding (a problem for `cluster status` to report) if the command trusts a built-in CA certificate that is

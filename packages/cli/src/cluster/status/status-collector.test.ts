@@ -11,9 +11,9 @@ import {
   StatusResponse,
 } from "@quorate/api/messages";
 import { entriesBehind } from "@quorate/health";
+import { ClientTls } from "@quorate/host/tls/client-tls";
 import { ManualTime, until } from "@quorate/platform/testing";
 import { type Method, RpcClient, RpcServer, StatusCode } from "@quorate/rpc";
-import { ClientTls } from "@quorate/server/client-tls";
 import { LOGIN_INCOMPLETE, parseAddress } from "../connection/endpoint-client.ts";
 import { type CollectedStatus, type CollectOptions, collectStatus, diagnoseStatus } from "./status-collector.ts";
 

@@ -14,9 +14,9 @@ import {
   witnessStatusOf,
   zoneOf,
 } from "@quorate/health";
+import { divergedDirectory } from "@quorate/host/pki/local-ca";
+import { waitNoticeAt } from "@quorate/host/system/wait-notice";
 import { lineWidth } from "@quorate/platform/terminal-text";
-import { divergedDirectory } from "@quorate/server/local-ca";
-import { waitNoticeAt } from "@quorate/server/wait-notice";
 import {
   CONNECTION_OPTIONS,
   givenDirectory,

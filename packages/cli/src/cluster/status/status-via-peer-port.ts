@@ -4,10 +4,10 @@
  * respond. That shows nothing new to the caller, who can read that directory.
  */
 import { diagnose, type Finding, type FindingKind, witnessFindings } from "@quorate/health";
+import { readCachedMemberList } from "@quorate/host/data-directory/member-list-cache";
+import { directoryWithData } from "@quorate/host/pki/local-ca";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { nullOnError, throwIfBroken } from "@quorate/platform";
-import { directoryWithData } from "@quorate/server/local-ca";
-import { readCachedMemberList } from "@quorate/server/member-list-cache";
 import {
   type ConnectionOptions,
   givenDirectory,
@@ -29,7 +29,7 @@ export async function findingsAtPeerPorts(values: OptionValues, connection: Conn
     if (list === null) return [];
     const { caFile, certFile, keyFile } = kubeadm?.peerTls ?? tlsFilesOf(values, undefined);
     const tls = caFile === null || certFile === null || keyFile === null ? null : { caFile, certFile, keyFile };
-    const { reportsAtPeerPorts } = await import("@quorate/server/recovery");
+    const { reportsAtPeerPorts } = await import("@quorate/host/recovery/recovery-target");
     const members = await reportsAtPeerPorts(list, tls);
     const reports = members.flatMap(({ report }) => report ?? []);
     // The cached list may be out of date, so a missing quorum needs the word of running members that they have no leader.

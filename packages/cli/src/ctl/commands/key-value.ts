@@ -13,8 +13,8 @@ import {
 } from "@quorate/api/messages";
 import { UnknownOutcomeError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
+import { checkMemory } from "@quorate/host/system/memory-check";
 import { parseDurationMs } from "@quorate/platform";
-import { checkMemory } from "@quorate/server/memory-check";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../../command-line/flags.ts";
 import { parseInt64, quoted, saturated } from "../../command-line/go-formatting.ts";

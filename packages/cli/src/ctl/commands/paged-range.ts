@@ -7,7 +7,7 @@ import { keyAfter } from "@quorate/api";
 import { type Init, KeyValue, type MessageType, type RangeRequest, RangeResponse } from "@quorate/api/messages";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { RangeReader } from "@quorate/client/range-reader";
-import { checkMemory } from "@quorate/server/memory-check";
+import { checkMemory } from "@quorate/host/system/memory-check";
 import { messageJson } from "../../command-line/go-formatting.ts";
 import { fieldLines, type Printer } from "../../command-line/result-printer.ts";
 

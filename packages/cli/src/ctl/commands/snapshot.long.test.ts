@@ -9,7 +9,7 @@ import { test } from "node:test";
 const PROGRAM = `
   import { statSync } from "node:fs";
   import { SnapshotResponse } from ${JSON.stringify(import.meta.resolve("@quorate/api/messages"))};
-  import { onMemoryCheck } from ${JSON.stringify(import.meta.resolve("@quorate/server/memory-check"))};
+  import { onMemoryCheck } from ${JSON.stringify(import.meta.resolve("@quorate/host/system/memory-check"))};
   import { saveSnapshot } from ${JSON.stringify(import.meta.resolve("./snapshot.ts"))};
 
   const chunk = SnapshotResponse.encode({ blob: Buffer.alloc(512) });

@@ -6,7 +6,7 @@ import type { PeerProbes } from "@quorate/lifecycle/disaster-recovery/surviving-
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { ioTimeout, type Timers } from "@quorate/platform";
 import { WAITING_NAME } from "../config/address-flag.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
+import type { PeerClient } from "./peer-client.ts";
 
 const RESPONSE_TIMEOUT_MS = 1_000;
 

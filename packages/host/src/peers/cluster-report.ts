@@ -7,7 +7,7 @@ import { type ClusterReport, OTHER_HISTORY_THERE, type ReportedMember, type Self
 import { fanOut, type MemberView, nameHistory } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
 import type { Clock } from "@quorate/platform";
-import type { ReportOutcome } from "../peers/peer-client.ts";
+import type { ReportOutcome } from "./peer-client.ts";
 
 export interface ClusterReportSources {
   readonly member: Pick<MemberView, "id" | "isObserver" | "options" | "state" | "upstream">;

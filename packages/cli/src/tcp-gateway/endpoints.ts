@@ -3,9 +3,9 @@
  * itself.
  */
 import { once } from "node:events";
+import type { ClientTls } from "@quorate/host/tls/client-tls";
 import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import { type Log, plainAddress, type Timers } from "@quorate/platform";
-import type { ClientTls } from "../tls/client-tls.ts";
 import { addressText, type GatewayEndpoint } from "./balancer.ts";
 
 /** The gateway cannot start. The message names the cause. */

@@ -7,8 +7,8 @@ import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-
 import type { Platform } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
 import { type Config, configOf, electionMsOf } from "../config/config.ts";
-import { reportedMemberOf } from "../diagnosis/cluster-report.ts";
 import { machinePlatform } from "../offline-tools/staging-directory.ts";
+import { reportedMemberOf } from "../peers/cluster-report.ts";
 import { PeerClient } from "../peers/peer-client.ts";
 import { Credentials } from "../tls/credentials.ts";
 

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { CaPool, certificatesIn, readCertificate, verifyPeer } from "@quorate/certificates";
 import { pathOf, without } from "../../../../tests/harness/programs.ts";
-import { temporaryCertificate } from "../bootstrap/pre-join-listeners.ts";
+import { temporaryCertificate } from "../../../server/src/bootstrap/pre-join-listeners.ts";
 import { rewriteAsLegacy } from "../testing/legacy-certificates.ts";
 import { issuedAtMsOf } from "../tls/certificate-issuer.ts";
 import { BuiltInCa } from "./built-in-ca.ts";

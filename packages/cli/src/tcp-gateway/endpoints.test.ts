@@ -6,12 +6,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { createServer } from "node:tls";
+import { ClientTls } from "@quorate/host/tls/client-tls";
 import type { NameService, ServiceRecord } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { without } from "../../../../tests/harness/programs.ts";
-import { CertificateMaker } from "../testing/certificates.ts";
-import { ClientTls } from "../tls/client-tls.ts";
+import { CertificateMaker } from "../../../host/src/testing/certificates.ts";
 import { checkEndpoints, type Discovery, discoverEndpoints } from "./endpoints.ts";
 
 function namesWith(records: Readonly<Record<string, readonly ServiceRecord[]>>): NameService {

@@ -15,7 +15,7 @@ import { callingObserverIn } from "@quorate/lifecycle/observer/resync";
 import { verdictOf } from "@quorate/lifecycle/pki/verdict";
 import type { ServiceUrl } from "@quorate/membership";
 import { plainAddress, type Timers } from "@quorate/platform";
-import { callerAt } from "../bootstrap/lost-disk-detection.ts";
+import { callerAt } from "../peers/lost-disk-detection.ts";
 import type { BuiltInCa } from "../pki/built-in-ca.ts";
 import { keyFingerprintOf } from "../pki/ca-certificates.ts";
 import { presentedOf } from "../pki/certificate-facts.ts";

@@ -5,9 +5,9 @@ import { Callers, findSurvivors } from "@quorate/lifecycle/disaster-recovery/sur
 import { parseUrl } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
 import { ManualTime, turns } from "@quorate/platform/testing";
-import { ConnectionLimiter } from "../http/connection-limiter.ts";
-import { Listener } from "../http/listener.ts";
-import type { MembersOutcome } from "../peers/peer-client.ts";
+import { ConnectionLimiter } from "../../../server/src/http/connection-limiter.ts";
+import { Listener } from "../../../server/src/http/listener.ts";
+import type { MembersOutcome } from "./peer-client.ts";
 import { peerProbesOf } from "./peer-probes.ts";
 
 const CLUSTER = 7n;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { parseUrls } from "../../../membership/src/urls.ts";
-import { Listener } from "../http/listener.ts";
+import { Listener } from "../../../server/src/http/listener.ts";
 import { reusePortProblem } from "./listen-urls.ts";
 
 test("two listeners can share a port if both set SO_REUSEPORT", async (context) => {

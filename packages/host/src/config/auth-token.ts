@@ -1,6 +1,6 @@
 /**
  * Parses --auth-token: `simple`, an empty text, or `jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=10m`. The key files
- * are read later, when the member starts (../auth/jwt-tokens.ts).
+ * are read later, when the member starts (server/src/auth/jwt-tokens.ts).
  */
 import { parseDurationMs } from "@quorate/platform";
 

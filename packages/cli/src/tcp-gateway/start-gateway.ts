@@ -4,12 +4,12 @@
  * member's HTTP API.
  */
 import { networkInterfaces } from "node:os";
-import { ZapLog } from "../log/zap-log.ts";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
-import { machineNames } from "../system/dns.ts";
-import { descriptorLimit } from "../system/process-stats.ts";
-import { MachineRandom } from "../system/random.ts";
-import { ServiceManager } from "../system/systemd-notify.ts";
+import { ZapLog } from "@quorate/host/log/zap-log";
+import { MachineClock, MachineTimers } from "@quorate/host/system/clock";
+import { machineNames } from "@quorate/host/system/dns";
+import { descriptorLimit } from "@quorate/host/system/process-stats";
+import { MachineRandom } from "@quorate/host/system/random";
+import { ServiceManager } from "@quorate/host/system/systemd-notify";
 import { addressText, type GatewayEndpoint } from "./balancer.ts";
 import { checkEndpoints, discoverEndpoints, GatewayError } from "./endpoints.ts";
 import { TcpProxy } from "./tcp-proxy.ts";
@@ -50,7 +50,7 @@ export async function startGateway(options: GatewayOptions): Promise<void> {
   let { endpoints } = options;
   if (options.discoveryDomain !== "") {
     const { discoveryDomain: domain, discoveryName: serviceName, isDiscoveryInsecure: isInsecure } = options;
-    const { ClientTls } = await import("../tls/client-tls.ts");
+    const { ClientTls } = await import("@quorate/host/tls/client-tls");
     const trust = { certFile: null, keyFile: null, checksServer: true, wallMs: () => clock.wallMs() };
     const tls =
       options.trustedCaFile === "" || isInsecure ? null : new ClientTls({ ...trust, caFile: options.trustedCaFile });

@@ -47,7 +47,6 @@ import { type Member, parseUrl } from "@quorate/membership";
 import { silentLog, sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import { savedSettings } from "../backups/settings-file.ts";
-import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import { type Config, configOf } from "../config/config.ts";
 import type { Settings } from "../config/settings.ts";
 import { newDirectoryProblem } from "../config/unexpanded-paths.ts";
@@ -63,6 +62,7 @@ import type { SalvagedCopy, SalvageSources } from "../offline-tools/salvage-dire
 import { SnapshotFile } from "../offline-tools/snapshot-file.ts";
 import { machinePlatform } from "../offline-tools/staging-directory.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
+import { peerProbesOf } from "../peers/peer-probes.ts";
 import { BuiltInCa, randomId } from "../pki/built-in-ca.ts";
 import { ownCertificates } from "../pki/local-ca.ts";
 import { storageMachine } from "../storage/storage-threads.ts";

@@ -10,8 +10,8 @@
 import dns from "node:dns";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type LookupFunction, type Server, type Socket } from "node:net";
+import { keepAlive } from "@quorate/host/system/sockets";
 import { formatDuration, Intervals, ioTimeout, type Log, type Random, type Timers } from "@quorate/platform";
-import { keepAlive } from "../system/sockets.ts";
 import { addressText, Balancer, type GatewayEndpoint } from "./balancer.ts";
 
 export interface TcpProxyOptions {
