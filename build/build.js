@@ -131,22 +131,10 @@ async function buildWorkerArchive(s3, age) {
   return { hash, archive: { path: join(DIST, `workers-${hash}.json.gz`), contents: gzipSync(json) } };
 }
 
-/** Returns the workers under the hashed names that this build uses. */
-function hashedWorkers(outputFiles, hash) {
-  return Object.keys(WORKERS).map((name) => ({
-    path: join(DIST, `${name}-${hash}.js`),
-    contents: outputFiles.find(({ path }) => path === join(DIST, `${name}.js`)).contents,
-  }));
-}
-
-/** Replaces the unhashed workers, which a running member of an earlier release may start, with imports of the hashed ones. */
-function withWorkerAliases(outputFiles, hash) {
-  return outputFiles.map((file) => {
-    const name = basename(file.path, ".js");
-    if (!Object.hasOwn(WORKERS, name)) return file;
-
-    return { path: file.path, contents: Buffer.from(`import "./${name}-${hash}.js";\n`) };
-  });
+/** Returns the name in dist/ of a compiled file. That of a worker has the hash by which a member finds it. */
+function installedName(name, hash) {
+  const stem = basename(name, ".js");
+  return Object.hasOwn(WORKERS, stem) ? `${stem}-${hash}.js` : name;
 }
 
 /** The stubs that replace the separately bundled programs in the other bundles. */
@@ -242,22 +230,17 @@ async function compiled() {
     format: "cjs",
     define: { "import.meta.filename": "__filename" },
   });
-  const compiledFiles = [
-    ...withWorkerAliases(outputFiles, hash),
-    ...hashedWorkers(outputFiles, hash),
-    ctl,
-    server,
-    s3.file,
-    age.file,
-    archive,
-    ...forRequire,
-  ].map((file) => [relative(DIST, file.path), file.contents]);
+  const compiledFiles = [...outputFiles, ctl, server, s3.file, age.file, archive, ...forRequire].map((file) => [
+    installedName(relative(DIST, file.path), hash),
+    file.contents,
+  ]);
   const command = compiledFiles.find(([name]) => name === "quorate.js");
   command[1] = Buffer.concat([Buffer.from(HEAD), command[1]]);
   const page = [...(await consoleFiles(build))].map(([name, contents]) => [join("console", name), contents]);
   const scripts = ["member-worker", "conversion-worker", ...Object.keys(WORKERS)].map((name) => `${name}.js`);
-  const others = [server, s3.file, age.file, archive, ...hashedWorkers(outputFiles, hash)].map(({ path }) => path);
-  const ofMember = [...withImports([...scripts, ...others], metafile), ...page.map(([name]) => name)];
+  const others = [server, s3.file, age.file, archive].map(({ path }) => path);
+  const code = withImports([...scripts, ...others], metafile).map((name) => installedName(name, hash));
+  const ofMember = [...code, ...page.map(([name]) => name)];
   return new Map([...compiledFiles, ...page, ["package-files.js", packageFilesModule(ofMember)]]);
 }
 

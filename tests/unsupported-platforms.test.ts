@@ -3,8 +3,8 @@
  * The tests simulate Windows with a Node that reports the platform "win32".
  */
 import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -100,24 +100,6 @@ describe("on a Node older than 26", { skip: withoutBuild || withoutOlderNodes() 
       assert.deepEqual(await run(join(checkout, "build/platform.js")), { code: 0, stdout: "", stderr: "" });
       assert.deepEqual(await run(join(checkout, "build/run.js"), "serve"), refusal);
       assert.deepEqual(readdirSync(checkout), ["build", "package.json"]);
-    });
-
-    const skip = !version.startsWith("v24.") && "earlier releases installed Node 24";
-    it(`${version}: a checkout that has installed it goes on with the Node that runs npm`, { skip }, () => {
-      const checkout = mkdtempSync(join(folder, "checkout-"));
-      for (const name of ["build", "package.json"]) cpSync(join(ROOT, name), join(checkout, name), { recursive: true });
-      const leftOver = join(checkout, "node_modules/node/bin/node");
-      cpSync(node, leftOver, { dereference: true });
-      const script = join(checkout, "build/script.js");
-      writeFileSync(script, 'import "./node-version.js"; console.log(process.version, process.argv[2]);');
-
-      const startedBy = (npmNode: string): CommandResult => {
-        const env = { ...process.env, npm_node_execpath: npmNode };
-        const { status, stdout, stderr } = spawnSync(leftOver, [script, "serve"], { env, encoding: "utf8" });
-        return { code: status!, stdout, stderr };
-      };
-      assert.deepEqual(startedBy(process.execPath), { code: 0, stdout: `${process.version} serve\n`, stderr: "" });
-      assert.deepEqual(startedBy(leftOver), refusal);
     });
 
     it(`${version}: startMember and TestCluster reject`, async () => {

@@ -28,8 +28,7 @@ export interface RegisterRequest {
   readonly id: number;
   /** The same in all requests to one worker, as is `serverSideEncryption`. */
   readonly location: string;
-  /** Absent if the installation was upgraded while the member still runs an earlier release. */
-  readonly serverSideEncryption?: ServerSideEncryption | null;
+  readonly serverSideEncryption: ServerSideEncryption | null;
   readonly method: keyof Registers;
   readonly args: readonly string[];
 }

@@ -8,7 +8,7 @@ import { exitWithParent } from "../system/worker-process.ts";
 import { DirectoryRegisters } from "./directory-registers.ts";
 import type { RegisterRequest, RegisterResponse, Registers } from "./registers.ts";
 
-async function open({ location, serverSideEncryption = null }: RegisterRequest): Promise<Registers> {
+async function open({ location, serverSideEncryption }: RegisterRequest): Promise<Registers> {
   const address = parseDestination(location);
   if (address.kind === "folder") return new DirectoryRegisters(address.text);
   const { openS3Registers } = await import("./s3-registers.ts");

@@ -12,9 +12,7 @@ import {
 import { collect, Rng, recordBytes } from "../backend/testing/records.ts";
 import { bucketsOf, record, snapshotSuite, writeSnapshot } from "../backend/testing/snapshot-suite.ts";
 import { batchOf, close, commit, defragment, dropsOf, storageSuite } from "../backend/testing/storage-suite.ts";
-import { readManifest } from "./manifest.ts";
 import type { RevisionStorage } from "./revision-storage.ts";
-import { StorageWriter } from "./storage-writer.ts";
 import { DIRECTORY, SimulatedStorages } from "./testing/simulated-storages.ts";
 
 storageSuite("RevisionStorage with small files", () => {
@@ -309,36 +307,6 @@ test("a new manifest whose rename runs out of space is abandoned, and the storag
   await fill(storage, 10, 20);
   storages.end("power");
   assert.deepEqual(mainsIn(storages.open()), mains(2, 20));
-});
-
-test("for a caller of an earlier release, a commit that runs out of space fails permanently", async (t) => {
-  const storages = new SimulatedStorages(1);
-  const { disk } = storages;
-  const handleMock = t.mock.method(StorageWriter.prototype, "handle");
-  const storage = storages.open();
-  disk.capacityBytes = 400_000;
-  await assert.rejects(fill(storage, 2, 1000), { kind: "StorageFull" });
-  const { arguments: request, result } = handleMock.mock.calls.find((call) => call.arguments[0].kind === "commit")!;
-  await close(storage);
-  assert.ok(result !== undefined && result.kind !== "failed");
-  const setup = { directory: DIRECTORY, manifestBytes: result.manifestBytes, fileBytes: 16 * 1024 };
-  const response = new StorageWriter({ disk, freeBytes: () => Number.POSITIVE_INFINITY }, setup).handle(...request);
-  assert.equal(response.kind === "failed" && response.problem.code, "ENOSPC");
-});
-
-test("the writer commits the rows that a caller of an earlier release sends one by one", async () => {
-  const storages = new SimulatedStorages(1);
-  const { disk } = storages;
-  await close(storages.open());
-
-  const manifestBytes = readManifest(disk, DIRECTORY, null).sizeBytes;
-  const setup = { directory: DIRECTORY, manifestBytes, fileBytes: 16 * 1024 };
-  const writer = new StorageWriter({ disk, freeBytes: () => Number.POSITIVE_INFINITY }, setup);
-  const changes = [{ table: "lease", key: Buffer.from("k"), value: Buffer.from("v") } as const];
-  writer.handle({ kind: "commit", batch: { ...batchOf([]), changes } });
-  writer.close();
-
-  assert.equal(Buffer.from(storages.open().get("lease", Buffer.from("k"))!).toString(), "v");
 });
 
 test("an fsync that runs out of space is never retried", async () => {

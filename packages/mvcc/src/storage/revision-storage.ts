@@ -451,7 +451,6 @@ export class RevisionStorage implements Storage {
       directory,
       manifestBytes: this.#manifestBytes,
       fileBytes,
-      retriesCommits: true,
     });
     this.#writer.send(request, handle);
   }

@@ -62,7 +62,7 @@ export class StorageWriter {
     try {
       return database.handle(request);
     } catch (error) {
-      if (!(error instanceof OutOfSpace) || (batch !== null && !this.#setup.retriesCommits)) throw error;
+      if (!(error instanceof OutOfSpace)) throw error;
 
       this.#database = null;
       this.#database = database.rollBack(batch !== null);

@@ -1,8 +1,7 @@
 /**
  * The platform interface of the storage engine, and the messages that it exchanges with its worker threads. The server
  * runs the writer and the snapshot tasks in threads (host/src/storage); the simulator runs the same code on one
- * thread (single-thread-platform.ts). The message fields must not be renamed: after an in-place upgrade, a running
- * member of 0.1.0 or early 1.0.0 may start a worker of the newer release.
+ * thread (single-thread-platform.ts).
  */
 import { type Clock, type Disk, isNoSpace, throwIfBroken } from "@quorate/platform";
 import {
@@ -17,7 +16,6 @@ import {
   type SnapshotTask,
   type StorageBatch,
   StorageCorruptError,
-  type TableChange,
 } from "../backend/storage.ts";
 
 export interface StorageDisk {
@@ -68,22 +66,12 @@ export interface WriterSetup {
    * derived from this size.
    */
   readonly fileBytes: number;
-  /**
-   * True if the main thread retries a commit that ran out of disk space. If true, the writer handles a lack of space by
-   * committing nothing and reporting the error in the response's `obstacle` field. If `retriesCommits` is unset, such a
-   * commit fails permanently. This option exists because a member of an earlier release might start this writer after
-   * an in-place upgrade, and would not understand that report.
-   */
-  readonly retriesCommits?: boolean;
 }
 
 /** A batch as the writer gets it. It has no `deletedKeys`, which cannot be sent to a thread. */
 export interface WriterBatch extends RecordBatch {
-  /**
-   * The table changes as one section (metadata-tables.ts), because cloning an object for each row takes far more memory.
-   * A member of 0.1.0 or early 1.0.0 sends an array of rows.
-   */
-  readonly changes: Uint8Array | readonly TableChange[];
+  /** The table changes as one section (metadata-tables.ts), because cloning an object for each row takes far more memory. */
+  readonly changes: Uint8Array;
 }
 
 export type WriterRequest =

@@ -42,7 +42,7 @@ import {
   readManifest,
   writeNewManifest,
 } from "./manifest.ts";
-import { sectionOf, Tables } from "./metadata-tables.ts";
+import { Tables } from "./metadata-tables.ts";
 import { DIGEST_OVERHEAD_BYTES, RecordDigester } from "./record-digester.ts";
 import { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
@@ -248,8 +248,7 @@ export class WritableDatabase {
     for (const drop of batch.unreadableDrops ?? []) this.#dropUnreadable(drop);
     this.#drop(batch.drops);
 
-    const { changes } = batch;
-    return this.#persistEdit([], changes instanceof Uint8Array ? changes : sectionOf(changes));
+    return this.#persistEdit([], batch.changes);
   }
 
   #digest(range: DigestRequest): Float64Array {

@@ -97,7 +97,7 @@ export async function attemptBackup(deps: AttemptDeps): Promise<AttemptResult> {
     await deps.checkVolume();
     const backup = await claimedBackup(deps, path, snapshot, left);
     if (backup.link !== undefined) deps.chain!.claimed(backup.link);
-    await callWorker(timeoutMs, "put", config.destination, path, backup.name, true, config.serverSideEncryption);
+    await callWorker(timeoutMs, "put", config.destination, path, backup.name, config.serverSideEncryption);
     await deps.checkVolume();
     const after = await removeExpired(deps, [...left.filter(({ name }) => name !== backup.name), backup]);
     return { backup, listed: after.left, removalProblem: after.problem, caProblem };

@@ -54,9 +54,7 @@ const COMMANDS: WorkerCommands = {
   },
   list: async (destination) => listWithMarkers(await openDestination(destination)),
   prepare: async (destination, clusterId, records) =>
-    prepareAndList(await openDestination(destination), clusterId, Date.now(), (backup) =>
-      records === undefined ? backup.series === "" : isRecorded(backup, records),
-    ),
+    prepareAndList(await openDestination(destination), clusterId, Date.now(), (backup) => isRecorded(backup, records)),
   findAbandoned: async (destination, clusterId, records) => {
     const source = await listSource(destination, process.env);
     if ("problem" in source) throw new Error(source.problem);
@@ -89,9 +87,9 @@ const COMMANDS: WorkerCommands = {
     await sleep(Math.min(1000, Math.max(0, backup.timeMs + 1000 - Date.now())) + Math.random() * CLAIM_JITTER_MS);
     return false;
   },
-  put: async (destination, path, name, wantsProgress, encryption) => {
+  put: async (destination, path, name, encryption) => {
     const opened = await openDestination(destination, process.env, encryption);
-    await opened.put(path, name, wantsProgress ? progressReporter() : undefined);
+    await opened.put(path, name, progressReporter());
   },
   putIncrement: async (destination, { name, sizeBytes, isRetry, path, recipients }, encryption) => {
     const { packIncrement } = await import("@quorate/host/backups/increment-file");
@@ -115,7 +113,6 @@ const COMMANDS: WorkerCommands = {
   has: async (destination, name) => (await (await openDestination(destination)).names(name)).includes(name),
   release: async (destination, backup) => release(await openDestination(destination), backup, progressReporter()),
   expire: async (destination, backup) => expire(await openDestination(destination), backup),
-  remove: async (destination, name) => (await openDestination(destination)).remove(name),
 };
 
 const CHUNK_BYTES = 1024 * 1024;

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { fork } from "node:child_process";
-import { once } from "node:events";
+import { on } from "node:events";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Timers } from "@quorate/platform";
 import { FakeS3 } from "../../../host/src/testing/fake-s3.ts";
 import { MemoryGuard, SMALL_WORK } from "./memory-guard.ts";
-import { BackupWorkers, type CallWorker, type WorkerRequest } from "./worker-process.ts";
+import { BackupWorkers, type CallWorker, type WorkerRequest, type WorkerResponse } from "./worker-process.ts";
 
 test("a worker that times out is killed, and the next worker succeeds", async () => {
   let timeIsUp = (): void => {};
@@ -50,7 +50,7 @@ test("the calls of a worker that is stopped to spare the member name the shortag
   await guard.run(SMALL_WORK, new AbortController().signal, (signal) => new BackupWorkers(timers).with(work, signal));
 });
 
-test("a member of an earlier release, whose installation was upgraded while it ran, gets no message before its backup is stored", async (t) => {
+test("the worker reports progress while it stores a backup", async (t) => {
   const s3 = await FakeS3.start(t);
   const env = {
     ...process.env,
@@ -60,11 +60,14 @@ test("a member of an earlier release, whose installation was upgraded while it r
   };
   const worker = fork(new URL("./backup-worker.ts", import.meta.url), { env, execArgv: [] });
   t.after(() => worker.kill("SIGKILL"));
-  const firstMessage = async (...args: unknown[]): Promise<unknown> => {
-    worker.send({ kind: "put", args: ["s3://vault", import.meta.filename, ...args] } satisfies WorkerRequest);
-    return (await once(worker, "message"))[0];
-  };
-  assert.deepEqual(await firstMessage("earlier.db"), {});
-  assert.deepEqual(s3.objects.get("earlier.db"), readFileSync(import.meta.filename));
-  assert.deepEqual(await firstMessage("current.db", true), { isProgress: true });
+
+  worker.send({ kind: "put", args: ["s3://vault", import.meta.filename, "backup.db", null] } satisfies WorkerRequest);
+  const messages: WorkerResponse[] = [];
+  for await (const [message] of on(worker, "message")) {
+    messages.push(message);
+    if (message.isProgress !== true) break;
+  }
+
+  assert.deepEqual([messages[0], messages.at(-1)], [{ isProgress: true }, {}]);
+  assert.deepEqual(s3.objects.get("backup.db"), readFileSync(import.meta.filename));
 });

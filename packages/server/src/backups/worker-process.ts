@@ -21,12 +21,8 @@ export interface WorkerCommands {
   /** See destination-volume.ts. */
   checkVolume(destination: string, dataDirectory: string): Promise<boolean>;
   list(destination: string): Promise<Backup[]>;
-  /**
-   * Prepares the destination and then lists its backups. The argument `records` describes the backups that this cluster
-   * wrote. That argument is missing if the installation was upgraded while the calling member still runs an earlier
-   * release.
-   */
-  prepare(destination: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
+  /** Prepares the destination and then lists its backups. `records` describes the backups that this cluster wrote. */
+  prepare(destination: string, clusterId: string, records: readonly BackupSeries[]): Promise<Backup[]>;
   /** For a cluster that has just begun empty and has these records: finds the backups of an earlier one. */
   findAbandoned(destination: string, clusterId: string, records: MemberRecords): Promise<AbandonedHistory | null>;
   /** Turns the database at `path` into a snapshot file, and verifies it with a test restore. */
@@ -40,27 +36,13 @@ export interface WorkerCommands {
    * seconds. If the name is taken, waits until that second has passed, and resolves with false.
    */
   claim(destination: string, path: string, backup: Backup, encryption?: ServerSideEncryption | null): Promise<boolean>;
-  /**
-   * Stores the backup file in the destination. A member of an earlier release omits `wantsProgress`, because that
-   * member would mistake a progress message for the response.
-   */
-  put(
-    destination: string,
-    path: string,
-    name: string,
-    wantsProgress?: boolean,
-    encryption?: ServerSideEncryption | null,
-  ): Promise<void>;
+  /** Stores the backup file in the destination. */
+  put(destination: string, path: string, name: string, encryption: ServerSideEncryption | null): Promise<void>;
   /** Compresses, encrypts and stores the increment whose body is in the worker's SHARED_DESCRIPTOR. */
   putIncrement(destination: string, request: IncrementRequest, encryption: ServerSideEncryption | null): Promise<void>;
   has(destination: string, name: string): Promise<boolean>;
   release(destination: string, backup: Backup): Promise<void>;
   expire(destination: string, backup: Backup): Promise<boolean>;
-  /**
-   * Deletes a file from the destination. Only a member that still runs an earlier release of Quorate sends this
-   * command.
-   */
-  remove(destination: string, name: string): Promise<void>;
 }
 
 export interface IncrementRequest extends Omit<SpooledIncrement, "increment"> {
