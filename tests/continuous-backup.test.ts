@@ -26,7 +26,6 @@ import {
   until,
 } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
-import { RELEASE_1_1_0, release, withoutReleases } from "./upgrades/release-builder.ts";
 
 /** Provides a temporary directory and a way to start members, all cleaned up after the test. */
 function bench(t: TestContext) {
@@ -287,9 +286,7 @@ test("encrypted increments in a bucket bring back a cluster whose disks are all 
   assert.equal(atob((await call(restored, "kv/range", { key: btoa("a") })).kvs[0].value), "a secret value");
 });
 
-test("increments expire with the first span, and 1.1.0 deletes no backup that they need", {
-  skip: withoutReleases(RELEASE_1_1_0),
-}, async (t) => {
+test("increments expire with the first span, and the rest once the flag is gone", async (t) => {
   const { place, start } = bench(t);
   const flags = [`--backup-to=${place}`, "--backup-every=1s", "--backup-keep=1s"];
   const member = await start({ flags: [...flags, "--backup-continuous=1s"] });
@@ -304,14 +301,6 @@ test("increments expire with the first span, and 1.1.0 deletes no backup that th
   await member.kill("SIGTERM");
   const isHeld = (name: string): boolean => filesIn(place, `.owner-${name.slice(8, -3)}-00000000-`).length > 0;
   const kept = [...filesIn(place, "quorate-").filter(isHeld), ...filesIn(place, "increment-")];
-  const older = await start({ flags, ports: member.ports, main: release(RELEASE_1_1_0) });
-  await until("it has made three backups", () => older.logged("made a backup").length >= 3);
-  assert.deepEqual(older.logged("failed to make a backup"), []);
-  assert.deepEqual(
-    kept.filter((name) => !readdirSync(place).includes(name)),
-    [],
-  );
-  await older.kill("SIGTERM");
 
   await start({ flags, ports: member.ports });
   await until("they expire without the flag too", () => kept.every((name) => !readdirSync(place).includes(name)));

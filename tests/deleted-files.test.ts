@@ -21,7 +21,7 @@ import { idText } from "@quorate/membership";
 import { type ClusterMember, SharedCluster, withCluster, withoutMounts } from "./harness/cluster.ts";
 import { CHEAP_PASSWORDS, MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 import { enableUsers, throughElections } from "./harness/rpc.ts";
-import { RELEASE_1_0_0, release, withoutReleases } from "./upgrades/release-builder.ts";
+import { LAST_RELEASE, release, withoutReleases } from "./upgrades/release-builder.ts";
 
 const NOTICED = /a file in use was deleted, moved or replaced/;
 
@@ -204,7 +204,7 @@ test("the file that 1.1.0 left in place of a moved directory still prevents an e
 
 test(
   "deleted lock files let in neither a second member nor a tool, of this or the last release",
-  { skip: withoutReleases(RELEASE_1_0_0) },
+  { skip: withoutReleases(LAST_RELEASE) },
   () =>
     single.with(async ({ members: [member] }) => {
       const data = join(member!.directory, "data");
@@ -225,7 +225,7 @@ test(
       );
       member!.resume();
       await until("the lock files are back", () => existsSync(`${data}/member/wal/lock.999999999999999`));
-      assertRefused(release(RELEASE_1_0_0));
+      assertRefused(release(LAST_RELEASE));
       await member!.calls.put("still", "served");
     }),
 );

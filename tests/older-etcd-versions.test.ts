@@ -42,7 +42,6 @@ import {
 } from "./harness/processes.ts";
 import { type ProgramName, pathOf, without } from "./harness/programs.ts";
 import { Calls, isTransient, LEARNER_LAGS, throughElections } from "./harness/rpc.ts";
-import { release, withoutReleases } from "./upgrades/release-builder.ts";
 
 /** Without the strict check, a member need not have been connected for five seconds before the next change. */
 const FLAGS = ["--election-timeout=500", "--strict-reconfig-check=false"];
@@ -655,45 +654,5 @@ describe("a migration", { concurrency: 2 }, () => {
       (await seats[1].members()).map(({ name }) => name),
       ["m2"],
     );
-  });
-
-  const WRONG_RELEASE = "c7e63da5";
-  test("from etcd-3.4 can be rolled back to 1.0.0 before its v2 requests are applied", {
-    skip: WITH_34.skip || withoutReleases(WRONG_RELEASE),
-  }, async (context) => {
-    const m1 = await Seat.make(context, "m1");
-    await m1.start("etcd-3.4");
-    await m1.put("before");
-    // It publishes its name again, after the last write and thus after its stored applied index.
-    await m1.start("etcd-3.4");
-    await m1.stop();
-    const copy = join(m1.directory, "copy");
-    const { code, stderr } = await runQuorate(["utl", "import-etcd", m1.data, `--data-dir=${copy}`]);
-    assert.equal(code, 0, stderr);
-    await m1.start("quorate", { main: release(WRONG_RELEASE), flags: [`--data-dir=${copy}`] });
-    await m1.has("before");
-  });
-
-  test("that 1.0.0 made with wrong voters is exposed by status, until the member is replaced as advised", {
-    skip: WITH_35.skip || withoutReleases(WRONG_RELEASE),
-  }, async (context) => {
-    const seats = await grown(context, "etcd-3.5.16");
-    const [m1, m2, m3] = seats;
-    await m1.stop("SIGTERM");
-    await m2.put("during");
-    await m3.has("during");
-    // Without m3, the others elect no leader, whose first message would halt m1 as diverged.
-    await m3.stop("SIGTERM");
-    await m1.start("quorate", { main: release(WRONG_RELEASE) });
-    await m1.start("quorate");
-    await until("status exposes it", async () => /lists of voters differ: m1 has m1, but/.test(await statusOf(seats)));
-    await m1.stop();
-    await m3.start("etcd-3.5.16");
-    await m2.put("after");
-    await m2.remove(m1.id);
-    rmSync(m1.data, { recursive: true });
-    await m1.join([m2, m3], "quorate");
-    await m1.has("during", "after");
-    assert.doesNotMatch(await statusOf(seats), /voters differ/);
   });
 });

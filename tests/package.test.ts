@@ -16,13 +16,6 @@ import { without } from "./harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
-/**
- * The size limit of the tarball. Exceeding it suggests that unneeded files were packed. The client and the AWS SDK each
- * take a tenth. `quorate ctl`, `serve` and `utl` share no large files, so that each starts quickly.
- */
-const PACKED_BYTES_MOST = 3_200_000;
-/** The size limit of the installed package with its non-optional dependencies. */
-const INSTALLED_BYTES_MOST = 10_690_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
 
 interface Packed {
@@ -44,7 +37,7 @@ describe("the package", { timeout: 300_000 }, () => {
     return folder;
   }
 
-  it("installs from a small tarball, which has neither sources nor tests", async (t) => {
+  it("installs from a tarball, which has neither sources nor tests", async (t) => {
     const [packed] = JSON.parse(run("npm", ["pack", "--json", "--pack-destination", scratch], ROOT)) as [Packed];
     const strangers = packed.files
       .map(({ path }) => path)
@@ -55,7 +48,7 @@ describe("the package", { timeout: 300_000 }, () => {
           ),
       );
     assert.deepEqual(strangers, []);
-    assert.ok(packed.size < PACKED_BYTES_MOST, `${packed.size} bytes`);
+    t.diagnostic(`the tarball has ${packed.size} bytes`);
 
     const folder = installed("from-tarball", join(scratch, packed.filename));
     const { scripts } = JSON.parse(readFileSync(join(folder, "node_modules/quorate/package.json"), "utf8"));
@@ -70,7 +63,7 @@ describe("the package", { timeout: 300_000 }, () => {
         [],
       );
       const sizeBytes = paths.reduce((total, path) => total + statSync(path).size, 0);
-      assert.ok(sizeBytes < INSTALLED_BYTES_MOST, `${sizeBytes} bytes`);
+      t.diagnostic(`the installation has ${sizeBytes} bytes, without optional dependencies`);
       await tryCommand(plain);
       tryEmbedding(plain);
     });

@@ -14,10 +14,8 @@ import {
   until,
 } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
-import { release, withoutReleases } from "./upgrades/release-builder.ts";
 
 const PASSWORD = "p4ss wörd:$x";
-const RELEASE_1_1 = "e0ed45ac";
 const KEY = { key: "aw==" };
 const NO_USER = /user name is empty/;
 
@@ -115,14 +113,15 @@ describe("ETCD_ROOT_PASSWORD", { timeout: 240_000 }, () => {
     assert.match(await post(server, "kv/range", KEY, await tokenOf(server, "changed since")), /"value":"dg=="/);
   });
 
-  it("keeps the carriage return that 1.1.0 has stored, until the password is changed", {
-    skip: withoutReleases(RELEASE_1_1),
-  }, async (t) => {
+  it("keeps a carriage return that is stored already, until the password is changed", async (t) => {
     const directory = directoryFor(t);
     const environment = { ETCD_ROOT_PASSWORD_FILE: join(directory, "password") };
     writeFileSync(environment.ETCD_ROOT_PASSWORD_FILE, "p4ss\r\n");
     const place = { directory, ports: await freePorts(), environment };
-    await (await startGuarded(t, { ...place, main: release(RELEASE_1_1) })).kill("SIGTERM");
+    const first = await startGuarded(t, place);
+    await post(first, "auth/user/changepw", { name: "root", password: "p4ss\r" }, await tokenOf(first, "p4ss"));
+    await first.kill("SIGTERM");
+
     const server = await startGuarded(t, place);
     const [, advised] = /has a carriage return.*root's password still has it.*?: quorate (.*? root)"/.exec(server.log)!;
     const script = `printf '%s\\n' ${JSON.parse(`"${advised}"`)} --endpoints=${server.endpoint}`;

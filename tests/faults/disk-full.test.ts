@@ -4,17 +4,15 @@
  */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { statfsSync } from "node:fs";
+import { rmSync, statfsSync } from "node:fs";
+import { join } from "node:path";
 import { describe, it } from "node:test";
-import { type ClusterMember, STABLE_LEADER, THIS_PROGRAM, withCluster, withoutMounts } from "../harness/cluster.ts";
+import { type ClusterMember, STABLE_LEADER, withCluster, withoutMounts } from "../harness/cluster.ts";
 import { runQuorate, until } from "../harness/processes.ts";
-import { release, withoutReleases } from "../upgrades/release-builder.ts";
 import { Load } from "./load.ts";
 import { verify } from "./verify.ts";
 
 const DISK_MEGABYTES = 100;
-/** The last release that reserved no disk space. */
-const WITHOUT_RESERVE = "f942494b";
 const KEY_COUNT = 20;
 const VALUE_BYTES = 100_000;
 /** The free space that a member asks for, beyond the records of a commit. */
@@ -115,53 +113,27 @@ describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
       assert.equal(member.hasExited, false);
     }));
 
-  it("left by an earlier release still allows a start, and the suggested command frees space", {
-    skip: withoutReleases(WITHOUT_RESERVE),
-  }, async () => {
-    let isFreedByCommand = false;
-    for (let attempt = 0; attempt < 4 && !isFreedByCommand; attempt++) {
-      await withCluster({ size: 1, program: [THIS_PROGRAM[0], release(WITHOUT_RESERVE), "serve"] }, async (cluster) => {
-        const member = cluster.members[0]!;
-        await onSmallDisk(member);
-        const { values } = await fillWithHistory(member);
-        assert.notEqual((await member.ended()).code, 0);
-        member.program = THIS_PROGRAM;
-        await member.start();
-        const { code, output } = await freeHistory(member);
-        // The start frees what the interrupted commit had written. If that commit had barely begun, this is too little
-        // for the live keys. That is the next test's case, so this one fills another disk.
-        isFreedByCommand = code === 0;
-        if (!isFreedByCommand) await enlargeAsAdvised(member, output, KEY_COUNT);
-        await verifyRecovery(member, values);
-      });
-    }
-    assert.ok(isFreedByCommand);
-  });
+  it("without a reserve, and without space for the live keys in the WAL, recovers once it is enlarged as advised", () =>
+    withCluster({ size: 1 }, async (cluster) => {
+      const member = cluster.members[0]!;
+      await onSmallDisk(member);
+      for (let i = 0; i < 100; i++) await member.calls.put("k0", randomValue());
+      await member.end("SIGTERM");
+      await member.start(["--backend-batch-interval=1h"]);
+      await member.untilHealthy();
+      const values = Array.from({ length: KEY_COUNT }, () => [randomValue()]);
+      for (const [key, [value]] of values.entries()) await member.calls.put(`k${key}`, value!);
 
-  it(
-    "without space for the live keys in the WAL recovers once it is enlarged by the advised amount",
-    { skip: withoutReleases(WITHOUT_RESERVE) },
-    () =>
-      withCluster({ size: 1, program: [THIS_PROGRAM[0], release(WITHOUT_RESERVE), "serve"] }, async (cluster) => {
-        const member = cluster.members[0]!;
-        await onSmallDisk(member);
-        for (let i = 0; i < 700; i++) await member.calls.put("k0", randomValue());
-        await member.end("SIGTERM");
-        await member.start(["--backend-batch-interval=1h"]);
-        await member.untilHealthy();
-        // These keys are too few to trigger a commit, and too many for the space of the WAL's spare segments.
-        const values = Array.from({ length: 120 }, () => [randomValue()]);
-        for (const [key, [value]] of values.entries()) await member.calls.put(`k${key}`, value!);
-        await member.end("SIGKILL");
-        member.fillDisk();
-        member.program = THIS_PROGRAM;
-        await member.start();
-        const { code, output } = await freeHistory(member);
-        assert.equal(code, 1, output);
-        await enlargeAsAdvised(member, output, values.length);
-        await verifyRecovery(member, values);
-      }),
-  );
+      await member.end("SIGKILL");
+      rmSync(join(member.directory, "data/member/reserve"));
+      member.fillDisk();
+      await member.start();
+
+      const { code, output } = await freeHistory(member);
+      assert.equal(code, 1, output);
+      await enlargeAsAdvised(member, output, values.length);
+      await verifyRecovery(member, values);
+    }));
 
   for (const role of ["follower", "leader"] as const) {
     it(`caused by another program on a ${role} raises the alarm, which survives a kill and clears when space is free`, () =>

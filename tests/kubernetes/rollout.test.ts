@@ -1,5 +1,5 @@
 /**
- * Upgrades under Kubernetes' own StatefulSet controller, beginning with the chart and the image of a release without --keep-quorum. No
+ * Upgrades under Kubernetes' own StatefulSet controller, beginning with the chart and the image of the last release. No
  * member stops for a rollout unless the two others run, and a client loses no acknowledged write.
  */
 import assert from "node:assert/strict";
@@ -9,26 +9,24 @@ import { after, before, describe, it } from "node:test";
 import { until } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
 import { Writer } from "../operations/simulated-machines.ts";
-import { release, withoutReleases } from "../upgrades/release-builder.ts";
+import { LAST_RELEASE, release, withoutReleases } from "../upgrades/release-builder.ts";
 import { line } from "./container.ts";
 import { CHART, IMAGE, Kubernetes, MANIFEST, QUICK, shown, withoutKubernetes } from "./kubernetes.ts";
 
-/** The last release whose pods stop without protecting the quorum. */
-const UNGUARDED = "f942494b";
 const UPGRADE = `helm upgrade quorate ${CHART} --reuse-values`;
 
-describe("a rollout", { skip: withoutKubernetes() || withoutReleases(UNGUARDED), timeout: 540_000 }, () => {
+describe("a rollout", { skip: withoutKubernetes() || withoutReleases(LAST_RELEASE), timeout: 540_000 }, () => {
   let kubernetes: Kubernetes;
   let writer: Writer | undefined;
   before(async () => {
     kubernetes = new Kubernetes();
     await kubernetes.start();
-    const earlier = release(UNGUARDED);
+    const earlier = release(LAST_RELEASE);
     // The pods' users have to read it.
     chmodSync(join(earlier, "../.."), 0o755);
     kubernetes.kubelet.images.set("quorate:earlier", earlier).set("quorate:missing", null);
     const checkout = line(join(import.meta.dirname, "../.."));
-    await type(`mkdir earlier; git -C ${checkout} archive ${UNGUARDED} packaging | tar -x -C earlier`);
+    await type(`mkdir earlier; git -C ${checkout} archive ${LAST_RELEASE} packaging | tar -x -C earlier`);
   });
   after(async () => {
     await writer?.stop();
@@ -81,7 +79,7 @@ describe("a rollout", { skip: withoutKubernetes() || withoutReleases(UNGUARDED),
     });
   }
 
-  it("after kubectl scale can be rolled back to a revision of the earlier chart", async () => {
+  it("after kubectl scale can be rolled back to a revision without the hook", async () => {
     // No member has to run for this.
     for (let ordinal = 0; ordinal < 5; ordinal++) kubernetes.kubelet.broken.add(`quorate-${ordinal}`);
     const scale = "kubectl scale statefulset quorate --replicas 5";
@@ -89,7 +87,12 @@ describe("a rollout", { skip: withoutKubernetes() || withoutReleases(UNGUARDED),
       await type(command);
       return type("kubectl get statefulset quorate -o jsonpath={.spec.replicas}");
     };
-    assert.equal(await replicasAfter(`helm install quorate earlier/${CHART}; ${scale}; ${UPGRADE}`), "5");
+    assert.equal(
+      await replicasAfter(
+        `helm install quorate earlier/${CHART} --set skipReplicasHook=true; ${scale}; ${UPGRADE} --set skipReplicasHook=false`,
+      ),
+      "5",
+    );
     assert.equal(await replicasAfter("helm rollback quorate"), "3");
     if (!without("helm 4.0")) {
       // That revision has no hook.
@@ -104,22 +107,20 @@ describe("a rollout", { skip: withoutKubernetes() || withoutReleases(UNGUARDED),
     kubernetes.kubelet.broken.clear();
   });
 
-  step("from the earlier chart is rejected while a member is down", async () => {
-    await type(`helm install quorate earlier/${CHART} --set image=quorate:earlier,clients.tls=false ${QUICK}`);
+  step("begins with the last release, whose pods run without --keep-quorum", async () => {
+    await type(
+      `cp -r earlier/${CHART} unguarded; sed -i '/name: ETCD_KEEP_QUORUM/,+1d' unguarded/templates/stateful-set.yaml`,
+    );
+    await type(`helm install quorate ./unguarded --set image=quorate:earlier,clients.tls=false ${QUICK}`);
     await kubernetes.untilSettled("quorate");
     const port = await kubernetes.kubelet.services.proxy("quorate", "default", 2379);
     writer = new Writer([`http://127.0.0.1:${port}`], { discover: false });
-    await crash(0);
     await writer.untilWritten();
-    await type("kubectl wait --for=jsonpath={.status.readyReplicas}=2 --timeout=2m statefulset/quorate");
-    assert.match(await type(`${UPGRADE} --set image=quorate`, 1), /only 2 of 3 members are ready/);
-    await type(`${UPGRADE} ${shown("--set skipQuorumCheck=true")} --dry-run=server`);
   });
 
-  step("from the earlier chart pauses when a member goes down in the middle of it", async () => {
+  step("from those pods pauses when a member goes down in the middle of it", async () => {
     const [second, third] = [pod(1), pod(2)];
     kubernetes.kubelet.broken.add("quorate-2");
-    // Without --reuse-values the new chart's defaults apply, among them a larger volume.
     await type(`helm upgrade quorate ${CHART} ${IMAGE} --set clients.tls=false ${QUICK}`);
     await until("quorate-2 is replaced", () => pod(2) !== third);
     await crash(0);

@@ -19,6 +19,7 @@ import { writeSystemPackages } from "../../packaging/system-packages.ts";
 import { NamespacedNetwork } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { hasPrinted, stepsOf } from "../manual/page.ts";
+import { LAST_RELEASE } from "../upgrades/release-builder.ts";
 import { artifact, earlierArtifacts, ROOT, serveDirectory, VERSION, type WebServer, withoutTools } from "./harness.ts";
 import { debianRoot, Machine, withoutMachines } from "./systemd-machine.ts";
 
@@ -34,10 +35,8 @@ const [CLUSTER] = blocksOf("systemd.md", "Start the cluster") as [string];
 const REFERENCE = "../reference/deployment.md";
 const [WITHOUT_PACKAGE, SWITCH] = blocksOf(REFERENCE, "systemd without a package") as [string, string];
 const [, UNINSTALL] = blocksOf(REFERENCE, "Uninstall") as [string, string];
-const [KEEP_UNIT] = blocksOf(REFERENCE, "systemd unit and packages") as [string];
 const [LOGROTATE] = blocksOf("audit-log.md", "Rotate with logrotate");
-/** 1.1.0, the last release whose unit has StateDirectory=. */
-const RELEASE_1_1_0 = "e0ed45ac";
+const LAST_VERSION = "1.3.0";
 const NEXT_VERSION = "99.0.0";
 const RPM = `quorate-${VERSION}-1.x86_64.rpm`;
 const ARCHIVE = `quorate-${VERSION}-linux-x64`;
@@ -97,10 +96,10 @@ function addVolume(machine: Machine, path: string): string {
   return volume;
 }
 
-/** Installs the .deb of this release, or that of 1.1.0. */
-function installPackage(machine: Machine, release: "this" | "1.1.0"): void {
+/** Installs the .deb of this release, or that of the last one. */
+function installPackage(machine: Machine, release: "this" | "last"): void {
   const install = INSTALL.replace("apt-get install -y", "dpkg --install");
-  machine.run(release === "this" ? install : `RELEASE=$RELEASE/1.1.0; ${install}`);
+  machine.run(release === "this" ? install : `RELEASE=$RELEASE/last; ${install}`);
 }
 
 /** Starts a cluster of one, whose key `kept` {@link assertKept} reads. */
@@ -168,10 +167,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
     const files = [archive, join(artifact("install-script"), "install.sh"), ...globSync(join(packages, "quorate*"))];
     for (const path of files) symlinkSync(path, join(served, basename(path)));
     execFileSync("sh", ["-c", "sha256sum quorate* >SHA256SUMS"], { cwd: served });
-    symlinkSync(
-      earlierArtifacts(RELEASE_1_1_0, "install-script", "archive-x64", "packages-x64"),
-      join(served, "1.1.0"),
-    );
+    symlinkSync(earlierArtifacts(LAST_RELEASE, "install-script", "archive-x64", "packages-x64"), join(served, "last"));
     symlinkSync(next, join(served, "next"));
     network = new NamespacedNetwork();
     web = await serveDirectory(served, { host: network.ownAddress });
@@ -360,40 +356,26 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
         await machine.reboot();
         await assertKept(machine, VERSION);
 
-        machine.run(KEEP_UNIT);
-        installPackage(machine, "1.1.0");
+        installPackage(machine, "last");
         machine.run("sudo systemctl restart quorate");
-        await assertKept(machine, "1.1.0");
+        await assertKept(machine, LAST_VERSION);
 
         machine.run(`sudo sed -i '\\| ${path} |s/none bind/nosuchfs defaults/' /etc/fstab`);
         await machine.reboot();
         assert.match(machine.attempt("sudo systemctl start quorate").output, /dependency/);
         machine.run("sudo test ! -e /var/lib/quorate/data/member");
       });
-
-      it(`at ${path} works after an upgrade from 1.1.0, whose unit may have failed on it`, async (t) => {
-        const machine = await newMachine();
-        const volume = addVolume(machine, path);
-        installPackage(machine, "1.1.0");
-        addSettings(machine, `ETCD_ADDRESS=${machine.address}`);
-        t.diagnostic(`1.1.0 starts with code ${machine.attempt("sudo systemctl enable --now quorate").code}`);
-        installPackage(machine, "this");
-        await startAlone(machine);
-        machine.run(`sudo find ${volume} -name member | grep .`);
-        await machine.reboot();
-        await assertKept(machine, VERSION);
-      });
     }
   });
 
-  describe("an installation of 1.1.0", () => {
+  describe("an installation of the last release", () => {
     afterEach(disposeMachines);
 
     for (const volume of [null, "/var/lib/private/quorate"]) {
       it(`keeps its data through an upgrade and a downgrade of the package, on ${volume ?? "no volume"}`, async () => {
         const machine = await newMachine();
         if (volume !== null) addVolume(machine, volume);
-        installPackage(machine, "1.1.0");
+        installPackage(machine, "last");
         await startAlone(machine);
         installPackage(machine, "this");
         machine.run("sudo quorate put upgraded yes; sudo systemctl restart quorate");
@@ -401,9 +383,9 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
         assert.equal(machine.run("sudo find /var/{lib,log}/quorate/ ! -user quorate"), "");
         await machine.reboot();
         await assertKept(machine, VERSION);
-        installPackage(machine, "1.1.0");
+        installPackage(machine, "last");
         machine.run("sudo systemctl restart quorate");
-        await assertKept(machine, "1.1.0");
+        await assertKept(machine, LAST_VERSION);
       });
     }
 
@@ -416,7 +398,7 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
         return assertKept(machine, version);
       };
       const withoutUser = WITHOUT_PACKAGE.replace(/.*sysusers.*/, "");
-      install("$RELEASE/1.1.0");
+      install("$RELEASE/last");
       machine.run(withoutUser);
       await startAlone(machine);
       install("$RELEASE");
@@ -424,9 +406,9 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       await restartAs(VERSION, withoutUser);
       await restartAs(VERSION, WITHOUT_PACKAGE);
       assert.equal(property(machine, "UID"), machine.run("grep ^quorate: /etc/passwd | cut -d: -f3"));
-      install("$RELEASE/1.1.0");
-      await restartAs("1.1.0");
-      await restartAs("1.1.0", withoutUser);
+      install("$RELEASE/last");
+      await restartAs(LAST_VERSION);
+      await restartAs(LAST_VERSION, withoutUser);
     });
 
     it("keeps its data when the archive is uninstalled, and nothing else", async () => {
@@ -443,15 +425,12 @@ describe("under systemd", { skip, timeout: 1_800_000 }, () => {
       await assertKept(machine, VERSION);
     });
 
-    it("takes over a later release's data, finds it without the link, and starts empty once it is deleted", async () => {
+    it("finds data that StateDirectory= has put in /var/lib/private without the link, and starts empty once it is deleted", async () => {
       const machine = await newMachine();
       machine.run(INSTALL);
       await startAlone(machine);
-      installPackage(machine, "1.1.0");
-      machine.run("sudo systemctl restart quorate");
-      await assertKept(machine, "1.1.0");
-      installPackage(machine, "this");
-      machine.run("sudo systemctl stop quorate; sudo rm /var/lib/quorate; sudo systemctl start quorate");
+      machine.run("sudo systemctl stop quorate; sudo mkdir -p -m 700 /var/lib/private");
+      machine.run("sudo mv /var/lib/quorate /var/lib/private/; sudo systemctl start quorate");
       await assertKept(machine, VERSION);
       machine.run("sudo systemctl stop quorate; sudo rm -r /var/lib/private/quorate; sudo systemctl start quorate");
       assert.equal(machine.run("sudo quorate get kept"), "");

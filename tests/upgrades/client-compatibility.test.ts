@@ -1,10 +1,9 @@
 /**
- * Programs written for earlier releases compile and run with what `npm run build` makes today. They are taken from the repository's
+ * Programs written for the last release compile and run with what `npm run build` makes today. They are taken from the repository's
  * history, so that nobody can adapt them to a change that would break a user's program.
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { hash } from "node:crypto";
 import { copyFileSync, globSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -13,22 +12,9 @@ import { without } from "../harness/programs.ts";
 import { hasPrinted, stepsOf } from "../manual/page.ts";
 import { take, withoutProgramsOf } from "../manual/steps.ts";
 import { Checkout, Terminal, withoutOwnMachines } from "../manual/terminal.ts";
-import {
-  extract,
-  FIRST_RELEASE,
-  LAST_RELEASE,
-  RELEASE_1_0_0,
-  RELEASE_1_1_0,
-  RELEASE_1_2_0,
-  withoutReleases,
-} from "./release-builder.ts";
+import { extract, LAST_RELEASE, withoutReleases } from "./release-builder.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
-/** The earlier build of 0.1.0 whose `LeaseState` has no "closed". */
-const FIRST_CLIENT = "3edacfa7";
-/** The earlier build of 1.0.0. */
-const FIRST_OF_1_0 = "f942494b";
-const RELEASES = [LAST_RELEASE, RELEASE_1_2_0, RELEASE_1_1_0, RELEASE_1_0_0, FIRST_OF_1_0, FIRST_RELEASE, FIRST_CLIENT];
 
 /** Type tests: a file of the client's own, and a program that a test has as a constant. */
 const TXN_TYPES = "packages/client/src/txn/txn.test.ts";
@@ -41,13 +27,14 @@ const ETCD3_PROGRAMS = "tests/client/etcd3/programs";
  */
 const RACING_LINES = /^(?<bank>bank .*)\n(?<narration> +Worker 1 (?:is paused|goes on) .*)$/gm;
 
-describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) }, async () => {
-  if (withoutReleases(...RELEASES)) return;
+describe("programs of the last release", { skip: withoutReleases(LAST_RELEASE) }, async () => {
+  if (withoutReleases(LAST_RELEASE)) return;
   const checkout = new Checkout();
   after(() => checkout.dispose());
   const project = join(checkout.directory, "earlier");
   installBuild(project, join(checkout.directory, "dist"));
-  for (const name of RELEASES) addPrograms(name, join(project, name));
+  const released = join(project, "released");
+  addPrograms(released);
   for (const name of ["lock-loops.ts", "schema-writes.ts"])
     copyFileSync(join(import.meta.dirname, name), join(project, name));
 
@@ -88,14 +75,15 @@ describe("programs of earlier releases", { skip: withoutReleases(...RELEASES) },
 
   // The examples mostly wait, so they run concurrently, each in its own network namespace.
   describe("work as their READMEs describe", { skip: withoutOwnMachines(), concurrency: 3 }, () => {
-    for (const { release, name, folder } of distinctExamples(project)) {
-      const page = readFileSync(join(folder, "README.md"), "utf8");
+    const examples = join(released, "examples");
+    for (const name of globSync("*/show.ts", { cwd: examples }).map(dirname).sort()) {
+      const page = readFileSync(join(examples, name, "README.md"), "utf8");
       const steps = stepsOf(page.replaceAll(RACING_LINES, "...$<bank>...").replaceAll("npx node ", "node "));
       const skip = (name === "load-balancer" && without("haproxy")) || withoutProgramsOf(steps);
-      it(`${name} of ${release.slice(0, 8)}`, { skip }, async () => {
+      it(name, { skip }, async () => {
         const terminal = new Terminal(checkout);
         try {
-          await terminal.run(`cd earlier/${release}`, []);
+          await terminal.run("cd earlier/released", []);
           for (const step of steps) await take(step, terminal);
           terminal.assertNoneFailed();
           if (name === "run-once") assertNarration(page, terminal);
@@ -126,9 +114,9 @@ function installBuild(project: string, dist: string): void {
   for (const name of ["index.js", "index.d.ts"]) symlinkSync(join(dist, name), join(scope, "library", name));
 }
 
-function addPrograms(release: string, folder: string): void {
+function addPrograms(folder: string): void {
   mkdirSync(folder);
-  extract(release, ["examples", TXN_TYPES, PACKAGE_TEST, ETCD3_PROGRAMS], folder);
+  extract(LAST_RELEASE, ["examples", TXN_TYPES, PACKAGE_TEST, ETCD3_PROGRAMS], folder);
   const scripts = { example: "exec node examples/start.ts" };
   writeFileSync(join(folder, "package.json"), JSON.stringify({ type: "module", scripts }));
   // This example also starts kube-apiserver, using the repository's own scripts.
@@ -137,25 +125,4 @@ function addPrograms(release: string, folder: string): void {
     writeFileSync(join(folder, path), change(readFileSync(join(folder, path), "utf8")));
   rewrite(TXN_TYPES, (text) => text.replaceAll(/from "\.[^"]*"/g, 'from "@quorate/client"'));
   rewrite(PACKAGE_TEST, (text) => /^const TYPED_PROGRAM = `(.*?)^`;$/ms.exec(text)![1]!);
-}
-
-/**
- * Returns enough examples to run each version of each example, and each version of the harness that a release's examples share, at
- * least once.
- */
-function distinctExamples(project: string): { release: string; name: string; folder: string }[] {
-  const seen = new Set<string>();
-  return RELEASES.flatMap((release) => {
-    const examples = join(project, release, "examples");
-    const digestOf = (pattern: string): string => {
-      const programs = globSync(pattern, { cwd: examples, exclude: ["**/*.test.ts"] }).sort();
-      return hash("sha256", Buffer.concat(programs.map((path) => readFileSync(join(examples, path)))));
-    };
-    const names = globSync("*/show.ts", { cwd: examples }).map(dirname).sort();
-    return names.flatMap((name) => {
-      const count = seen.size;
-      seen.add(digestOf("*.ts")).add(digestOf(`${name}/*.ts`));
-      return seen.size > count ? [{ release, name, folder: join(examples, name) }] : [];
-    });
-  });
 }

@@ -1,4 +1,4 @@
-/** 1.2.0 can use what this release's continuous backup writes, after a rollback and in a cluster of both. */
+/** The last release can use what this release's continuous backup writes, after a rollback and in a cluster of both. */
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
 import { join } from "node:path";
@@ -8,14 +8,16 @@ import { allocateMembers, freePorts, MAIN, until } from "../harness/processes.ts
 import { Installation, linesOf, untilStored } from "../stored-backups/installation.ts";
 import { readDestination } from "../stored-backups/read-destination.ts";
 import { writeDestination } from "../stored-backups/write-destination.ts";
-import { RELEASE_1_2_0, release, withoutReleases } from "./release-builder.ts";
+import { LAST_RELEASE, release, withoutReleases } from "./release-builder.ts";
 
-const skip = withoutReleases(RELEASE_1_2_0);
+const skip = withoutReleases(LAST_RELEASE);
 
 for (const isEncrypted of [false, true]) {
-  test(`1.2.0 reads this release's ${isEncrypted ? "encrypted" : "unencrypted"} destination`, { skip }, async (t) => {
+  test(`the last release reads this release's ${isEncrypted ? "encrypted" : "unencrypted"} destination`, {
+    skip,
+  }, async (t) => {
     await using current = new Installation(MAIN);
-    await using earlier = new Installation(release(RELEASE_1_2_0));
+    await using earlier = new Installation(release(LAST_RELEASE));
     const recording = await writeDestination(current, { isEncrypted });
     renameSync(join(current.directory, "backups"), join(earlier.directory, "backups"));
     await readDestination(t, earlier, recording);
@@ -24,7 +26,7 @@ for (const isEncrypted of [false, true]) {
 
 test("members of both releases take over each other's continuous backup, and both restore it", { skip }, async () => {
   await using current = new Installation(MAIN);
-  await using earlier = new Installation(release(RELEASE_1_2_0));
+  await using earlier = new Installation(release(LAST_RELEASE));
   const destination = join(current.directory, "backups");
   const cluster = await allocateMembers(3);
   const startWriter = (quorate: Installation) => {

@@ -4,11 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
+import { hash } from "node:crypto";
 import {
   chmodSync,
   chownSync,
-  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -21,7 +20,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, before, describe, it } from "node:test";
+import { after, describe, it } from "node:test";
 import { HashKVRequest, HashKVResponse } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { withoutMounts } from "../harness/cluster.ts";
@@ -29,42 +28,36 @@ import { NotifySocket } from "../harness/notify-socket.ts";
 import { runQuorate, ServerProcess, type StartOptions, until } from "../harness/processes.ts";
 import { Calls } from "../harness/rpc.ts";
 import { unpackFolder } from "../stored-data/packed-folder.ts";
-import { filesIn } from "./file-hashes.ts";
-import { FIRST_RELEASE, release, withoutReleases } from "./release-builder.ts";
 
-/** A build from before the first release. */
-const EARLY = "3edacfa7";
-const VALUE_COUNT = 40;
+/**
+ * Release 0.1.0 wrote this directory, with 760 keys that have the same 50,000 random bytes, and stopped cleanly. It is
+ * large enough that a conversion can be interrupted.
+ */
+const RECORDED = join(import.meta.dirname, "format-1-large");
+/** What HashKV of 0.1.0 returned for it. */
+const RECORDED_HASH = "2491583527 at 761";
 
-describe("a directory of format 1", { skip: withoutReleases(EARLY, FIRST_RELEASE), timeout: 300_000 }, () => {
+describe("a directory of format 1", { timeout: 300_000 }, () => {
   const root = mkdtempSync(join(tmpdir(), "quorate-conversion-"));
-  const original = join(root, "original");
-  let originalHash = "";
   after(() => rmSync(root, { recursive: true, force: true }));
-
-  before(async () => {
-    originalHash = await hashAfter({ main: release(FIRST_RELEASE), directory: original }, async (calls) => {
-      for (let i = 0; i < VALUE_COUNT; i++) await calls.put(`key/${i}`, randomBytes(1_000_000));
-    });
-  });
 
   function copy(name: string): { directory: string; database: string } {
     const directory = join(root, name);
-    cpSync(original, directory, { recursive: true });
+    unpackFolder(RECORDED, join(directory, "data"));
     return { directory, database: join(directory, "data/member/db") };
   }
 
-  it("remains usable by the earlier release after kill -9 mid-conversion, and is then converted with that release's new writes", async () => {
+  it("keeps its old file after kill -9 mid-conversion, and is then converted without loss", async () => {
     const { directory, database } = copy("killed");
+    const oldFile = readFileSync(join(database, "db"));
+
     const server = await ServerProcess.quorate({ directory, waitUntilReady: false });
     const watcher = watch(database, (_, name) => name?.endsWith(".rev") && void server.kill("SIGKILL"));
     await server.ended().finally(() => watcher.close());
     assert.equal(readFileSync(join(database, "version"), "utf8"), "quorate-storage 1\n");
-    const added = await hashAfter({ main: release(FIRST_RELEASE), directory }, async (calls) => {
-      assert.equal(await hashOf(calls), originalHash);
-      await calls.put("added", "later");
-    });
-    assert.equal(await hashAfter({ directory }), added);
+    assert.ok(readFileSync(join(database, "db")).equals(oldFile));
+
+    assert.equal(await hashOfHistory(directory), RECORDED_HASH);
     assert.deepEqual(
       readdirSync(database).filter((name) => !name.endsWith(".rev")),
       ["manifest", "version"],
@@ -101,8 +94,8 @@ describe("a directory of format 1", { skip: withoutReleases(EARLY, FIRST_RELEASE
     try {
       copy("small");
       const usedKiB = Number.parseInt(execFileSync("du", ["-sk", directory], { encoding: "utf8" }), 10);
-      execFileSync("mount", ["-o", `remount,size=${usedKiB + 35_000}k`, directory]);
-      const reason = /too little space\. The new files take about .* 40\.\d MB at most, and 3\d\.\d MB are free/;
+      execFileSync("mount", ["-o", `remount,size=${usedKiB + 20_000}k`, directory]);
+      const reason = /too little space\. The new files take about .* 40\.\d MB at most, and [12]\d\.\d MB are free/;
       await assertRefused({ directory }, reason);
     } finally {
       execFileSync("umount", [directory]);
@@ -129,36 +122,19 @@ describe("a directory of format 1", { skip: withoutReleases(EARLY, FIRST_RELEASE
       assert.deepEqual([uid, gid, mode & 0o777], [2379, 2380, 0o660], name);
     }
   });
-
-  // The member that has joined has db.<index> and no db.
-  for (const name of ["format-1-killed", "format-1-joined"]) {
-    it(`is refused by earlier releases once it is converted, and they change nothing: ${name}`, async () => {
-      const directory = join(root, name);
-      unpackFolder(join(import.meta.dirname, "../stored-data", name, "data"), join(directory, "data"));
-      await (await ServerProcess.quorate({ directory })).kill("SIGKILL");
-      for (const older of [EARLY, FIRST_RELEASE]) {
-        await assertRefused({ main: release(older), directory }, /has format .*quorate-storage 2.*this program reads/);
-      }
-    });
-  }
 });
 
-/** Starts a member, runs `use`, and stops the member gracefully. Resolves with the hash of its history. */
-async function hashAfter(options: StartOptions, use?: (calls: Calls) => Promise<void>): Promise<string> {
-  const server = await ServerProcess.quorate(options);
+/** Starts a member on the directory, and resolves with the hash of its history once it has stopped. */
+async function hashOfHistory(directory: string): Promise<string> {
+  const server = await ServerProcess.quorate({ directory });
   const calls = new Calls(server.ports.client);
   try {
-    await use?.(calls);
-    return await hashOf(calls);
+    const answer = await calls.unary("etcdserverpb.Maintenance/HashKV", HashKVRequest, HashKVResponse, {});
+    return `${answer.hash} at ${answer.header!.revision}`;
   } finally {
     calls.close();
     await server.kill("SIGTERM");
   }
-}
-
-async function hashOf(calls: Calls): Promise<string> {
-  const answer = await calls.unary("etcdserverpb.Maintenance/HashKV", HashKVRequest, HashKVResponse, {});
-  return `${answer.hash} at ${answer.header!.revision}`;
 }
 
 async function assertRefused(options: StartOptions & { readonly directory: string }, reason: RegExp): Promise<void> {
@@ -172,4 +148,12 @@ async function assertRefused(options: StartOptions & { readonly directory: strin
   } finally {
     await server.dispose();
   }
+}
+
+/** Returns the names and hashes of all files except the locks, which every start recreates. */
+function filesIn(directory: string): string[] {
+  return readdirSync(directory, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile() && !/^lock|-lock$|^\.in-use$/.test(entry.name))
+    .map(({ parentPath, name }) => `${parentPath}/${name} ${hash("sha1", readFileSync(join(parentPath, name)))}`)
+    .sort();
 }

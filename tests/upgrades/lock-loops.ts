@@ -1,5 +1,5 @@
 /**
- * A program that checks every loop condition over a holder's state that some release has supported. It closes the store
+ * A program that checks every loop condition over a holder's state that the last release supports. It closes the store
  * or the holder (a lock, a lease or similar), and prints the loops that would keep running.
  * client-compatibility.test.ts compiles and runs it against the built package.
  */

@@ -1,5 +1,5 @@
 /**
- * Builds earlier releases from git history with this checkout's dependencies, so that tests can run them alongside the
+ * Builds a release from git history with this checkout's dependencies, so that tests can run it alongside the
  * current code. Builds are cached in node_modules/.cache.
  */
 import { execFileSync } from "node:child_process";
@@ -22,18 +22,10 @@ const MODULES = join(ROOT, "node_modules");
 const CACHE = join(MODULES, ".cache/quorate-releases");
 /** The tag or commit of the last release. Update the file `last-release` with each release. */
 export const LAST_RELEASE: string = readFileSync(join(import.meta.dirname, "last-release"), "utf8").trim();
-/** 1.2.0, the first release with continuous backup. */
-export const RELEASE_1_2_0 = "87dd184f";
-/** 1.1.0, the last release that ignores increments. */
-export const RELEASE_1_1_0 = "e0ed45ac";
-/** 1.0.0, which has none of the fixes that the changelog lists for 1.1.0. */
-export const RELEASE_1_0_0 = "c7e63da5";
-/** 0.1.0, the last release that writes format 1. */
-export const FIRST_RELEASE = "c14cd76a";
 
 /** For the option `skip`: false if the releases with these tags or commits can be built here, else why not. */
 export function withoutReleases(...names: readonly string[]): string | false {
-  const reason = "an earlier release is not in this checkout's history (git fetch --unshallow gets it)";
+  const reason = "the last release is not in this checkout's history (git fetch --unshallow gets it)";
   return without("git", "tar") || unless(() => names.map(commitOf), reason);
 }
 
@@ -64,9 +56,10 @@ function build(commit: string, into: string): void {
   try {
     extract(commit, [], directory);
     linkModules(directory);
-    // Older releases have the script among the sources of the command.
-    const script = ["build/build.js", "packages/cli/build.js"].find((path) => existsSync(join(directory, path)))!;
-    execFileSync(process.execPath, [script, "--to-run"], { cwd: directory, stdio: ["ignore", "ignore", "inherit"] });
+    execFileSync(process.execPath, ["build/build.js", "--to-run"], {
+      cwd: directory,
+      stdio: ["ignore", "ignore", "inherit"],
+    });
     // A concurrent run may be building the same release. The slower run's rename fails, which is harmless.
     mkdirSync(CACHE, { recursive: true });
     const ready = mkdtempSync(join(CACHE, "new-"));

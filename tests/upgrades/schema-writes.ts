@@ -1,5 +1,5 @@
 /**
- * A program for 1.1.0 that writes through ArkType's transforming types, which that release called as functions.
+ * A program that writes through ArkType's transforming types.
  * client-compatibility.test.ts compiles and runs it with today's build. Its argument is a member's endpoint.
  */
 import assert from "node:assert/strict";

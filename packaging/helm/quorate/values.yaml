@@ -60,7 +60,5 @@ podSecurityContext: {}
 
 # A pod that is told to stop keeps serving while the quorum needs it, for at most this long: 30 days.
 terminationGracePeriodSeconds: 2592000
-# An upgrade fails if it would cost the quorum by restarting a pod of an earlier chart, which does not wait. With true it goes ahead.
-skipQuorumCheck: false
 # Under Helm 4 a hook runs a short-lived pod that prevents a conflict with `kubectl scale` (docs/reference/helm-chart.md). With true there is no hook.
 skipReplicasHook: false

@@ -97,8 +97,6 @@ export function swap(name: string, isStaged: boolean, first: Release = current, 
       if (!machine.exists(MEMBER) || machine.exists(`${MEMBER}/swap.unfinished`)) files.makeDurably(`${MEMBER}/snap`);
     },
     checkInterrupted(image) {
-      // A directory that an earlier release began to swap only has to be completed.
-      if (first !== current) return;
       const whose = whoseIn(image, MEMBER, walDirectory);
       if (image.has("/data/member.restored")) {
         assert.ok(whose === "old" && !image.has(`${MEMBER}/swap`), "a rescue that can still be withdrawn has begun");
@@ -108,13 +106,9 @@ export function swap(name: string, isStaged: boolean, first: Release = current, 
     },
     checkDone(image) {
       assert.ok(!isPending(image), "the swap would be repeated");
-      // A power failure in the earlier release may leave an unused copy of the WAL in member/wal, or lose `forced`.
-      const isCurrent = first === current && later === current;
-      const used = [...image].filter(([path]) => isCurrent || walDirectory === WAL || !path.startsWith(WAL));
-      assert.equal(whoseIn(new Map(used), MEMBER, walDirectory), result);
+      assert.equal(whoseIn(image, MEMBER, walDirectory), result);
       assert.equal(quarantined(image, "old").length, 1, "the old files are quarantined together");
-      if (isCurrent)
-        assert.equal(image.has(`${MEMBER}/forced`), isStaged, "--force-new-cluster would take effect again");
+      assert.equal(image.has(`${MEMBER}/forced`), isStaged, "--force-new-cluster would take effect again");
     },
   };
 }

@@ -34,7 +34,7 @@ The number of replicas: the value `replicas` when it changes, and else what the 
 
 {{/*
 When replicas-hook.yaml runs; empty if never. Any revision may become the target of a rollback after `kubectl scale`. An upgrade needs the
-hook only if the field has another manager now, also for a later rollback to a revision of an earlier chart.
+hook only if the field has another manager now, also for a later rollback to a revision without the hook.
 
 Helm 3 has no conflicts. A tool that only renders the chart gets no list from `lookup`, and might apply the hook as ordinary objects.
 A revision with 0 replicas has no hook, so that a conflict can keep a rollback to it from stopping the cluster.
@@ -74,26 +74,4 @@ the kubelet has to open them to the fsGroup at each start: with OnRootMismatch a
 {{- if eq (toString $value) "auto" }}{{ $_ := unset $context $key }}{{ end -}}
 {{- end -}}
 {{- toJson $context -}}
-{{- end -}}
-
-{{/*
-The controller replaces the highest ordinal first, whatever the state of the others. A pod with ETCD_KEEP_QUORUM delays its stop if need
-be. A pod of an earlier chart does not, so this is the only place at which its replacement can be prevented.
-*/}}
-{{- define "quorate.checkQuorum" -}}
-{{- $name := include "quorate.name" . -}}
-{{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-{{- $count := dig "spec" "replicas" 0 $present | int -}}
-{{- $ready := dig "status" "readyReplicas" 0 $present | int -}}
-{{- if and (not .Values.skipQuorumCheck) (lt $ready $count) (eq $ready (div $count 2 | add1 | int)) -}}
-{{- $lastName := printf "%s-%d" $name (sub $count 1) -}}
-{{- $last := lookup "v1" "Pod" .Release.Namespace $lastName -}}
-{{- $isReady := false -}}
-{{- range dig "status" "conditions" list $last -}}
-{{- if and (eq .type "Ready") (eq .status "True") }}{{ $isReady = true }}{{ end -}}
-{{- end -}}
-{{- if and $isReady (not (toJson $last.spec | contains "ETCD_KEEP_QUORUM")) -}}
-{{- fail (printf "only %d of %d members are ready, and this upgrade would cost the quorum by restarting %s, a pod of an earlier chart. Upgrade when all pods are ready, or accept the outage with --set skipQuorumCheck=true" $ready $count $lastName) -}}
-{{- end -}}
-{{- end -}}
 {{- end -}}

@@ -2,7 +2,6 @@
 {{- $service := printf "%s.%s" $name .Release.Namespace -}}
 {{- $names := list $name $service (printf "%s.svc" $service) (printf "%s.svc.%s" $service .Values.clusterDomain) -}}
 {{- $members := printf "%s-members.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain -}}
-{{- include "quorate.checkQuorum" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
