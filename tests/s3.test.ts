@@ -149,7 +149,7 @@ test("the member's upload timeout is reset while the upload makes progress", asy
     nextTurn: () => {},
   });
   const name = "quorate-20260101T000000Z-rev1-c1.db";
-  const stored = workers.with((ask) => ask(60_000, "put", "s3://vault", import.meta.filename, name, true));
+  const stored = workers.with((ask) => ask(60_000, "put", "s3://vault", import.meta.filename, name, null));
   const first = await until("the time limit is set", () => [...running][0]);
   s3.faults.GetObject = async (call) => {
     await until("the first time limit is replaced", () => running.size === 1 && !running.has(first));

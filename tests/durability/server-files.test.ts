@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import fs from "node:fs";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { silentLog } from "@quorate/platform";
 import { RecordedDisk } from "./recorded-disk.ts";
 
 // Each test imports its own subject, because sync-removal.long.test.ts runs them one at a time.
@@ -87,16 +86,6 @@ test("a power failure cannot leave a witness just one of several records that ar
   const moments = [FIRST, `${KEY}.deleting`].map((name) => disk.lostBefore("unlink", `witness/${name}`));
   await (await witnessIn(disk)).delete(KEY);
   assert.deepEqual(moments, [[[]], [[]]]);
-});
-
-test("the witness marker is durable when it is reported as written, and so is its removal", async (t) => {
-  const { WitnessMarkerFile } = await import("../../packages/host/src/data-directory/witness-marker.ts");
-  const disk = new RecordedDisk(t);
-  const marker = new WitnessMarkerFile(disk.root, silentLog);
-  await new Promise<void>((done) => marker.write(done));
-  assert.deepEqual([fs.readdirSync(disk.root).length, disk.lost()], [1, []]);
-  await new Promise<void>((done) => marker.remove(done));
-  assert.deepEqual([fs.readdirSync(disk.root).length, disk.lost()], [0, []]);
 });
 
 test("a rotated log is deleted only when its compressed copy is durable", async (t) => {

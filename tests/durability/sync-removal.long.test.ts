@@ -28,7 +28,6 @@ const GUARDS: Readonly<Record<string, readonly [file: string, names: string]>> =
   "host/src/backups/destinations/directory/directory-destination.ts": ["server-files", "a backup"],
   "host/src/data-directory/open-data-directory.ts": ["data-directories", "a new data directory"],
   "host/src/data-directory/staging-and-quarantine.ts": ["data-directories", "copy of its CA"],
-  "host/src/data-directory/witness-marker.ts": ["server-files", "witness marker"],
   "host/src/log/rotating-file.ts": ["server-files", "rotated log"],
   "host/src/offline-tools/export-etcd.ts": ["data-directories", "export to etcd"],
   "host/src/offline-tools/staging-directory.ts": ["data-directories", "a new data directory"],

@@ -27,7 +27,6 @@ export { Member, type MemberCallbacks } from "./member.ts";
 export type { AutoCompaction, MemberOptions, MemberSettings, ProcessMemory } from "./member-options.ts";
 export type { MemberView } from "./member-view.ts";
 export type { MemoryLimits } from "./memory/memory-capacity.ts";
-export { observersWithoutWitnessSupport } from "./observer/health-reports.ts";
 export { type ConnectedObserver, OBSERVERS_MAX } from "./observer/replication-sender.ts";
 export type {
   FetchedDatabase,
@@ -98,7 +97,7 @@ export {
   isRepairUnfinished,
   mayStopToRepair,
 } from "./startup/database-repair.ts";
-export { DatabaseSet, databasesIn, removeSnapshotFiles, WITNESS_MARKER_DIRECTORY } from "./startup/database-set.ts";
+export { DatabaseSet, databasesIn, removeSnapshotFiles } from "./startup/database-set.ts";
 export {
   changesAfter,
   type FindSurvivors,
@@ -131,7 +130,7 @@ export {
   termIn,
 } from "./state-machine/applied-state.ts";
 export { corruptionMessage, MemberHalted } from "./state-machine/corruption-tracker.ts";
-export type { Databases, OutgoingFile, WitnessMarker } from "./state-machine/databases.ts";
+export type { Databases, OutgoingFile } from "./state-machine/databases.ts";
 export { Traffic } from "./traffic/traffic-accounting.ts";
 export { freeSpaceForStart } from "./volumes/reserve-file.ts";
 export { WITNESS_UNSUPPORTED } from "./witness-barrier.ts";

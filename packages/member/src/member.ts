@@ -13,7 +13,7 @@
  *   SnapshotInstallation, OutgoingSnapshots   snapshots from the leader and to followers
  *   ReplicationSender, Upstream               the member's and the observer's side of the replication streams
  *   VolumeMonitor, DiskSpaceGuard             the free disk space of this member, and on the leader that of all voters
- *   WitnessBarrier                            keeps etcd and earlier releases away from data with a witness
+ *   WitnessBarrier                            keeps etcd away from data with a witness
  *   WitnessManager                            connects Consensus to the witness, if the cluster has one
  *   Publisher                                 publishes the member's name and client URLs to the cluster
  *
@@ -232,7 +232,7 @@ export class Member implements MemberView {
     const files = { wal, logStorage, walWriter, databases, indexCheckpoint, counters };
     const state = own(new StateMachine(resources.state, files, { ...options, limits }, this.#stateMachineCallbacks()));
     this.state = state;
-    this.#witnessBarrier = new WitnessBarrier({ state, logStorage, marker: databases.witnessMarker, log: options.log });
+    this.#witnessBarrier = new WitnessBarrier({ state, logStorage, log: options.log });
     const volumes = own(
       new VolumeMonitor({ ...resources.volumePaths, wal, state, measured: () => this.#measured() }, options),
     );
@@ -350,7 +350,7 @@ export class Member implements MemberView {
     return this.upstream !== null || (this.options.observes && this.isLearner);
   }
 
-  /** True while this member's state or Raft log has a witness, which etcd and earlier releases cannot decode. */
+  /** True while this member's state or Raft log has a witness, which etcd cannot decode. */
   get requiresWitnessSupport(): boolean {
     return this.#witnessBarrier.isRaised;
   }

@@ -1,11 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DowngradeAction } from "@quorate/api";
-import { DowngradeRequest, MemberRemoveRequest, MemberRemoveResponse, ObserverHello } from "@quorate/api/messages";
+import { DowngradeRequest, MemberRemoveRequest, MemberRemoveResponse } from "@quorate/api/messages";
 import { encodeChange } from "@quorate/membership";
 import { Entry, EntryType, encodeConfChange, index, term } from "@quorate/raft";
-import { observersWithoutWitnessSupport } from "./observer/health-reports.ts";
-import { FrameKind, frameOf } from "./observer/replication-stream.ts";
 import { SimulatedCluster } from "./testing/simulated-cluster.ts";
 import { WitnessBarrier } from "./witness-barrier.ts";
 
@@ -26,23 +24,6 @@ test("each member requires witness support until it has applied the removal and 
   for (const { member } of [a, b]) assert.ok(member.walWriter.markerIndex >= removalIndex);
 });
 
-test("an observer of an earlier release is named, and is disconnected when a witness is added", async () => {
-  const cluster = await SimulatedCluster.serving(2);
-  const { member } = cluster.leader;
-  const closed: string[] = [];
-  for (const hello of [
-    { id: 1n, name: "earlier" },
-    { id: 2n, name: "current", supportsWitness: true },
-  ]) {
-    const stream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => void closed.push(hello.name) };
-    member.replicationSender.accept(stream).received(frameOf(FrameKind.Hello, ObserverHello, hello));
-  }
-  assert.deepEqual(observersWithoutWitnessSupport(member), ["earlier"]);
-  cluster.addWitness();
-  cluster.advance(200);
-  assert.deepEqual(closed, ["earlier"]);
-});
-
 test("a cluster with a witness rejects etcd's downgrade", async () => {
   const cluster = await SimulatedCluster.serving(2);
   cluster.addWitness();
@@ -57,16 +38,14 @@ test("a cluster with a witness rejects etcd's downgrade", async () => {
   }
 });
 
-test("an entry that describes a witness enters the WAL only after the marker is written", () => {
-  const writes: (() => void)[] = [];
-  const barrier = new WitnessBarrier({ marker: { write: (done: () => void) => writes.push(done) } } as never);
+test("the barrier is raised as soon as an entry that describes a witness enters the WAL", () => {
+  const barrier = new WitnessBarrier({ state: { membership: { witness: null } } } as never);
   const witness = { id: 9n, location: "/share", voterCount: 2, sequence: 0 };
   const data = encodeConfChange({ id: 1n, ...encodeChange({ kind: "addWitness", witness }) });
-  const prepareFor = (type: EntryType) => barrier.beforeSave([new Entry(type, term(2), index(5), data)]);
-  assert.equal(prepareFor(EntryType.Normal), null);
-  let savedCount = 0;
-  prepareFor(EntryType.ConfChange)!(() => savedCount++);
-  assert.equal(savedCount, 0);
-  writes[0]!();
-  assert.equal(savedCount, 1);
+
+  barrier.beforeSave([new Entry(EntryType.Normal, term(2), index(5), data)]);
+  assert.equal(barrier.isRaised, false);
+
+  barrier.beforeSave([new Entry(EntryType.ConfChange, term(2), index(5), data)]);
+  assert.equal(barrier.isRaised, true);
 });

@@ -61,7 +61,7 @@ export interface ObserverHello {
    * observer. Earlier releases send 0.
    */
   readonly process: bigint;
-  /** True if the observer can apply the entries of a cluster with a witness. Earlier releases send false. */
+  /** Always true. Otherwise a member on 1.3.0 would keep the observer out of a cluster with a witness. */
   readonly supportsWitness: boolean;
   /** The observer's revision. Earlier releases send 0. */
   readonly revision: number;

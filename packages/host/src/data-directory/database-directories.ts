@@ -20,10 +20,8 @@ import { needsConversion } from "../storage/legacy-format/format-detection.ts";
 import { freeBytes, storageDisk } from "../storage/storage-disk.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { openUnlinked, pathOfDescriptor } from "../system/unlinked-file.ts";
-import { WitnessMarkerFile } from "./witness-marker.ts";
 
 export class DatabaseDirectories extends DatabaseSet implements Databases {
-  readonly witnessMarker: WitnessMarkerFile;
   readonly #directory: string;
   readonly #snapshotDirectory: string;
   readonly #log: Log;
@@ -33,7 +31,6 @@ export class DatabaseDirectories extends DatabaseSet implements Databases {
   /** Both directories must belong exclusively to this member. `snapshotDirectory` is created if it is missing. */
   constructor(directory: string, snapshotDirectory: string, log: Log, machine: StoragePlatform = storageMachine()) {
     super({ platform: machine, directory, log });
-    this.witnessMarker = new WitnessMarkerFile(directory, log);
     this.#directory = directory;
     this.#snapshotDirectory = snapshotDirectory;
     this.#log = log;

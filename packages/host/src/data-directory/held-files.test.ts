@@ -19,7 +19,6 @@ import { fences } from "../system/write-fence.ts";
 import { HeldFiles } from "./held-files.ts";
 import { writeCachedMemberList } from "./member-list-cache.ts";
 import { makeDurably } from "./open-data-directory.ts";
-import { WitnessMarkerFile } from "./witness-marker.ts";
 
 const SMALL_FILES = ["authority/authority.pem", "authority/member.key"];
 const OPEN_FILES = ["member/wal/1.wal", "member/db/version", "member/db/manifest", "member/db/1.rev"];
@@ -226,7 +225,6 @@ test("before a check has noticed, no writer changes the place of the files", asy
       held.lostPath = null;
       await assert.rejects(async () => write(), /deleted, moved or replaced/, `${what}: ${write}`);
     }
-    await new Promise<void>((done) => new WitnessMarkerFile(member, silentLog).write(done));
     assert.deepEqual(contentsOf(data), before, what);
   }
 });

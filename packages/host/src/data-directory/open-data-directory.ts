@@ -10,7 +10,6 @@
  *   <data-dir>/member/        locked by the process that uses it
  *     wal/                    the WAL, which is the source of truth (or in --wal-dir); has its own lock
  *     db/                     the applied state (mvcc/src/storage); or db.<index>, built from the leader's snapshot at that index
- *     db.0000000000000000/    marks data with a witness, which earlier releases must refuse (witness-marker.ts)
  *     snap/                   snapshot files being received or sent; nothing in it outlives the process
  *     index                   a saved copy of the in-memory key index; only a cache
  *     reserve                 an empty file that reserves space for a nearly full volume

@@ -1,6 +1,6 @@
 /**
  * Decides whether this process's peer requests declare support for a witness, which witness-gate.ts demands. They do so
- * only once a witness exists, so the members of any other cluster exchange the same headers as earlier releases.
+ * only once a witness exists, so the members of any other cluster exchange the same headers as etcd's.
  *
  *   undeclared ── this member requires the support, or a peer's response says that the peer does ──▶ declared
  *

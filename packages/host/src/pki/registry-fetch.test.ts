@@ -13,5 +13,5 @@ async function outcomeAt(url: string, status: number): Promise<string> {
 test("a registry is taken only from a member that has shown a certificate", async () => {
   assert.equal(await outcomeAt("https://m2:2380", 200), "registry");
   assert.equal(await outcomeAt("http://m2:2380", 200), "unreachable");
-  assert.equal(await outcomeAt("http://m2:2380", 404), "unsupported");
+  assert.equal(await outcomeAt("https://m2:2380", 404), "unreachable");
 });

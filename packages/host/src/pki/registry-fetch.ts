@@ -5,7 +5,6 @@
  *   200   the registry (lifecycle/src/pki/registry-codec.ts)
  *   304   it has that digest; with ?wait, only after a minute without a change
  *   403   the caller is an observer whose certificate is rejected, and the body says why
- *   404   the member runs a release without a registry
  *
  * With ?majority, the member first merges the registries of a majority of the voters, and a header says that it has.
  * A caller that sends the header x-quorate-registry-delta may get only the changes since its digest. The same header in
@@ -35,7 +34,7 @@ export interface RegistryFetch extends RegistryRequest {
   /** The timeout for each phase of a request that does not wait. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
-  /** Called with the connection when the member has responded, also if it runs an earlier release. */
+  /** Called with the connection when the member has responded. */
   readonly responded?: (socket: Socket) => void;
 }
 
@@ -60,12 +59,12 @@ export async function fetchRegistry(
   for (const url of urlsOf(peerUrls) ?? []) {
     try {
       const response = await http.download(url, spec, (head) => {
-        if (head.statusCode === 404 || headerOf(head.headers, MEMBER_HEADER) === id) responded?.(head.socket);
+        if (headerOf(head.headers, MEMBER_HEADER) === id) responded?.(head.socket);
         return readResponse(head, REGISTRY_BYTES_MAX);
       });
       const outcome = outcomeOf(response, id);
       // Any root client can add a member with a plaintext URL, at which no certificate proves who responds.
-      if (outcome !== null && (isTls(url) || outcome.kind === "unsupported")) return outcome;
+      if (outcome !== null && isTls(url)) return outcome;
     } catch (error) {
       throwIfBroken(error);
     }
@@ -74,7 +73,6 @@ export async function fetchRegistry(
 }
 
 function outcomeOf({ status, headers, body }: BufferedResponse, memberId: string): FetchOutcome | null {
-  if (status === 404) return { kind: "unsupported" };
   if (status === 403 && textOf(body).startsWith(CERTIFICATE_REFUSED)) {
     return { kind: "rejected", why: textOf(body).slice(CERTIFICATE_REFUSED.length) };
   }

@@ -44,8 +44,8 @@ export const SUPERSEDED_TEXT = "another cluster has taken the place of yours";
 
 /**
  * The header that lists features, separated by commas. In a request and in the response that opens a Raft stream, they
- * are those that the sender supports. In any other response, they are those that it requires. etcd and earlier releases
- * neither send nor read the header.
+ * are those that the sender supports. In any other response, they are those that it requires. etcd neither sends nor
+ * reads the header.
  */
 export const FEATURES_HEADER = "x-quorate-features";
 /** This release's value of {@link FEATURES_HEADER}. */

@@ -64,17 +64,6 @@ test("a member's certificate that is not valid at this time is blamed on a clock
   }
 });
 
-test("an observer gives up at once only if every member is of a release without observers", async () => {
-  const question = { wants: "observer", hosts: [], proof: { code: "", publicKey: "" } } as const;
-  const tooOld = new Error("status 400", { cause: 400 });
-  const admitted: JoinAnswer = { kind: "observer", certificate: "", authority: "" };
-  await assert.rejects(
-    clientOf([tooOld, tooOld, admitted], ["a:1", "b:1"]).client.ask(question),
-    /upgrade the members/,
-  );
-  assert.equal(await clientOf([tooOld, DOWN, admitted], ["a:1", "b:1"]).client.ask(question), admitted);
-});
-
 test("a request to be added as a learner is retried after probe timeouts, and abandoned after three in a row", async () => {
   const unreached: JoinAnswer = { kind: "refused", why: `${UNREACHABLE_JOINER} ${OWN.peerUrl}: request timed out` };
   assert.equal(await clientOf([unreached, unreached, LATER, unreached, unreached, PLACED]).client.ask(PLACE), PLACED);

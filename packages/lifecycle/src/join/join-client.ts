@@ -27,8 +27,8 @@ export interface JoinClientDeps {
 }
 
 /**
- * Sends a request to `host:port`, with a timeout. Rejects with the TLS or system error, or with an error whose `cause`
- * is the HTTP status.
+ * Sends a request to `host:port`, with a timeout. Rejects with the TLS or system error, or with one that names the
+ * HTTP status.
  */
 export type PostJoin = (peer: string, request: JoinRequest | ObserverRequest) => Promise<JoinAnswer>;
 
@@ -59,10 +59,6 @@ const SILENCE_ADVICE =
 class JoinerRemovedError extends BootstrapError {
   readonly wasRemoved = true;
 }
-
-/** The HTTP status with which the join service rejects an unknown kind of request. */
-const UNKNOWN_REQUEST = 400;
-const TOO_OLD = "its release has no observers: upgrade the members first";
 
 type JoinQuery = Omit<JoinRequest, "nowMs"> | Omit<ObserverRequest, "nowMs">;
 type Wanted<Kind extends JoinAnswer["kind"]> = Extract<JoinAnswer, { readonly kind: Kind }>;
@@ -131,7 +127,6 @@ export class JoinClient {
   async #answerOf(asked: JoinRequest | ObserverRequest, peers: ReadonlySet<string>): Promise<JoinAnswer | Silence> {
     const problems: string[] = [];
     this.#problems = problems;
-    let tooOldCount = 0;
     for (const peer of peers) {
       try {
         return await this.#post(peer, asked);
@@ -144,12 +139,9 @@ export class JoinClient {
           const now = isoTimeText(this.#deps.clock.wallMs());
           return { kind: "refused", why: clockText(code, peer, now) };
         }
-        const isTooOld = asked.wants === "observer" && (error as Error).cause === UNKNOWN_REQUEST;
-        if (isTooOld) tooOldCount++;
-        problems.push(`${peer}: ${isTooOld ? TOO_OLD : (error as Error).message}`);
+        problems.push(`${peer}: ${(error as Error).message}`);
       }
     }
-    if (tooOldCount > 0 && tooOldCount === peers.size) return { kind: "refused", why: problems.join("; ") };
     return { kind: "silence", why: problems.join("; ") };
   }
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { createHmac, createPublicKey, X509Certificate } from "node:crypto";
+import { createPublicKey, X509Certificate } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -35,7 +35,6 @@ const code = encodeJoinToken(invitation, authority.joinTokenSecret);
 
 const NOTHING_REVOKED: JoinRegistry = {
   unsyncedReason: () => null,
-  mayMissRotation: () => false,
   checkToken: () => null,
   checkCertificate: () => null,
   admitIssued: () => null,
@@ -45,16 +44,12 @@ const NOTHING_REVOKED: JoinRegistry = {
 interface Scene extends Partial<JoinHost> {
   readonly asked?: Partial<JoinRequest>;
   readonly known?: readonly Member[];
-  readonly supportsWitness?: boolean;
   readonly reached?: MembersOutcome;
   readonly registry?: Partial<JoinRegistry>;
 }
 
 /** Returns the join service's response to a joining member. By default the service is a leader that would admit it. */
-function answerTo(
-  wants: JoinRequest["wants"],
-  { asked, known = [], reached, registry, supportsWitness, ...host }: Scene = {},
-) {
+function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, registry, ...host }: Scene = {}) {
   const members = [FIRST, ...known];
   const defaults: JoinHost = {
     clusterId: 7n,
@@ -63,7 +58,6 @@ function answerTo(
     isRemoved: () => false,
     leader: () => FIRST.id,
     isConnected: () => false,
-    requiresWitnessSupport: () => false,
     hasWitness: () => false,
     add: (member, done) => {
       members.push(member);
@@ -84,7 +78,7 @@ function answerTo(
     log: silentLog,
   });
   const publicKey = createPublicKey(authority.memberKey()).export({ type: "spki", format: "pem" }) as string;
-  return service.answer({ code, peerUrl: URL, wants, publicKey, ...asked }, supportsWitness);
+  return service.answer({ code, peerUrl: URL, wants, publicKey, discardsRotation: true, ...asked });
 }
 
 async function refusal(wants: JoinRequest["wants"], scene: Scene): Promise<string> {
@@ -93,18 +87,8 @@ async function refusal(wants: JoinRequest["wants"], scene: Scene): Promise<strin
   return (answer as { readonly why: string }).why;
 }
 
-test("a release without witness support is refused only by a cluster with a witness", async () => {
-  const requiresWitnessSupport = (): boolean => true;
-  for (const wants of ["certificate", "place", "vote"] as const)
-    assert.match(await refusal(wants, { requiresWitnessSupport, supportsWitness: false }), /has a witness/);
-  assert.equal((await answerTo("place", { requiresWitnessSupport })).kind, "place");
-  assert.equal((await answerTo("place", { supportsWitness: false })).kind, "place");
-});
-
-test("a cluster that may have missed a rotation certifies only a machine that would discard it", async () => {
-  const registry = { mayMissRotation: () => true };
-  assert.match(await refusal("certificate", { registry }), /upgrade this machine.*--rotate-ca/);
-  assert.equal((await answerTo("certificate", { registry, asked: { discardsRotation: true } })).kind, "certificate");
+test("a machine that would not discard a missed rotation gets no certificate", async () => {
+  assert.match(await refusal("certificate", { asked: { discardsRotation: false } }), /upgrade it to 1\.3\.0/);
 });
 
 test("a joining member receives a certificate, is added as a learner and is promoted", async () => {
@@ -215,15 +199,11 @@ test("a member that cannot handle a request redirects it, or asks for a retry", 
   assert.match((unhealthy as { readonly why: string }).why, /permanently lost, "quorate cluster rescue"/);
 });
 
-test("an observer token admits no member, even in a release without observers", async () => {
+test("an observer token admits no member", async () => {
   const forObservers = authority.inviteObservers(FIRST.peerUrls, invitation.untilMs);
   for (const wants of ["certificate", "place", "vote"] as const) {
     assert.match(await refusal(wants, { asked: { code: forObservers } }), /is for observers: add --observer/);
   }
-  const bytes = Buffer.from(forObservers.slice("q1-".length), "base64url");
-  const contents = Buffer.concat([bytes.subarray(0, 36), bytes.subarray(52)]);
-  const earlierProof = createHmac("sha256", authority.joinTokenSecret).update(contents).digest().subarray(0, 16);
-  assert.notDeepEqual(bytes.subarray(36, 52), earlierProof);
 });
 
 test("a revoked join token stops every step up to the promotion, and no step runs before the registry is synced", async () => {

@@ -26,7 +26,6 @@ import {
   type MembershipChangeOutcome,
   Reconfiguration,
   type Member as RunningMember,
-  WITNESS_UNSUPPORTED,
 } from "@quorate/member";
 import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
 import { assert, type Clock, type Log, throwIfBroken } from "@quorate/platform";
@@ -50,7 +49,7 @@ export interface JoinRequest {
   readonly publicKey?: string;
   /** For "certificate": the joining member's clock, in milliseconds since 1970. */
   readonly nowMs?: number;
-  /** For "certificate": true if the machine discards a CA rotation that the cluster lacks. Release 1.0.0 does not. */
+  /** For "certificate": always true. The machine discards a CA rotation that the cluster lacks. */
   readonly discardsRotation?: boolean;
 }
 
@@ -111,8 +110,6 @@ export interface JoinHost {
   /** Returns the leader's ID; 0n if no leader is known. */
   leader(): bigint;
   isConnected(id: bigint): boolean;
-  /** True while a release without witness support must not join. */
-  requiresWitnessSupport(): boolean;
   hasWitness(): boolean;
   add(member: Member, done: (error: ErrorKind | null) => void): void;
   changeMembership(change: Change, done: (outcome: MembershipChangeOutcome) => void): void;
@@ -127,7 +124,6 @@ export function hostOf(member: RunningMember): JoinHost {
     isRemoved: (id) => member.state.membership.isRemoved(id),
     leader: () => member.consensus.leader,
     isConnected: (id) => id === member.id || member.network.activeSinceMs(id) !== null,
-    requiresWitnessSupport: () => member.requiresWitnessSupport,
     hasWitness: () => member.state.membership.witness !== null,
     add: (added, done) => {
       reconfiguration.add(added, null, (_members, error) => done(error));
@@ -141,8 +137,6 @@ export function hostOf(member: RunningMember): JoinHost {
 export interface JoinRegistry {
   /** Says why this member does not know all revocations yet; null once it does. */
   unsyncedReason(): string | null;
-  /** True if a recovery may have missed a rotation of the issuing CA. */
-  mayMissRotation(): boolean;
   /** Checks a join token, without verifying it. Throws BadJoinToken. */
   checkToken(token: string): string | null;
   /** Checks a certificate that one of the cluster's CAs has signed, given as PEM, and records it if it passes. */
@@ -199,20 +193,15 @@ export class JoinService {
   readonly #options: JoinServiceOptions;
   /** Why the last request failed, or "". Any caller can repeat a failure, so it is logged once until an answer succeeds. */
   #problem = "";
-  /** The peer URL last rejected for lack of witness support. A machine with a join secret retries, and is logged once. */
-  #unsupportedUrl = "";
 
   constructor(options: JoinServiceOptions) {
     this.#options = options;
   }
 
-  /**
-   * `supportsWitness` is false if the caller runs a release without witness support. A failure of this member, such as
-   * an unreadable CA key, is logged and answered with "later".
-   */
-  async answer(asked: JoinRequest | ObserverRequest, supportsWitness = true): Promise<JoinAnswer> {
+  /** A failure of this member, such as an unreadable CA key, is logged and answered with "later". */
+  async answer(asked: JoinRequest | ObserverRequest): Promise<JoinAnswer> {
     try {
-      const answer = await this.#decide(asked, supportsWitness);
+      const answer = await this.#decide(asked);
       this.#problem = "";
       return answer;
     } catch (error) {
@@ -225,7 +214,7 @@ export class JoinService {
     }
   }
 
-  async #decide(asked: JoinRequest | ObserverRequest, supportsWitness: boolean): Promise<JoinAnswer> {
+  async #decide(asked: JoinRequest | ObserverRequest): Promise<JoinAnswer> {
     const { host, authority, registry, clock } = this.#options;
     if (this.#options.isServing?.() === false) return { kind: "later", why: "the member that was asked is starting" };
     if (!authority.hasKey) return this.#elsewhere((member) => !member.isLearner);
@@ -253,13 +242,6 @@ export class JoinService {
     if (revoked !== null) return refused(revoked);
     if (known === undefined && clock.wallMs() > untilMs) return refused(expiredText(untilMs));
     if (known !== undefined && !known.peerUrls.includes(asked.peerUrl)) return usedBy(known);
-    if (!supportsWitness && host.requiresWitnessSupport()) {
-      const fields = { "peer-url": asked.peerUrl, error: WITNESS_UNSUPPORTED };
-      if (asked.peerUrl !== this.#unsupportedUrl)
-        this.#options.log.warn("rejected a peer without witness support", fields);
-      this.#unsupportedUrl = asked.peerUrl;
-      return refused(WITNESS_UNSUPPORTED);
-    }
     const there = host.members().find(({ id, peerUrls }) => id !== memberId && peerUrls.includes(asked.peerUrl));
     if (there !== undefined && asked.wants === "certificate" && host.isConnected(there.id)) {
       return {
@@ -295,12 +277,8 @@ export class JoinService {
     if (known !== undefined && known.clientUrls.length > 0) {
       return refused(`the member of this join token has run and lost its data: ${JOIN_TOKEN_ADVICE}`);
     }
-    // An old voter would bring that rotation without its key, and the voters would delete the only CA key for it.
-    if (discardsRotation !== true && this.#options.registry?.mayMissRotation()) {
-      return refused(
-        'a recovery of this cluster may have missed a rotation of the CA, so this release cannot join it safely: upgrade this machine to 1.1.0 or later, or run "quorate cluster certificates --rotate-ca" on a voter and create a new join token',
-      );
-    }
+    // Such a machine may bring a rotation without its key, and the voters would delete the only CA key for it.
+    if (discardsRotation !== true) return refused("this release is too old to join: upgrade it to 1.3.0 or later");
     const offClock = nowMs === undefined ? null : clockProblem(nowMs, clock.wallMs());
     if (offClock !== null) return refused(offClock);
     // Members' certificates may carry extra DNS names. Leave out any that is an existing member's hostname. Voters are

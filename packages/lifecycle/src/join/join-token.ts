@@ -17,8 +17,7 @@
  *
  * Observers that use a token stay outside the member list, and so do not use it up. A token admits any number of
  * observers, until it expires or a member uses it. An observer-only token has the member ID 0, and its proof is made
- * with a different key. A Quorate release that predates observers therefore rejects such a token as forged, instead of
- * adding a member with ID 0.
+ * with a different key.
  */
 import { createHash, createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
 import { isoTimeText } from "@quorate/platform/formats";

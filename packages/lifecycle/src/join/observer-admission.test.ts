@@ -53,7 +53,6 @@ test("a revoked join token, certificate or key gets no certificate", () => {
     const none = (): null => null;
     const passing = {
       unsyncedReason: none,
-      mayMissRotation: () => false,
       checkToken: none,
       checkCertificate: none,
       admitIssued: none,

@@ -74,7 +74,6 @@ export function planCa({ own, copies, backups, old, fetched, chains, isVoterAlon
   const merged = (other: Registry): Registry =>
     registry.merge({ ...other, rotation: admitRotations(registry.rotation, other.rotation, baseCa, own.crypto) });
   for (const [id, outcome] of fetched) {
-    if (outcome.kind === "unsupported" && !states.has(id)) hear(id, "unsupported");
     if (outcome.kind !== "registry") continue;
     const other = nullOnError(() => decodeRegistry(outcome.encoded ?? ""));
     if (other === null) continue;

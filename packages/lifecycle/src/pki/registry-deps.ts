@@ -36,8 +36,6 @@ export interface RegistryObserver {
   readonly id: string;
   readonly name: string;
   readonly isConnected: boolean;
-  /** True if it runs a release without a registry. */
-  readonly isUnsupported: boolean;
 }
 
 export interface RegistryCluster {
@@ -60,7 +58,7 @@ export interface RegistryRequest {
   readonly waits: boolean;
   /** True if the responder should first merge the registries of a majority of the voters. Default: false. */
   readonly needsMajority?: boolean;
-  /** True if the response may leave out what the registry with `digest` had. Default: false, as in earlier releases. */
+  /** True if the response may leave out what the registry with `digest` had. Default: false. */
   readonly acceptsDelta?: boolean;
 }
 
@@ -78,8 +76,6 @@ export interface RegistryResponse {
 
 export type FetchOutcome =
   | RegistryResponse
-  /** The member runs a release without a registry. */
-  | { readonly kind: "unsupported" }
   /** The member rejects this observer's certificate, for the reason `why`. */
   | { readonly kind: "rejected"; readonly why: string }
   | { readonly kind: "unreachable" };

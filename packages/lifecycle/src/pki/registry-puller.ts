@@ -33,8 +33,6 @@ export class RegistryPuller {
   hasAsked = false;
   /** The reason for the state "rejected". */
   rejection = "";
-  /** True if the member's last response, however long ago, showed a release without a registry. */
-  isUnsupported = false;
   #member: RegistryMember;
   readonly #replica: RegistryReplica;
   readonly #deps: RegistryDeps;
@@ -105,7 +103,7 @@ export class RegistryPuller {
       if (waits) this.#failureCount = 0;
     }
     this.#loop = null;
-    const isNeeded = this.#member.activeSinceMs !== null && this.state !== "unsupported";
+    const isNeeded = this.#member.activeSinceMs !== null;
     const delayMs = (isNeeded ? WHILE_CONNECTED : WHILE_DISCONNECTED).delayMs(++this.#failureCount);
     this.#retryAtMs = this.#deps.clock.monotonicMs() + delayMs;
   }
@@ -132,14 +130,13 @@ export class RegistryPuller {
         digest = outcome.wholeDigest ?? digestIn(outcome.encoded);
       }
     }
-    if (state === "lost" || state === "unsupported") {
+    if (state === "lost") {
       this.#held = null;
       this.#digest = "";
       digest = null;
     }
     this.state = state;
     this.hasAsked = true;
-    if (state !== "unreachable") this.isUnsupported = state === "unsupported";
     this.#answered();
     return { state, digest };
   }

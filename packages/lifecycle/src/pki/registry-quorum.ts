@@ -4,7 +4,7 @@
  */
 
 /** What a request for a member's registry showed. "lost" means that the member has lost its stored registry. */
-export type PullState = "intact" | "lost" | "unsupported" | "rejected" | "unreachable";
+export type PullState = "intact" | "lost" | "rejected" | "unreachable";
 
 export function majorityOf(voterCount: number): number {
   return Math.floor(voterCount / 2) + 1;
@@ -45,14 +45,13 @@ export function hasHeardMajority(states: readonly PullState[]): boolean {
  * has one item for each voter, including this machine if it is one.
  *
  * A revocation is acknowledged when a majority has stored it, so the voters that were not heard must be fewer than a
- * majority. A voter that has lost its registry counts as not heard. A voter of an earlier release counts as heard,
- * because it never confirms a revocation. If all voters have responded, one intact registry suffices, because no
- * other exists.
+ * majority. A voter that has lost its registry counts as not heard. If all voters have responded, one intact
+ * registry suffices, because no other exists.
  */
 export function knowsAllRevocations(states: readonly PullState[]): boolean {
-  const count = (...wanted: PullState[]): number => states.filter((state) => wanted.includes(state)).length;
-  const heardCount = count("intact", "unsupported");
+  const count = (wanted: PullState): number => states.filter((state) => state === wanted).length;
+  const heardCount = count("intact");
   if (states.length === 0) return false;
   if (states.length - heardCount < majorityOf(states.length)) return true;
-  return count("intact") > 0 && heardCount + count("lost") === states.length;
+  return heardCount > 0 && heardCount + count("lost") === states.length;
 }

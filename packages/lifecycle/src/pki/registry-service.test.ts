@@ -19,9 +19,6 @@ class Machine {
   isCutOff = false;
   /** The machines that a firewall keeps this one from. */
   blocked: readonly Machine[] = [];
-  isEarlierRelease = false;
-  /** True for a release that has a registry, and always fetches all of it. */
-  lacksDeltas = false;
   isRejected = false;
   activeSinceMs = 0;
   /** How long requests take to reach this machine. */
@@ -119,7 +116,6 @@ class Cluster {
             id,
             name: id,
             isConnected: reaches(other),
-            isUnsupported: other.isEarlierRelease,
           })),
         hasWitness: () => this.hasWitness,
         cas: () => ["ca"],
@@ -144,14 +140,12 @@ class Cluster {
   ): Promise<FetchOutcome> {
     this.requestCount++;
     const [own, other] = [this.at(id), this.at(to.id)];
-    if (!isReached() || own.isEarlierRelease) return { kind: "unreachable" };
-    if (other.isEarlierRelease) return { kind: "unsupported" };
+    if (!isReached()) return { kind: "unreachable" };
     if (own.isRejected) return { kind: "rejected", why: "revoked" };
     if (other.delayMs > 0) await sleep(this.time, other.delayMs);
     return new Promise((resolve) => {
       const caller = { id, isObserver: id.startsWith("o") };
-      const asked = { ...request, acceptsDelta: request.acceptsDelta === true && !own.lacksDeltas };
-      const cancel = other.service!.answer(caller, asked, (response) => {
+      const cancel = other.service!.answer(caller, request, (response) => {
         this.sentBytes += response.encoded?.length ?? 0;
         if (isReached()) resolve(response);
       });
@@ -208,18 +202,6 @@ test("without a majority, or on an observer, revoking is refused and changes not
   await cluster.stop("b");
   await assert.rejects(cluster.revoke("app"), /most voters do not respond/);
   assert.ok(!cluster.at("a").knows("app"));
-});
-
-test("members and observers of an earlier release delay no start, and never count as confirming", async () => {
-  const cluster = new Cluster("a", "b", "c", "o");
-  for (const id of ["b", "c", "o"]) cluster.at(id).isEarlierRelease = true;
-  await cluster.start();
-  assert.ok(cluster.at("a").service!.isSynced);
-  const outcome = await cluster.revoke("app");
-  assert.equal(statesOf(outcome), "a confirmed, b unsupported, c unsupported, o unsupported");
-  assert.ok(!outcome.hasQuorum);
-  await cluster.stop("c");
-  assert.match(statesOf(await cluster.revoke("other")), /c unsupported/);
 });
 
 test("a member with a full disk enforces a revocation at once, and confirms it only when it is stored", async () => {
@@ -296,10 +278,9 @@ test("an observer knows that it is revoked when a majority says so", async () =>
 
 test("the voters that were heard overlap with every majority", () => {
   assert.ok(knowsAllRevocations(["intact", "unreachable"]));
-  assert.ok(knowsAllRevocations(["intact", "unsupported", "unreachable"]));
   assert.ok(!knowsAllRevocations(["intact", "lost", "unreachable"]));
   assert.ok(knowsAllRevocations(["intact", "lost", "lost"]));
-  assert.ok(!knowsAllRevocations(["lost", "lost", "unsupported"]));
+  assert.ok(!knowsAllRevocations(["lost", "lost", "lost"]));
   assert.ok(!knowsAllRevocations([]));
 });
 
@@ -336,14 +317,6 @@ test("an observer that reaches only one voter syncs once that voter has asked a 
   cluster.at("c").blocked = [];
   await cluster.pass(750);
   assert.ok(cluster.at("o").service!.isSynced && cluster.at("o").knows("app"));
-});
-
-test("an observer that reaches only one voter, of an earlier release, serves", async () => {
-  const cluster = new Cluster("a", "b", "c", "o");
-  for (const id of ["a", "b", "c"]) cluster.at(id).isEarlierRelease = true;
-  cluster.at("o").blocked = [cluster.at("a"), cluster.at("b")];
-  await cluster.start();
-  assert.ok(cluster.at("o").service!.isSynced);
 });
 
 test("a starting member has asked the voters when a majority has responded, or when no request is left", async () => {
@@ -436,7 +409,6 @@ test("a change travels without the rest of the registry, except to a machine tha
   assert.equal(statesOf(await cluster.revoke("app")), allConfirmed);
   assert.ok(cluster.sentBytes < file.length / 4, `${cluster.sentBytes} bytes were sent`);
 
-  cluster.at("b").lacksDeltas = true;
   cluster.at("c").isCutOff = true;
   for (let count = 0; count < 20; count++) await cluster.revoke(`name${count}`);
   Object.assign(cluster.at("c"), { isCutOff: false, activeSinceMs: cluster.time.nowMs });

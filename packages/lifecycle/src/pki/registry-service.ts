@@ -8,8 +8,7 @@
  * Invariants:
  * - A revocation is reported as held by a quorum only when at least a majority of the voters have stored it.
  * - {@link RegistryService.isSynced} becomes true only when the replica has every revocation that was acknowledged
- *   before the member caught up with its cluster (registry-quorum.ts), or on an observer that reaches only
- *   voters of an earlier release.
+ *   before the member caught up with its cluster (registry-quorum.ts).
  */
 import { assert, Intervals } from "@quorate/platform";
 import type { Registry, Revocation, RevocationTarget } from "./registry.ts";
@@ -25,8 +24,7 @@ export interface Holder {
   readonly role: "voter" | "learner" | "observer";
   readonly id: string;
   readonly name: string;
-  /** "unsupported" means that it runs a release without a registry, and so enforces no revocation. */
-  readonly state: "confirmed" | "unreachable" | "unsupported";
+  readonly state: "confirmed" | "unreachable";
 }
 
 export interface Confirmations {
@@ -93,7 +91,7 @@ export class RegistryService {
     if (this.#hasAskedVoters || this.#phase === "created") return this.#hasAskedVoters;
     const own = { hasAsked: true, state: this.loss === null ? "intact" : "lost" };
     const voters = this.#voters().map(({ id }) => (id === this.#deps.cluster.selfId() ? own : this.#pullers.get(id)));
-    const heard = voters.filter((each) => each?.state === "intact" || each?.state === "unsupported");
+    const heard = voters.filter((each) => each?.state === "intact");
     this.#hasAskedVoters = heard.length >= majorityOf(voters.length) || voters.every((each) => each?.hasAsked);
     return this.#hasAskedVoters;
   }
@@ -294,16 +292,15 @@ export class RegistryService {
 
   #holders(isIn: (held: Registry | null) => boolean): (Holder & { readonly isConnected: boolean })[] {
     const { cluster } = this.#deps;
-    const stateOf = (held: Registry | null, isUnsupported: boolean): Holder["state"] =>
-      isUnsupported ? "unsupported" : isIn(held) ? "confirmed" : "unreachable";
+    const stateOf = (held: Registry | null): Holder["state"] => (isIn(held) ? "confirmed" : "unreachable");
     const members = cluster.members().map(({ id, name, isVoter, activeSinceMs }) => {
       const puller = this.#pullers.get(id);
       const held = id === cluster.selfId() ? this.stored : (puller?.held ?? null);
-      const state = stateOf(held, puller?.isUnsupported === true);
+      const state = stateOf(held);
       return { role: isVoter ? "voter" : "learner", id, name, state, isConnected: activeSinceMs !== null } as const;
     });
-    const observers = cluster.observers().map(({ id, name, isConnected, isUnsupported }) => {
-      const state = stateOf(this.#feed.confirmedBy(id), isUnsupported);
+    const observers = cluster.observers().map(({ id, name, isConnected }) => {
+      const state = stateOf(this.#feed.confirmedBy(id));
       return { role: "observer", id, name, state, isConnected } as const;
     });
     return [...members, ...observers];
@@ -370,14 +367,7 @@ export class RegistryService {
       activeSinceMs === null ? [] : (this.#pullers.get(id) ?? []),
     );
     for (const puller of connected) if (puller.state === "intact" && (await puller.pullFromMajority())) return true;
-    // Observers are upgraded first. A voter of an earlier release cannot ask, and admits revoked certificates itself.
-    const { cluster } = this.#deps;
-    return (
-      this.loss === null &&
-      !cluster.members().some(({ id }) => id === cluster.selfId()) &&
-      connected.some(({ state }) => state === "unsupported") &&
-      [...this.#pullers.values()].every(({ state }) => state === "unsupported" || state === "unreachable")
-    );
+    return false;
   }
 
   /** Pulls from all voters. Resolves with true as soon as `isEnough` says so, or with false when all requests have ended. */

@@ -81,11 +81,6 @@ export class RotationAdmin {
     this.#requireVoter();
     await registry.refresh();
     if (this.#isResumable()) return null;
-    const outdated = (await registry.confirm()).holders.filter(({ state }) => state === "unsupported");
-    if (outdated.length > 0) {
-      const names = outdated.map(({ name }) => name).join(", ");
-      throw new RegistryRefusal(`the CA cannot be rotated while an earlier release runs: upgrade ${names} first`);
-    }
     return this.#pins();
   }
 

@@ -273,11 +273,6 @@ export function missesRotation(state: Rotation | null): boolean {
   return replacedCasOf(state).some((ca) => !isCaDropped(state, ca));
 }
 
-/** True if a machine outside the cluster may have stored a rotation that replaces the issuing CA `ca`. */
-export function mayMissRotationOf(state: Rotation | null, ca: string): boolean {
-  return recoveryIdsOf(state, ca).length > 0 || replacedCasOf(state).includes(ca);
-}
-
 /** Returns the IDs that a new client certificate of the CA `ca` lists, to show that it was issued after the recoveries. */
 export function recoveryIdsOf(state: Rotation | null, ca: string): string[] {
   return Object.entries(state?.recoveries ?? {}).flatMap(([id, kept]) => (kept === ca ? id : []));

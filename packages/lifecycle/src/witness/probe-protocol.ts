@@ -40,7 +40,7 @@ export type ProbeResult =
       readonly usableWitnessId: string;
       /** The Raft index up to which the member's applied state survives a crash. */
       readonly flushedIndex: number;
-      /** The names of the connected observers whose release does not support a witness. */
+      /** Unused, and sent empty: 1.3.0 rejects a result without it. */
       readonly oldObservers: readonly string[];
     }
   | { readonly kind: "read"; readonly version: TestVersion | null }

@@ -2,7 +2,7 @@
  * Runs a probe (probe-protocol.ts) on one member. A probe neither creates nor deletes a record, and never writes the
  * record of the cluster's witness.
  */
-import { type MemberView, observersWithoutWitnessSupport } from "@quorate/member";
+import type { MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
 import { newWitnessRecord, type WitnessRecord } from "@quorate/raft";
@@ -23,7 +23,7 @@ export async function runProbe(member: ProbedMember, storeAt: WitnessStoreAt, pr
       memberId: idText(member.id),
       usableWitnessId: isUsable ? idText(witness.id) : "",
       flushedIndex: member.state.backend.flushedIndex,
-      oldObservers: observersWithoutWitnessSupport(member),
+      oldObservers: [],
     };
   }
   const identity = { clusterId, witnessId: BigInt(`0x${probe.witnessId}`) };

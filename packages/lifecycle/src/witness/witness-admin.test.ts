@@ -130,20 +130,12 @@ test("a relative path, slow storage and another cluster's location are rejected"
   assert.deepEqual(records(), [7n]);
 });
 
-test("three voters, an older member and an older observer are rejected before anything is stored", async () => {
+test("three voters and a member that runs etcd are rejected before anything is stored", async () => {
   const three = await setUp(3);
   await assert.rejects(three.run(three.admin.set("/share")), /has 3; with an odd number/);
-  const { cluster, b, admin, faults, run } = await setUp();
+  const { cluster, admin, faults, run } = await setUp();
   faults.outcome = { kind: "unsupported" };
-  await assert.rejects(run(admin.set("/share")), /m. runs etcd or a release without witnesses/);
-  faults.outcome = {
-    kind: "status",
-    memberId: b.id.toString(16),
-    usableWitnessId: "",
-    flushedIndex: 7,
-    oldObservers: ["edge"],
-  };
-  await assert.rejects(run(admin.set("/share")), /the observer edge/);
+  await assert.rejects(run(admin.set("/share")), /m. runs etcd, which supports no witness/);
   assert.equal(cluster.witnesses.size, 0);
 });
 

@@ -21,7 +21,7 @@ import { type ProbedMember, runProbe } from "./probe-responder.ts";
 import { checkStorage, type Prober } from "./storage-check.ts";
 import type { WitnessStoreAt } from "./store.ts";
 
-/** "unsupported" means that the member is etcd, or a release without witnesses. */
+/** "unsupported" means that the member is etcd. */
 export type ProbeOutcome =
   ProbeResult | { readonly kind: "unsupported" } | { readonly kind: "unreachable"; readonly message: string };
 
@@ -93,7 +93,8 @@ export class WitnessAdmin implements WitnessOperations {
     const voters = this.#membership.voters();
     checkVoterCount(voters.length);
     if (this.#membership.downgradeTarget !== null) throw new Error("a downgrade is in progress; cancel it first");
-    await this.#checkReleases(members);
+    // Each probe rejects if its member is down or runs etcd.
+    await Promise.all(members.map((each) => this.#statusOf(each)));
     const writeMs = await this.#checkLocation(location, voters);
     if (old?.location === location && old.voterCount === voters.length && (await this.#isIntact(old, voters))) {
       return { isChanged: false, writeMs };
@@ -122,12 +123,6 @@ export class WitnessAdmin implements WitnessOperations {
       warnings.push(...(await this.deleteRemovedRecords(each)));
     }
     return { isChanged: true, previousLocation: old?.location ?? "", writeMs, warnings };
-  }
-
-  async #checkReleases(members: readonly Member[]): Promise<void> {
-    const statuses = await Promise.all(members.map((each) => this.#statusOf(each)));
-    const [name] = statuses.flatMap(({ oldObservers }) => oldObservers);
-    if (name !== undefined) throw new Error(`the observer ${name} runs a release without witnesses; upgrade it first`);
   }
 
   /** Resolves with the latency of a write, in milliseconds. */
@@ -323,7 +318,7 @@ export class WitnessAdmin implements WitnessOperations {
         throw new Error(`all members must be up, and ${name} does not respond: ${outcome.message}`);
       }
       if (outcome.kind !== sent.kind)
-        throw new Error(`${name} runs etcd or a release without witnesses; upgrade it first`);
+        throw new Error(`${name} runs etcd, which supports no witness; replace it with Quorate first`);
       return outcome;
     };
     return { name, probe: probe as Prober["probe"] };

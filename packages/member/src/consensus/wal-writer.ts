@@ -404,11 +404,8 @@ export type WalFile = Pick<
   "save" | "saveSnapshotMark" | "replaceWithSnapshot" | "release" | "trimSpares" | "writesDone" | "writtenBytes"
 >;
 
-/**
- * Returns null if the entries may be written at once, and otherwise a step that must finish first. The WAL counts as busy
- * until that step calls `done`.
- */
-type BeforeSave = (entries: readonly Entry[]) => ((done: () => void) => void) | null;
+/** Sees the entries of each write before they reach the WAL. */
+type BeforeSave = (entries: readonly Entry[]) => void;
 
 interface PendingSave {
   readonly entries: readonly Entry[];
@@ -452,7 +449,7 @@ export class WalWriter implements DurableLog {
    * `markerIndex` is the index of the newest snapshot marker in the WAL, or 0 if there is none. `failed` is called when
    * a marker could not be written or the WAL has become unusable; nothing is written afterwards.
    */
-  constructor(wal: WalFile, markerIndex: number, failed: (error: Error) => void, beforeSave: BeforeSave = () => null) {
+  constructor(wal: WalFile, markerIndex: number, failed: (error: Error) => void, beforeSave: BeforeSave = () => {}) {
     this.#beforeSave = beforeSave;
     this.#wal = wal;
     this.#markerIndex = markerIndex;
@@ -539,10 +536,8 @@ export class WalWriter implements DurableLog {
   #begin(entries: readonly Entry[], hardState: HardState | null, done: Done): void {
     this.#isBusy = true;
     this.#saveDone = done;
-    const save = (): void => this.#wal.save(entries, hardState, this.#onSaved);
-    const prepare = this.#beforeSave(entries);
-    if (prepare === null) this.#attempt(save);
-    else prepare(() => this.#attempt(save));
+    this.#beforeSave(entries);
+    this.#attempt(() => this.#wal.save(entries, hardState, this.#onSaved));
   }
 
   /** Runs a WAL operation. If it throws, the WAL is unusable, and `#isBusy` stays true so that no write follows. */

@@ -27,11 +27,6 @@ export function observerReportOf(member: MemberView): Pick<SelfReport, "isObserv
   };
 }
 
-/** Returns the names of the observers that are connected to this member and run a release without witness support. */
-export function observersWithoutWitnessSupport(member: Pick<MemberView, "replicationSender">): string[] {
-  return member.replicationSender.observers.flatMap(({ name, supportsWitness }) => (supportsWitness ? [] : name));
-}
-
 function seenOf(observer: ConnectedObserver, line: SeenObserver["line"]): SeenObserver {
   const { id, name, clientUrls, version, source, appliedIndex, entriesBehind, behindMs, isFetching, silentMs } =
     observer;

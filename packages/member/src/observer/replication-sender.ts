@@ -48,7 +48,6 @@ import type { MemberOptions, ReplicationStreamLimits } from "../member-options.t
 import { checkForwarded } from "../proposals/forwarded-proposals.ts";
 import type { SpaceQuota } from "../proposals/space-quota.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
-import { WITNESS_UNSUPPORTED } from "../witness-barrier.ts";
 import { DisconnectedObservers, type LastObserverStatus } from "./disconnected-observers.ts";
 import { containsPosition, type History } from "./divergence-check.ts";
 import {
@@ -74,7 +73,7 @@ export interface ReplicationSenderDeps extends History {
 
 /** An observer with a replication stream to this member. The observer itself supplies all fields except `silentMs`. */
 export interface ConnectedObserver
-  extends Omit<ObserverHello, "historyId" | "historyNonce" | "position" | "process" | "revision">,
+  extends Omit<ObserverHello, "historyId" | "historyNonce" | "position" | "process" | "revision" | "supportsWitness">,
     ObserverProgress {
   /** The time since the observer's last message, with the resolution of a heartbeat interval. */
   readonly silentMs: number;
@@ -185,7 +184,6 @@ export class ReplicationSender {
     for (const session of this.#sessions) {
       if (++session.silentTicks > SILENT_ELECTIONS_MAX * electionTicks)
         this.#end(session, "no data received before the timeout");
-      else if (this.#lacksWitnessSupport(session)) this.#end(session, WITNESS_UNSUPPORTED);
       else if (session.hello !== null) this.#checkIdentity(session, session.hello);
     }
     if (++this.#ticks % keepaliveTicksOf(electionTicks) === 0) this.broadcastStatus();
@@ -257,7 +255,6 @@ export class ReplicationSender {
   /** Sends an observer the entries that it lacks, as far as flow control allows. Returns true if anything was sent. */
   #replicate(session: ObserverSession): boolean {
     const { consensus, logStorage } = this.#deps;
-    if (this.#lacksWitnessSupport(session)) return false;
     if (session.unchecked !== null && !this.#check(session)) {
       this.#sendStatus(session);
       return true;
@@ -317,11 +314,6 @@ export class ReplicationSender {
       hello?.id === id && hello.process !== process && silentTicks < electionTicks && !isDuplicate;
     session.isDuplicate = this.#sessions.slice(0, this.#sessions.indexOf(session)).some(isOriginal);
     if (session.isDuplicate) log.warn("an observer is a clone of another running observer", fieldsOf(session.hello!));
-  }
-
-  /** True for an observer of an earlier release that connected before the witness was added. */
-  #lacksWitnessSupport({ hello }: ObserverSession): boolean {
-    return hello?.supportsWitness === false && this.#deps.state.membership.witness !== null;
   }
 
   #markDiverged(session: ObserverSession): void {
@@ -467,11 +459,11 @@ class ObserverSession {
 }
 
 function observerOf({
-  hello: { id, name, clientUrls, version, supportsWitness },
+  hello: { id, name, clientUrls, version },
   progress,
   silentMs,
 }: LastObserverStatus): ConnectedObserver {
-  return { id, name, clientUrls, version, supportsWitness, ...progress, silentMs };
+  return { id, name, clientUrls, version, ...progress, silentMs };
 }
 
 function fieldsOf({ id, name }: ObserverHello): Record<string, string> {

@@ -30,8 +30,8 @@ export interface DatabaseSetOptions extends Omit<RevisionStorageOptions, "onCorr
 
 const FIRST = "db";
 const NAME = /^db(\.[0-9a-f]{16})?$/;
-/** The directory of the witness marker (witness-barrier.ts). It is named like a database, but no snapshot has index 0. */
-export const WITNESS_MARKER_DIRECTORY = "db.0000000000000000";
+/** 1.3.0 marks data that has a witness with this directory. It is named like a database, but no snapshot has index 0. */
+const WITNESS_MARKER_DIRECTORY = "db.0000000000000000";
 
 /** Matches outgoing and incoming snapshot files. Other files in their directory are not ours, and are left alone. */
 const OWN_SNAPSHOT = /^(outgoing-\d+\.db|tmp\d+-\d+|[0-9a-f]{16}\.snap\.db)$/;

@@ -5,8 +5,6 @@
 import type { SnapshotRecords, Storage, StorageCorruptError } from "@quorate/mvcc";
 
 export interface Databases {
-  /** Absent on a simulated disk, which no other release opens. */
-  readonly witnessMarker?: WitnessMarker;
   /**
    * Builds a database from the snapshot file at `path` and removes the file. The database is durable when `done` is
    * called, but not yet in use: startup selects it only if the WAL records that the snapshot at `index` was installed.
@@ -29,19 +27,6 @@ export interface Databases {
   removeFile(path: string): void;
   /** Returns the free bytes on the disk where snapshot files are written. */
   freeBytes(): number;
-}
-
-/** The marker that makes earlier releases refuse the data directory. Its operations run in order, and log failures. */
-export interface WitnessMarker {
-  /** True if the marker existed when the data directory was opened. */
-  readonly wasPresent: boolean;
-  /**
-   * Calls `done` when the marker is durable or the write has failed. Without the marker, an earlier release still exits
-   * when it decodes the witness, so a full volume need not stop the member.
-   */
-  write(done: () => void): void;
-  /** Calls `removed` only on success. */
-  remove(removed: () => void): void;
 }
 
 /** An open, unlinked snapshot file. */

@@ -30,10 +30,11 @@ export function joinClientOf(
       return "refusal" in verdict ? verdict.refusal : null;
     };
     // A machine outside the cluster cannot know whether the cluster has a witness, and a refusal is final.
+    // A voter on 1.3.0 asks for the features if its cluster has a witness.
     const headers = { "content-type": "application/json", [FEATURES_HEADER]: FEATURES };
     const spec = specOf("join", RESPONSE_TIMEOUT_MS, { headers, body: Buffer.from(JSON.stringify(request)) });
     const { status, body } = await exchangeAnonymously(url, spec, check, timers);
-    if (status !== 200) throw new Error(`status ${status}`, { cause: status });
+    if (status !== 200) throw new Error(`status ${status}`);
     return JSON.parse(body.toString("utf8")) as JoinAnswer;
   };
   return new JoinClient(peers, post, deps);

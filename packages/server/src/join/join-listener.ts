@@ -9,7 +9,6 @@ import { hostIn } from "@quorate/host/config/join-flags";
 import { SMALL_BODY_BYTES } from "@quorate/host/peers/limits";
 import type { BuiltInCa } from "@quorate/host/pki/built-in-ca";
 import { statusOfMember } from "@quorate/lifecycle/bootstrap/peer-status";
-import { supportsWitness } from "@quorate/lifecycle/identity/compatibility";
 import type { SplitDetector } from "@quorate/lifecycle/identity/split-brain-detector";
 import {
   type JoinRequest,
@@ -49,9 +48,9 @@ export function joinAcceptor(options: JoinListenerOptions): (socket: TLSSocket) 
         verifyRenewal: (proof, hosts) => verifyRenewal(proof, hosts, authority.certificates.join("")),
       }),
   });
-  const join = jsonHandler(joinRequestIn, SMALL_BODY_BYTES, async (asked, { request, audit }) => {
+  const join = jsonHandler(joinRequestIn, SMALL_BODY_BYTES, async (asked, { audit }) => {
     audit?.({ fields: { wants: asked.wants, peer_url: asked.wants === "observer" ? undefined : asked.peerUrl } });
-    const answer = await service.answer(asked, supportsWitness(request.headers));
+    const answer = await service.answer(asked);
     const isPostponed = answer.kind === "later" || answer.kind === "elsewhere";
     audit?.({ outcome: answer.kind === "refused" ? "denied" : isPostponed ? "failed" : "ok" });
     return answer;

@@ -5,7 +5,6 @@ import type { BuiltInCa } from "@quorate/host/pki/built-in-ca";
 import { presentedOf } from "@quorate/host/pki/certificate-facts";
 import type { JoinRegistry } from "@quorate/lifecycle/join/join-service";
 import { presentedToken, tokenIdOf } from "@quorate/lifecycle/join/join-token";
-import { mayMissRotationOf } from "@quorate/lifecycle/pki/rotation";
 import { observerIssuedAfter, type Presented } from "@quorate/lifecycle/pki/verdict";
 import type { RegistryController } from "../pki/registry-controller.ts";
 
@@ -13,7 +12,6 @@ export function joinRegistryOf(registry: RegistryController, ca: BuiltInCa): Joi
   const presentedIn = (pem: string): Presented => presentedOf(new X509Certificate(pem), ca.signerOf(pem) ?? "");
   return {
     unsyncedReason: () => registry.unsynced()?.why ?? null,
-    mayMissRotation: () => mayMissRotationOf(registry.service.current.rotation, ca.issuer()),
     checkToken: (token) => registry.verdict(presentedToken(token)),
     checkCertificate: (pem) => registry.checkRenewal(presentedIn(pem)),
     admitIssued: (pem, token) => registry.admitIssued(presentedIn(pem), token === null ? null : tokenIdOf(token)),

@@ -4,7 +4,7 @@
  * with the same headers and checks as Raft requests:
  *
  *   POST /members/observe   ──▶  u64be length | frame, repeated
- *   200                     ◀──  the same                          404: the member is etcd or an earlier release
+ *   200                     ◀──  the same                          404: the member is etcd
  *
  * The observer opens the connection, so it needs no peer port and can run behind a firewall that blocks all inbound
  * traffic.
@@ -22,8 +22,8 @@ import { type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/
 import type { PeerRequests, ReplicationStream, ReplicationStreamListener, UpstreamLink } from "@quorate/member";
 import { FrameTooLarge, ReceiveBuffer } from "./receive-buffer.ts";
 
-/** The request header with which an observer says that its release enforces revocations. Its value has no meaning. */
-export const ENFORCES_HEADER = "x-quorate-revocation";
+/** Without this request header, a member on 1.3.0 reports that the observer enforces no revocation. */
+const ENFORCES_HEADER = "x-quorate-revocation";
 const LENGTH_BYTES = 8;
 /** Frames up to this total size are concatenated, so that one flush produces one HTTP chunk. */
 const JOINED_BYTES = 64 * 1024;
@@ -116,7 +116,7 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
 }
 
 function rejectionReasonOf(status: number | undefined, body: Buffer | null): string {
-  if (status === 404) return "it is an etcd, or a release without observers";
+  if (status === 404) return "it is an etcd";
   return body?.toString("utf8").trim() || `status ${status}`;
 }
 

@@ -1,8 +1,8 @@
 /**
- * Keeps etcd and earlier Quorate releases out of a cluster with a witness (member/src/witness-barrier.ts). They are
- * recognized by the lack of a header, and each gets the response of which it prints the most.
+ * Keeps etcd out of a cluster with a witness (member/src/witness-barrier.ts). It is recognized by the lack of a header,
+ * and each request gets the response of which etcd prints the most.
  *
- * GET /members stays open to them. A member that has lost its data learns from it that it must not bootstrap again.
+ * GET /members stays open to it. A member that has lost its data learns from it that it must not bootstrap again.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type HttpResponse, json, text } from "@quorate/host/http/responses";
@@ -17,7 +17,7 @@ const LOG_INTERVAL_MS = 60_000;
 const SENDERS_MAX = 64;
 /** The first requests of a peer that does support a witness may be rejected too, so only this rejection is logged. */
 export const LOGGED_REJECTION = 10;
-/** etcd sends Go's default user agent, and an earlier Quorate release sends none. */
+/** etcd sends Go's default user agent, and Quorate sends none. */
 const MEMBER_USER_AGENT = /^(Go-http-client\/|$)/;
 
 export class WitnessGate {

@@ -25,7 +25,6 @@ import type { Presented } from "@quorate/lifecycle/pki/verdict";
 import type { CertificateOperations, Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { nullOnError, plainAddress } from "@quorate/platform";
-import { ENFORCES_HEADER } from "../peers/observer-streams.ts";
 import type { RouteHandlers } from "../peers/router.ts";
 import { certificateOperationsOf, certificateRoutes } from "./certificate-operations.ts";
 import { hasOwnKey } from "./own-key-routes.ts";
@@ -36,7 +35,6 @@ import { heldWhileStarting } from "./starting-peer-port.ts";
 /** What an observer's last replication stream has shown. */
 interface ObserverStream {
   readonly presented: Presented;
-  readonly isUnsupported: boolean;
   /** True once the observer's name has been recorded. */
   isNamed: boolean;
 }
@@ -160,10 +158,9 @@ export class RegistryController extends Admission<BuiltInCa> {
         .filter(({ isLeaving }) => !isLeaving)
         .map(({ id, name }) => ({ id: idText(id), name, isConnected: false })),
     ];
-    return all.flatMap((observer) => {
+    return all.filter((observer) => {
       const stream = this.#observers.get(observer.id);
-      if (stream !== undefined && this.verdict(stream.presented) !== null) return [];
-      return { ...observer, isUnsupported: stream?.isUnsupported === true };
+      return stream === undefined || this.verdict(stream.presented) === null;
     });
   }
 
@@ -184,7 +181,7 @@ export class RegistryController extends Admission<BuiltInCa> {
 
   #observes(headers: ReceivedHeaders, presented: Presented): void {
     const id = headerOf(headers, "x-server-from").slice(0, 16);
-    this.#observers.add(id, { presented, isUnsupported: !(ENFORCES_HEADER in headers), isNamed: false });
+    this.#observers.add(id, { presented, isNamed: false });
     this.#hasUnnamedObservers = true;
   }
 

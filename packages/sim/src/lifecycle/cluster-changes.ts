@@ -36,10 +36,9 @@ export class ClusterChanges {
     this.#operator = operator;
   }
 
-  /** Runs a membership change or a recovery, unless one is running or a member runs the last release. */
+  /** Runs a membership change or a recovery, unless one is running. */
   async change(what: "add" | "remove" | "restore" | "rescue", rng: Prng): Promise<void> {
-    const { members } = this.#cluster;
-    if (this.isBusy || members.some((each) => each.isLastRelease || each.running?.isLastRelease)) return;
+    if (this.isBusy) return;
     this.isBusy = true;
     if (what === "add") await this.#add(rng);
     else if (what === "remove") await this.#remove(rng);

@@ -113,7 +113,6 @@ function createLifecycleActors(cluster: PkiCluster): Actor[] {
   const caConverges = () => deployment.until("the hosts of the CA converge", () => !ca?.pending(), says);
 
   const settle = async (): Promise<void> => {
-    ca?.heal();
     await deployment.until("the commands of the CA end", () => cluster.commandCount === 0);
     await advice.settle();
     await caConverges();

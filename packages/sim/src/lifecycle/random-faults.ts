@@ -161,7 +161,7 @@ export class RandomFaults implements Actor {
   #loseRegistry(host: Host, rng: Prng): boolean {
     const { members, sim } = this.#cluster;
     // The operator of a sole voter has to restore its registry by hand.
-    const isRecoverable = members.filter(({ running }) => running?.isVoter && !running.isLastRelease).length > 1;
+    const isRecoverable = members.filter(({ running }) => running?.isVoter).length > 1;
     if (!isRecoverable || this.isIncident || !this.mayLoseDisk() || this.#hasLastCopy(host)) return false;
     if (!this.#end(host, rng, rng.between(1, 2000))) return false;
     sim.trace.line(host.name, () => "LOSES ITS REGISTRY");

@@ -52,9 +52,8 @@ export class CredentialOracle {
   readonly #ofHosts = new Map<Host, Credential>();
   /** When each process was last seen with a lost registry or a full disk, with which it passes nothing on. */
   readonly #impairedMs = new WeakMap<PkiProcess, number>();
-  /** The processes that could not learn all facts at their start, such as an observer that followed the last release. */
+  /** The processes that could not learn all facts at their start, such as those of a cluster that a recovery has replaced. */
   readonly #knownUntilMs = new WeakMap<PkiProcess, number>();
-  readonly #seenSynced = new WeakSet<PkiProcess>();
 
   constructor(cluster: PkiCluster) {
     this.#cluster = cluster;
@@ -131,17 +130,13 @@ export class CredentialOracle {
 
   #check(at: PkiProcess): void {
     const { sim, rotations } = this.#cluster;
-    if (at.isLastRelease || at.process.isEnded || this.#cluster.divergedIds.has(at.clusterId)) return;
+    if (at.process.isEnded || this.#cluster.divergedIds.has(at.clusterId)) return;
     const { time, verdict } = sim;
     // A member that the recovery has kept may have heard of a rotation at the last moment.
     for (const ca of rotations.cas.values()) ca.isLost &&= !at.service.current.rotation?.rotations[ca.fingerprint];
     const shown = this.#shownTo.get(at);
     if (shown !== undefined && !at.service.isSynced) shown.sinceMs = time.nowMs;
     if (at.service.loss !== null || at.host.files.isFull) this.#impairedMs.set(at, time.nowMs);
-    const followsLastRelease =
-      at.certificate.kind === "observer" && [...at.links.keys()].some((each) => each.isLastRelease);
-    if (followsLastRelease && !this.#seenSynced.has(at)) this.#knownUntilMs.set(at, 0);
-    if (at.service.isSynced) this.#seenSynced.add(at);
     // A cluster that a recovery has replaced learns nothing more, and neither does an observer that starts in it.
     const replacedMs = this.#cluster.replacedMs.get(at.clusterId) ?? Number.POSITIVE_INFINITY;
     if (replacedMs < at.startedMs)
@@ -227,7 +222,7 @@ export class CredentialOracle {
   #isConnected(at: PkiProcess): boolean {
     const sinceMs = this.#cluster.sim.time.nowMs - WITHIN_MS;
     const isSource = (each: PkiProcess): boolean =>
-      !each.isLastRelease && !each.process.isEnded && (this.#impairedMs.get(each) ?? -WITHIN_MS) <= sinceMs;
+      !each.process.isEnded && (this.#impairedMs.get(each) ?? -WITHIN_MS) <= sinceMs;
     const linked = [...at.links].flatMap(([other, ms]) => (ms <= sinceMs && isSource(other) ? other : []));
     if (at.certificate.kind === "observer") return linked.some((each) => this.#isConnected(each));
     const listed = at.members().map(({ id }) => id);

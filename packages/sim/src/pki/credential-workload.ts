@@ -60,7 +60,7 @@ export class CredentialWorkload {
   async revoke(rng: Prng): Promise<void> {
     const cluster = this.#cluster;
     const { sim } = cluster;
-    const at = rng.pickIfAny(cluster.commandable().filter(({ isLastRelease }) => !isLastRelease));
+    const at = rng.pickIfAny(cluster.commandable());
     const all = [...this.#oracle.credentials, ...cluster.observers.map((host) => this.#oracle.of(host))];
     const victim = rng.pickIfAny(all.filter(({ revokedMs }) => revokedMs === null));
     if (at === null || victim === null) return;
@@ -88,7 +88,7 @@ export class CredentialWorkload {
     const { sim, members } = this.#cluster;
     const host = rng.pick(members);
     if (!this.#cluster.takesCommands(host)) return null;
-    const { files, isLastRelease } = host;
+    const { files } = host;
     const { registry, spooled, loss } = files.registry.load();
     const { issuer } = files.view;
     if (loss !== null || !files.view.keys.includes(issuer) || this.#oracle.credentials.length >= CREDENTIALS_MAX)
@@ -107,7 +107,7 @@ export class CredentialWorkload {
     const marks = members.flatMap((each) => recoveryIdsOf(each.files.lineage().registry.rotation, issuer));
     credential.mayBeRevoked ||= !marks.every((id) => issuedAfter.includes(id));
     const record = recordFor(Registry.EMPTY, presentedAs(certificate), {}, host.machine.node.process.wallMs())!;
-    if (!isLastRelease) files.registry.spool(Registry.EMPTY.with({ issued: [record] }));
+    files.registry.spool(Registry.EMPTY.with({ issued: [record] }));
     return certificate;
   }
 

@@ -44,7 +44,6 @@ export class BuiltInCa implements Actor {
     deployment.every("rotations", [0, 500, 1000, 2500], (rng) => this.#operator.rotate(rng));
     deployment.every("drops", [0, 1500], (rng) => this.#operator.dropOldClients(rng));
     deployment.every("thieves", [300], (rng) => rng.pickIfAny(this.#thieves)?.act(rng));
-    deployment.every("upgrades", [4000], () => this.#upgrade());
   }
 
   /** Returns the function that gives a new machine its certificate, or null if no voter would issue a join token now. */
@@ -62,11 +61,6 @@ export class BuiltInCa implements Actor {
   hasAllKeys(host: MemberHost): boolean {
     const later = this.#cluster.rotations.after(host.files.view.issuer);
     return later.every(({ holders, issuesSinceMs }) => issuesSinceMs === null || holders.has(host));
-  }
-
-  /** Upgrades all members. */
-  heal(): void {
-    for (const _ of this.#cluster.members) this.#upgrade();
   }
 
   /** Returns what keeps the hosts from having converged; null if nothing does. */
@@ -113,14 +107,6 @@ export class BuiltInCa implements Actor {
     const rng = this.#cluster.sim.prngs.get("first certificates");
     this.#certify(host, at, host.files.exists && !needsNewKey ? host.files.certificate.key : randomHex(rng, 32));
     return true;
-  }
-
-  #upgrade(): void {
-    const host = this.#cluster.members.find(({ isLastRelease }) => isLastRelease);
-    if (host === undefined) return;
-    host.isLastRelease = false;
-    host.end("kill", 100);
-    this.#cluster.sim.count("upgradesToRegistry");
   }
 
   /** Runs `--rotate-ca` again if no remaining voter has the new key, which is the one case that needs the operator. */

@@ -28,8 +28,6 @@ import { RotationOracle } from "./rotation-oracle.ts";
 export interface MemberHost extends Host {
   readonly machine: Machine;
   running: MemberPki | null;
-  /** True if the next process runs the last release. */
-  isLastRelease: boolean;
 }
 
 /** The interval at which streams are opened and closed. */
@@ -69,11 +67,9 @@ export class PkiCluster implements PeerNetwork, Actor {
     deployment.onAdded = () => this.#add(all.at(-1)!);
     deployment.onScrapped = (machine) => this.members.splice(this.members.indexOf(this.hostOf(machine)), 1);
     if (!sim.config.features.has("ca")) return;
-    const lastReleaseCount = sim.prngs.parameter("members of the last release", [0, 0, 0, 0, 1, 2]);
-    for (const [at, host] of this.members.entries()) {
+    for (const host of this.members) {
       const rng = sim.prngs.get("first certificates");
       host.files.certify(signed({ kind: "member", key: randomHex(rng, 32), hosts: [host.name] }, FIRST_CA, rng), true);
-      host.isLastRelease = at < lastReleaseCount;
     }
     deployment.admits = (at, other) => {
       const [a, b] = [at, other].map((machine) => this.members.find((each) => each.machine === machine)?.running);
@@ -124,7 +120,11 @@ export class PkiCluster implements PeerNetwork, Actor {
     const files = new MachineFiles(node.disk, this.sim.prngs.get("revocations"), this.rotations.crypto);
     const hasCa = this.sim.config.features.has("ca");
     const host: MemberHost = {
-      ...{ name, id: node.id, machine, files, running: null, isLastRelease: false },
+      name,
+      id: node.id,
+      machine,
+      files,
+      running: null,
       end: (how, downMs) => this.deployment.serviceManager.end(node, how, downMs),
       get process() {
         return (hasCa ? host.running : machine.running)?.process ?? null;
@@ -149,7 +149,6 @@ export class PkiCluster implements PeerNetwork, Actor {
       this.#openedIds.add(clusterId);
       for (const id of replaced) if (!this.replacedMs.has(id)) this.replacedMs.set(id, time.nowMs);
       host.running = new MemberPki(this, host, host.machine.server!);
-      host.running.isLastRelease = host.isLastRelease;
       this.#lastProcesses.set(host, host.running);
       host.running.start();
     });
@@ -228,7 +227,7 @@ export class PkiCluster implements PeerNetwork, Actor {
 
   #feeds(member: MemberPki, observer: ObserverPki): boolean {
     if (this.divergedIds.has(member.clusterId)) return false;
-    const isServing = (member.isLastRelease || member.service.isSynced) && member.member.consensus.leader !== 0n;
+    const isServing = member.service.isSynced && member.member.consensus.leader !== 0n;
     return isServing && member.isVoter && this.#canTalk(member, observer) && admitEachOther(member, observer);
   }
 

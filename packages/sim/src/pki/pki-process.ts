@@ -69,8 +69,6 @@ export abstract class PkiProcess extends Admission {
   readonly startedMs: number;
   /** The members to which a Raft or replication stream is open, and since when. */
   readonly links: Map<PkiProcess, number> = new Map();
-  /** True if the process runs the last release, which has no registry. Its service never starts. */
-  isLastRelease = false;
   clusterId = "";
   protected readonly cluster: PeerNetwork;
   /** The verdicts so far, for as long as the state that decides them stays the same. */
@@ -132,7 +130,7 @@ export abstract class PkiProcess extends Admission {
   /** Like {@link rejectionOf}, for the handshake of a connection. */
   admits(certificate: Certificate): boolean {
     const chain = certificate.chain.length === 0 ? [] : chainOf(certificate, this.anchors);
-    if (chain.length > 1 && !this.isLastRelease) {
+    if (chain.length > 1) {
       this.cluster.sim.time.wantMicrotasks();
       this.cluster.onShown(this, chain);
       this.crossSigned(chain);
@@ -216,7 +214,6 @@ export class MemberPki extends PkiProcess {
 
   start(): void {
     if (this.certificate.hosts[0] !== this.host.name) this.#reissue();
-    if (this.isLastRelease) return;
     this.ca.start(this.intervals);
     this.startRegistry();
   }
@@ -224,7 +221,7 @@ export class MemberPki extends PkiProcess {
   /** True if the join service would handle a request. */
   get canSign(): boolean {
     const { keys, issuer } = this.host.files.view;
-    return keys.includes(issuer) && (this.isLastRelease || this.service.isSynced);
+    return keys.includes(issuer) && this.service.isSynced;
   }
 
   observers(): RegistryObserver[] {
@@ -234,7 +231,6 @@ export class MemberPki extends PkiProcess {
         id: each.selfId(),
         name: each.host.name,
         isConnected: each.links.has(this),
-        isUnsupported: false,
       }));
   }
 
@@ -250,7 +246,6 @@ export class MemberPki extends PkiProcess {
     const { certificate } = from;
     const isObserver = certificate.kind !== "member";
     if (!this.admits(certificate)) return respond(isObserver ? { kind: "rejected", why: "revoked" } : null);
-    if (this.isLastRelease) return respond({ kind: "unsupported" });
     const presented = presentedAs(certificate, chainOf(certificate, this.anchors).at(-1));
     const isForOther = from.clusterId !== this.clusterId || to !== this.selfId();
     if (isForOther || rejectionOf(this, presented, "all but members") !== null) return respond(null);
@@ -264,7 +259,6 @@ export class MemberPki extends PkiProcess {
   caKey(caller: Certificate, ca: string): string | null {
     const shown = { isObserver: caller.kind !== "member", isFor: (host: string) => caller.hosts.includes(host) };
     if (!this.admits(caller) || peerRoleOf(shown, this.member.state.membership.voters()) !== "voter") return null;
-    if (this.isLastRelease) return this.files.keyOf(ca);
     return this.ca.controller.keyFor(ca, { signer: this.files.signerOf(JSON.stringify(caller)), key: caller.key });
   }
 

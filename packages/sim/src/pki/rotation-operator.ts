@@ -26,7 +26,7 @@ export class RotationOperator {
 
   /** Runs `--rotate-ca` on one voter, or on two at once. */
   async rotate(rng: Prng): Promise<void> {
-    const voters = this.#cluster.commandable().filter(({ isLastRelease }) => !isLastRelease);
+    const voters = this.#cluster.commandable();
     if (voters.length === 0 || this.#cluster.rotations.cas.size >= ROTATIONS_MAX) return;
     const chosen = new Set([rng.pick(voters), ...(rng.oneIn(3) ? [rng.pick(voters)] : [])]);
     await Promise.all([...chosen].map((at) => this.rotateAt(at)));

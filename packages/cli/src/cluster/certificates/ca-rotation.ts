@@ -134,15 +134,13 @@ async function dropOldClients(ask: Ask, values: OptionValues): Promise<number> {
       "most voters have not stored that the old clients are dropped: start them, and run this again",
     );
   printLine("The old clients are dropped: client certificates of the old CA are rejected.");
-  const namesOf = (state: string): string =>
-    unconfirmed.flatMap((each) => (each.state === state ? each.name : [])).join(", ");
-  if (namesOf("unreachable") !== "")
+  if (unconfirmed.length > 0) {
+    const names = unconfirmed.map(({ name }) => name).join(", ");
     printLine(
-      `Not confirmed by ${namesOf("unreachable")}. One that is down learns of it before it serves clients; one that runs, when it reconnects.`,
+      `Not confirmed by ${names}. One that is down learns of it before it serves clients; one that runs, when it reconnects.`,
     );
-  if (namesOf("unsupported") === "") return 0;
-  printLine(`Not enforced by ${namesOf("unsupported")}, where an earlier release runs: upgrade it.`);
-  return 1;
+  }
+  return 0;
 }
 
 /**

@@ -44,8 +44,7 @@ const REVOKE = ownMethod("Certificates/CertificateRevoke", CertificateRevokeRequ
 });
 const ROOT_ONLY =
   "only the role root may do that: give --user or root's --client-file, or --data-dir on the machine of a voter";
-const UNSUPPORTED =
-  "upgrade it if it is an earlier release; etcd, and members with your own certificates, use --client-crl-file";
+const UNSUPPORTED = "etcd, and members with your own certificates, use --client-crl-file";
 
 /** Returns a client of the member that runs on `directory`. */
 export function ownMemberClient(directory: string): RegistryClient {

@@ -42,7 +42,7 @@ test("no name can forge a line or control the terminal", () => {
   for (const text of texts) assert.doesNotMatch(printableLines(text), /[^ -~]/);
 });
 
-test("a member that is down is named, and only an earlier release or a missing quorum is a failure", () => {
+test("a member that is down is named, and only a missing quorum is a failure", () => {
   const report = (state: string, hasQuorum = true) => {
     const confirmations = [holder("m1", "confirmed"), holder("m2", state), holder("edge", "confirmed", "observer")];
     const { lines, isEnforced } = confirmationReport({ ...NOTHING, confirmations, hasQuorum });
@@ -50,7 +50,6 @@ test("a member that is down is named, and only an earlier release or a missing q
   };
   assert.equal(report("confirmed"), "true Confirmed by 2 members and 1 observer.");
   assert.match(report("unreachable"), /^true .* No confirmation from m2\. One that is down learns/);
-  assert.match(report("unsupported"), /^false .* NOT ENFORCED by m2/);
   assert.match(report("unreachable", false), /^false .* from m2\. A majority of the voters has NOT confirmed/);
 });
 

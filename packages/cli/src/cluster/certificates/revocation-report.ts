@@ -37,12 +37,12 @@ export function confirmationReport({ confirmations, hasQuorum }: RevocationOutco
   readonly lines: readonly string[];
   readonly isEnforced: boolean;
 } {
-  const inState = (state: string): Confirmation[] => confirmations.filter((each) => each.state === state);
   const namesOf = (those: readonly Confirmation[]): string =>
     listed(those.map(({ role, id, name }) => `${role === "observer" ? "observer " : ""}${shownName(name || id)}`)).join(
       ", ",
     );
-  const [confirmed, unreachable, unsupported] = [inState("confirmed"), inState("unreachable"), inState("unsupported")];
+  const confirmed = confirmations.filter(({ state }) => state === "confirmed");
+  const unreachable = confirmations.filter(({ state }) => state !== "confirmed");
   const observerCount = confirmed.filter(({ role }) => role === "observer").length;
   const observers = observerCount === 0 ? "" : ` and ${counted(observerCount, "observer")}`;
   const lines = [`Confirmed by ${counted(confirmed.length - observerCount, "member")}${observers}.`];
@@ -52,15 +52,13 @@ export function confirmationReport({ confirmations, hasQuorum }: RevocationOutco
       : "";
     lines.push(`No confirmation from ${namesOf(unreachable)}.${later}`);
   }
-  if (unsupported.length > 0)
-    lines.push(`NOT ENFORCED by ${namesOf(unsupported)}: an earlier release ignores revocations until you upgrade it.`);
   if (!hasQuorum && isAcknowledged(confirmations, false)) {
     lines.push(
       "With a witness, those members could later serve without the others, so the revocation can be lost: start or remove them, and run the command again.",
     );
   } else if (!hasQuorum)
     lines.push("A majority of the voters has NOT confirmed, so the revocation can be lost: run the command again.");
-  return { lines, isEnforced: hasQuorum && unsupported.length === 0 };
+  return { lines, isEnforced: hasQuorum };
 }
 
 /**

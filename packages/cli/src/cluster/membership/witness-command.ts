@@ -90,7 +90,7 @@ async function change(endpoint: Endpoint, location: string | null): Promise<Witn
   } catch (cause) {
     const { message } = cause as Error;
     if (/^unknown (service|method)/.test(message)) {
-      throw new CommandFailure(`${endpoint.text} runs etcd or a release without witnesses; upgrade it first`, {
+      throw new CommandFailure(`${endpoint.text} runs etcd, which supports no witness; replace it with Quorate first`, {
         cause,
       });
     }
