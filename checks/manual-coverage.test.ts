@@ -8,18 +8,16 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 const ROOT = join(import.meta.dirname, "..");
-/** Printed by `quorate --help` and `quorate cluster roll` of earlier releases. */
-const PRINTED_EARLIER = ["docs/compatibility.md", "docs/many-readers.md"];
 
 function textOf(path: string): string {
   return readFileSync(join(ROOT, path), "utf8");
 }
 
-test("every page that the commands or the server name exists, and so do those that earlier releases print", () => {
+test("every page that the commands or the server name exists", () => {
   const sources = globSync("packages/{cli,server,health,lifecycle}/src/**/*.ts", { cwd: ROOT });
   const named = sources.flatMap((path) => textOf(path).match(/\bdocs\/[\w/-]+\.md/g) ?? []);
   assert.ok(named.length > 0);
-  const missing = [...named, ...PRINTED_EARLIER].filter((page) => !existsSync(join(ROOT, page)));
+  const missing = named.filter((page) => !existsSync(join(ROOT, page)));
   assert.deepEqual(missing, []);
 });
 

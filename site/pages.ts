@@ -18,8 +18,6 @@ export interface Collected {
 const FRONT_PAGE = "site/front-page.md";
 const RENAMED: Readonly<Record<string, string>> = { [FRONT_PAGE]: "index.md", "README.md": "overview.md" };
 const IMAGE = /\.(svg|png)$/;
-/** The title of the stubs at paths that older commands print. Nothing links to them. */
-const MOVED = "This page has moved";
 
 /**
  * `sourceUrl` is the address below which the repository's files can be browsed. If it is null, the site gets plain-text
@@ -53,9 +51,7 @@ export function collectPages(repository: Repository, sourceUrl: string | null): 
     pages.set(sitePathOf(path), rewrite(repository.text(path) ?? listingFor(repository, path), relink));
   }
 
-  const unreachable = repository
-    .endingIn(".md")
-    .filter((path) => path.startsWith("docs/") && !reached.has(path) && titleOf(repository.text(path)!) !== MOVED);
+  const unreachable = repository.endingIn(".md").filter((path) => path.startsWith("docs/") && !reached.has(path));
   if (unreachable.length > 0) throw new Error(`no link leads to ${unreachable.join(", ")}: add one to docs/README.md`);
   return { pages, files };
 }
