@@ -74,7 +74,7 @@ const QUESTIONS: Readonly<Record<string, RegExp>> = {
   "is data encrypted": /security\.html#encryption-at-rest/,
   "performance vs etcd": /#performance/,
   "rotate certs": /#rotate-your-own/,
-  "which alerts exist": /observability\.html#alerts/,
+  "which alerts exist": /monitoring\.html#which-alerts/,
   "compare and swap node": /client\.html#compare-and-swap/,
   "how much RAM do I need?": /checklist\.html#(memory|hardware)/,
   "how do I back up the cluster": /backup-and-restore/,

@@ -141,7 +141,7 @@ export const FINDINGS = {
     ["degraded"],
     "Find the client that opens connections and keeps them, or raise --max-client-connections, the limit of open files and the member's memory.",
   ],
-  /** A [heavy-hitter client](top.md) overloads a member. */
+  /** A [heavy-hitter client](overload.md#heavy-hitters-noisy-clients) overloads a member. */
   "greedy-client": [["note"], "Stop that program, or make it ask for less."],
 
   // Certificates and audit log
