@@ -101,7 +101,7 @@ export const FINDINGS = {
   ],
 
   // Speed and resources
-  /** A member [does not serve promptly](cluster-status.md#slow-members). The finding names the cause. */
+  /** A member [does not serve promptly](gray-failures.md). The finding names the cause. */
   impaired: [["degraded"], "Check that member's disk, CPU or network, and let another member lead."],
   /** Members do not serve promptly, and none is known to be the cause. */
   "slow-cluster": [["degraded"], "Check the load, and the leader's machine."],
