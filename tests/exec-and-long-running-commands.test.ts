@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { bytes, connect, type Event, type Store } from "../packages/client/src/index.ts";
+import { bytes, connect, type Store, type WatchEvent } from "../packages/client/src/index.ts";
 import { lock } from "../packages/client/src/recipes/index.ts";
 import { type CommandResult, MAIN, NODE, RunningCommand, ServerProcess } from "./harness/processes.ts";
 
@@ -159,9 +159,9 @@ describe("commands that hold a lock", () => {
     const copies = store
       .watch("to/", { codec: bytes, from: revision + 1 })
       .batches()
-      [Symbol.asyncIterator]() as AsyncIterator<readonly Event<Uint8Array>[]>;
+      [Symbol.asyncIterator]() as AsyncIterator<readonly WatchEvent<Uint8Array>[]>;
     const next = async (): Promise<string[]> => {
-      const events: readonly Event<Uint8Array>[] = (await copies.next()).value;
+      const events: readonly WatchEvent<Uint8Array>[] = (await copies.next()).value;
       return events.map(({ type, key, bytes: value }) => `${type} ${key} ${Buffer.from(value).toString("hex")}`);
     };
     assert.deepEqual(await next(), ["put to/old 31"]);

@@ -2,7 +2,7 @@
  * Looks up the services of a DNS name in a replica of the store. Keys are names with their labels reversed, so that
  * subdomains sort together: www.example.local is local/example/www.
  */
-import type { Event, Replica } from "@quorate/client";
+import type { Replica, WatchEvent } from "@quorate/client";
 import { isName, keyOf, nameOf } from "./names.ts";
 import type { Service } from "./service.ts";
 
@@ -27,7 +27,7 @@ export class ServiceDirectory {
   }
 
   /** Updates the index. Call it with every batch of the replica's changes. */
-  changed(changes: readonly Event<Service>[]): void {
+  changed(changes: readonly WatchEvent<Service>[]): void {
     for (const { key, type } of changes) {
       const index = firstFrom(this.#keys, key);
       const isKnown = this.#keys[index] === key;

@@ -124,5 +124,7 @@ function addPrograms(folder: string): void {
   const rewrite = (path: string, change: (text: string) => string): void =>
     writeFileSync(join(folder, path), change(readFileSync(join(folder, path), "utf8")));
   rewrite(TXN_TYPES, (text) => text.replaceAll(/from "\.[^"]*"/g, 'from "@quorate/client"'));
+  // The changelog's upgrade step for the type that 1.3.0 had deprecated.
+  rewrite("examples/dns/service-directory.ts", (text) => text.replaceAll(/\bEvent\b/g, "WatchEvent"));
   rewrite(PACKAGE_TEST, (text) => /^const TYPED_PROGRAM = `(.*?)^`;$/ms.exec(text)![1]!);
 }

@@ -171,8 +171,7 @@ export const METHODS: readonly MethodRow[] = [
 ];
 
 /**
- * Quorate's extension methods, whose messages are in extensions/. etcd members and earlier releases respond with
- * UNIMPLEMENTED.
+ * Quorate's extension methods, whose messages are in extensions/. etcd members respond with UNIMPLEMENTED.
  */
 export const EXTENSION_METHODS: readonly MethodRow[] = [
   row("quorate.Backups", "BackupList", ["/v3/quorate/backups/list"], "root", { learner: "served" }),

@@ -23,7 +23,7 @@ export const REPORT: Method<ReportRequest, ReportResponse> = ownMethod(
   { isLocal: true },
 );
 
-/** A `catch` handler that returns null if the member lacks the method, as etcd and earlier releases do. */
+/** A `catch` handler that returns null if the member lacks the method, as etcd does. */
 export function nullIfUnimplemented(error: unknown): null {
   if (error instanceof StoreError && error.code === "UNIMPLEMENTED") return null;
   throw error;

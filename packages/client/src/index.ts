@@ -48,4 +48,4 @@ export {
 } from "./txn/operation.ts";
 export type { AllWritten, NamedValues, PutAllOptions } from "./txn/put-all.ts";
 export type { ResultsOf, Txn, TxnResult } from "./txn/txn.ts";
-export type { Batch, DeleteEvent, Event, PutEvent, Watch, WatchEvent, WatchOptions } from "./watch/watch.ts";
+export type { Batch, DeleteEvent, PutEvent, Watch, WatchEvent, WatchOptions } from "./watch/watch.ts";

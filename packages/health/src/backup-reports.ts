@@ -60,7 +60,7 @@ export function backupFlags(settings: BackupSettings | undefined): string {
 }
 
 export interface BackupsReport {
-  /** The member's backup flags. Absent if the member runs an older Quorate release. */
+  /** The member's backup flags. */
   readonly settings?: BackupSettings;
   /** The backup destination: an absolute path on the member's machine, or s3://BUCKET/PREFIX. */
   readonly place: string;
@@ -85,7 +85,7 @@ export interface BackupsReport {
   readonly withoutCa?: { readonly name: string; readonly cause: string };
   /**
    * The backup series that this cluster has written. A series is a set of backups that carry the same random ID, which
-   * distinguishes them from the backups of a cloned cluster. Absent if the member runs an older Quorate release.
+   * distinguishes them from the backups of a cloned cluster.
    */
   readonly series?: readonly BackupSeries[];
   /**

@@ -31,8 +31,8 @@ function outcomesOf(report: ClusterReport): unknown[] {
   return securityChecksOf(report).map((check) => (check.isChecked ? check.insecureSettings : check.reason));
 }
 
-test("etcd, an earlier release and a member that does not respond are not checked, and never count as secure", () => {
-  const noCheck = "it did not report its settings (etcd and earlier releases do not)";
+test("etcd, a member that reports no settings and one that does not respond are not checked, and never count as secure", () => {
+  const noCheck = "it did not report its settings (etcd does not)";
   assert.deepEqual(outcomesOf(REPORT), [[SETTING], [], noCheck, noCheck, "it is unreachable", "it denies access"]);
 });
 

@@ -16,7 +16,7 @@ type Outcome =
   /** `reason` completes the phrase "not checked, because". */
   | { readonly isChecked: false; readonly reason: string };
 
-const NO_CHECK = "it did not report its settings (etcd and earlier releases do not)";
+const NO_CHECK = "it did not report its settings (etcd does not)";
 const NOT_ROOT = "only a user with the role root may read the list";
 const NOT_ASKED = "an observer responds only if its address is among the endpoints";
 

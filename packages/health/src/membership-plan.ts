@@ -48,7 +48,7 @@ export interface MemberState extends VoterState {
   readonly isObserver?: boolean;
   /**
    * The fingerprints of the built-in CA's current keys that the member holds; a rotation has two such keys. Undefined
-   * if the member does not say: it is down, runs an older release, or has no built-in CA.
+   * if the member does not say: it is down, or has no built-in CA.
    */
   readonly caKeys?: readonly string[] | undefined;
 }

@@ -68,18 +68,18 @@ export interface ReportedMember {
 export interface SelfReport {
   readonly id: string;
   readonly version: string;
-  /** The name of the member's history (api/src/history-name.ts). Absent in releases before 2.0.0. */
+  /** The name of the member's history (api/src/history-name.ts). Absent for etcd and 1.3.0. */
   readonly history?: string;
   /** The leader's ID; null if the member knows no leader. */
   readonly leader: string | null;
   readonly term: number;
   readonly committedIndex: number;
   readonly appliedIndex: number;
-  /** The store revision after the last applied entry. Absent if the member runs an older Quorate release. */
+  /** The store revision after the last applied entry. Absent for etcd. */
   readonly revision?: number;
-  /** The last entry of the member's Raft log, committed or not. Absent if the member runs an older Quorate release. */
+  /** The last entry of the member's Raft log, committed or not. Absent for etcd. */
   readonly lastEntry?: LogEnd;
-  /** Absent for etcd, and if the member runs an older Quorate release. */
+  /** Absent for etcd. */
   readonly configuration?: ConfigurationReport;
   /** The member's role by its own account, from the Status RPC. Only `quorate cluster status` sets it. */
   readonly isLearner?: boolean;
@@ -126,16 +126,15 @@ export interface SelfReport {
   readonly leaderPriority?: number;
   /** Present if the cluster has a witness. */
   readonly witness?: WitnessReport;
-  /** Absent for observers and for releases before 1.3.0. */
+  /** Absent for observers and for etcd. */
   readonly fitness?: FitnessReport;
   /** Present while requests keep timing out. */
   readonly timeouts?: RequestTimeoutsReport | undefined;
-  /** The time since the member was opened. Absent in releases before 1.3.0. */
+  /** The time since the member was opened. Absent for etcd. */
   readonly uptimeMs?: number;
   readonly greedyClients?: readonly HeavyHitter[];
   /**
-   * The peer URLs that the member advertises. Absent if none were configured, or if the member runs an older Quorate
-   * release.
+   * The peer URLs that the member advertises. Absent if none were configured.
    */
   readonly peerUrls?: readonly string[];
   /** The results of this member's probes of the other members. */
@@ -152,11 +151,11 @@ export interface SelfReport {
   readonly audit?: AuditReport;
   /** True if the member runs with --unsafe-no-fsync. */
   readonly isUnsynced?: boolean;
-  /** The member's insecure settings. Absent if the member runs an older Quorate release. */
+  /** The member's insecure settings. Absent for etcd. */
   readonly security?: SecurityReport;
-  /** Absent for etcd, and in releases up to 1.1.0. */
+  /** Absent for etcd. */
   readonly settings?: { readonly forRoot?: SharedSettings };
-  /** The state of the built-in CA. Absent without one, on an observer, and in an older Quorate release. */
+  /** The state of the built-in CA. Absent without one, and on an observer. */
   readonly ca?: CaReport;
   /** Present only while the certificate registry keeps this process from admitting client certificates. */
   readonly registryProblem?: RegistryProblem;
@@ -257,8 +256,7 @@ export interface ForeignCluster {
   /** The peer URL of one of the other cluster's members. */
   readonly peerUrl: string;
   /**
-   * The number of members in the other cluster. This field and `hasWrites` are absent if the other cluster runs etcd or
-   * an older Quorate release.
+   * The number of members in the other cluster. This field and `hasWrites` are absent if the other cluster runs etcd.
    */
   readonly memberCount?: number;
   readonly hasWrites?: boolean;
@@ -305,8 +303,7 @@ export interface UnmergedWrites extends RescuePoint {
    * which the machine left that cluster to rejoin this one. If the same machine causes several split brains, this time
    * tells them apart. The cluster ID does not, because with etcd's flags the machine bootstraps the same ID each time.
    *
-   * After --force-new-cluster it is the time of that start. Without it, a member of release 1.0.0 would combine the
-   * records of two forced starts, and one dismissal would close both.
+   * After --force-new-cluster it is the time of that start, which keeps the records of two forced starts apart.
    */
   readonly leftAtMs?: number;
   /**
@@ -397,8 +394,7 @@ export interface Link {
   /** True if the peer is partitioned: the last probes failed, and no connection carries Raft messages. */
   readonly isCut: boolean;
   /**
-   * Present while a connection carries Raft messages. Always absent if the reporting member runs an older Quorate
-   * release.
+   * Present while a connection carries Raft messages.
    */
   readonly isConnected?: true;
   /**
@@ -440,8 +436,7 @@ export function compareLogEnds(a: LogEnd, b: LogEnd): number {
 export interface Certificate {
   readonly shownTo: "clients" | "members";
   /**
-   * The Unix time in milliseconds at which the certificate becomes valid. Absent if the member runs an older Quorate
-   * release.
+   * The Unix time in milliseconds at which the certificate becomes valid. Absent for etcd.
    */
   readonly fromMs?: number;
   readonly untilMs: number;

@@ -29,8 +29,7 @@ export interface CaReport {
   readonly missesRotation?: true;
   /**
    * Whether this member holds each CA key that a voter needs, by the CA's fingerprint: the issuing CA's, and during a
-   * rotation also the next CA's. A member that knows of its removal reports that it holds none. Absent if the member
-   * runs an older Quorate release.
+   * rotation also the next CA's. A member that knows of its removal reports that it holds none.
    */
   readonly heldKeys?: Readonly<Record<string, boolean>>;
 }

@@ -5,8 +5,8 @@ import { flagsText, type SharedSettings } from "./shell-quoting.ts";
 
 type Reporter = Pick<ReportedMember, "isLearner" | "report">;
 
-/** The default quota of etcd and of the releases that report no other setting. */
-const OLD_DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3;
+/** The default quota of etcd. */
+const ETCD_DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3;
 
 /**
  * Returns the flags that a new member needs to run like the others, in the format of {@link backupFlags}. An observer
@@ -18,7 +18,7 @@ export function newMemberFlags(members: readonly Reporter[], omitsBackups = fals
   // Some settings are valid only together, so all come from one voter. A voter that has lost settings has fewer.
   const [fullest] = reports
     .map(({ settings, quotaBytes }): SharedSettings => {
-      const isDefault = quotaBytes === 0 || quotaBytes === OLD_DEFAULT_QUOTA_BYTES;
+      const isDefault = quotaBytes === 0 || quotaBytes === ETCD_DEFAULT_QUOTA_BYTES;
       return settings?.forRoot ?? { "quota-backend-bytes": isDefault ? null : String(quotaBytes) };
     })
     .sort((a, b) => countOf(b) - countOf(a));
@@ -28,7 +28,5 @@ export function newMemberFlags(members: readonly Reporter[], omitsBackups = fals
 /** Returns a warning if {@link newMemberFlags} may be incomplete, and otherwise nothing. */
 export function unknownSettingsWarnings(members: readonly Reporter[]): string[] {
   if (members.some(({ isLearner, report }) => !isLearner && report?.settings?.forRoot !== undefined)) return [];
-  return [
-    "Add the members' other settings to the printed command: they report them only to root, and only after Quorate 1.1.0.",
-  ];
+  return ["Add the members' other settings to the printed command: they report them only to root."];
 }

@@ -24,7 +24,7 @@ export interface SpaceUsage {
    * True if this member, when it is the leader, compacts automatically once old revisions approach their size limit.
    */
   readonly compactsForSpace: boolean;
-  /** The fraction of their memory that keys, history, leases, users and watchers take. Absent in reports of earlier releases. */
+  /** The fraction of their memory that keys, history, leases, users and watchers take. */
   readonly memoryShare?: number;
 }
 

@@ -66,7 +66,7 @@ const MUTANTS: readonly Mutant[] = [
     fault:
       "One of two members moves without leaving its original behind in the witness's record, and both get its vote.",
     losesData: true,
-    edits: [{ file: "lifecycle/src/address/address-fence.ts", find: "request.isConfirmed === false", put: "false" }],
+    edits: [{ file: "lifecycle/src/address/address-fence.ts", find: "!request.isConfirmed", put: "false" }],
   },
   {
     id: "moved-original-elected",

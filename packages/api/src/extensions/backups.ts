@@ -11,7 +11,7 @@ export interface BackupFile {
    */
   readonly name: string;
   readonly sizeBytes: number;
-  /** True if the responding member knows that its own cluster wrote this backup. Earlier releases always send false. */
+  /** True if the responding member knows that its own cluster wrote this backup. */
   readonly isOwn: boolean;
   /**
    * A random ID (eight hexadecimal digits) of the cluster that wrote the backup. It distinguishes clusters that have

@@ -5,7 +5,7 @@ import { bool, embedded, int64, type MessageType, message, string } from "../mes
 export interface ReportRequest {
   /**
    * If true, requests a report on the whole cluster (ClusterReport) instead of this member's own report. The member
-   * collects it from the other members' peer ports. Earlier releases ignore this field.
+   * collects it from the other members' peer ports.
    */
   readonly ofCluster: boolean;
 }

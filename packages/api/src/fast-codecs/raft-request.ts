@@ -4,7 +4,7 @@
  *
  *     ID=1 (legacy) · one operation = its number in RaftOp · header=100 { ID=1, username=2, auth_revision=3, stamp=2000 }
  *
- * The `stamp` field is a Quorate extension, which etcd and 0.1.0 skip. It records when and from where a write was made:
+ * The `stamp` field is a Quorate extension, which etcd skips. It records when and from where a write was made:
  * the proposal's Unix time in ms (6 bytes, big-endian), then the client's address as text, if there is a client.
  *
  * Fields are written in ascending order, so operations numbered below 100 precede the header and the others follow it.

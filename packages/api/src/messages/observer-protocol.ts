@@ -58,12 +58,12 @@ export interface ObserverHello {
   readonly historyId: bigint;
   /**
    * A random ID that the observer chooses at each start, so that a member can detect two running copies of one
-   * observer. Earlier releases send 0.
+   * observer.
    */
   readonly process: bigint;
   /** Always true. Otherwise a member on 1.3.0 would keep the observer out of a cluster with a witness. */
   readonly supportsWitness: boolean;
-  /** The observer's revision. Earlier releases send 0. */
+  /** The observer's revision. */
   readonly revision: number;
   /** The nonce of the observer's history (history-name.ts); 0 if unknown. */
   readonly historyNonce: bigint;
@@ -210,7 +210,7 @@ export interface MemberStanding {
    * running.
    */
   readonly isDuplicate: boolean;
-  /** True if the member responds to quorum reads. Earlier releases ignore them. */
+  /** Always true. Otherwise an observer on 1.3.0 would send the member no quorum reads. */
   readonly servesQuorumReads: boolean;
   /** The nonce of the member's history (history-name.ts); 0 if unknown. */
   readonly historyNonce: bigint;

@@ -6,7 +6,7 @@ import type { Archive, StoredBackup } from "./archive.ts";
 import { type Evidence, type History, traceHistory } from "./history.ts";
 import { isRecorded, merged, recordsIn } from "./ownership.ts";
 
-/** A member's records, from its report or from its data directory. Earlier releases have no timelines. */
+/** A member's records, from its report or from its data directory. Those that 1.2.0 has saved have no timelines. */
 export type MemberRecords = Pick<BackupsReport, "abandoned" | "earlierSeries" | "series" | "timelines">;
 
 export interface ReportingMember {

@@ -98,9 +98,7 @@ export function unseenOfReplaced({ members }: OwnCluster, history: History, arch
 function heldBy({ listed, report }: ReportingMember): Backup[] {
   if (listed !== undefined) return listed.filter(({ isOwn }) => isOwn);
 
-  // Release 1.2.0 does not report what it holds, but the writer of the chain has made the last backup.
-  const written = report.continuous?.isWriting ? report.last?.name : undefined;
-  const newest = backupOf(report.held?.newest ?? written ?? "");
+  const newest = backupOf(report.held?.newest ?? "");
   return newest === null ? [] : [newest];
 }
 

@@ -1,12 +1,11 @@
 /**
- * Formats and parses the names of full backups. Earlier releases and users' scripts match backup
- * names, so the format is fixed:
+ * Formats and parses the names of full backups. Stored backups and users' scripts depend on
+ * them, so the format is fixed:
  *
  *   quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db
  *           time in UTC      revision cluster id
  *
- * The name of an encrypted backup ends in `.db.age`. Earlier releases do not recognize such a file, and so never delete
- * it.
+ * The name of an encrypted backup ends in `.db.age`.
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: Date only formats and parses the time in a name, and reads no clock.
 import type { ChainLink } from "./increment-names.ts";

@@ -6,7 +6,7 @@
  *   increment-cdf818194e3a8c32-5be1c0de-00000042-20261224T180010Z-rev4711-4790.inc
  *             cluster ID       chain    sequence newest change    after, up to
  *
- * The name of an encrypted increment ends in `.inc.age`. Earlier releases ignore these files.
+ * The name of an encrypted increment ends in `.inc.age`.
  */
 
 export interface Increment extends ChainLink {

@@ -5,8 +5,6 @@ import { backupName, backupOf } from "./backup-names.ts";
 import { type MarkerFact, markerLookup, markerName, markerOf } from "./markers.ts";
 
 const BACKUP = backupOf("quorate-20261224T180000Z-rev4711-c1.db")!;
-/** What release 1.2.0 takes for a marker. */
-const MARKER_OF_1_2_0 = /^\.owner-(.+)-([0-9a-f]{8})-([0-9a-f]{16})$/;
 
 property("a marker's name is parsed back, and a changed name is parsed or ignored", (round) => {
   for (const chance of round.cases(300)) {
@@ -25,7 +23,6 @@ property("a marker's name is parsed back, and a changed name is parsed or ignore
 
     const name = markerName(backup, fact);
     assert.deepEqual(markerOf(name), { ...fact, name, backup });
-    assert.equal(MARKER_OF_1_2_0.test(name), fact.kind !== "origin");
 
     const changed = markerOf(chance.mutated(Buffer.from(name)).toString());
     if (changed !== null) assert.deepEqual(backupOf(changed.backup.name), changed.backup);

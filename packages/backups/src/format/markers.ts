@@ -12,8 +12,7 @@
  *
  * A contested timeline begins with "x" instead of "t". After a recovery, "_m" and its Unix time in ms come last.
  *
- * The markers of an encrypted backup have `.age` after the cluster ID. A release ignores markers that it does not know,
- * except the hold marker: 1.1.0 takes it for a second owner, and so never deletes a backup that increments need.
+ * The markers of an encrypted backup have `.age` after the cluster ID. A release ignores markers that it does not know.
  */
 import { type Ancestor, type Backup, backupOf, type Origin } from "./backup-names.ts";
 import { type ChainLink, linkOf, linkText } from "./increment-names.ts";

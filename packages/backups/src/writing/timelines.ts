@@ -69,8 +69,7 @@ export class Timelines {
 }
 
 /**
- * True if another member's `reported` records lack a timeline that is open in `own`. False if it reports no records, as an
- * earlier release does.
+ * True if another member's `reported` records lack a timeline that is open in `own`. False if it reports no records.
  */
 export function lacksOpenTimeline(own: readonly TimelineRecord[], reported: unknown): boolean {
   if (!Array.isArray(reported)) return false;

@@ -41,7 +41,7 @@ export interface MemberListing {
 const BACKUP_LIST = ownMethod("Backups/BackupList", BackupListRequest, BackupListResponse, { isLocal: true });
 
 const ERROR_EXPLANATIONS: Readonly<Record<string, string>> = {
-  UNIMPLEMENTED: "it is etcd, or an older Quorate",
+  UNIMPLEMENTED: "it is etcd",
   PERMISSION_DENIED: "only a user with the role root may list them",
 };
 
@@ -97,7 +97,7 @@ export async function listingsOfMembers(
   return { clusterId: header!.clusterId.toString(16), listings };
 }
 
-/** Parses a member's list. Members of earlier releases report no series, because they do not read markers. */
+/** Parses a member's list. */
 export function backupsIn({ backups }: Pick<BackupListResponse, "backups">): Omit<ListedBackup, "members" | "place">[] {
   return backups.flatMap(({ name, sizeBytes, isOwn, series }) => {
     const backup = backupOf(name, sizeBytes);

@@ -38,7 +38,7 @@ async function revisionAt(reader: HistoryReader, timeMs: number, { flagName }: S
   const around = await reader.moment(timeMs + 1);
   if (around === null) {
     const hint = `give a revision in place of the time, as in --${flagName} 5120`;
-    throw refusal("this member records no revision times: it runs etcd or an earlier release", hint);
+    throw refusal("this member records no revision times: it runs etcd", hint);
   }
 
   const { header, revisionBefore, revisionAfter, compactRevision } = around;

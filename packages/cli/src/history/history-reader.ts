@@ -3,8 +3,7 @@
  * metadata (time, user and address; called a "stamp").
  *
  * Three features need Quorate's own gRPC service quorate.History: revision metadata, finding the revision at a given
- * time, and listing a key's versions. etcd and earlier Quorate releases lack that service, but support everything else
- * here.
+ * time, and listing a key's versions. etcd lacks that service, but supports everything else here.
  */
 import { statSync } from "node:fs";
 import {

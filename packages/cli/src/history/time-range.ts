@@ -146,7 +146,7 @@ export async function periodOf(
     const moment = await reader.moment(timeMs);
     if (moment !== null) return { ...moment, revisionAfter: moment.revisionAfter || revision + 1 };
     const cause = new Error("give a revision in place of the time, as in --since 5120, or ask a member of Quorate");
-    throw new CommandError(EXIT.error, "this member records no revision times: it runs etcd or an earlier release", {
+    throw new CommandError(EXIT.error, "this member records no revision times: it runs etcd", {
       cause,
     });
   };

@@ -87,7 +87,7 @@ async function show(session: Session, prefix: Uint8Array, sinceMs: number): Prom
   if (report === null) {
     const lines = (await votersOf(session)).map((voter) => `${voterText(voter)}\n`);
     session.io.err(lines.join(""));
-    const problem = "no reachable member reports usage by prefix: they run etcd or an earlier release";
+    const problem = "no reachable member reports usage by prefix: they run etcd";
     throw new CommandError(EXIT.badFeature, `${problem}. "quorate space free" works with them all the same`);
   }
   session.print({

@@ -6,7 +6,7 @@ import { DELETE_TOO_LARGE, SMALL_DELETE_BYTES } from "@quorate/health";
 import type { Session } from "../ctl/session.ts";
 import { longCallLimits } from "./member-usage.ts";
 
-/** The limits of one part. Each is a small delete, even for release 1.2.0, which needs each name and 75 bytes more. */
+/** The limits of one part. Each is a small delete. */
 const PART_KEYS = 4000;
 /** This is also less than a request, which holds the prefix and the part's last name. */
 const PART_NAME_BYTES = SMALL_DELETE_BYTES / 4;

@@ -1,4 +1,4 @@
-/** Queries members for their space usage. etcd and earlier releases report only the size of their database. */
+/** Queries members for their space usage. etcd reports only the size of its database. */
 import {
   SpaceByPrefixRequest,
   SpaceByPrefixResponse,
@@ -38,7 +38,7 @@ export interface Voter {
 export interface VoterStatus {
   readonly endpoint: string;
   readonly status: StatusResponse;
-  /** The member's space usage; null if the member runs etcd or an earlier release. */
+  /** The member's space usage; null if the member runs etcd. */
   readonly usage: SpaceUsageResponse | null;
 }
 

@@ -39,7 +39,7 @@ export function rejectionAdvice(voters: readonly Voter[], revision: number): str
   const unchecked = voters.filter((voter) => !hasLeader(voter)).map(nameOf);
   if (unchecked.length > 0) return `${unchecked.join(", ")} could not be checked. ${UNKNOWN_CAUSE_ADVICE}`;
 
-  // etcd and earlier releases do not say whether they have room. They are defragmented, and no other voter is full.
+  // Members that run etcd do not say whether they have room. They are defragmented, and no other voter is full.
   const hasVoterWithoutUsage = connected.some(({ state }) => state!.usage === null);
   return hasVoterWithoutUsage ? QUOTA_ADVICE : `no voter says that it is full. ${UNKNOWN_CAUSE_ADVICE}`;
 }

@@ -127,7 +127,7 @@ export class TrafficCollector {
         throw new CommandError(EXIT.error, text);
       }
       return error.code === "UNIMPLEMENTED"
-        ? { why: "keeps no traffic statistics: it runs etcd or an earlier release of Quorate", hasNoStatistics: true }
+        ? { why: "keeps no traffic statistics: it runs etcd", hasNoStatistics: true }
         : { why: `does not answer: ${quoted(withFlagNames(error.message)).slice(1, -1)}`, hasNoStatistics: false };
     }
   }

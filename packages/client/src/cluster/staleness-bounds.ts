@@ -1,7 +1,7 @@
 /**
  * Bounded staleness for reads and streams. A bound consists of a maximum age and a minimum revision of the data
- * (api/src/staleness-bounds.ts). Quorate members enforce the bound, and confirm that in a response header. etcd and
- * earlier Quorate releases ignore the bound. With those servers the client falls back to a linearizable read, which
+ * (api/src/staleness-bounds.ts). Quorate members enforce the bound, and confirm that in a response header. etcd
+ * ignores the bound. With etcd the client falls back to a linearizable read, which
  * satisfies any bound.
  */
 import { AGE, type Bound, ERRORS, MAX_AGE, MIN_REVISION } from "@quorate/api";

@@ -8,7 +8,7 @@
  * Each write also stores a unique write ID in a second key. If a response is lost, the writer resends the same write,
  * which can succeed only if the first attempt did not. If the resent write fails, the writer reads the history of the
  * second key to learn whether its first attempt succeeded. Each writer looks only for its own ID, so writers need not
- * agree on the second key (earlier releases use a different one).
+ * agree on the second key.
  */
 
 import { pauseAfter } from "../compare-and-swap.ts";

@@ -6,7 +6,7 @@
  *     __NAME/held/dead/ITEM    a dead letter
  *
  * Each move is one transaction, so the value is always in exactly one key. A backoff ends as a crash does, with the
- * expiry of the marker. It therefore needs no client's clock, and consumers of release 1.2 observe it too.
+ * expiry of the marker. It therefore needs no client's clock.
  *
  * Each delivery renames the item to `ORIGINAL~ATTEMPTS~ID`. The name sorts as the original does, and etcd's Go package
  * still parses its number. The count goes away with the item, whichever client finishes it. The ID keeps two items
@@ -111,7 +111,7 @@ export class Deliveries {
 
   /** Makes the item a dead letter, begins its backoff, or requeues it. */
   fail(delivery: Delivery, signal: AbortSignal): Promise<boolean> {
-    // A consumer of release 1.2 takes an item without counting.
+    // An item that a consumer of release 1.2 has left has no count.
     const attempts = Math.max(attemptsOf(delivery.name), 1);
     if (attempts >= this.#attemptsMax) {
       const dead = this.taken.key(DEAD + this.renamed(delivery.name, attempts), bytes);

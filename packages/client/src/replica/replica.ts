@@ -37,7 +37,7 @@ import { checkOptions } from "../keys/unknown-options.ts";
 import { INSPECT } from "../visible-fields.ts";
 import { type Changes, Feed, type FeedReceiver } from "../watch/resyncing-feed.ts";
 import { readFromStore } from "../watch/store-identity.ts";
-import { Backlog, type Event, eventOf, type PutEvent, Reader, type WatchEvent } from "../watch/watch.ts";
+import { Backlog, eventOf, type PutEvent, Reader, type WatchEvent } from "../watch/watch.ts";
 
 /** The options of `store.replica`. */
 export interface ReplicaOptions {
@@ -487,7 +487,7 @@ function closed(): ClosedError {
 }
 
 interface Pending<Value> {
-  readonly event: Event<Value>;
+  readonly event: WatchEvent<Value>;
   /** True if the consumer has seen the key, so that the consumer must be notified if the key is deleted. */
   readonly wasKnown: boolean;
 }
@@ -500,7 +500,7 @@ class PendingChanges<Value> {
   #changes: Map<string, Pending<Value>> = new Map();
 
   /** `existed` is true if the key existed before this change. */
-  add(event: Event<Value>, existed: boolean): void {
+  add(event: WatchEvent<Value>, existed: boolean): void {
     const before = this.#changes.get(event.key);
     const wasKnown = before?.wasKnown ?? existed;
     // Delete first, so that the Map is ordered by latest change.
@@ -508,7 +508,7 @@ class PendingChanges<Value> {
     if (event.type === "put" || wasKnown) this.#changes.set(event.key, { event, wasKnown });
   }
 
-  take(): readonly Event<Value>[] | undefined {
+  take(): readonly WatchEvent<Value>[] | undefined {
     if (this.#changes.size === 0) return undefined;
     const changes = this.#changes;
     this.#changes = new Map();

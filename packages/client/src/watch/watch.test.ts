@@ -8,7 +8,7 @@ import { AccessError, ClosedError, CompactedError, TimeoutError } from "../error
 import { json } from "../keys/codec.ts";
 import type { FakeCluster } from "../testing/fake-cluster.ts";
 import { FakeStore } from "../testing/fake-store.ts";
-import type { Batch, Event, Watch, WatchOptions } from "./watch.ts";
+import type { Batch, Watch, WatchEvent, WatchOptions } from "./watch.ts";
 import { ASK_MS } from "./watch-streams.ts";
 
 class Scene extends FakeStore {
@@ -34,7 +34,7 @@ class Reading<Item> {
   }
 }
 
-function told(events: readonly Event<string>[]): string[] {
+function told(events: readonly WatchEvent<string>[]): string[] {
   return events.map(({ type, key, value, revision }) => `${revision} ${type} ${key} ${value ?? ""}`);
 }
 
@@ -55,7 +55,7 @@ test("every watch delivers every change once and in order, despite stream and me
     const readings: {
       prefix: string;
       from: number;
-      events: Reading<Event<string>>;
+      events: Reading<WatchEvent<string>>;
       batches: Reading<Batch<string>>;
     }[] = [];
     for (let round = 0; round < 120; round++) {

@@ -335,13 +335,6 @@ export interface DeleteEvent<Value = string> extends Entry<undefined> {
 /** A change that a watch delivers: a put or a deletion, discriminated by `type`. */
 export type WatchEvent<Value = string> = PutEvent<Value> | DeleteEvent<Value>;
 
-/**
- * The former name of {@link WatchEvent}.
- *
- * @deprecated Browsers have a type of this name. Use {@link WatchEvent}.
- */
-export type Event<Value = string> = WatchEvent<Value>;
-
 /** Converts an event message to a WatchEvent. */
 export function eventOf<Value>(space: KeySpace, codec: Codec<Value>, message: EventMessage): WatchEvent<Value> {
   const { type, kv, prevKv } = message;

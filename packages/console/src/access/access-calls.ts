@@ -119,7 +119,7 @@ export async function logIn(member: Member, user: string, password: string): Pro
 
 /**
  * Logs in as the user in the client certificate of `quorate console`. Does nothing if the cluster has no such user, or if
- * somebody has logged in meanwhile. Rejects if the member does not respond, or runs an earlier release.
+ * somebody has logged in meanwhile. Rejects if the member does not respond.
  */
 export async function logInWithCertificate(member: Member): Promise<void> {
   const headers = { accept: "application/json", authorization: CERTIFICATE_TOKEN };

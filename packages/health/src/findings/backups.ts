@@ -175,8 +175,7 @@ function encryptionFindings(backupMembers: readonly BackupMember[]): Finding[] {
       return finding("backup-recipients-differ", title, { effect, memberId });
     }
     const title = `${name} has no --backup-encrypt-to, although ${encrypting.name} encrypts its backups.`;
-    const effect =
-      "Such a member leaves backups to the others, but one of an earlier release keeps making unencrypted backups.";
+    const effect = "Such a member leaves backups to the others.";
     return finding("backup-unencrypted", title, { effect, memberId, ownCommands: LIST });
   });
 }

@@ -81,7 +81,7 @@ function settingsFindings(members: readonly ReportedMember[]): Finding[] {
   });
 }
 
-/** Adds what earlier releases report too, and what every user may see. */
+/** Adds what every user may see. */
 function comparedSettingsOf({ settings, backups, electionTimeoutMs }: SelfReport): SharedSettings {
   return {
     ...settings?.forRoot,

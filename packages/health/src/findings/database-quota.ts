@@ -65,7 +65,7 @@ function fullestMemberFindings(reported: readonly NamedReport[], part: Part): Fi
 }
 
 /**
- * Warns if a database is near its quota, for a member that runs etcd or an older Quorate release. Such a member has one
+ * Warns if a database is near its quota, for a member that runs etcd. Such a member has one
  * size limit for live keys and old revisions together.
  */
 function singleQuotaFindings(reported: NamedReport, report: ClusterReport): Finding[] {

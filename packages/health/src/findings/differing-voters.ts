@@ -29,7 +29,7 @@ export function differingVotersFindings(members: readonly ReportedMember[]): Fin
       if (theirs !== undefined && theirs.fromIndex <= toIndex && fromIndex <= theirs.toIndex) {
         return theirs.voters.join() === voters.join() ? [] : `${votersOf(own)}, but ${votersOf(other)}`;
       }
-      // etcd and earlier releases tell only their own role.
+      // A member that runs etcd tells only its own role.
       const isAtSameIndex = fromIndex <= other.appliedIndex && other.appliedIndex <= toIndex;
       if (theirs === undefined && isAtSameIndex && other.isLearner === false && learners.includes(other.id)) {
         return `${votersOf(own)}, but ${other.name} votes too`;

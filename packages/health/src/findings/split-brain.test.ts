@@ -63,7 +63,7 @@ test("no finding advises dissolving a cluster that has other members or came fro
   assert.match(restored!.advice!, /stop the old cluster's members, and keep their data/);
 });
 
-test("a lone member of etcd or of an earlier release has to be stopped, because it cannot rejoin", () => {
+test("a lone member of etcd has to be stopped, because it cannot rejoin", () => {
   const { hasWrites: _, ...ofEtcd } = LONE;
   const [finding] = seeing(ofEtcd).findings;
   assert.match(finding!.advice!, /stop the member that runs there/);

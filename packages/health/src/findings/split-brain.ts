@@ -29,7 +29,7 @@ export function clusterAt(member: ReportedMember, members: readonly ReportedMemb
 
 /**
  * True if a split brain with the cluster `other` can be resolved by `cluster rejoin`. That command makes the only
- * member of `other` leave it and join this cluster. etcd and older Quorate releases lack the command; they are
+ * member of `other` leave it and join this cluster. etcd lacks the command, and is
  * recognized by not reporting `hasWrites`.
  */
 export function canRejoin(other: ForeignCluster): boolean {

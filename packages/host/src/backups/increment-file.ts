@@ -4,7 +4,7 @@
  *
  *     "quorate increment 1\n" │ the file's name │ "\n" │ the body, compressed with Brotli │ SHA-256 of all that (32)
  *
- * Brotli runs at a low level, for speed. Earlier releases share the backups, and read no other compression.
+ * Brotli runs at a low level, for speed. 1.3.0 shares the backups, and reads no other compression.
  */
 import { createHash } from "node:crypto";
 import { pipeline } from "node:stream";

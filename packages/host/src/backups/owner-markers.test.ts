@@ -75,7 +75,7 @@ for (const [kind, open] of Object.entries(DESTINATIONS)) {
     }
   });
 
-  test(`in a ${kind}, a file that an earlier release has stored under our name is not deleted`, async (t) => {
+  test(`in a ${kind}, a file that another program has stored under our name is not deleted`, async (t) => {
     const destination = await open(t);
     assert.ok(await claim(destination, at(0, OURS), digestOf("ours")));
     await store(t, destination, at(0, ""));

@@ -6,8 +6,8 @@
  * - after writing its owner marker, a writer lists the markers for that name and proceeds only if there is no other, so
  *   two writers never share a name;
  * - a backup with no owner marker, or with those of several series, has no series and is never deleted;
- * - a backup is deleted only if its digest matches its owner marker, because an earlier release ignores markers and may
- *   have replaced the file.
+ * - a backup is deleted only if its digest matches its owner marker, because another program may have replaced
+ *   the file.
  * backups/src/catalog/expiry.ts asserts the third. The others concern a destination with concurrent writers, so
  * owner-markers.test.ts checks them.
  */

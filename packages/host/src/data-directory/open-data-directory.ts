@@ -28,7 +28,7 @@
  * A directory that holds etcd's data or another version's data, is in use, or is not writable is rejected without being
  * modified.
  */
-import { mkdirSync, realpathSync, statSync } from "node:fs";
+import { mkdirSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
 import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "@quorate/lifecycle";
@@ -51,7 +51,7 @@ import { Wal } from "@quorate/wal";
 import type { Config } from "../config/config.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
-import { exists, existsForThisUser } from "../system/file-lookup.ts";
+import { exists } from "../system/file-lookup.ts";
 import { isMissing, listedMounts, placementOf } from "../system/mount-points.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { checkWritable } from "../system/write-fence.ts";
@@ -106,8 +106,6 @@ export async function openDataDirectory(
     // Lock the WAL too: two members with separate data directories could still share it, through --wal-dir or a copied
     // symbolic link.
     makePrivate(config.walDirectory, platform);
-    const owner = ownerOf(config.walDirectory);
-    if (owner !== null && owner !== realpathSync(memberDirectory)) locks.push(await DirectoryLock.acquire(owner));
     locks.push(await DirectoryLock.acquire(config.walDirectory));
     let created: Bootstrap | null = null;
     if (!hasLog()) {
@@ -129,16 +127,6 @@ export async function openDataDirectory(
     for (const lock of locks) lock.release();
     throw error;
   }
-}
-
-/**
- * Returns the `member` directory that contains the WAL directory, if any. Earlier releases lock only the `member`
- * directory, and not the WAL directory itself.
- */
-function ownerOf(walDirectory: string): string | null {
-  const above = dirname(realpathSync(walDirectory));
-  // Beside a --wal-dir, db/ may belong to another program.
-  return existsForThisUser(`${above}/db/version`) ? above : null;
 }
 
 /**

@@ -90,7 +90,7 @@ async function ask(
   return readProblem === null ? reported : { ...reported, readProblem };
 }
 
-/** True for a voter that seems well but does not judge its own fitness: etcd, or a release before 1.3.0. */
+/** True for a voter that seems well but does not judge its own fitness: etcd. */
 function needsTestRead({ kind, isLearner, report }: ReportedMember): boolean {
   return kind !== "silent" && !isLearner && report?.fitness === undefined && report?.leader !== null;
 }

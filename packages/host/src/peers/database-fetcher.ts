@@ -31,11 +31,7 @@ export interface DatabaseRequest {
 /** The metadata that the donor (the sending member) reports about its database file. */
 export interface SavedDatabase {
   readonly index: number;
-  /**
-   * The Raft snapshot metadata of the database. Null if the sending member runs an earlier release, which does not
-   * support observers.
-   */
-  readonly metadata: SnapshotMetadata | null;
+  readonly metadata: SnapshotMetadata;
 }
 
 /** The idle timeout while a database file is being downloaded. */
@@ -57,11 +53,11 @@ export async function fetchDatabase(http: HttpClient, request: DatabaseRequest):
   const save = async (response: IncomingMessage): Promise<SavedDatabase> => {
     if (response.statusCode !== 200) throw new Error(textOf((await readResponse(response)).body));
     const index = headerOf(response.headers, "x-quorate-index");
-    if (!/^\d{1,15}$/.test(index)) throw new Error("the response is not a database");
+    const snapshot = headerOf(response.headers, "x-quorate-snapshot");
+    if (!/^\d{1,15}$/.test(index) || snapshot === "") throw new Error("the response is not a database");
     const body = new IncomingBody(response, http.timers, DATABASE_IDLE_TIMEOUT_MS);
     await body.saveTo(path, "required").finally(() => body.done());
-    const snapshot = headerOf(response.headers, "x-quorate-snapshot");
-    const metadata = snapshot === "" ? null : decodeSnapshot(Buffer.from(snapshot, "base64")).metadata;
+    const { metadata } = decodeSnapshot(Buffer.from(snapshot, "base64"));
     return { index: Number(index), metadata };
   };
   let problem: unknown;

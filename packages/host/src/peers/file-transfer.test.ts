@@ -14,6 +14,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Timers } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { ManualTime } from "@quorate/platform/testing";
+import { EMPTY_SNAPSHOT, encodeSnapshot } from "@quorate/raft";
 import { noCredentials } from "../testing/certificates.ts";
 import { fetchDatabase } from "./database-fetcher.ts";
 import { Dialer } from "./dialer.ts";
@@ -28,6 +29,10 @@ const SOURCE = `${SOURCE_DIRECTORY}/source`;
 writeFileSync(SOURCE, BYTES);
 after(() => rmSync(SOURCE_DIRECTORY, { recursive: true }));
 const LOCAL = { memberId: 1n, clusterId: 7n, serverVersion: "3.7.1", minClusterVersion: "3.0.0", peerUrls: [] };
+const HEADERS = {
+  "x-quorate-index": 9,
+  "x-quorate-snapshot": Buffer.from(encodeSnapshot(EMPTY_SNAPSHOT)).toString("base64"),
+};
 
 function giving(sizeBytes: number): Give {
   return (response) => {
@@ -42,7 +47,7 @@ async function fetching(t: TestContext, gives: readonly Give[], timers: Timers =
   t.after(() => rmSync(directory, { recursive: true }));
   const urls: string[] = [];
   for (const give of gives) {
-    const server = createServer((_, response) => give(response.writeHead(200, { "x-quorate-index": 9 })));
+    const server = createServer((_, response) => give(response.writeHead(200, HEADERS)));
     t.after(() => server.close().closeAllConnections());
     await once(server.listen(0, "127.0.0.1"), "listening");
     urls.push(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
@@ -72,7 +77,7 @@ for (const [what, [give, problem]] of Object.entries(FAILURES)) {
     await assert.rejects(failing.fetched, problem);
     assert.equal(existsSync(failing.path), false);
     const { path, fetched } = await fetching(t, [give, giving(BYTES.length)]);
-    assert.deepEqual(await fetched, { index: 9, metadata: null });
+    assert.deepEqual(await fetched, { index: 9, metadata: EMPTY_SNAPSHOT.metadata });
     assert.ok(readFileSync(path).equals(BYTES));
   });
 }

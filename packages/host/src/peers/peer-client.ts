@@ -64,7 +64,7 @@ export type KeyOutcome = { readonly kind: "answered"; readonly keyPem: string } 
 
 export type ReportOutcome =
   | { readonly kind: "reported"; readonly report: SelfReport }
-  /** The member is etcd or an old Quorate release, and does not serve status reports. */
+  /** The member is etcd, and does not serve status reports. */
   | { readonly kind: "foreign"; readonly etcdVersion: string }
   | Unreachable;
 
@@ -115,7 +115,7 @@ export class PeerClient {
 
   /**
    * Checks whether a member can replicate to observers. The check is a GET on the route for observers, which accepts
-   * only POST. A member that has the route responds with 405; etcd and earlier releases respond with 404.
+   * only POST. A member that has the route responds with 405; etcd responds with 404.
    */
   feedsObservers(
     urls: readonly string[],
@@ -199,7 +199,7 @@ export class PeerClient {
     const answer = await this.http.request([own.claimedUrl], { ...spec, headers }, (response) => response);
     if ("status" in answer) {
       if (answer.status !== 404) return answer.status === 200 ? summaryIn(textOf(answer.body)) : null;
-      // The process is etcd or an earlier release.
+      // The process is etcd.
       const list = await this.members([own.claimedUrl], timeoutMs);
       return list.kind === "answered" ? { clusterId: idText(list.clusterId), memberCount: list.members.length } : null;
     }
@@ -209,7 +209,7 @@ export class PeerClient {
     const url = parseUrl(own.claimedUrl);
     if (url.path !== "") return null;
     // Retry without a certificate. Only members that use a built-in CA accept such callers, so the request is not sent to
-    // any other server. An earlier release sends no summary, but its certificate shows that it belongs to another cluster.
+    // any other server. If no summary comes, the certificate still shows that it belongs to another cluster.
     let fallback: Summary | null = null;
     const check: ServerCheck = ([shown]) => {
       if (!shown?.subject.endsWith(`CN=${MEMBER_NAME}`)) return { text: "no member", code: "CERT_REJECTED" };
@@ -239,7 +239,7 @@ export class PeerClient {
       http.request([url], spec, ({ status, headers, body }) => {
         const news = supersessionIn(headerOf(headers, SUPERSEDED_HEADER));
         if (news !== null && sender !== undefined) return { kind: "superseded", news } as const;
-        if (status === 404 || textOf(body) === SUPERSEDED_TEXT) return { kind: "earlierRelease" } as const;
+        if (status === 404 || textOf(body) === SUPERSEDED_TEXT) return { kind: "unsupported" } as const;
         const answer = status === 200 ? parseIdentityResponse(body.toString("utf8")) : null;
         return answer && ({ kind: "answered", answer } as const);
       });
@@ -251,13 +251,9 @@ export class PeerClient {
       const again = await send(this.#untrusted);
       return { kind: "untrusted", ...(again.kind === "answered" && { answer: again.answer }) };
     }
-    if (outcome.kind !== "earlierRelease") return outcome;
+    if (outcome.kind !== "unsupported") return outcome;
     const told = sender && (await this.supersession([url], idOf(sender.clusterId)!, idOf(sender.memberId)!, timeoutMs));
-    if (told?.kind === "answered") return { kind: "superseded", news: told.news };
-    return this.http.request([url], specOf("report", timeoutMs, { limitBytes }), ({ status, body }) => {
-      const id = status === 200 ? objectIn(body)?.id : null;
-      return { kind: "earlierRelease", memberId: typeof id === "string" ? id : null } as const;
-    });
+    return told?.kind === "answered" ? { kind: "superseded", news: told.news } : outcome;
   }
 
   /**
@@ -273,7 +269,7 @@ export class PeerClient {
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-PeerURLs": holderUrl };
     const spec = specOf("recoveryLock", timeoutMs, { headers });
     return this.http.request(peerUrls, spec, ({ status, body }): LockAnswer | null => {
-      // A member of an earlier release has no recovery lock, and responds with 404.
+      // etcd has no recovery lock, and responds with 404.
       if (status === 200 || status === 404) return { kind: "granted" };
       if (status === 412 || (status === 403 && textOf(body) === SUPERSEDED_TEXT)) return { kind: "replaced" };
       const { holder, remainingMs } = (status === 409 ? objectIn(body) : null) ?? {};
@@ -306,7 +302,7 @@ export class PeerClient {
     return this.http.request(urls, spec, ({ status, body }): DatabaseOffer => {
       if (status === 200) return { kind: "offered" };
       if (status === STATUS_LAGGING) return { kind: "behind" };
-      return { kind: "failed", message: status === 404 ? "it is etcd, or an earlier release" : textOf(body) };
+      return { kind: "failed", message: status === 404 ? "it is etcd" : textOf(body) };
     });
   }
 

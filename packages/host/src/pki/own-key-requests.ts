@@ -56,7 +56,8 @@ export async function askOwnMember<Response>(
     throw new OwnMemberUnreachable(`${member} ${why} at ${url.text}`, { cause });
   }
   if (response.status === 200) return JSON.parse(textOf(response.body)) as Response;
-  if (response.status === 404) throw new OwnMemberError(`${member} runs an earlier release: restart it with this one`);
+  if (response.status === 404)
+    throw new OwnMemberError(`${member} does not know this request: restart it with this release`);
   if (response.status === 403) throw new OwnMemberUnreachable(`another member than ${member} is at ${url.text}`);
   throw new OwnMemberError(textOf(response.body));
 }

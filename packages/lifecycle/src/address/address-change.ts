@@ -28,7 +28,7 @@ import { idText, type Member as ListedMember, parseUrl } from "@quorate/membersh
 import { assert, Backoff, sleep } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import { duplicateOf, type IdentityMonitor } from "../identity/identity-monitor.ts";
-import type { MemberEntry, MoveFinding, MoveRequest } from "../identity/identity-protocol.ts";
+import type { MemberEntry, MoveFinding, MoveStep } from "../identity/identity-protocol.ts";
 import type { MemberIdentity, MoveStage } from "../identity/member-identity.ts";
 import type { Interruption } from "../supervisor/actions.ts";
 import { entryOf, proposePeerUrl } from "./address-fence.ts";
@@ -213,7 +213,7 @@ export class Move {
     return copy === null ? survey : { ...survey, findings: new Map([...survey.findings, [memberId, copy]]) };
   }
 
-  async #queryVoters(step: MoveRequest): Promise<FenceResults> {
+  async #queryVoters(step: MoveStep): Promise<FenceResults> {
     const { identity, monitor, newUrls, seeds } = this.#options;
     const request = { ...step, isConfirmed: newUrls.includes(identity.peerUrl) };
     const { memberId } = identity.record;
@@ -224,10 +224,6 @@ export class Move {
     const findings = new Map<string, MoveFinding>();
     let number = 0;
     for (const outcome of outcomes) {
-      // A peer that runs an older Quorate release can neither check nor block this member's old address. Waiting for
-      // that peer would gain nothing, so count it as having agreed to the address change.
-      if (outcome.kind === "earlierRelease" && outcome.memberId !== null)
-        findings.set(outcome.memberId, { kind: request.step === "look" ? "absent" : "recorded" });
       if (outcome.kind !== "answered" || outcome.answer.testimony === undefined) continue;
       const { from, testimony } = outcome.answer;
       if (findings.get(from.memberId)?.kind !== "elsewhere") findings.set(from.memberId, testimony.finding);

@@ -46,7 +46,6 @@ test("it records the move once it has committed an entry that is not sent to the
   assert.equal(await stepsOf({ step: "record", isConfirmed: false }, true, NEW), "fence commit recorded");
 });
 
-test("a confirmed move, and one of an earlier release, needs no witness", async () => {
+test("a confirmed move needs no witness", async () => {
   assert.equal(await stepsOf({ step: "record", isConfirmed: true }, false), "fence recorded");
-  assert.equal(await stepsOf({ step: "record" }, false), "fence recorded");
 });

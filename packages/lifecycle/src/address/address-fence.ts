@@ -71,7 +71,7 @@ export class AddressFence {
     if (membership.isRemoved(id)) return { kind: "removed" };
     const known = identity.record.others[memberId];
     const needsWitness =
-      request.isConfirmed === false &&
+      !request.isConfirmed &&
       membership.witness !== null &&
       membership.voters().length === 2 &&
       membership.member(id)?.isLearner === false;

@@ -21,7 +21,7 @@
  * Invariants:
  * - all copying to the member's volume happens in step 1, so a full volume leaves the member unchanged;
  * - while member/swap/ exists, `inspect` reports a pending replacement ("staged"), so a half-swapped member is never
- *   opened. The previous release does the same, and finishes this journal;
+ *   opened. 1.3.0 does the same, and finishes this journal;
  * - no new file is moved in before all old files are durably in aside/.
  *
  * Assertions check the order of the steps. crash-points.test.ts checks their durability.

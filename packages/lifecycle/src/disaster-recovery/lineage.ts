@@ -5,7 +5,7 @@
  *
  * The new cluster responds to every peer request from an old member with 410 or 403, "removed", on which etcd exits. A
  * header has the reason, and the ID under which the new cluster expects the member, if any. GET /members/lineage gets
- * the same information with status 200, for commands, observers and earlier releases.
+ * the same information with status 200, for commands and observers.
  *
  * The lineage is a row of the "cluster" table that no other code reads. Snapshots carry the row to every later member,
  * so it needs no Raft log entry. The lineage applies only in the cluster whose ID it records, because a backup may be

@@ -79,7 +79,7 @@ export function planRecovery<Copy extends Candidate>(gathered: Gathered<Copy>): 
   const observerIds = running.flatMap(({ member, report }) => (report?.isObserver === true ? member.id : []));
   const isMember = ({ id }: OldMember): boolean => !observerIds.includes(id);
   const old = gathered.old && { ...gathered.old, members: gathered.old.members.filter(isMember) };
-  // Earlier releases cannot switch to the new cluster. Their reports lack the last log entry.
+  // Only a member that reports its last log entry can switch to the new cluster.
   const able = running.flatMap(({ member, report }) => (report?.lastEntry === undefined ? [] : member));
   const stopped = local.filter(({ peerUrls: [url] }) => !able.some(({ peerUrls }) => peerUrls.includes(url!)));
   const isAmong = (members: readonly OldMember[], { peerUrls: [url] }: OldMember): boolean =>

@@ -197,7 +197,7 @@ test("a directory that a forced start has left out closes no record of the rescu
   assert.deepEqual([closedBy(2n).length, closedBy(6n).length], [0, 1]);
 });
 
-test("the records of two forced starts differ in a field by which release 1.0.0 tells records apart", () => {
+test("the records of two forced starts differ in their times", () => {
   const fork = {
     formerId: "c1",
     removedIds: [],

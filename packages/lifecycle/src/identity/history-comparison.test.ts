@@ -15,7 +15,7 @@ test("a learner is stranded only if another recovered cluster with a leader answ
   assert.equal(rivalAmong(EMPTY, true, [answer(), { kind: "unreachable" }]), URL);
   for (const outcomes of [
     [answer(), answer({ clusterId: "a" })],
-    [answer(), { kind: "earlierRelease", memberId: null } as const],
+    [answer(), { kind: "unsupported" } as const],
     [answer({ hasLeader: false })],
     [answer({ replaces: [] })],
     [answer({ replaces: ["a"] })],

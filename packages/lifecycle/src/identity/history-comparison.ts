@@ -104,7 +104,7 @@ export function rivalAmong(
   isLearner: boolean,
   outcomes: readonly InquiryOutcome[],
 ): string | null {
-  if (outcomes.some(({ kind }) => kind === "earlierRelease")) return null;
+  if (outcomes.some(({ kind }) => kind === "unsupported")) return null;
   const profiles = outcomes.flatMap((outcome) => (outcome.kind === "answered" ? [outcome.answer.from] : []));
   if (profiles.some(({ clusterId }) => clusterId === own.clusterId)) return null;
   // Ignore a cluster that disaster recovery created to replace this member's cluster. Such a cluster fences the old

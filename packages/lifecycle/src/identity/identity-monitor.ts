@@ -313,13 +313,13 @@ export class IdentityMonitor {
   }
 
   /**
-   * Resolves with the ID of the process that responds at `url` as member `memberId` of this cluster. Resolves with ""
-   * if that member runs etcd or an older Quorate release, and with null if that member does not respond at `url`.
+   * Resolves with the ID of the process that responds at `url` as member `memberId` of this cluster. Resolves with
+   * null if that member runs etcd, or does not respond at `url`.
    */
   async processAt(url: string, memberId: string): Promise<string | null> {
     const outcome = await this.ask(url);
-    if (outcome.kind !== "answered")
-      return outcome.kind === "earlierRelease" && outcome.memberId === memberId ? "" : null;
+    if (outcome.kind !== "answered") return null;
+
     const { from } = outcome.answer;
     const isMember = from.clusterId === this.#options.identity.record.clusterId && from.memberId === memberId;
     return isMember ? from.claim.process : null;

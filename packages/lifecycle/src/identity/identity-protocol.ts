@@ -54,11 +54,11 @@ export interface IdentityRequest {
 }
 
 export type MoveRequest = MoveStep & {
-  /** True if the operator has confirmed the move with --new-addresses. Earlier releases neither send nor read it. */
-  readonly isConfirmed?: boolean;
+  /** True if the operator has confirmed the move with --new-addresses. */
+  readonly isConfirmed: boolean;
 };
 
-type MoveStep =
+export type MoveStep =
   /**
    * Asks the receiver to check whether the moving member still runs at another address, without changing anything.
    * `oldUrls` are the previous peer URLs in the moving member's data directory.
@@ -102,11 +102,8 @@ export type MoveFinding =
 
 export type InquiryOutcome =
   | { readonly kind: "answered"; readonly answer: IdentityResponse }
-  /**
-   * The peer runs etcd, or an older Quorate release that does not support identity requests. `memberId` is null unless
-   * the peer belongs to the sender's cluster and reports its ID.
-   */
-  | { readonly kind: "earlierRelease"; readonly memberId: string | null }
+  /** The peer runs etcd, which answers no identity requests. */
+  | { readonly kind: "unsupported" }
   /**
    * The server's certificate is rejected, or it rejects ours. `answer` is present if its certificate is merely revoked,
    * and it has responded to the request.

@@ -10,7 +10,7 @@
  *
  *   CRC-32C as 8 hexadecimal digits │ space │ IdentityRecord as JSON
  *
- * etcd and older Quorate releases ignore the file. If the file is missing or corrupt, the member is treated like an
+ * If the file is missing or corrupt, the member is treated like an
  * etcd member until it has obtained its history from the leader.
  */
 import { crc32c } from "@quorate/crc32c";

@@ -89,7 +89,7 @@ test("a later incarnation permanently replaces the earlier one", () => {
   assert.deepEqual(
     [restarted.judge("", OLD), restarted.judge("", NEW)],
     ["duplicate", "admitted"],
-    "an earlier release",
+    "a member without a claim",
   );
 });
 

@@ -53,8 +53,8 @@ export interface GatedConnections {
 export interface GateCallbacks {
   isRemoved(id: bigint): boolean;
   /**
-   * Resolves with the ID of the process that responds as member `id` at `url`. Resolves with "" if that process is etcd
-   * or an earlier Quorate release, and with null if no such process responds. Never rejects.
+   * Resolves with the ID of the process that responds as member `id` at `url`. Resolves with null if that process is
+   * etcd, or if no such process responds. Never rejects.
    */
   processAt(url: string, id: bigint): Promise<string | null>;
   /**
@@ -124,8 +124,7 @@ export class PeerGate {
 
   /**
    * Returns the URL of the open Raft stream that this member has dialed to member `id`; null if no stream is open. Also
-   * returns null if member `id` sent no x-quorate-identity header. etcd and earlier Quorate releases do not send that
-   * header.
+   * returns null if member `id` sent no x-quorate-identity header. etcd does not send it.
    */
   urlWithClaimOf(id: bigint): string | null {
     const known = this.#counterparts.get(id);

@@ -134,8 +134,8 @@ test("only a leader reports a caller with its cluster ID, and only one that has 
   };
   const peerUrl = "https://m5:2380";
   assert.ok(isReported({ memberId: "5" }));
-  assert.ok(isReported({ peerUrl }, { removedIds: [] }), "release 1.0.0 sends no member ID");
-  assert.ok(!isReported({ peerUrl }), "removed, and runs release 1.0.0");
+  assert.ok(isReported({ peerUrl }, { removedIds: [] }), "without a member ID");
+  assert.ok(!isReported({ peerUrl }), "removed, and without a member ID");
   assert.ok(!isReported({ memberId: "5" }, { isLeader: false }));
   assert.ok(!isReported({ memberId: "4" }), "removed");
   assert.ok(!isReported({ memberId: "3", peerUrl }), "moved");

@@ -27,8 +27,7 @@ import { type Lineage, lineageOf } from "../disaster-recovery/lineage.ts";
 import { integerIn, isBoolean, isId, matching, optional, parsed, shape } from "../json-shapes.ts";
 
 /**
- * The description that a cluster sends to another cluster. Some or all of the details are missing if that cluster runs
- * etcd or an older Quorate release.
+ * The description that a cluster sends to another cluster. Some or all of the details are missing if that cluster runs etcd.
  */
 export interface Summary {
   /**
@@ -47,7 +46,7 @@ export interface Summary {
 
 /** With `isSuccessor`, the two IDs are those that the caller's data had before the recovery. */
 export interface CallerSummary extends Summary {
-  /** The caller's hexadecimal member ID. Release 1.0.0 does not send it. */
+  /** The caller's hexadecimal member ID. Absent if a recovered cluster has no record of its former one. */
   readonly memberId?: string | undefined;
   /** The caller's own peer URL. */
   readonly peerUrl: string;

@@ -153,8 +153,7 @@ export class JoinClient {
 function clockText(code: "CERT_NOT_YET_VALID" | "CERT_HAS_EXPIRED", peer: string, now: string): string {
   return code === "CERT_HAS_EXPIRED"
     ? `this machine's clock is months ahead of the cluster's: it says ${now}, when the certificate of ${peer} has expired. Set the clock that is wrong`
-    : `the certificate of ${peer} or of its CA is not yet valid by this machine's clock, which says ${now}. Set this clock if it is ` +
-        "behind. Otherwise an earlier release has issued the certificate while its clock was ahead: upgrade the members, which then reissue it";
+    : `the certificate of ${peer} or of its CA is not yet valid by this machine's clock, which says ${now}. Set the clock that is wrong`;
 }
 
 interface Silence {

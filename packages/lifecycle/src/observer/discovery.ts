@@ -1,7 +1,7 @@
 /**
  * Makes one attempt to find the cluster of an observer that has no WAL yet, and decides how the observer receives its
- * data. An observer normally runs outside the member list. But etcd and older Quorate releases replicate only to
- * members, so with them the observer must be in the member list, as a learner (learner.ts).
+ * data. An observer normally runs outside the member list. But etcd replicates only to
+ * members, so with etcd the observer must be in the member list, as a learner (learner.ts).
  *
  * The observer fetches the member list from its configured peer URLs (the seeds), and asks each member whether it can
  * replicate to observers outside the list. The first case that applies is used:

@@ -5,7 +5,7 @@
  *
  * The followers act, because a leadership transfer needs the very link or process that is sick: the transferee must first
  * receive the leader's whole backlog. They only drop messages and campaign with a pre-vote, as after the leader's crash,
- * so Raft's safety does not depend on this module. The leader may be etcd, or an earlier release.
+ * so Raft's safety does not depend on this module. The leader may be etcd.
  *
  * Leadership does not flap: who has taken part does not do so again for {@link HOLD_OFF_TIMEOUTS}, and any two quorums
  * share a member.

@@ -29,7 +29,7 @@ export interface Probe {
 }
 
 export type ProbeOutcome =
-  /** `roundTripMs` does not include connecting. `vitals` is null from etcd, and from releases before 1.3.0. */
+  /** `roundTripMs` does not include connecting. `vitals` is null from etcd. */
   | { readonly kind: "answered"; readonly roundTripMs: number; readonly vitals: Vitals | null }
   /** Nothing listens at the peer's address, so its process is taken to have exited. */
   | { readonly kind: "refused" }

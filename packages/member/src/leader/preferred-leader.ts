@@ -7,7 +7,7 @@
  *
  * The priority travels in `logTerm`, and the number of connected members in `commit`. Raft uses neither field in a
  * heartbeat response, and a member with the default priority sets neither.
- * etcd and earlier releases send 0 and ignore the fields, so they have the lowest priority, and never yield as leaders.
+ * etcd sends 0 and ignores the fields, so it has the lowest priority, and never yields as the leader.
  *
  * Leadership does not flap, because it moves only to a strictly higher priority, and because the wait doubles with each
  * further failure of a member: a failed transfer to it, or its loss of leadership. Every member counts those losses, so

@@ -1,7 +1,7 @@
 /**
  * Revokes the one-write leases that no key needs (`api/src/one-write-lease.ts`).
  *
- * The entry is an ordinary LeaseRevoke, so etcd and earlier releases apply it alike. It would delete any key of the
+ * The entry is an ordinary LeaseRevoke, so etcd applies it alike. It would delete any key of the
  * lease, and the log has no conditional form of it. So the leader decides as it appends the entry: the lease has no key
  * in the applied state, and no entry ahead of the revocation names it. A later write finds no lease, and is refused.
  */

@@ -33,12 +33,12 @@ test("a leader that was removed does not count itself", () => {
   assert.equal(read.record(3n, ofFollower(5)), 42);
 });
 
-test("a quorum read is sent only if the leader and a majority of the voters serve it", () => {
-  const to = (id: bigint, servesQuorumReads = true) => ({
-    status: { ...MemberStanding.zero(), id, servesQuorumReads },
+test("a quorum read is sent only if the leader and a majority of the voters are connected", () => {
+  const to = (id: bigint) => ({
+    status: { ...MemberStanding.zero(), id },
   });
   const asked = (...led: ReturnType<typeof to>[]) => quorumAmong(led, 1n, [1n, 2n, 3n]).map(({ status }) => status.id);
-  assert.deepEqual(asked(to(1n), to(2n), to(3n, false), to(4n)), [1n, 2n]);
-  assert.deepEqual(asked(to(1n, false), to(2n), to(3n)), []);
+  assert.deepEqual(asked(to(1n), to(2n), to(4n)), [1n, 2n]);
+  assert.deepEqual(asked(to(2n), to(3n)), []);
   assert.deepEqual(asked(to(1n), to(1n), to(4n)), []);
 });

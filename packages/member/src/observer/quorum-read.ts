@@ -59,7 +59,7 @@ export function quorumAmong<Connection extends { readonly status: MemberStanding
   leader: NodeId,
   voters: readonly NodeId[],
 ): readonly Connection[] {
-  const able = led.filter(({ status }) => status!.servesQuorumReads && voters.includes(status!.id));
+  const able = led.filter(({ status }) => voters.includes(status!.id));
   const ids = new Set(able.map(({ status }) => status!.id));
   return ids.has(leader) && ids.size > voters.length / 2 ? able : [];
 }

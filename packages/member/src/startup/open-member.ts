@@ -145,7 +145,7 @@ const SMALL_SEGMENT_BYTES = 4 * 1024 * 1024;
 const IDENTITY_BYTES = 16;
 /**
  * The byte that follows the IDs in the WAL metadata, and records that the WAL belongs to a member that joined an
- * existing cluster or to an observer. An initial member of a cluster has no such byte. 0.1.0 rejects an observer's.
+ * existing cluster or to an observer. An initial member of a cluster has no such byte.
  */
 const KIND_BYTES = { join: 1, observer: 2 } as const;
 

@@ -16,7 +16,7 @@
  *        │ size (u32) │ sub·2 + 1  │ −main (f64)         │ key ID (u32) │ size (u32) │ the next tombstones   │
  *        └────────────┴────────────┴─────────────────────┴──────────────┴────────────┴┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┘
  *
- * The negative revision marks it. A writer thread of a release without runs rejects such a frame as out of order.
+ * The negative revision marks it.
  */
 
 export const FRAME_HEADER_BYTES = 16;

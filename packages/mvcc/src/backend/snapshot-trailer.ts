@@ -1,6 +1,6 @@
 /**
  * The trailer of a snapshot file: sections with Quorate's own data, after the last page of the bbolt database. A bbolt
- * file may be longer than its pages in use, so etcd and earlier releases ignore the trailer. Only encrypted and
+ * file may be longer than its pages in use, so etcd ignores the trailer. Only encrypted and
  * continuous backups have one. The digest at the end of a snapshot file covers it.
  *
  *     │ bbolt pages │ section │ section │ … │

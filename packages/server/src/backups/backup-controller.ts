@@ -451,7 +451,7 @@ export class BackupController {
 
   /**
    * Fetches the other members' status reports, and adds the backups that they report to the ledger (this member's
-   * record of which backups the cluster wrote). The result omits members that run etcd or an earlier release, lack
+   * record of which backups the cluster wrote). The result omits members that run etcd, lack
    * --backup-to, or do not respond.
    */
   async #fetchPeerReports(): Promise<Candidate[]> {

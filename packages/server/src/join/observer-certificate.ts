@@ -15,7 +15,7 @@ import { signatureOf } from "./observer-certificate-request.ts";
 
 /**
  * The minimum delay before the next renewal, which prevents a tight renewal loop. A newly issued certificate can
- * already be due for renewal, if the voter that signed it runs an older Quorate release or a clock is off by months.
+ * already be due for renewal, if a clock is off by months.
  * The delay doubles with each such renewal.
  */
 const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10 * 60_000 });

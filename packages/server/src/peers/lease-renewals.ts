@@ -1,7 +1,7 @@
 /**
  * Forwards lease renewals to the leader in batches. etcd's `POST /leases` renews one lease, so a member 50 ms away from
  * the leader could renew only 20 leases per second on each connection. Additional lease IDs are sent in a field that
- * etcd and earlier releases ignore. The leader renews them in order, up to the first that needs a wait of its own.
+ * etcd ignores. The leader renews them in order, up to the first that needs a wait of its own.
  *
  *   renewals ─▶ one queue per leader ─▶ at most 16 requests ─▶ lease is in the response: its caller's callback runs
  *                        ▲───────────────────────────────────── lease is not in it: back to the front of the queue

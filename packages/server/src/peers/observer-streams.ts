@@ -106,8 +106,7 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
       };
       const database = fetchDatabase(http, { urls, local: requester, leastIndex, path, signal: cancel.signal });
       void Promise.all([database, checkpoint]).then(([{ metadata }, checkpoint]) => {
-        if (metadata === null) failed(new Error("the response is not a database"));
-        else if (cancel.signal.aborted) failed(new Error("the transfer was aborted"));
+        if (cancel.signal.aborted) failed(new Error("the transfer was aborted"));
         else done({ path, metadata, checkpoint: checkpoint ?? undefined });
       }, failed);
       return () => cancel.abort();

@@ -175,7 +175,7 @@ export class PeerHandler {
 
   /**
    * Verifies that the caller really is member `from`. Returns null if the request is accepted, and otherwise a
-   * rejection with status 409. etcd and earlier Quorate releases retry a request after a 409.
+   * rejection with status 409. etcd retries a request after a 409.
    */
   #rejectionOf({ headers }: IncomingMessage, from = idOf(headerOf(headers, "x-server-from"))): HttpResponse | null {
     const { events, gate } = this.#deps;

@@ -1,4 +1,4 @@
-/** The headers in which a probe and its response carry a member's vitals. etcd and earlier releases ignore them. */
+/** The headers in which a probe and its response carry a member's vitals. etcd ignores them. */
 import type { IncomingHttpHeaders } from "node:http";
 import { headerOf, idOf, type LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import type { Vitals } from "@quorate/member";

@@ -176,9 +176,8 @@ export class MemberRotation extends MemberCa {
     };
   }
 
-  /** A caller of an earlier release does not name the CA, and means the issuing one. */
   #sendKey({ request, respond }: PeerCall): void {
-    const ca = /[?&]ca=([0-9a-f]+)/.exec(request.url ?? "")?.[1] ?? this.#deps.registry.files.issuer();
+    const ca = /[?&]ca=([0-9a-f]+)/.exec(request.url ?? "")?.[1] ?? "";
     const keyPem = this.controller.keyFor(ca, this.#callerOf(request));
     respond(keyPem === null ? text(404, "") : text(200, keyPem));
   }

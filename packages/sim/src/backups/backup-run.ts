@@ -79,6 +79,8 @@ export class BackupRun {
   async #runCommand(rng: Prng): Promise<void> {
     const command = drawCommand(this.#world, rng.pick(this.#installations), rng);
     if (command === null) return;
+    // The commands read the files of 1.2.0, but talk to no member that runs it.
+    if (command.site === "running" && command.machine.hasOldRelease) return;
 
     const { trace } = this.#world.sim;
     const { machine, site, moment, name, isUnreadable, catalog } = command;

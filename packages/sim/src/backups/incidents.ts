@@ -27,9 +27,11 @@ export const INCIDENTS: Readonly<Record<string, (scene: Scene) => void>> = {
   memberLagged({ installation, machine: { member } }) {
     if (member !== null) member.stuckRevision ??= revisionOf(installation.data.writes);
   },
-  memberUpgraded({ machine }) {
-    machine.member = null;
-    machine.hasOldRelease = false;
+  clusterUpgraded({ installation }) {
+    for (const machine of installation.machines) {
+      machine.member = null;
+      machine.hasOldRelease = false;
+    }
   },
   machineRebooted({ installation, machine }) {
     installation.reboot(machine);

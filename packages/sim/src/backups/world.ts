@@ -12,7 +12,7 @@ export interface BackupFeatures {
   readonly memberCount: number;
   readonly isContinuous: boolean;
   readonly hasLocalDirectories: boolean;
-  /** True if the members begin with release 1.2.0, which knows no timelines. */
+  /** True if the first files are written by release 1.2.0, which records no timelines. */
   readonly hasOldRelease: boolean;
   readonly hasUnreadableSources: boolean;
   readonly policy: Policy;

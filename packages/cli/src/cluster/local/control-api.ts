@@ -174,11 +174,7 @@ function clientAt(port: number, secret: string, timeoutMs: number): ControlClien
   return {
     exitedMembers: () => send("/ended", "GET"),
     failedMembers: () => send("/failed", "GET"),
-    async restartMembers(names) {
-      const outcomes = await send<(Outcome & { isReady?: boolean })[]>(`/start/${names.join()}`);
-      // A `cluster up` of an earlier release may still be running, and sends the field `isDone` under the name `isReady`.
-      return outcomes.map(({ name, isDone, isReady, text }) => ({ name, isDone: isReady ?? isDone, text }));
-    },
+    restartMembers: (names) => send(`/start/${names.join()}`),
     stopMembers: (names) => send(`/stop/${names.join()}`),
     reserve: ({ name, clientPort, peerPort }) => send(`/reserve/${name},${clientPort},${peerPort}`),
     admit: (name) => send(`/admit/${name}`),
@@ -195,7 +191,6 @@ async function requestJson<Answer>(options: RequestOptions, timeoutMs: number): 
   });
   const body = await textOf(response);
   if (response.statusCode === 200) return JSON.parse(body);
-  if (response.statusCode === 404) throw new Error("it is of an earlier release: stop it, and start it again");
   throw new Error(response.statusCode === 500 ? body : `status ${response.statusCode}`);
 }
 

@@ -244,7 +244,6 @@ function adviceOn(member: MemberStatus, { report }: CollectedStatus): string[] {
   if (report?.members.some(({ id, kind }) => id === member.id && kind !== "silent")) return [];
   return [
     `The log of ${nameOf(member)} says why it is not back. If it is converting its data, let it finish, and give --wait more time.`,
-    "If an older release rejects the format of its data, start it with the newer one again; docs/reference/compatibility.md has the way back.",
   ];
 }
 

@@ -275,7 +275,7 @@ async function mergeFrom(
 /**
  * Clears the warning that an old member holds writes which this cluster lacks. Members copy the record behind that
  * warning from each other, so the request goes to every member, even those that had no record when the status was
- * collected. Errors from those members are ignored, because they might run an older Quorate release.
+ * collected. Errors from those members are ignored, because they might run etcd.
  */
 async function dismiss({ report, connection }: Target, record: UnmergedWrites, revision: number): Promise<void> {
   for (const member of report.members.filter(

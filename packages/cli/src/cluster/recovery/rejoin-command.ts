@@ -167,9 +167,7 @@ async function switchMember(directory: string, text: string): Promise<void> {
     }
     const waitedMs = performance.now() - sinceMs;
     if (waitedMs > TAKEN_WITHIN_MS && withdrawSwitch(directory)) {
-      throw new CommandFailure(
-        "nothing was changed here: the member has not taken the request. If it runs an earlier release, upgrade it",
-      );
+      throw new CommandFailure("nothing was changed here: the member has not taken the request");
     }
     if (waitedMs > DONE_WITHIN_MS)
       throw new CommandFailure("the member has taken the request and has not finished: see its log");

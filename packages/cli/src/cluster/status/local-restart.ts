@@ -13,7 +13,6 @@ export async function restartableMembers(report: StatusReport | null): Promise<r
   const control = silent.length === 0 ? null : await optionalSupervisor(directory);
   if (control === null) return [];
   const exited = await control.exitedMembers().catch((): readonly string[] => []);
-  // A `cluster up` of an earlier release does not answer this.
   const failed = await control.failedMembers().catch((): readonly string[] => []);
   const urls = (readClusterConfig(directory)?.members ?? [])
     .filter((member) => exited.includes(member.name) && !failed.includes(member.name) && hasData(directory, member))

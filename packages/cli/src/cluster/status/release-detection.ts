@@ -2,24 +2,20 @@
  * Determines whether a member runs etcd or Quorate, and which release, for the VERSION column of `quorate cluster
  * status`.
  *
- * The Status RPC does not reveal this, because Quorate's response has the etcd version whose API it implements. From
- * 1.0.0 on, Quorate returns its release in its own Report RPC. A member without that RPC runs etcd or Quorate 0.1.
- * These two cannot be told apart over gRPC if their API version is the same.
+ * The Status RPC does not reveal this, because Quorate's response has the etcd version whose API it implements. Only
+ * Quorate has the Report RPC, which returns its release.
  */
 import { methods } from "@quorate/client/cluster";
 import type { ReportedMember } from "@quorate/health";
 import type { Endpoint } from "../connection/endpoint-client.ts";
 
-/** The etcd version that Quorate 0.1 returns in its Status response. */
-export const QUORATE_0_1_API_VERSION = "3.7.1";
-
 /**
- * Returns a member's release, such as "Quorate 1.0.0". It comes from the member's own status report, or from the etcd
+ * Returns a member's release, such as "Quorate 2.0.0". It comes from the member's own status report, or from the etcd
  * version that an observer has relayed. Returns "" if neither is available.
  */
 export function reportedRelease({ report, etcdVersion }: Pick<ReportedMember, "report" | "etcdVersion">): string {
   if (report !== null) return `Quorate ${report.version}`;
-  return etcdVersion === null ? "" : etcdRelease(etcdVersion);
+  return etcdVersion === null ? "" : `etcd ${etcdVersion}`;
 }
 
 /**
@@ -29,11 +25,7 @@ export function reportedRelease({ report, etcdVersion }: Pick<ReportedMember, "r
 export async function probeRelease(endpoint: Endpoint, apiVersion: string): Promise<string> {
   const hasReports = await offersService(endpoint, "quorate.Diagnosis");
   if (hasReports === null) return `etcd ${apiVersion} or Quorate`;
-  return hasReports ? "Quorate" : etcdRelease(apiVersion);
-}
-
-function etcdRelease(apiVersion: string): string {
-  return `etcd ${apiVersion}${apiVersion === QUORATE_0_1_API_VERSION ? " (or Quorate 0.1)" : ""}`;
+  return hasReports ? "Quorate" : `etcd ${apiVersion}`;
 }
 
 /**

@@ -319,7 +319,7 @@ test("if no endpoint lists the members, the finding says whether they are down o
   }
 });
 
-test("without a self-report, a member is shown as etcd unless it offers the report service or may be Quorate 0.1", async (t) => {
+test("without a self-report, a member is shown as etcd unless it offers the report service", async (t) => {
   const members: Init<Member>[] = [];
   const offered = [[], [], ["/quorate.Diagnosis/Report"]];
   const ports: number[] = [];
@@ -330,7 +330,7 @@ test("without a self-report, a member is shown as etcd unless it offers the repo
   }
   assert.deepEqual(
     (await ask(ports)).report!.members.map(({ release }) => release),
-    ["etcd 3.6.4", "etcd 3.7.1 (or Quorate 0.1)", "Quorate"],
+    ["etcd 3.6.4", "etcd 3.7.1", "Quorate"],
   );
 });
 

@@ -44,7 +44,7 @@ import {
   LOGIN_INCOMPLETE,
   parseAddress,
 } from "../connection/endpoint-client.ts";
-import { probeRelease, QUORATE_0_1_API_VERSION, reportedRelease } from "./release-detection.ts";
+import { probeRelease, reportedRelease } from "./release-detection.ts";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
 import { relayFindings, reportAt, withObservers, withUnfitMembers } from "./status-via-observer.ts";
 
@@ -382,7 +382,7 @@ type FallbackFields = Pick<SelfReport, "certificates" | "followers" | "isDefragm
  */
 function fallbackReportOf({ version }: StatusResponse, { certificateUntilMs: untilMs }: Endpoint): FallbackFields {
   return {
-    version: `etcd ${version}${version === QUORATE_0_1_API_VERSION ? " or an earlier Quorate" : ""}`,
+    version: `etcd ${version}`,
     isDefragmenting: false,
     certificates: untilMs === null ? [] : [{ shownTo: "clients", untilMs }],
     followers: [],

@@ -22,11 +22,10 @@ export interface MemberStatus extends ReportedMember {
   readonly errors: readonly string[];
   /** The etcd version in the member's Status response; null without a response. */
   readonly apiVersion: string | null;
-  /** The server and its release, such as "Quorate 1.0.0" or "etcd 3.6.4"; "" without a response. */
+  /** The server and its release, such as "Quorate 2.0.0" or "etcd 3.6.4"; "" without a response. */
   readonly release: string;
   /**
-   * True if the member responded to the Status RPC but not to Quorate's Report RPC. That is the case for etcd and for
-   * earlier Quorate releases.
+   * True if the member responded to the Status RPC but not to Quorate's Report RPC. That is the case for etcd.
    */
   readonly isStatusOnly: boolean;
   /** Set if the member responded to the Status RPC, and the Report RPC then failed or timed out. */

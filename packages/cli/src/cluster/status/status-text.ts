@@ -12,7 +12,7 @@ import { tablesOf } from "./status-tables.ts";
 const SEVERITIES = { note: "Note", degraded: "Degraded", unknown: "Unknown", down: "DOWN" } as const;
 const ALL_WELL = "Everything is well";
 const OTHERWISE_WELL = "Otherwise the cluster is healthy";
-const STATUS_ONLY_NOTE = "Members of etcd and of earlier releases do not report on their disks, memory and clients:";
+const STATUS_ONLY_NOTE = "Members of etcd do not report on their disks, memory and clients:";
 const FULL_TEXT_HINT = 'For the causes and the rarer cases, add "| cat" or "-w json" to the status command.';
 /** The terminal's codes for the color of each severity. */
 const COLORS = { note: 36, degraded: 33, unknown: 33, down: 31 } as const;

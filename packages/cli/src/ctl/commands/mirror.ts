@@ -10,11 +10,11 @@ import type { Init, RequestOp } from "@quorate/api/messages";
 import {
   bytes,
   CompactedError,
-  type Event,
   type Store,
   StoreError,
   UnknownOutcomeError,
   type Watch,
+  type WatchEvent,
 } from "@quorate/client";
 import type { Cluster } from "@quorate/client/cluster";
 import { Destination } from "./mirror-destination.ts";
@@ -120,7 +120,7 @@ export class Mirror {
     }
   }
 
-  async #writeEach(events: readonly Event<Uint8Array>[]): Promise<void> {
+  async #writeEach(events: readonly WatchEvent<Uint8Array>[]): Promise<void> {
     for (let at = 0; at < events.length; at += PAGE_SIZE) {
       await this.#write(events.slice(at, at + PAGE_SIZE).map((event) => this.#operation(event)));
     }
@@ -131,7 +131,7 @@ export class Mirror {
     await Promise.all(operations.map((operation) => this.#commit([operation])));
   }
 
-  async #writeTogether(events: readonly Event<Uint8Array>[]): Promise<void> {
+  async #writeTogether(events: readonly WatchEvent<Uint8Array>[]): Promise<void> {
     const most = this.#options.operationsMax || events.length;
     for (let at = 0; at < events.length; at += most) {
       await this.#commit(events.slice(at, at + most).map((event) => this.#operation(event)));
@@ -143,7 +143,7 @@ export class Mirror {
     this.count += success.length;
   }
 
-  #operation({ type, keyBytes, bytes: value }: Event<Uint8Array>): Init<RequestOp> {
+  #operation({ type, keyBytes, bytes: value }: WatchEvent<Uint8Array>): Init<RequestOp> {
     return type === "put" ? this.#put(keyBytes, value) : { requestDeleteRange: { key: this.#renamed(keyBytes) } };
   }
 
