@@ -42,7 +42,9 @@ const CHIEF_LONG_TESTS: Readonly<Record<string, readonly string[]>> = {
   Kubernetes: ["kubernetes/failover", "kubernetes/chart"],
   "the manual": ["manual/chief"],
   "the first minutes": ["on-a-terminal", "client/options"],
-  "what the commands print": ["help", "usage"].map((name) => `transcripts/${name}`),
+  "what the commands print": ["help", "usage", "keys", "plans", "cluster", "streams"].map(
+    (name) => `transcripts/${name}`,
+  ),
 };
 
 /** The slowest unit tests, which .ci/run runs instead of `npm test`. The names are paths from packages/. */

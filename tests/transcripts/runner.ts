@@ -10,7 +10,14 @@ import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { diff } from "node:util";
-import { type CommandResult, freePorts, NODE, RunningCommand, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
+import {
+  CHEAP_PASSWORDS,
+  type CommandResult,
+  freePorts,
+  NODE,
+  RunningCommand,
+  WAIT_TIMEOUT_MS,
+} from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
 import { type Entry, OutcomeFormatter, parseTranscript } from "./format.ts";
 import { type Mask, maskOutput, STANDARD_MASKS } from "./masks.ts";
@@ -18,14 +25,21 @@ import { type Mask, maskOutput, STANDARD_MASKS } from "./masks.ts";
 const ROOT = join(import.meta.dirname, "../..");
 const IS_REWRITING = process.env.QUORATE_REWRITE_TRANSCRIPTS === "1";
 
+export const MEMBER_IS_READY = "ready to serve client requests";
+
 /** For the option `skip`. The transcripts have Linux's error messages, and use its /dev/full. */
 export const WITHOUT_TRANSCRIPTS: string | false =
   process.platform === "linux" ? without("bash") : "the transcripts are those of Linux";
 
-/** Programs that the transcripts use in front of a command. */
-const WRAPPERS: Readonly<Record<string, string>> = {
+/** The transcripts' own programs. */
+const PROGRAMS: Readonly<Record<string, string>> = {
   // Standard output is a pipe whose reader has gone. With `| head`, that would be a race.
   unread: '#!/usr/bin/env bash\nexec 3> >(:)\nwait $!\nexec "$@" >&3 3>&-\n',
+  // `quorate lease grant` cannot choose the ID.
+  "grant-lease": `#!/usr/bin/env node
+const body = JSON.stringify({ ID: Number.parseInt(process.argv[2], 16), TTL: 900 });
+fetch("http://" + process.env.MEMBER + "/v3/lease/grant", { method: "POST", body }).then(({ ok }) => process.exit(ok ? 0 : 1));
+`,
   // All three streams are a terminal of 100 columns, whose screen is recorded as standard output.
   "on-terminal": `#!/usr/bin/env python3
 import os, pty, sys
@@ -53,7 +67,7 @@ export class Sandbox implements AsyncDisposable {
 
     symlinkSync(NODE, join(programs, "node"));
     for (const name of ["quorate", "etcdctl", "etcd"]) symlinkSync(join(ROOT, "dist/quorate.js"), join(programs, name));
-    for (const [name, text] of Object.entries(WRAPPERS)) writeFileSync(join(programs, name), text, { mode: 0o755 });
+    for (const [name, text] of Object.entries(PROGRAMS)) writeFileSync(join(programs, name), text, { mode: 0o755 });
 
     this.#environment = {
       PATH: `${programs}${delimiter}${process.env.PATH}`,
@@ -78,6 +92,39 @@ export class Sandbox implements AsyncDisposable {
   define(name: string, value: string): void {
     this.#environment[name] = value;
     this.#masks.push([value, `$${name}`]);
+  }
+
+  /** Makes these the commands' endpoints, with timeouts that a pause of the machine does not use up. */
+  connectTo(endpoints: string): void {
+    this.#environment.ETCDCTL_ENDPOINTS = endpoints;
+    this.#environment.ETCDCTL_COMMAND_TIMEOUT = "30s";
+    this.#environment.ETCDCTL_DIAL_TIMEOUT = "30s";
+  }
+
+  /**
+   * Starts a member at $MEMBER, with the data directory `data`, and connects the commands to it. Its peer URL is a
+   * socket in the working directory, so the IDs of the member and its cluster are the same in every run.
+   */
+  async startMember(flags = ""): Promise<RunningCommand> {
+    if (this.#environment.MEMBER === undefined) this.define("MEMBER", `127.0.0.1:${(await freePorts()).client}`);
+    this.connectTo(this.#environment.MEMBER!);
+
+    const clients = "--listen-client-urls=http://$MEMBER --advertise-client-urls=http://$MEMBER";
+    const peers = "--listen-peer-urls=unix://peer:0 --initial-advertise-peer-urls=unix://peer:0";
+    return this.startServer(`quorate serve ${clients} ${peers} ${CHEAP_PASSWORDS} ${flags}`, MEMBER_IS_READY);
+  }
+
+  /** Starts a command that runs beside the transcripts, and waits until it has printed `ready`. */
+  async startServer(command: string, ready: string): Promise<RunningCommand> {
+    const running = this.#start(`exec ${command}`);
+    await running.until(`${command} prints "${ready}"`, () => running.output.includes(ready));
+    return running;
+  }
+
+  /** Runs a command line without recording it. Throws if it fails. */
+  async prepare(command: string): Promise<void> {
+    const { code, stdout, stderr } = await this.#run({ command, steps: [] });
+    assert.equal(code, 0, `${command}\n${stdout}${stderr}`);
   }
 
   /** Runs the transcript of this name, such as "help.txt". Throws with a diff if any outcome differs. */
@@ -114,8 +161,7 @@ export class Sandbox implements AsyncDisposable {
       if (action.startsWith("type ")) {
         running.write(JSON.parse(action.slice("type ".length)));
       } else {
-        const { code, stderr } = await this.#run({ command: `PID=${running.child.pid}; ${action}`, steps: [] });
-        assert.equal(code, 0, `${action}: ${stderr}`);
+        await this.prepare(`PID=${running.child.pid}; ${action}`);
       }
     }
     return running.end().finally(() => clearTimeout(timer));
