@@ -8,7 +8,8 @@ const TABLE_PATH = join(import.meta.dirname, "../../packages/health/src/finding-
 
 const INTRODUCTION = `# Findings of \`cluster status\`
 
-The ID is \`kind\` in \`-w json\` and in the log output. The usual severity comes first: \`down\` and \`unknown\` make the exit code 2, and \`degraded\` 1.
+A finding is a problem that \`quorate cluster status\` has found. The command prints its ID, such as \`unreachable\`, which you can look up here.
+In \`-w json\` and in the log output, the ID is \`kind\`. The usual severity comes first: \`down\` and \`unknown\` make the exit code 2, and \`degraded\` 1.
 A finding's own advice is more exact, and comes with its commands. \`npm run docs:findings\` generates this page.
 `;
 

@@ -26,6 +26,12 @@ test("not everything is well before the first backup has succeeded", () => {
   }
 });
 
+test("a pipe gets each ID once, in a line of its own", () => {
+  const found = only(finding("unreachable", "m1."), finding("unreachable", "m2."), finding("split", "Split."));
+  const lines = statusText(null, found, FORMATTER).split("\n");
+  assert.deepEqual(lines.slice(3), ["IDs in docs/reference/findings.md: unreachable, split", ""]);
+});
+
 function randomDiagnosis(random: FuzzRandom): Diagnosis {
   const endpoints = (): string[] => (random.oneIn(20) ? ["other:2379"] : []);
   const unreachable = endpoints().map((endpoint) => ({ endpoint, problem: random.pick(PROBLEMS) }));
@@ -47,35 +53,40 @@ function randomDiagnosis(random: FuzzRandom): Diagnosis {
   return withRestartHints(withRestarts(diagnosis, random.oneIn(8) ? exited : []), report);
 }
 
-property("on a terminal each finding is a headline of one sentence, at most two more, and its commands", (round) => {
-  const unseen = new Set(Object.keys(FINDINGS));
-  const checked = new Set<string>();
-  for (const random of round.cases(5000)) {
-    for (const found of randomDiagnosis(random).findings) {
-      if (checked.has(sentencesOf(found) + found.brief?.advice)) continue;
-      checked.add(sentencesOf(found) + found.brief?.advice);
-      unseen.delete(found.kind);
-      const screen = statusScreen(null, only(found), FORMATTER, { ...SCREEN, width: Infinity, hasShell: false });
-      const [headline = "", advice = "", ...more] = screen.match(/^(?! {4}| {2}Or by hand:).+/gm) ?? [];
-      assert.deepEqual(more, [], screen);
-      assert.ok(headline.split(". ").length === 1 && headline.length <= 220, screen);
-      assert.ok(advice.split(". ").length <= 2 && advice.length <= 3 * SCREEN.width, screen);
-      // Other commands are left out if the next finding has the same.
-      if (advice.endsWith(":")) assert.ok(found.clusterCommand ?? found.brief?.remoteCommand, screen);
+property(
+  "on a terminal each finding is a headline of one sentence and its ID, at most two more, and its commands",
+  (round) => {
+    const unseen = new Set(Object.keys(FINDINGS));
+    const checked = new Set<string>();
+    for (const random of round.cases(5000)) {
+      for (const found of randomDiagnosis(random).findings) {
+        if (checked.has(sentencesOf(found) + found.brief?.advice)) continue;
+        checked.add(sentencesOf(found) + found.brief?.advice);
+        unseen.delete(found.kind);
+        const screen = statusScreen(null, only(found), FORMATTER, { ...SCREEN, width: Infinity, hasShell: false });
+        const [headline = "", advice = "", ...more] = screen.match(/^(?! {4}| {2}Or by hand:).+/gm) ?? [];
+        assert.deepEqual(more, [], screen);
+        assert.ok(headline.endsWith(` [${found.kind}]`), screen);
+        const sentence = headline.slice(0, headline.lastIndexOf(" ["));
+        assert.ok(sentence.split(". ").length === 1 && sentence.length <= 220, screen);
+        assert.ok(advice.split(". ").length <= 2 && advice.length <= 3 * SCREEN.width, screen);
+        // Other commands are left out if the next finding has the same.
+        if (advice.endsWith(":")) assert.ok(found.clusterCommand ?? found.brief?.remoteCommand, screen);
+      }
     }
-  }
-  // Other seeds may miss a rare kind.
-  if (round.seed === 1) assert.deepEqual([...unseen], [], "random-reports.ts must produce every kind of finding");
-});
+    // Other seeds may miss a rare kind.
+    if (round.seed === 1) assert.deepEqual([...unseen], [], "random-reports.ts must produce every kind of finding");
+  },
+);
 
 test("a terminal says how to see what it left out, which a pipe gets", () => {
   const brief = { title: "Short.", advice: "Run this there:", remoteCommand: "cluster merge" };
   const long = only(finding("split", "Long. Very long.", { advice: "One. Two. Three.", brief }));
-  assert.equal(statusText(null, long, FORMATTER), "Degraded: Long. Very long. One. Two. Three.\n");
+  assert.match(statusText(null, long, FORMATTER), /^Degraded: Long\. Very long\. One\. Two\. Three\.\n/);
   assert.match(
     statusScreen(null, long, FORMATTER, SCREEN),
-    /^Degraded: Short\.\n {2}Run this there:\n {4}quorate cluster merge\n\n.*"\| cat".*\n$/,
+    /^Degraded: Short\. \[split\]\n {2}Run this there:\n {4}quorate cluster merge\n\n.*"\| cat".*\n$/,
   );
   const whole = only(finding("split", "Short.", { advice: "One.", brief: { advice: "One." } }));
-  assert.equal(statusScreen(null, whole, FORMATTER, SCREEN), "Degraded: Short.\n  One.\n");
+  assert.equal(statusScreen(null, whole, FORMATTER, SCREEN), "Degraded: Short. [split]\n  One.\n");
 });

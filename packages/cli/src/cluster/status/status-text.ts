@@ -13,6 +13,7 @@ const SEVERITIES = { note: "Note", degraded: "Degraded", unknown: "Unknown", dow
 const ALL_WELL = "Everything is well";
 const OTHERWISE_WELL = "Otherwise the cluster is healthy";
 const STATUS_ONLY_NOTE = "Members of etcd do not report on their disks, memory and clients:";
+const FINDING_IDS_LABEL = "IDs in docs/reference/findings.md:";
 const FULL_TEXT_HINT = 'For the causes and the rarer cases, add "| cat" or "-w json" to the status command.';
 /** The terminal's codes for the color of each severity. */
 const COLORS = { note: 36, degraded: 33, unknown: 33, down: 31 } as const;
@@ -31,6 +32,9 @@ export function statusText(report: StatusReport | null, diagnosis: Diagnosis, fo
     `${SEVERITIES[finding.severity]}: ${sentencesOf(finding)}`,
     ...commandLines(finding, findings[i + 1], formatter),
   ]);
+  // The IDs have a line of their own, because scripts match both ends of a finding's line.
+  const ids = new Set(findings.map(({ kind }) => kind));
+  if (ids.size > 0) lines.push(`${FINDING_IDS_LABEL} ${[...ids].join(", ")}`);
   lines.push(...remarksOn(report));
 
   // Scripts wait for the first of these, so other notes leave it in place.
@@ -47,11 +51,11 @@ export function statusScreen(
   { width, hasColor, hasShell }: Screen,
 ): string {
   const blocks = findings.map((finding, i) => {
-    const { severity } = finding;
+    const { severity, kind } = finding;
     const { title, advice = "", remoteCommand } = { ...finding, ...finding.brief };
     const commands = commandLines(finding, findings[i + 1], formatter);
     if (remoteCommand !== undefined) commands.push(`  quorate ${remoteCommand}`);
-    const headline = wrapped(`${SEVERITIES[severity]}: ${title}`, width, "", "  ");
+    const headline = wrapped(`${SEVERITIES[severity]}: ${title} [${kind}]`, width, "", "  ");
     return [
       ...headline.map((line) => (hasColor ? `\x1b[1;${COLORS[severity]}m${line}\x1b[0m` : line)),
       ...wrapped(advice, width, "  "),
