@@ -16,7 +16,7 @@ import { ROOT, withoutTools } from "./harness.ts";
 const LIKE_MACOS = `. ${import.meta.dirname}/like-macos.sh ${import.meta.dirname}`;
 const TEST_FILES = [
   "packages/host/src/system/{directory-lock.long,disk,file-lock,process-stats}.test.ts",
-  "packages/{certificates/src/machine/system-cas,server/src/tls/client-tls}.test.ts",
+  "packages/{certificates/src/machine/system-cas,host/src/tls/client-tls}.test.ts",
   "tests/{embedding,join,kill,witness-command}.test.ts",
 ];
 
