@@ -144,7 +144,7 @@ const APART = {
     const ctl = () => ({ path: join(ROOT, "packages/cli/src/ctl-bundle-loader.ts") });
     const server = () => ({ path: join(ROOT, "packages/cli/src/server-bundle-loader.ts") });
     onResolve({ filter: /^\.\/package-files\.ts$/ }, () => ({ path: "./package-files.js", external: true }));
-    onResolve({ filter: /^\.\/ctl\/ctl\.ts$/ }, ctl);
+    onResolve({ filter: /\/ctl\/ctl\.ts$/ }, ctl);
     onResolve({ filter: /^@quorate\/server$|^\.\/embedded-member\.ts$/ }, server);
   },
 };
@@ -203,7 +203,7 @@ async function compiled() {
   const age = await buildLazy("age", "packages/host/src/offline-tools/age-library.ts");
   const { hash, archive } = await buildWorkerArchive(s3, age);
   const define = { WORKERS_HASH: JSON.stringify(hash), BUILT_COMMIT: JSON.stringify(describeCommit(SOURCES)) };
-  const ctl = await buildApart("ctl", "packages/cli/src/ctl/ctl.ts", [s3.plugin, age.plugin], define);
+  const ctl = await buildApart("ctl", "packages/cli/src/commands/ctl/ctl.ts", [s3.plugin, age.plugin], define);
   const server = await buildApart("server", "packages/server/src/index.ts", [s3.plugin, age.plugin], define);
   const nameOf = ({ path }) => JSON.stringify(basename(path));
   const { outputFiles, metafile } = await build({

@@ -63,7 +63,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   "sim/src/run.ts": "node:fs node:util",
   "local-cluster": "platform host server node:*",
   cli: "platform protobuf api membership rpc health backups kubernetes key-files lifecycle client local-cluster host server node:*",
-  "cli/src/kubernetes/encryption-at-rest.ts": "platform kubernetes host @noble/ciphers node:*",
+  "cli/src/object-decoding/encryption-at-rest.ts": "platform kubernetes host @noble/ciphers node:*",
   "cli/src/key-files/env-reader.ts": "key-files dotenv",
   "cli/src/key-files/yaml-": "key-files yaml",
   library: "platform membership local-cluster server node:*",

@@ -7,7 +7,7 @@ import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { mergeCopy } from "../packages/cli/src/cluster/recovery/merge-lost-writes.ts";
+import { mergeCopy } from "../packages/cli/src/recovery/merge-lost-writes.ts";
 import { Cluster, readEndpoints } from "../packages/client/src/cluster/index.ts";
 import { nodePlatform } from "../packages/client/src/machine/node-platform.ts";
 import { RecoveryTarget } from "../packages/host/src/recovery/recovery-target.ts";

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
-import { newClusterConfigOnPorts, writeClusterConfig } from "../packages/cli/src/cluster/local/cluster-config.ts";
+import { newClusterConfigOnPorts, writeClusterConfig } from "../packages/cli/src/connection/cluster-config.ts";
 import { ClusterUpProcess, freshDirectory } from "./harness/cluster-up.ts";
 import { type CommandResult, MAIN, NODE, RunningCommand, runQuorate } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";

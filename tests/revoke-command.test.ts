@@ -8,7 +8,7 @@ import { AccessError, connect } from "@quorate/client";
 import { ISSUED_MAX, type Issued, Registry } from "@quorate/lifecycle/pki/registry";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
-import { newClientFile } from "../packages/cli/src/cluster/certificates/client-credentials-file.ts";
+import { newClientFile } from "../packages/cli/src/certificates/client-credentials-file.ts";
 import { BuiltInCa } from "../packages/host/src/pki/built-in-ca.ts";
 import { inviteObservers } from "../packages/host/src/pki/local-ca.ts";
 import { linesOf } from "./audit-log/lines.ts";

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { SCRIPTS } from "../packages/cli/src/completion/shell-scripts.ts";
+import { SCRIPTS } from "../packages/cli/src/command/completion-scripts.ts";
 import { MAIN, NODE } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 

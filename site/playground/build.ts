@@ -22,7 +22,7 @@ const REPLACEMENTS: Readonly<Record<string, string>> = {
 };
 
 /** Matches the static imports that node/absent.ts replaces. So does it every dynamic import of a command. */
-const ABSENT = /^(node:os|@quorate\/host\/(backups|system\/unlinked-file)|\.\.\/backup\/.*)$/;
+const ABSENT = /^(node:os|@quorate\/host\/(backups|system\/unlinked-file)|(\.\.\/)+backup\/.*)$/;
 
 /** Writes a self-contained page into `outDirectory`. Tests pass `plugins` to inject a bug. */
 export async function buildPlayground(outDirectory: string, plugins: readonly Plugin[] = []): Promise<void> {
@@ -57,7 +57,7 @@ function nodeReplacements(): Plugin {
     setup(build) {
       build.onResolve({ filter: /./ }, ({ path, kind, importer }) => {
         const isOfHistory =
-          /\/cli\/src\/(history\/|desired-state\/|cluster\/confirmation-prompt|cluster\/connection\/loopback-port)/.test(
+          /\/cli\/src\/(commands\/keys\/|history\/|desired-state\/|command\/confirmation|session\/loopback-port)/.test(
             importer,
           );
         const isAbsent = isOfHistory && (kind === "dynamic-import" || ABSENT.test(path));

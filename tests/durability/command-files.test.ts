@@ -8,7 +8,7 @@ import { RecordedDisk } from "./recorded-disk.ts";
 // Each test imports its own subject, because sync-removal.long.test.ts runs them one at a time.
 
 test("a saved snapshot is durable before it gets its name, and its name when it is finished", async (t) => {
-  const { SnapshotFile } = await import("../../packages/cli/src/ctl/commands/snapshot.ts");
+  const { SnapshotFile } = await import("../../packages/cli/src/commands/ctl/snapshot.ts");
   const disk = new RecordedDisk(t);
   const save = async (): Promise<void> => {
     const file = new SnapshotFile(disk.path("snapshot.db"));
@@ -24,7 +24,7 @@ test("a saved snapshot is durable before it gets its name, and its name when it 
 });
 
 test("an exported moment is durable before it gets its name, and its name when it is reported", async (t) => {
-  const { exportCommand } = await import("../../packages/cli/src/backup/export-command.ts");
+  const { exportCommand } = await import("../../packages/cli/src/commands/backup/export.ts");
   const { writeDatabase } = await import("@quorate/mvcc");
   const { bytesOf } = await import("../../packages/sim/src/recovery/continuous-backups.ts");
   const disk = new RecordedDisk(t);
@@ -41,9 +41,7 @@ test("an exported moment is durable before it gets its name, and its name when i
 });
 
 test("a new or renewed client file is durable, also behind a symbolic link", async (t) => {
-  const { fillNewFile, replaceFile } = await import(
-    "../../packages/cli/src/cluster/certificates/client-credentials-file.ts"
-  );
+  const { fillNewFile, replaceFile } = await import("../../packages/cli/src/certificates/client-credentials-file.ts");
   const disk = new RecordedDisk(t);
   const create = (name: string) => fillNewFile(fs.openSync(disk.path(name), "wx"), disk.path(name), () => "new");
   disk.given({ "keys/other.pem": "" });
@@ -60,9 +58,7 @@ test("a new or renewed client file is durable, also behind a symbolic link", asy
 });
 
 test("the configuration of a local cluster is durable, with its new directories", async (t) => {
-  const { newClusterConfig, writeClusterConfig } = await import(
-    "../../packages/cli/src/cluster/local/cluster-config.ts"
-  );
+  const { newClusterConfig, writeClusterConfig } = await import("../../packages/cli/src/connection/cluster-config.ts");
   const disk = new RecordedDisk(t);
   writeClusterConfig(disk.path("new/cluster"), newClusterConfig(3, 4000));
   assert.deepEqual(disk.lost(), []);

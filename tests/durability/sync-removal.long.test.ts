@@ -18,11 +18,11 @@ const SOURCES = "{platform,server,local-cluster,cli,library,client/src/machine}/
 
 /** The test file that guards a source file, and a pattern for the names of the tests that do. */
 const GUARDS: Readonly<Record<string, readonly [file: string, names: string]>> = {
-  "cli/src/backup/export-command.ts": ["command-files", "exported moment"],
-  "cli/src/cluster/certificates/client-credentials-file.ts": ["command-files", "client file"],
-  "cli/src/cluster/local/cluster-config.ts": ["command-files", "local cluster"],
+  "cli/src/commands/backup/export.ts": ["command-files", "exported moment"],
+  "cli/src/certificates/client-credentials-file.ts": ["command-files", "client file"],
+  "cli/src/connection/cluster-config.ts": ["command-files", "local cluster"],
   "cli/src/compile-cache.ts": ["command-files", "compile cache"],
-  "cli/src/ctl/commands/snapshot.ts": ["command-files", "saved snapshot"],
+  "cli/src/commands/ctl/snapshot.ts": ["command-files", "saved snapshot"],
   "platform/src/small-files.ts": ["server-files", "a private file"],
   "host/src/backups/destination-files.ts": ["command-files", "exported moment"],
   "host/src/backups/destinations/directory/directory-destination.ts": ["server-files", "a backup"],

@@ -67,5 +67,5 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "state-machine": "lifecycle/src/supervisor/state-machine.test.ts",
   "merge-plan": "lifecycle/src/disaster-recovery/merge-plan.test.ts",
   "recovery-lock": "lifecycle/src/disaster-recovery/recovery-lock.test.ts",
-  findings: "cli/src/cluster/status/status-text.test.ts",
+  findings: "cli/src/status/status-text.test.ts",
 };

@@ -10,7 +10,7 @@ import { freePort } from "@quorate/local-cluster/free-ports";
 import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import { isServing } from "@quorate/local-cluster/member-probes";
 import { type MemberExit, MemberProcess } from "@quorate/local-cluster/member-process";
-import { SHORT_COMMANDS } from "../../packages/cli/src/subcommands.ts";
+import { SHORT_COMMANDS } from "../../packages/cli/src/commands/table.ts";
 import "../../packages/host/src/testing/no-aws.ts";
 import { pathOf, unless } from "./programs.ts";
 

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
-import { ACCEPTED_CONFIGURATIONS } from "../../packages/cli/src/kubernetes/testing/encryption-configurations.ts";
+import { ACCEPTED_CONFIGURATIONS } from "../../packages/cli/src/object-decoding/testing/encryption-configurations.ts";
 import { RunningCommand } from "../harness/processes.ts";
 import { pathOf, without } from "../harness/programs.ts";
 

@@ -4,7 +4,7 @@ import { copyFileSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { suggestedCtlCommand } from "../../packages/cli/src/cluster/suggested-commands.ts";
+import { suggestedCtlCommand } from "../../packages/cli/src/connection/suggested-commands.ts";
 import { diagnoseMembers, member } from "../../packages/health/src/testing/reports.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { MAIN, NODE, RunningCommand } from "../harness/processes.ts";

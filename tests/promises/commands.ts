@@ -3,14 +3,14 @@
  * sample runs.
  */
 import { Readable } from "node:stream";
-import { runAdminCommand } from "../../packages/cli/src/admin-commands.ts";
-import { COMMANDS } from "../../packages/cli/src/cluster/command.ts";
-import { helpPageOf } from "../../packages/cli/src/cluster/option-parser.ts";
-import { ctl } from "../../packages/cli/src/ctl/ctl.ts";
-import type { CommandIo } from "../../packages/cli/src/ctl/session.ts";
-import { terminal } from "../../packages/cli/src/ctl/terminal.ts";
-import { ADMIN_COMMANDS, SUBCOMMANDS } from "../../packages/cli/src/subcommands.ts";
-import { utl } from "../../packages/cli/src/utl/command.ts";
+import { helpPageOf } from "../../packages/cli/src/command/option-parser.ts";
+import { terminal } from "../../packages/cli/src/command/terminal.ts";
+import { runAdminCommand } from "../../packages/cli/src/commands/admin-commands.ts";
+import { COMMANDS } from "../../packages/cli/src/commands/cluster/cluster.ts";
+import { ctl } from "../../packages/cli/src/commands/ctl/ctl.ts";
+import { ADMIN_COMMANDS, SUBCOMMANDS } from "../../packages/cli/src/commands/table.ts";
+import { utl } from "../../packages/cli/src/commands/utl/utl.ts";
+import type { CommandIo } from "../../packages/cli/src/session/session.ts";
 import { runQuorate } from "../harness/processes.ts";
 
 /** Invocations that exit immediately and have no side effects. */

@@ -17,7 +17,7 @@ import { methods } from "@quorate/client/cluster";
 import type { SelfReport } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import type { ClientCall } from "@quorate/rpc";
-import { REPORT } from "../../packages/cli/src/own-methods.ts";
+import { REPORT } from "../../packages/cli/src/session/own-methods.ts";
 import { BuiltInCa } from "../../packages/host/src/pki/built-in-ca.ts";
 import { repeatWhile, sleep, until } from "../harness/processes.ts";
 import { machineClock, send, throughElections } from "../harness/rpc.ts";

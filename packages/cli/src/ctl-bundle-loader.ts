@@ -4,8 +4,8 @@
  */
 import { subscribe } from "node:diagnostics_channel";
 import { join } from "node:path";
+import type * as start from "./commands/ctl/ctl.ts";
 import { runCompiled } from "./compile-cache.ts";
-import type * as start from "./ctl/ctl.ts";
 
 /** The file name of the `ctl` bundle, which is in the same directory. build.js substitutes the value. */
 declare const CTL_FILE: string;

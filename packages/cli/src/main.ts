@@ -10,9 +10,15 @@
 import { basename, join } from "node:path";
 import { exitCommand, exitProcess } from "@quorate/host/system/process-exit";
 import type { Terminal } from "@quorate/server";
-import type { LoopbackMember } from "./cluster/connection/loopback-port.ts";
-import { ignoresHangup, restoreDroppedEnvironment } from "./launcher-environment.ts";
-import { ADMIN_COMMANDS, type AdminCommand, COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "./subcommands.ts";
+import { ignoresHangup, restoreDroppedEnvironment } from "./command/launcher-environment.ts";
+import {
+  ADMIN_COMMANDS,
+  type AdminCommand,
+  COMPLETION_REQUEST,
+  SHORT_COMMANDS,
+  SUBCOMMANDS,
+} from "./commands/table.ts";
+import type { LoopbackMember } from "./session/loopback-port.ts";
 
 // An older Node must get this far, so this file and its static imports use no syntax that Node 20 lacks
 // (tests/unsupported-platforms.test.ts). Importing `outdatedNodeReason` would load all of @quorate/platform.
@@ -96,7 +102,7 @@ async function commandLineArguments(): Promise<string[]> {
 async function commandFirst(words: string[]): Promise<string[]> {
   const commandWord = words[0] === "cluster" ? words[1] : words[0];
   if (!commandWord?.startsWith("-")) return words;
-  return (await import("./leading-flags.ts")).withCommandFirst(words);
+  return (await import("./commands/leading-flags.ts")).withCommandFirst(words);
 }
 
 function expandShortcuts(words: string[]): string[] {
@@ -113,18 +119,18 @@ function expandShortcuts(words: string[]): string[] {
  * the server, which would slow down commands that do not need these certificates.
  */
 async function certificatesFor(endpoints: readonly string[]): Promise<string[]> {
-  return (await import("./ctl/local-member-certificates.ts")).localMemberCertificateFlags(endpoints);
+  return (await import("./connection/local-member-certificates.ts")).localMemberCertificateFlags(endpoints);
 }
 
 async function memberAtLoopback(endpoints: string, givenDirectory: string | undefined): Promise<LoopbackMember | null> {
-  return (await import("./cluster/connection/loopback-port.ts")).memberAtLoopback(endpoints, givenDirectory);
+  return (await import("./session/loopback-port.ts")).memberAtLoopback(endpoints, givenDirectory);
 }
 
 /** Returns the flags that reach kubeadm's member. Other machines load no code for that, and keep etcdctl's default. */
 async function kubeadmFlags(): Promise<string[]> {
   if (!existsSync("/etc/kubernetes")) return [];
 
-  return (await import("./cluster/connection/connection-options.ts")).kubeadmConnectionFlags();
+  return (await import("./connection/connection-options.ts")).kubeadmConnectionFlags();
 }
 
 /**
@@ -133,7 +139,7 @@ async function kubeadmFlags(): Promise<string[]> {
  */
 async function terminalForServe(): Promise<Terminal | null> {
   if (IS_ETCD || process.pid === 1 || !process.getBuiltinModule("node:tty").isatty(2)) return null;
-  const { ownCommand } = await import("./cluster/suggested-commands.ts");
+  const { ownCommand } = await import("./connection/suggested-commands.ts");
   // A terminal that has been closed must not end the member.
   const stderr = process.stderr.on("error", () => {});
   return { program: ownCommand(), columns: stderr.columns, write: (text) => stderr.write(text) };
@@ -141,7 +147,7 @@ async function terminalForServe(): Promise<Terminal | null> {
 
 const [command, ...args] = await commandLineArguments();
 if (process.platform === "win32") {
-  const reason = (await import("./windows-restrictions.ts")).unsupportedOnWindowsReason(command, args);
+  const reason = (await import("./commands/windows-restrictions.ts")).unsupportedOnWindowsReason(command, args);
   if (reason !== null) {
     writeFileSync(2, `quorate: ${reason}\n`);
     process.exit(1);
@@ -157,32 +163,32 @@ const memory = IS_UNWATCHED ? undefined : (await import("./memory/own-process.ts
 switch (command) {
   case "serve": {
     if (args[0] === COMPLETION_REQUEST) {
-      const { completeServeFlags } = await import("./completion/serve-flags.ts");
+      const { completeServeFlags } = await import("./commands/serve-completion.ts");
       completeServeFlags(args.slice(1));
       break;
     }
     const { FLAG_BY_NAME, serve } = await import("@quorate/server");
     // npm may have taken flags that were meant for this program. That can happen only in an npm script, so load the
     // code that checks for it only then.
-    const npmFlags = process.env.npm_package_name === undefined ? null : await import("./command-line/flags.ts");
+    const npmFlags = process.env.npm_package_name === undefined ? null : await import("./command/flags.ts");
     const errorMessage = npmFlags?.flagConsumedByNpmError(FLAG_BY_NAME.keys()) ?? null;
     if (errorMessage !== null) process.stderr.write(`quorate serve: ${errorMessage}\n`);
     process.exitCode = errorMessage === null ? await serve(args, IS_ETCD, await terminalForServe()) : 2;
     break;
   }
   case "cluster": {
-    const { cluster } = await import("./cluster/command.ts");
+    const { cluster } = await import("./commands/cluster/cluster.ts");
     process.exitCode = await cluster(args);
     break;
   }
   case COMPLETION_REQUEST: {
     // Most top-level commands are `ctl` commands, so `ctl` provides the shell completions for the first word.
-    const { startCtl } = await import("./ctl/ctl.ts");
+    const { startCtl } = await import("./commands/ctl/ctl.ts");
     process.exitCode = await startCtl([COMPLETION_REQUEST, ...args], "quorate");
     break;
   }
   case "ctl": {
-    const { startCtl } = await import("./ctl/ctl.ts");
+    const { startCtl } = await import("./commands/ctl/ctl.ts");
     process.exitCode = await startCtl(args, IS_ETCDCTL ? "etcdctl" : "quorate ctl", {
       certificatesFor,
       memberAtLoopback,
@@ -192,22 +198,22 @@ switch (command) {
         localClusterFlags: kubeadmFlags,
         compactedAdvice: async (...given) => (await import("./history/compacted-advice.ts")).compactedAdvice(...given),
       }),
-      printYaml: async (...given) => (await import("./kubernetes/object-decoder.ts")).printYaml(...given),
+      printYaml: async (...given) => (await import("./object-decoding/object-decoder.ts")).printYaml(...given),
     });
     break;
   }
   case "console": {
-    const { consoleCommand } = await import("./console/command.ts");
+    const { consoleCommand } = await import("./commands/console.ts");
     process.exitCode = await consoleCommand(args);
     break;
   }
   case "utl": {
-    const { utl } = await import("./utl/command.ts");
+    const { utl } = await import("./commands/utl/utl.ts");
     process.exitCode = await utl(args);
     break;
   }
   case "gateway": {
-    const { gateway } = await import("./tcp-gateway/command.ts");
+    const { gateway } = await import("./commands/gateway.ts");
     process.exitCode = await gateway(args);
     break;
   }
@@ -233,8 +239,8 @@ switch (command) {
     break;
   default: {
     if (ADMIN_COMMANDS.includes(command as AdminCommand)) {
-      const { runAdminCommand } = await import("./admin-commands.ts");
-      const { terminal } = await import("./ctl/terminal.ts");
+      const { runAdminCommand } = await import("./commands/admin-commands.ts");
+      const { terminal } = await import("./command/terminal.ts");
       const carriesKeyFile = ["export", "import"].includes(command);
       // After `| head`, the exit code must still say whether the keys were written.
       const outlivesReader = ["import", "revert", "undelete"].includes(command);
@@ -247,7 +253,7 @@ switch (command) {
       process.exitCode = await runAdminCommand(command as AdminCommand, args, io);
       break;
     }
-    const { suggestionFor } = await import("./typo-suggestions.ts");
+    const { suggestionFor } = await import("./commands/typo-suggestions.ts");
     const meant = suggestionFor(command, args[0]);
     const typed = command === "snapshot" ? `snapshot ${args[0]}` : command;
     const advice = meant === null ? "quorate help shows the commands" : `did you mean "${meant}"?`;

@@ -1,6 +1,6 @@
 /**
  * Supervises the member processes of a cluster on this machine. It has two front ends, which decide when a member is
- * started or stopped, and tell their user about it: `quorate cluster up` (cli/src/cluster/local/cluster-supervisor.ts)
+ * started or stopped, and tell their user about it: `quorate cluster up` (cli/src/local-cluster/cluster-supervisor.ts)
  * and `TestCluster` (test-cluster-supervisor.ts).
  */
 import { PER_MEMBER_FLAGS } from "./member-flags.ts";

@@ -3,10 +3,10 @@ import { type Diagnosis, diagnose, type Link, type ReportedMember } from "@quora
 import { peerRequestsOf } from "@quorate/member/testing";
 import { idText, type Member, VERSIONS } from "@quorate/membership";
 import { lineWidth } from "@quorate/platform/terminal-text";
-import { withRestarts } from "../../../packages/cli/src/cluster/status/restart-advice.ts";
-import { diagnoseStatus } from "../../../packages/cli/src/cluster/status/status-collector.ts";
-import type { StatusReport } from "../../../packages/cli/src/cluster/status/status-report.ts";
-import { statusScreen } from "../../../packages/cli/src/cluster/status/status-text.ts";
+import { withRestarts } from "../../../packages/cli/src/status/restart-advice.ts";
+import { diagnoseStatus } from "../../../packages/cli/src/status/status-collector.ts";
+import type { StatusReport } from "../../../packages/cli/src/status/status-report.ts";
+import { statusScreen } from "../../../packages/cli/src/status/status-text.ts";
 import { reportedMemberOf } from "../../../packages/host/src/peers/cluster-report.ts";
 import type { Cluster } from "../../../packages/sim/src/cluster/cluster.ts";
 import type { SimNode } from "../../../packages/sim/src/cluster/node.ts";

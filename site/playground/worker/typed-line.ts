@@ -1,6 +1,6 @@
 /** Splits a line of the prompt into arguments. The line may be pasted from a manual, or have a phone's punctuation. */
 import { losslessText } from "@quorate/platform";
-import { latin1Bytes, wordsOf } from "../../../packages/cli/src/ctl/input-parsing.ts";
+import { latin1Bytes, wordsOf } from "../../../packages/cli/src/command/input-parsing.ts";
 
 const PROGRAM_PREFIX = /^(\$\s+)?(ETCDCTL_API=3\s+)?((etcdctl|quorate(\s+ctl)?)(\s+|$))?/;
 /** After an optional `--flag=`, a word has straight quotes, typographic quotes, or none. */

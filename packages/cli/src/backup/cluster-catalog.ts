@@ -6,10 +6,10 @@ import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { type ClusterReport, nameOf, type SelfReport } from "@quorate/health";
 import { isSharedByAll, listSource } from "@quorate/host/backups";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import type { Session } from "../ctl/session.ts";
-import { printable, printableLines } from "../ctl/terminal.ts";
-import { nullIfUnimplemented, REPORT } from "../own-methods.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { printable, printableLines } from "../command/terminal.ts";
+import { nullIfUnimplemented, REPORT } from "../session/own-methods.ts";
+import type { Session } from "../session/session.ts";
 import { backupsIn, listingsOfMembers } from "./inventory.ts";
 
 /** A member that may make backups. `report` is null if it has not responded. */

@@ -7,10 +7,10 @@ import { type Backup, backupOf, byTime } from "@quorate/backups/format/backup-na
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { listWithMarkers, openDestination } from "@quorate/host/backups";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { withFlagNames } from "../ctl/connection-options.ts";
-import type { Session } from "../ctl/session.ts";
-import { ownMethod } from "../own-methods.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { withFlagNames } from "../session/connection-options.ts";
+import { ownMethod } from "../session/own-methods.ts";
+import type { Session } from "../session/session.ts";
 
 export interface ListedBackup extends Backup {
   /** The backup destination: a directory, or s3://BUCKET/PREFIX. */

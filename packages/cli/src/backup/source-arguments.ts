@@ -1,7 +1,7 @@
 /** Interprets the arguments that say where backups are. `parseSource` does the parsing for every command. */
 import { backupOf } from "@quorate/backups/format/backup-names";
 import { type ParsedSource, parseSource } from "@quorate/host/backups";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
 
 /** Parses the value of --from, or a destination as an operand. Throws CommandError. */
 export function sourceOf(typed: string, environment: NodeJS.ProcessEnv): ParsedSource {

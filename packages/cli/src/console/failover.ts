@@ -10,7 +10,7 @@
  */
 import type { IncomingMessage } from "node:http";
 import { ipsOf, type TlsDialer } from "@quorate/client/machine";
-import { type Address, addressText } from "../cluster/connection/endpoint-client.ts";
+import { type Address, addressText } from "../connection/endpoint-client.ts";
 import { CONNECTION_REFUSED, MemberClient, type MemberRequest, RequestFailure } from "./member-client.ts";
 
 export interface FailoverOptions {

@@ -4,8 +4,8 @@ import { connect, type Socket } from "node:net";
 import { CERTIFICATE_REFUSED, CONSOLE_PROTOCOL, KNOWS_UNFIT, UNFIT_EXPLANATION, UNFIT_REFUSAL } from "@quorate/api";
 import { UnusableClientFile } from "@quorate/client/client-file";
 import type { TlsDialer } from "@quorate/client/machine";
-import { type Address, addressText, problemOf } from "../cluster/connection/endpoint-client.ts";
-import { withFlagNames } from "../ctl/connection-options.ts";
+import { type Address, addressText, problemOf } from "../connection/endpoint-client.ts";
+import { withFlagNames } from "../session/connection-options.ts";
 
 export interface MemberRequest {
   readonly method: string;

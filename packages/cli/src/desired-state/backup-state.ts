@@ -14,12 +14,12 @@ import { throwIfBroken } from "@quorate/platform";
 import { askCluster, errorOfLines, gatherCatalog, noDestinationText } from "../backup/cluster-catalog.ts";
 import { type PointInTime, writePointInTime } from "../backup/point-in-time.ts";
 import { selectionOf, sourceOf } from "../backup/source-arguments.ts";
-import { CommandError } from "../command-line/command-tree.ts";
-import { badArguments } from "../ctl/command.ts";
-import { printable } from "../ctl/terminal.ts";
+import { CommandError } from "../command/command-tree.ts";
+import { printable } from "../command/terminal.ts";
 import { FROM_ADVICE, identitiesOf } from "../history/backup-reader.ts";
 import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
 import { doubtsAboutOrigin, isOfReplaced, isOnRecord, writerOf } from "../history/provenance.ts";
+import { badArguments } from "../session/session-command.ts";
 import type { PastState, StateRequest } from "./state-request.ts";
 
 interface Snapshot {

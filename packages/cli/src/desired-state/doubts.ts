@@ -3,8 +3,8 @@
  * right. A *doubt* is a clause that says what it cannot show. What a doubt concerns is held back, and the command fails.
  * --allow-incomplete accepts all doubts: the command then writes whatever it can, and succeeds.
  */
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { type Flag, type FlagValues, flag } from "../command/flags.ts";
 
 export const ALLOW_INCOMPLETE_FLAG: Flag = flag(
   "allow-incomplete",

@@ -2,13 +2,13 @@
 
 import { type Format, KeyFileError } from "@quorate/key-files/key-file";
 import { throwIfBroken } from "@quorate/platform";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { reasonOf } from "../command-line/go-formatting.ts";
-import { badArguments } from "../ctl/command.ts";
-import { printable } from "../ctl/terminal.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { reasonOf } from "../command/go-formatting.ts";
+import { printable } from "../command/terminal.ts";
 import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
 import { displayText } from "../history/output-format.ts";
 import { type FileEntry, readKeyFile } from "../key-files/reader.ts";
+import { badArguments } from "../session/session-command.ts";
 import { isOpenEnded, placeText } from "./prefix-operand.ts";
 
 export interface FileOptions {

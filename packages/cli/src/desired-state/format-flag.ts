@@ -1,8 +1,8 @@
 /** The --format flag of `export` and `import`. */
 
 import { FORMATS, type Format } from "@quorate/key-files/key-file";
-import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
-import { badArguments } from "../ctl/command.ts";
+import { type Flag, type FlagValues, flag } from "../command/flags.ts";
+import { badArguments } from "../session/session-command.ts";
 
 export const FORMAT_FLAG: Flag = {
   ...flag("format", "string", `the file's format, if its name does not tell: ${FORMATS.join(", ")}`),

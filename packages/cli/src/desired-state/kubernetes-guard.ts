@@ -5,11 +5,11 @@
 import { methods } from "@quorate/client/cluster";
 import { formatOf } from "@quorate/kubernetes/decoding/formats";
 import { asBuffer, latin1Text } from "@quorate/platform/bytes";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { errorKindOf } from "../ctl/command.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
 import type { Version } from "../history/external-sort.ts";
 import type { HistoryReader } from "../history/history-reader.ts";
 import { displayText } from "../history/output-format.ts";
+import { errorKindOf } from "../session/session-command.ts";
 
 const SLASH = 0x2f;
 /** Every API server creates this object under its --etcd-prefix, and refuses to delete it. */

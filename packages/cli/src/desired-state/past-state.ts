@@ -4,7 +4,7 @@
  */
 import { CompactedError } from "@quorate/client";
 import { zonedTimeText } from "@quorate/platform/formats";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
 import { changesOf } from "../history/change-stream.ts";
 import { byKeyAndRevision, ExternalSorter } from "../history/external-sort.ts";
 import { type HistoryReader, retryIfCompacted } from "../history/history-reader.ts";

@@ -14,7 +14,7 @@
 import { CompareResult, CompareTarget } from "@quorate/api";
 import type { Compare, Init, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { CompactedError, UnknownOutcomeError } from "@quorate/client";
-import type { KeyRange } from "../ctl/input-parsing.ts";
+import type { KeyRange } from "../command/input-parsing.ts";
 import { isTxnTooLarge } from "../history/history-reader.ts";
 import type { ListName, Plan } from "./plan.ts";
 import { Tallies } from "./tallies.ts";

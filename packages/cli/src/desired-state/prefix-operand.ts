@@ -1,8 +1,8 @@
 /** The prefix of `export`, `import`, `revert` and `undelete`. */
-import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
-import { badArguments, onlyOperand } from "../ctl/command.ts";
-import { bytesOf } from "../ctl/input-parsing.ts";
+import { type Flag, type FlagValues, flag } from "../command/flags.ts";
+import { bytesOf } from "../command/input-parsing.ts";
 import { displayText } from "../history/output-format.ts";
+import { badArguments, onlyOperand } from "../session/session-command.ts";
 
 export const ALL_KEYS_FLAG: Flag = flag("all-keys", "bool", "all keys of the store, in place of a prefix", "false");
 

@@ -5,16 +5,16 @@
  *     current keys ───┴─▶ plan ─▶ diff ─▶ question ─▶ one transaction, or several ─▶ the command that takes it back
  */
 import { methods } from "@quorate/client/cluster";
-import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
-import { badArguments, errorKindOf } from "../ctl/command.ts";
-import type { Session } from "../ctl/session.ts";
-import { printable } from "../ctl/terminal.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CONFIRMATION_FLAGS, confirmInSession } from "../command/confirmation.ts";
+import { type Flag, type FlagValues, flag } from "../command/flags.ts";
+import { printable } from "../command/terminal.ts";
 import type { Version } from "../history/external-sort.ts";
 import { type HistoryReader, isTxnTooLarge, retryIfCompacted } from "../history/history-reader.ts";
 import { counted, displayText, type Output } from "../history/output-format.ts";
 import { mayShowValues, VALUES_FLAG } from "../history/stored-values.ts";
+import type { Session } from "../session/session.ts";
+import { badArguments, errorKindOf } from "../session/session-command.ts";
 import { joinStates } from "./comparison.ts";
 import { ALLOW_INCOMPLETE_FLAG, failIfInDoubt, refuseIfInDoubt } from "./doubts.ts";
 import { refuseKubernetesObject, refuseKubernetesPrefix } from "./kubernetes-guard.ts";

@@ -1,12 +1,12 @@
 /** Which moment `export` and `revert` ask for, and what they get. */
 import type { Moment } from "@quorate/backups/catalog/archive";
-import type { FlagValues } from "../command-line/flags.ts";
-import { badArguments } from "../ctl/command.ts";
-import type { KeyRange } from "../ctl/input-parsing.ts";
-import type { Session } from "../ctl/session.ts";
+import type { FlagValues } from "../command/flags.ts";
+import type { KeyRange } from "../command/input-parsing.ts";
 import type { Version } from "../history/external-sort.ts";
 import type { HistoryReader } from "../history/history-reader.ts";
 import type { Output } from "../history/output-format.ts";
+import type { Session } from "../session/session.ts";
+import { badArguments } from "../session/session-command.ts";
 import { momentOf } from "../time/time-arguments.ts";
 
 export interface StateRequest {

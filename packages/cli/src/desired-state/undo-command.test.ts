@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { readFlags } from "../command-line/flags.ts";
-import { GLOBAL_FLAGS } from "../ctl/global-flags.ts";
+import { readFlags } from "../command/flags.ts";
+import { GLOBAL_FLAGS } from "../session/global-flags.ts";
 import { undoCommand } from "./undo-command.ts";
 
 test("the undo command has no password, private key or control character", () => {

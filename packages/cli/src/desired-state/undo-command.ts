@@ -1,7 +1,7 @@
 /** Builds the commands that take an applied plan back, or finish it. */
 import { shellWordOf } from "@quorate/key-files/shell-word";
-import { ownCommand, shellQuote, typedConnectionFlags } from "../cluster/suggested-commands.ts";
-import type { FlagValues } from "../command-line/flags.ts";
+import type { FlagValues } from "../command/flags.ts";
+import { ownCommand, shellQuote, typedConnectionFlags } from "../connection/suggested-commands.ts";
 
 /** These may have been set for one command only, and without them the revision would be another cluster's. */
 const CLUSTER_VARIABLES = [

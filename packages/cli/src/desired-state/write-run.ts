@@ -2,7 +2,7 @@
 import type { Init, TxnRequest } from "@quorate/api/messages";
 import { NoSpaceError } from "@quorate/client";
 import { type Cluster, methods, pause } from "@quorate/client/cluster";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
 import type { Output } from "../history/output-format.ts";
 import { StopRequest } from "./stop-request.ts";
 import type { Target } from "./transaction.ts";

@@ -10,8 +10,8 @@
 import { CompareResult, CompareTarget } from "@quorate/api";
 import type { Compare, Init } from "@quorate/api/messages";
 import { UnknownOutcomeError } from "@quorate/client";
-import { errorKindOf } from "../ctl/command.ts";
 import { isTxnTooLarge, TXN_OPERATIONS } from "../history/history-reader.ts";
+import { errorKindOf } from "../session/session-command.ts";
 import {
   ATTEMPTS_MAX,
   type Attempt,

@@ -9,9 +9,9 @@ import type { Gap, RevisionsRead, RevisionsRequest, RevisionVisitor } from "@quo
 import { checkMemory } from "@quorate/host/system/memory-check";
 import { throwIfBroken } from "@quorate/platform";
 import { zonedTimeText } from "@quorate/platform/formats";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import type { FlagValues } from "../command-line/flags.ts";
-import { printable } from "../ctl/terminal.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import type { FlagValues } from "../command/flags.ts";
+import { printable } from "../command/terminal.ts";
 import type { Output } from "./output-format.ts";
 
 export type { Gap };

@@ -22,13 +22,13 @@ import {
   noDestinationText,
 } from "../backup/cluster-catalog.ts";
 import { sourceOf } from "../backup/source-arguments.ts";
-import { shellQuote } from "../cluster/suggested-commands.ts";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
-import { badArguments } from "../ctl/command.ts";
-import type { KeyRange } from "../ctl/input-parsing.ts";
-import type { Session } from "../ctl/session.ts";
-import { printable } from "../ctl/terminal.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { type Flag, type FlagValues, flag } from "../command/flags.ts";
+import type { KeyRange } from "../command/input-parsing.ts";
+import { printable } from "../command/terminal.ts";
+import { shellQuote } from "../connection/suggested-commands.ts";
+import type { Session } from "../session/session.ts";
+import { badArguments } from "../session/session-command.ts";
 import { FROM_ADVICE } from "./backup-reader.ts";
 import { type HistoryReader, withHistoryReader } from "./history-reader.ts";
 import type { Output } from "./output-format.ts";

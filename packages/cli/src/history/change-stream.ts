@@ -12,7 +12,7 @@ import { type KeyValue, WatchResponse } from "@quorate/api/messages";
 import { CompactedError, type StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { Reader } from "@quorate/protobuf";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
 import type { HistoryReader } from "./history-reader.ts";
 
 export interface RevisionRange {

@@ -2,10 +2,10 @@
 import { mayHaveIncrements } from "@quorate/backups/catalog/reading-plan";
 import { StoreError } from "@quorate/client";
 import { askCluster } from "../backup/cluster-catalog.ts";
-import { ownCommand, shellQuote, typedConnectionFlags } from "../cluster/suggested-commands.ts";
-import type { FlagValues } from "../command-line/flags.ts";
-import type { Session } from "../ctl/session.ts";
-import { printable } from "../ctl/terminal.ts";
+import type { FlagValues } from "../command/flags.ts";
+import { printable } from "../command/terminal.ts";
+import { ownCommand, shellQuote, typedConnectionFlags } from "../connection/suggested-commands.ts";
+import type { Session } from "../session/session.ts";
 
 /** The flags of `get` that select keys, or what is printed of them. */
 const SELECTING_SWITCHES = ["prefix", "from-key", "keys-only", "print-value-only", "count-only", "hex", "raw"];

@@ -6,7 +6,7 @@
  *           time (8) │ caller (4) │ key │ value
  */
 import type { KeyValue, Stamp } from "@quorate/api/messages";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
 import { SpillFile } from "./spill-file.ts";
 
 /** A version of a key. Its `createRevision` is 0 for a deletion. */

@@ -22,12 +22,12 @@ import { CompactedError, StoreError, TimeoutError, UnavailableError } from "@quo
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { RangeReader } from "@quorate/client/range-reader";
 import { RpcError } from "@quorate/rpc";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { errorKindOf } from "../ctl/command.ts";
-import { withFlagNames } from "../ctl/connection-options.ts";
-import type { KeyRange } from "../ctl/input-parsing.ts";
-import type { Session } from "../ctl/session.ts";
-import { nullIfUnimplemented, ownMethod } from "../own-methods.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import type { KeyRange } from "../command/input-parsing.ts";
+import { withFlagNames } from "../session/connection-options.ts";
+import { nullIfUnimplemented, ownMethod } from "../session/own-methods.ts";
+import type { Session } from "../session/session.ts";
+import { errorKindOf } from "../session/session-command.ts";
 import { Output } from "./output-format.ts";
 
 /** The range of revisions that can be read. */

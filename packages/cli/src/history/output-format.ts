@@ -4,9 +4,9 @@ import { isUtf8 } from "node:buffer";
 import type { Stamp } from "@quorate/api/messages";
 import { checkMemory } from "@quorate/host/system/memory-check";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
-import { losslessText, quoted } from "../command-line/go-formatting.ts";
-import type { CommandIo } from "../ctl/session.ts";
-import { printable } from "../ctl/terminal.ts";
+import { losslessText, quoted } from "../command/go-formatting.ts";
+import { printable } from "../command/terminal.ts";
+import type { CommandIo } from "../session/session.ts";
 
 /**
  * Formats a key or value as a single token: unchanged, or quoted and escaped if it contains spaces, control characters

@@ -15,9 +15,9 @@ import type { HistoryBackup } from "@quorate/backups/catalog/history";
 import { mayBeUnseen, narrowed, type ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { CompactedError } from "@quorate/client";
 import { checkMemory } from "@quorate/host/system/memory-check";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { type KeyRange, rangeOfPrefix } from "../ctl/input-parsing.ts";
-import type { Session } from "../ctl/session.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { type KeyRange, rangeOfPrefix } from "../command/input-parsing.ts";
+import type { Session } from "../session/session.ts";
 import {
   type BackupsRequest,
   beginningText,

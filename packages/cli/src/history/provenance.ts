@@ -17,11 +17,11 @@ import { recordsOf } from "@quorate/backups/catalog/own-cluster";
 import { methods } from "@quorate/client/cluster";
 import type { SelfReport } from "@quorate/health";
 import { latin1Text } from "@quorate/platform/bytes";
-import { errorKindOf } from "../ctl/command.ts";
-import { rangeOfPrefix } from "../ctl/input-parsing.ts";
-import type { Session } from "../ctl/session.ts";
-import { printable } from "../ctl/terminal.ts";
-import { nullIfUnimplemented, REPORT } from "../own-methods.ts";
+import { rangeOfPrefix } from "../command/input-parsing.ts";
+import { printable } from "../command/terminal.ts";
+import { nullIfUnimplemented, REPORT } from "../session/own-methods.ts";
+import type { Session } from "../session/session.ts";
+import { errorKindOf } from "../session/session-command.ts";
 import { HistoryReader, retryIfCompacted } from "./history-reader.ts";
 import { displayText, type Output } from "./output-format.ts";
 

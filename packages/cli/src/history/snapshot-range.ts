@@ -3,8 +3,8 @@ import type { Init, KeyValue, RangeRequest, RangeResponse } from "@quorate/api/m
 import { isInRange } from "@quorate/backups/reading/past-revisions";
 import { visitSnapshotRecords } from "@quorate/host/offline-tools";
 import { NO_BYTES } from "@quorate/platform";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import type { FlagValues } from "../command-line/flags.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import type { FlagValues } from "../command/flags.ts";
 import { identitiesOf } from "./backup-reader.ts";
 
 /** Reads the file of --from, in key order and without filters. Rejects with CommandError, or like `visitSnapshotRecords`. */

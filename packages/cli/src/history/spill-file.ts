@@ -6,8 +6,8 @@
 import { closeSync, readSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { openUnlinked } from "@quorate/host/system/unlinked-file";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { reasonOf } from "../command-line/go-formatting.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { reasonOf } from "../command/go-formatting.ts";
 
 export class SpillFile {
   sizeBytes = 0;

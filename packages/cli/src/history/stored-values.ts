@@ -1,6 +1,6 @@
 /** Keeps stored values, which may be secrets, out of logs. */
-import { type Flag, flag } from "../command-line/flags.ts";
-import type { Session } from "../ctl/session.ts";
+import { type Flag, flag } from "../command/flags.ts";
+import type { Session } from "../session/session.ts";
 
 export const VALUES_FLAG: Flag = flag(
   "values",

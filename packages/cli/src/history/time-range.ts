@@ -8,9 +8,9 @@
 
 import type { MomentResponse, Stamp } from "@quorate/api/messages";
 import { localTimeText } from "@quorate/platform/formats";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
-import { badArguments } from "../ctl/command.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { type Flag, type FlagValues, flag } from "../command/flags.ts";
+import { badArguments } from "../session/session-command.ts";
 import { isLaterToday, pastSpanOf } from "../time/time-arguments.ts";
 
 export const PERIOD_FLAGS: readonly Flag[] = [

@@ -1,5 +1,5 @@
 /** Formats versions and differences for `-w yaml`, one document each. Kubernetes' objects appear as kubectl shows them. */
-import type { Session } from "../ctl/session.ts";
+import type { Session } from "../session/session.ts";
 import type { Version } from "./external-sort.ts";
 import { mayShowValues } from "./stored-values.ts";
 
@@ -17,7 +17,7 @@ export interface YamlWriter {
 /** Resolves with null unless the output format is yaml. Rejects with CommandError. */
 export async function yamlWriterOf(session: Session): Promise<YamlWriter | null> {
   if (session.printer.format !== "yaml") return null;
-  const { decoderOf, documentOf } = await import("../kubernetes/object-decoder.ts");
+  const { decoderOf, documentOf } = await import("../object-decoding/object-decoder.ts");
   const { changedFields } = await import("@quorate/kubernetes/decoding/changed-fields");
   const { withHiddenData } = await import("@quorate/kubernetes/decoding/hidden-data");
   const { yamlOf } = await import("@quorate/kubernetes/decoding/yaml");

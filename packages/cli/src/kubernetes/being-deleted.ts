@@ -6,13 +6,13 @@
 import { textOf } from "@quorate/kubernetes/decoding/values";
 import { isBeingDeleted, objectOf } from "@quorate/kubernetes/recovery/object-fields";
 import { CLAIMS, containersOf, placeOf, rootOf, SERVICES } from "@quorate/kubernetes/recovery/storage-keys";
-import { errorKindOf } from "../ctl/command.ts";
-import type { Session } from "../ctl/session.ts";
 import { acceptsDoubts } from "../desired-state/doubts.ts";
+import { type Plan, withRefusals } from "../desired-state/undelete-plan.ts";
 import type { Row } from "../history/external-sort.ts";
 import type { HistoryReader } from "../history/history-reader.ts";
-import { type Plan, withRefusals } from "../history/undelete-plan.ts";
-import { type Decoder, decoderOf } from "./object-decoder.ts";
+import { type Decoder, decoderOf } from "../object-decoding/object-decoder.ts";
+import type { Session } from "../session/session.ts";
+import { errorKindOf } from "../session/session-command.ts";
 
 export async function refuseBeingDeleted(session: Session, reader: HistoryReader | null, plan: Plan): Promise<Plan> {
   const decode = await decoderOf(session);

@@ -19,8 +19,8 @@ import { isMap } from "@quorate/kubernetes/decoding/values";
 import { inlineOf } from "@quorate/kubernetes/decoding/yaml";
 import type { ApiResponse, ApiServer, Method } from "@quorate/kubernetes/recovery/api-server";
 import { nullOnError } from "@quorate/platform";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { printable } from "../ctl/terminal.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { printable } from "../command/terminal.ts";
 
 /** A context of a kubeconfig. */
 export interface KubeContext {

@@ -3,11 +3,9 @@ import type { Moment } from "@quorate/backups/catalog/archive";
 import type { Plan } from "@quorate/kubernetes/recovery/plan";
 import { planRevert, type StateVersion } from "@quorate/kubernetes/recovery/revert-plan";
 import { NAMESPACES } from "@quorate/kubernetes/recovery/storage-keys";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { badArguments } from "../ctl/command.ts";
-import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
-import type { Session } from "../ctl/session.ts";
-import { printable } from "../ctl/terminal.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { bytesOf, rangeOfPrefix } from "../command/input-parsing.ts";
+import { printable } from "../command/terminal.ts";
 import { stateAt } from "../desired-state/past-state.ts";
 import type { PastState } from "../desired-state/state-request.ts";
 import { undoLines } from "../desired-state/undo-command.ts";
@@ -15,6 +13,9 @@ import { byKeyAndRevision, ExternalSorter } from "../history/external-sort.ts";
 import { retryIfCompacted, withHistoryReader } from "../history/history-reader.ts";
 import { counted } from "../history/output-format.ts";
 import { mayShowValues } from "../history/stored-values.ts";
+import { decoderOf } from "../object-decoding/object-decoder.ts";
+import type { Session } from "../session/session.ts";
+import { badArguments } from "../session/session-command.ts";
 import {
   applyThroughKubectl,
   doubtsAboutObjects,
@@ -25,7 +26,6 @@ import {
   resumeCommandLine,
   selectionOf,
 } from "./kubectl-run.ts";
-import { decoderOf } from "./object-decoder.ts";
 import { creationLines, planLines } from "./plan-report.ts";
 
 type Task = KubectlRun & Invocation;

@@ -9,12 +9,11 @@ import type { CreateStep, Plan, UpdateStep } from "@quorate/kubernetes/recovery/
 import { planRecovery } from "@quorate/kubernetes/recovery/recovery-plan";
 import type { Selection } from "@quorate/kubernetes/recovery/selection";
 import { definitionOf } from "@quorate/kubernetes/recovery/storage-keys";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { badArguments } from "../ctl/command.ts";
-import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
-import type { Session } from "../ctl/session.ts";
-import { printable } from "../ctl/terminal.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { bytesOf, rangeOfPrefix } from "../command/input-parsing.ts";
+import { printable } from "../command/terminal.ts";
 import { failIfInDoubt, refuseIfInDoubt } from "../desired-state/doubts.ts";
+import { periodFlags, undeleteCommandLine } from "../desired-state/undelete-report.ts";
 import { gapText } from "../history/backup-reader.ts";
 import { ExternalSorter } from "../history/external-sort.ts";
 import { type HistoryReader, withHistoryReader } from "../history/history-reader.ts";
@@ -22,7 +21,9 @@ import { counted, type Output } from "../history/output-format.ts";
 import { hidesChanges, type Past, type VisitPast, visitPast } from "../history/past-revisions.ts";
 import { mayShowValues } from "../history/stored-values.ts";
 import { type Boundaries, boundariesOf, type Period, periodText, positionInPeriod } from "../history/time-range.ts";
-import { periodFlags, undeleteCommandLine } from "../history/undelete-report.ts";
+import { type Decoder, decoderOf } from "../object-decoding/object-decoder.ts";
+import type { Session } from "../session/session.ts";
+import { badArguments } from "../session/session-command.ts";
 import {
   applyThroughKubectl,
   doubtsAboutObjects,
@@ -31,7 +32,6 @@ import {
   resumeCommandLine,
   selectionOf,
 } from "./kubectl-run.ts";
-import { type Decoder, decoderOf } from "./object-decoder.ts";
 import { creationLines, planLines } from "./plan-report.ts";
 
 /** The `source` of the rows that the member has now. */

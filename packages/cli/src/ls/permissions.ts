@@ -2,10 +2,10 @@
 import { PermissionType, prefixEnd } from "@quorate/api";
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { errorKindOf, failureOf } from "../ctl/command.ts";
-import type { Session } from "../ctl/session.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
 import { displayText } from "../history/output-format.ts";
+import type { Session } from "../session/session.ts";
+import { errorKindOf, failureOf } from "../session/session-command.ts";
 
 /** True if the member refused a request because the user's roles do not allow it. */
 export function isDenied(error: unknown): boolean {

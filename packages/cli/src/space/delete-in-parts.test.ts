@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { keyAfter } from "@quorate/api";
 import { methods } from "@quorate/client/cluster";
 import { DELETE_TOO_LARGE, SMALL_DELETE_BYTES } from "@quorate/health";
-import type { Session } from "../ctl/session.ts";
+import type { Session } from "../session/session.ts";
 import { deleteInParts } from "./delete-in-parts.ts";
 
 const LONGEST_NAME = 1_572_842;

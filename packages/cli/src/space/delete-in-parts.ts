@@ -3,7 +3,7 @@
 import { keyAfter } from "@quorate/api";
 import { methods } from "@quorate/client/cluster";
 import { DELETE_TOO_LARGE, SMALL_DELETE_BYTES } from "@quorate/health";
-import type { Session } from "../ctl/session.ts";
+import type { Session } from "../session/session.ts";
 import { longCallLimits } from "./member-usage.ts";
 
 /** The limits of one part. Each is a small delete. */

@@ -8,9 +8,9 @@ import {
 } from "@quorate/api/messages";
 import { AccessError, StoreError } from "@quorate/client";
 import { type CallLimits, type Cluster, methods } from "@quorate/client/cluster";
-import { endpointsOf, withEndpoint } from "../ctl/commands/endpoint.ts";
-import type { Session } from "../ctl/session.ts";
-import { nullIfUnimplemented, ownMethod } from "../own-methods.ts";
+import { endpointsOf, withEndpoint } from "../commands/ctl/endpoint.ts";
+import { nullIfUnimplemented, ownMethod } from "../session/own-methods.ts";
+import type { Session } from "../session/session.ts";
 
 const USAGE = ownMethod("Space/SpaceUsage", SpaceUsageRequest, SpaceUsageResponse, { isLocal: true });
 

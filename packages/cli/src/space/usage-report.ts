@@ -2,8 +2,8 @@
 
 import type { PrefixSpace, SpaceByPrefixResponse, SpaceUsageResponse } from "@quorate/api/messages";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
-import { quoted } from "../command-line/go-formatting.ts";
-import { escapeForTerminal } from "../ctl/terminal.ts";
+import { quoted } from "../command/go-formatting.ts";
+import { escapeForTerminal } from "../command/terminal.ts";
 import type { Voter } from "./member-usage.ts";
 
 const MEASURES = ["liveBytes", "historyBytes", "writtenBytes"] as const;

@@ -3,7 +3,7 @@
 import type { Moment } from "@quorate/backups/catalog/archive";
 import { MONTHS_OR_MINUTES, mayMeanMonths, SPAN_UNIT_MS } from "@quorate/platform";
 import { localTimeText } from "@quorate/platform/formats";
-import { badArguments } from "../ctl/command.ts";
+import { badArguments } from "../session/session-command.ts";
 import { calendarSpanOf, type TimeSpan } from "./date-parser.ts";
 import { occurrencesOf, readingAt } from "./local-time.ts";
 

@@ -7,11 +7,11 @@ import { StoreError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { type ClusterReport, observersOf, type SelfReport, shortened } from "@quorate/health";
 import { quoted } from "@quorate/platform";
-import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { errorKindOf } from "../ctl/command.ts";
-import { withFlagNames } from "../ctl/connection-options.ts";
-import type { Session } from "../ctl/session.ts";
-import { ownMethod, REPORT } from "../own-methods.ts";
+import { CommandError, EXIT } from "../command/command-tree.ts";
+import { withFlagNames } from "../session/connection-options.ts";
+import { ownMethod, REPORT } from "../session/own-methods.ts";
+import type { Session } from "../session/session.ts";
+import { errorKindOf } from "../session/session-command.ts";
 
 const TOP = ownMethod("Traffic/Top", TopRequest, TopResponse, { isLocal: true });
 

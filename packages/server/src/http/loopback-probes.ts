@@ -2,7 +2,7 @@
  * Serves the plaintext callers of a client port that needs certificates, if they come through the loopback interface of
  * a member with the built-in CA. They get the probes and metrics. Any other request gets the way to a certificate.
  *
- * Each HTTP response names the data directory, where commands find one (cli/src/cluster/connection/loopback-port.ts).
+ * Each HTTP response names the data directory, where commands find one (cli/src/session/loopback-port.ts).
  */
 import { resolve } from "node:path";
 import { CERTIFICATE_REFUSED, DATA_DIRECTORY_HEADER } from "@quorate/api";

@@ -1,0 +1,104 @@
+/** `quorate gateway`: a TCP proxy in front of a cluster, with the flags of `etcd gateway`. */
+import { readEndpoints } from "@quorate/client/cluster";
+import { parseDurationMs } from "@quorate/platform";
+import {
+  type Command,
+  CommandError,
+  type CommandGroup,
+  commandList,
+  EXIT,
+  type HelpFormatter,
+  helpFlagOf,
+  type Output,
+  runCommand,
+  TERMINAL,
+} from "../command/command-tree.ts";
+import { handleCompletionRequest } from "../command/completion.ts";
+import { type FlagValues, flag, flagUsages } from "../command/flags.ts";
+
+/** The delay that etcd uses if --retry-delay is 0. */
+const RETRY_DELAY_OF_ZERO_MS = 5 * 60_000;
+const RETRY_DELAY_MS_MIN = 10;
+
+const start: Command = {
+  name: "start",
+  summary: "start the gateway",
+  description:
+    "Forwards TCP connections from one address to the members of a cluster, and avoids members that are down.",
+  operandCount: 0,
+  flags: [
+    flag("listen-addr", "string", "listen address", "127.0.0.1:23790"),
+    flag("endpoints", "strings", "comma separated cluster endpoints", "127.0.0.1:2379"),
+    flag("retry-delay", "duration", "duration of delay before retrying failed endpoints", "1m0s"),
+    flag("discovery-srv", "string", "DNS domain whose SRV records name the endpoints"),
+    flag("discovery-srv-name", "string", "service name to query when using DNS discovery"),
+    flag(
+      "insecure-discovery",
+      "bool",
+      "accept SRV records of endpoints without TLS, and verify no certificate",
+      "false",
+    ),
+    flag("trusted-ca-file", "string", "CA file for verifying the endpoints that --discovery-srv finds"),
+  ],
+  async run(values) {
+    const options = {
+      ...listenAddressOf(values.text("listen-addr")),
+      endpoints: endpointsOf(values.text("endpoints")),
+      retryDelayMs: retryDelayMsOf(values),
+      discoveryDomain: values.text("discovery-srv").trim(),
+      discoveryName: values.text("discovery-srv-name").trim(),
+      isDiscoveryInsecure: values.isTrue("insecure-discovery"),
+      trustedCaFile: values.text("trusted-ca-file"),
+    };
+    const { startGateway } = await import("../tcp-gateway/start-gateway.ts");
+    await startGateway(options);
+    // The gateway runs until a signal terminates the process.
+    await new Promise(() => {});
+  },
+};
+
+const ROOT: CommandGroup = { name: "gateway", summary: "A TCP proxy in front of a cluster", commands: [start] };
+
+/**
+ * Runs `quorate gateway`. Resolves with 0 after printing help and with 1 if the start fails. It never resolves once the
+ * gateway is running.
+ */
+export function gateway(args: readonly string[], output: Output = TERMINAL): Promise<number> {
+  if (handleCompletionRequest(ROOT, [], args, output)) return Promise.resolve(EXIT.ok);
+  return runCommand({ root: ROOT, path: "quorate gateway", globalFlags: [], formatter: FORMATTER }, args, output);
+}
+
+function listenAddressOf(text: string): { listenHost: string; listenPort: number } {
+  const [, inBrackets, host, port] =
+    /^(?:(?:https?|tcp):\/\/)?(?:\[(.+)\]|([^:/\s]*)):(\d{1,5})\/?$/.exec(text.trim()) ?? [];
+  if (port !== undefined && Number(port) <= 65_535)
+    return { listenHost: inBrackets ?? host!, listenPort: Number(port) };
+  const advice = "write a host and a port, such as 127.0.0.1:23790";
+  throw new CommandError(EXIT.error, `failed to validate listen address ${JSON.stringify(text)}: ${advice}`);
+}
+
+function endpointsOf(text: string): { host: string; port: number }[] {
+  if (text.trim() === "") return [];
+  return readEndpoints(text).map(({ url, host, port, path }) => {
+    if (path === null) return { host, port };
+    throw new CommandError(EXIT.error, `the gateway forwards to TCP addresses, and ${JSON.stringify(url)} is not one`);
+  });
+}
+
+function retryDelayMsOf(values: FlagValues): number {
+  const delayMs = parseDurationMs(values.text("retry-delay"));
+  if (delayMs === null || delayMs < 0) throw new CommandError(EXIT.error, "--retry-delay is negative or too long");
+  return delayMs === 0 ? RETRY_DELAY_OF_ZERO_MS : Math.max(delayMs, RETRY_DELAY_MS_MIN);
+}
+
+const FORMATTER: HelpFormatter = {
+  commandHelp: ({ name, description, flags = [] }, path) =>
+    `${description}\n\nUsage:\n  ${path} [flags]\n\nFlags:\n${flagUsages([...flags, helpFlagOf(name)])}`,
+  groupHelp: ({ summary, commands }, path) =>
+    `${summary}\n\nUsage:\n  ${path} [command]\n\nAvailable Commands:\n${commandList(commands)}\n` +
+    `Use "${path} [command] --help" for more information about a command.\n`,
+  usage: (page) => page,
+  usageError: (message, help) => `Error: ${message}\n${help}`,
+  unknownCommand: (word, _root, path) =>
+    `Error: unknown command ${JSON.stringify(word)}; did you mean "${path} start"?\n`,
+};

@@ -1,0 +1,27 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { cluster, member } from "../../../health/src/testing/reports.ts";
+import { CommandFailure } from "../command/confirmation.ts";
+import type { ConnectionOptions } from "../connection/connection-options.ts";
+import type { StatusReport } from "../status/status-report.ts";
+import { ChangeExecutor } from "./change-executor.ts";
+
+function reportOf(...numbers: number[]): StatusReport {
+  const report = cluster(numbers.map((n) => member(n)));
+  return { ...report, later: report } as StatusReport;
+}
+
+test("a change that was seen to be complete succeeds, even if no member responds afterwards", async (t) => {
+  const executor = new ChangeExecutor({ addresses: [] } as unknown as ConnectionOptions);
+  const reports = [reportOf(1, 2)];
+  t.mock.method(executor, "fetchStatus", async () => {
+    if (reports.length === 0) throw new CommandFailure("No endpoint answers.");
+    return reports.shift()!;
+  });
+  const write = t.mock.method(process.stdout, "write", () => true);
+  const change = { toAdd: [], toRemove: ["a3"] };
+  await executor
+    .execute(change, reportOf(1, 2, 3), { usesJoinTokens: false }, { yes: true }, 0)
+    .finally(() => write.mock.restore());
+  assert.match(write.mock.calls.map((call) => call.arguments[0]).join(""), /Done: 2 of 2 voters answer/);
+});
