@@ -2,7 +2,8 @@
 import { Readable } from "node:stream";
 import type { ClientPlatform } from "@quorate/client/cluster";
 import type { Timer } from "@quorate/platform";
-import { EXIT, runCommand } from "../../../packages/cli/src/command/command-tree.ts";
+import { runCommand } from "../../../packages/cli/src/command/command-tree.ts";
+import { EXIT, UsageError } from "../../../packages/cli/src/command/errors.ts";
 import { flagUsages } from "../../../packages/cli/src/command/flags.ts";
 import { del, get, put } from "../../../packages/cli/src/commands/ctl/key-value.ts";
 import { lease } from "../../../packages/cli/src/commands/ctl/lease.ts";
@@ -16,7 +17,7 @@ import { undelete } from "../../../packages/cli/src/commands/keys/undelete.ts";
 import { SHARED_FLAGS } from "../../../packages/cli/src/session/global-flags.ts";
 import { ctlFormatter } from "../../../packages/cli/src/session/help-and-errors.ts";
 import { type CommandIo, outputOf } from "../../../packages/cli/src/session/session.ts";
-import { badArguments, type CtlCommand, inSession } from "../../../packages/cli/src/session/session-command.ts";
+import { type CtlCommand, inSession } from "../../../packages/cli/src/session/session-command.ts";
 import type { Cluster } from "../../../packages/sim/src/cluster/cluster.ts";
 import { SimProcess } from "../../../packages/sim/src/cluster/process.ts";
 import type { CommandContext } from "../node/current-command.ts";
@@ -49,7 +50,7 @@ function clusterCommand(control: ClusterControl): CtlCommand {
       const words = operands.join(" ");
       if (words === "status") return session.printLine(control.statusText().trimEnd());
       if (words === "start") return session.printLine(`starting: ${control.start().join(", ") || "none is down"}`);
-      throw badArguments(
+      throw new UsageError(
         'the playground has only "cluster status" and "cluster start". "Undo faults" ends every fault',
       );
     },

@@ -6,8 +6,9 @@ import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { type ClusterReport, nameOf, type SelfReport } from "@quorate/health";
 import { isSharedByAll, listSource } from "@quorate/host/backups";
-import { CommandError, EXIT } from "../command/command-tree.ts";
-import { printable, printableLines } from "../command/terminal.ts";
+import { printable } from "@quorate/platform/terminal-text";
+import { CommandError } from "../command/errors.ts";
+import { printableLines } from "../command/lines.ts";
 import { nullIfUnimplemented, REPORT } from "../session/own-methods.ts";
 import type { Session } from "../session/session.ts";
 import { backupsIn, listingsOfMembers } from "./inventory.ts";
@@ -104,7 +105,7 @@ export async function gatherCatalog(session: Session, request: CatalogRequest): 
 
 /** Returns the error of a command for these lines, of which the first is a clause. */
 export function errorOfLines(lines: readonly string[]): CommandError {
-  return new CommandError(EXIT.error, printableLines(lines));
+  return new CommandError(printableLines(lines));
 }
 
 /** Only root gets a listing. Without one, the catalog goes by the newest backup that a member's report names. */

@@ -7,7 +7,7 @@ import { type Backup, backupOf, byTime } from "@quorate/backups/format/backup-na
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { listWithMarkers, openDestination } from "@quorate/host/backups";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
 import { withFlagNames } from "../session/connection-options.ts";
 import { ownMethod } from "../session/own-methods.ts";
 import type { Session } from "../session/session.ts";
@@ -48,10 +48,10 @@ const ERROR_EXPLANATIONS: Readonly<Record<string, string>> = {
 /** Lists a backup destination directly. `text` is an absolute path or an s3:// URL. Rejects with CommandError. */
 export async function inventoryOfDestination(text: string, environment: NodeJS.ProcessEnv): Promise<Inventory> {
   const place = await openDestination(text, environment).catch((error: Error) => {
-    throw new CommandError(EXIT.badArguments, error.message);
+    throw new UsageError(error.message);
   });
   const listed = await listWithMarkers(place).catch((error: Error) => {
-    throw new CommandError(EXIT.error, `cannot list ${place.text}: ${error.message}`);
+    throw new CommandError(`cannot list ${place.text}: ${error.message}`);
   });
   const backups = listed.map((backup) => ({ ...backup, place: place.text, members: [], isOwn: false }));
   return { clusterId: null, places: [place.text], backups, problems: [] };

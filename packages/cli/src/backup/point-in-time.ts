@@ -9,7 +9,7 @@ import { type PastStore, storeAt } from "@quorate/backups/reading/past-store";
 import { isSharedByAll } from "@quorate/host/backups";
 import { DestinationFiles, type DestinationFilesOptions } from "@quorate/host/backups/destination-files";
 import { zonedTimeText } from "@quorate/platform/formats";
-import { printable } from "../command/terminal.ts";
+import { printable } from "@quorate/platform/terminal-text";
 import type { Output } from "../history/output-format.ts";
 
 export interface PointInTimeRequest extends Pick<DestinationFilesOptions, "directory" | "environment" | "identities"> {

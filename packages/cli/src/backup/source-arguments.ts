@@ -1,14 +1,14 @@
 /** Interprets the arguments that say where backups are. `parseSource` does the parsing for every command. */
 import { backupOf } from "@quorate/backups/format/backup-names";
 import { type ParsedSource, parseSource } from "@quorate/host/backups";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { UsageError } from "../command/errors.ts";
 
 /** Parses the value of --from, or a destination as an operand. Throws CommandError. */
 export function sourceOf(typed: string, environment: NodeJS.ProcessEnv): ParsedSource {
   try {
     return parseSource(typed, environment);
   } catch (error) {
-    throw new CommandError(EXIT.badArguments, `cannot read backups from there: ${(error as Error).message}`);
+    throw new UsageError(`cannot read backups from there: ${(error as Error).message}`);
   }
 }
 

@@ -12,7 +12,8 @@ import {
   type RotationRequest,
   type RotationStatus,
 } from "@quorate/host/pki/rotation-requests";
-import { CommandFailure, confirmPlan, printLine, sleep, stepLines, throwAsFailure } from "../command/confirmation.ts";
+import { confirmPlan, printLine, sleep, stepLines } from "../command/confirmation.ts";
+import { CommandError, throwAsFailure } from "../command/errors.ts";
 import type { OptionValues } from "../command/option-parser.ts";
 import { onVoter } from "../connection/member-on-this-host.ts";
 import { ownCommand } from "../connection/suggested-commands.ts";
@@ -35,7 +36,7 @@ const STEPS = [
 
 type Ask = <Response>(request: RotationRequest) => Promise<Response>;
 
-/** Resolves with the exit code. Rejects with {@link CommandFailure} or UsageError. */
+/** Resolves with the exit code. Rejects with {@link CommandError} or UsageError. */
 export async function rotationCommand(values: OptionValues): Promise<number> {
   const directory = onVoter("the built-in CA is rotated", values, (found) => found);
   const ask: Ask = (request) =>
@@ -98,7 +99,7 @@ async function untilRetired(ask: Ask): Promise<RotationStatus> {
     if (status !== null && status.phase >= Phase.Retired) {
       if (status.waitingObservers.length === 0 || waitedMs > OBSERVER_WAIT_MS) return status;
     } else if (waitedMs > PHASE_TIMEOUT_MS) {
-      throw new CommandFailure(
+      throw new CommandError(
         `the rotation is unfinished (${problem}); the members continue it by themselves, and this command resumes it. If a member is down, "${ownCommand()} cluster status" says how to go on`,
       );
     }
@@ -118,9 +119,9 @@ async function printOldClients(ask: Ask): Promise<void> {
 async function dropOldClients(ask: Ask, values: OptionValues): Promise<number> {
   const status = await statusBy(ask);
   if (status === null)
-    throw new CommandFailure("the CA has never been rotated, so there are no old clients: --rotate-ca does that");
+    throw new CommandError("the CA has never been rotated, so there are no old clients: --rotate-ca does that");
   if (status.phase < Phase.Retired)
-    throw new CommandFailure("a rotation of the CA is under way: complete it with --rotate-ca first");
+    throw new CommandError("a rotation of the CA is under way: complete it with --rotate-ca first");
   if (status.phase < Phase.Dropped) {
     printLine(oldClientsLines(await ask<OldClientList>({ action: "oldClients" })));
     printLine(
@@ -130,7 +131,7 @@ async function dropOldClients(ask: Ask, values: OptionValues): Promise<number> {
   }
   const { hasQuorum, unconfirmed } = await ask<DropOutcome>({ action: "drop", ca: status.ca });
   if (!hasQuorum)
-    throw new CommandFailure(
+    throw new CommandError(
       "most voters have not stored that the old clients are dropped: start them, and run this again",
     );
   printLine("The old clients are dropped: client certificates of the old CA are rejected.");

@@ -9,7 +9,8 @@ import { expiresSoon } from "@quorate/health";
 import { requestRenewal } from "@quorate/host/pki/certificate-inspection";
 import { caCertificates, fromMsOf, signingCertificate, untilMsOf } from "@quorate/host/pki/local-ca";
 import { mayBeForged, storedListing } from "@quorate/host/pki/registry-view";
-import { CommandFailure, confirmPlan, printLine, sleep, stepLines, throwAsFailure } from "../command/confirmation.ts";
+import { confirmPlan, printLine, sleep, stepLines } from "../command/confirmation.ts";
+import { CommandError, throwAsFailure } from "../command/errors.ts";
 import type { OptionValues } from "../command/option-parser.ts";
 import { STATUS_TIMEOUTS } from "../connection/connection-options.ts";
 import { onVoter, voterEndpoints } from "../connection/member-on-this-host.ts";
@@ -30,7 +31,7 @@ const POLL_INTERVAL_MS = 250;
 
 /**
  * Makes all reachable voters renew their certificates. Resolves with false for --dry-run. Rejects with
- * {@link CommandFailure} or UsageError.
+ * {@link CommandError} or UsageError.
  */
 export async function renewMembers(
   presentations: readonly PresentedCertificates[],
@@ -47,9 +48,9 @@ export async function renewMembers(
   if (ours.length === 0) {
     const silent = presentations.find(({ problem }) => problem !== null);
     if (instead.length > 0)
-      throw new CommandFailure(["these certificates are your own, so only you can renew them.", ...instead]);
-    if (silent === undefined) throw new CommandFailure("this cluster has no certificates");
-    throw new CommandFailure(
+      throw new CommandError(["these certificates are your own, so only you can renew them.", ...instead]);
+    if (silent === undefined) throw new CommandError("this cluster has no certificates");
+    throw new CommandError(
       `no member presents a certificate (${silent.url}: ${silent.problem}); one that starts renews its own if that is due`,
     );
   }
@@ -57,16 +58,16 @@ export async function renewMembers(
   const { directory } = local;
   const foreign = ours.find(({ chain }) => !isOfLocalCluster(chain[0]!, local));
   if (foreign !== undefined)
-    throw new CommandFailure(`${foreign.url} is of another cluster than the member in ${directory}`);
+    throw new CommandError(`${foreign.url} is of another cluster than the member in ${directory}`);
   const early = ours.filter(({ chain }) => chain.slice(1).some((ca) => fromMsOf(ca) > Date.now()));
   if (early.length > 0) {
     const cause =
       "the CA certificate is not yet valid by this machine's clock, and an earlier release cannot reissue it";
-    throw new CommandFailure([`${cause}.`, `${namesOf(early).join(", ")}: ${UPGRADE_ADVICE}`]);
+    throw new CommandError([`${cause}.`, `${namesOf(early).join(", ")}: ${UPGRADE_ADVICE}`]);
   }
 
   const names = namesOf(ours.filter(({ presentedTo, isLearner }) => presentedTo === "members" && !isLearner));
-  if (names.length === 0) throw new CommandFailure("no voter answers at its peer URL, where it would be told to renew");
+  if (names.length === 0) throw new CommandError("no voter answers at its peer URL, where it would be told to renew");
   printLine(
     stepLines(names.map((name) => `${name} issues itself a new certificate; wait until it presents that certificate`)),
   );
@@ -81,7 +82,7 @@ export async function renewMembers(
     return problem === null ? [] : [`${name} has not renewed its certificate: ${problem}`];
   });
   const failures = (await Promise.all(outcomes)).flat();
-  if (failures.length > 0) throw new CommandFailure(failures);
+  if (failures.length > 0) throw new CommandError(failures);
   return true;
 }
 
@@ -114,7 +115,7 @@ async function renew(before: readonly PresentedCertificates[], directory: string
 
 /**
  * Reissues the client files (kubeconfig-like credentials files). `days` defaults to each file's original validity
- * period. Resolves with false for --dry-run. Rejects with {@link CommandFailure} or UsageError.
+ * period. Resolves with false for --dry-run. Rejects with {@link CommandError} or UsageError.
  */
 export async function renewFiles(
   paths: readonly string[],
@@ -129,7 +130,7 @@ export async function renewFiles(
   const foreign = sources.find(({ file }) => !isOfLocalCluster(file.certificate, local));
   if (foreign !== undefined) {
     const instead = `"${ownCommand()} cluster client NAME" writes a file for this one`;
-    throw new CommandFailure(`${foreign.path} is of another cluster than the member in ${directory}: ${instead}`);
+    throw new CommandError(`${foreign.path} is of another cluster than the member in ${directory}: ${instead}`);
   }
   refuseRevoked(sources, directory);
   const endpoints = await voterEndpoints(directory, values).catch(throwAsFailure);
@@ -156,14 +157,14 @@ export async function renewFiles(
     try {
       await replaceFile(request.path, newClientFile(directory, request));
     } catch (error) {
-      throw new CommandFailure(`${request.path} stays as it was: ${(error as Error).message}`, { cause: error });
+      throw new CommandError(`${request.path} stays as it was: ${(error as Error).message}`, { cause: error });
     }
     printLine(`... ${request.path} is renewed`);
   }
   return true;
 }
 
-/** Throws {@link CommandFailure} if a file is revoked or dropped, because renewing it would let its holder back in. */
+/** Throws {@link CommandError} if a file is revoked or dropped, because renewing it would let its holder back in. */
 function refuseRevoked(sources: readonly ClientFileSource[], directory: string): void {
   try {
     const certificates = sources.map(({ file }) => file.certificate.toString());
@@ -176,7 +177,7 @@ function refuseRevoked(sources: readonly ClientFileSource[], directory: string):
       dropped >= 0
         ? `${sources[dropped]!.path} is of an old CA, whose clients are dropped; "${ownCommand()} cluster client NAME" writes a new file`
         : revokedFileText(sources[revoked]!.path!, lookedUp[revoked]!, ownCommand());
-    throw new CommandFailure(`nothing is renewed: ${why}`);
+    throw new CommandError(`nothing is renewed: ${why}`);
   } catch (error) {
     throwAsFailure(error as Error);
   }

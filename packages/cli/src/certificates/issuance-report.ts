@@ -6,8 +6,7 @@ import type { Credential } from "@quorate/api/messages";
 import { isBuiltInCa, isIssuedByBuiltInCa } from "@quorate/host/pki/local-ca";
 import { storedListing } from "@quorate/host/pki/registry-view";
 import { nullOnError } from "@quorate/platform";
-import { CommandFailure } from "../command/confirmation.ts";
-import { UsageError } from "../command/option-parser.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
 import { type ConnectionOptions, resolveConnection } from "../connection/connection-options.ts";
 import { shellQuote } from "../connection/suggested-commands.ts";
 import { listingLines, revokedText } from "./credential-table.ts";
@@ -58,7 +57,7 @@ export async function issuanceReportOf(
     const caveat = listing.isCurrent ? null : "The list may lack recent changes: no majority of the voters responded.";
     return { listing, caveat, revokedFiles: revokedIn(listing) };
   } catch (error) {
-    if (!(error instanceof CommandFailure)) throw error;
+    if (!(error instanceof CommandError)) throw error;
     const isStopped = isLocal && error instanceof NoResponse;
     const stored = isStopped ? nullOnError(() => storedListing(local.directory, request.certificates)) : null;
     if (stored !== null) {

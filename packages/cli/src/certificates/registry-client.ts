@@ -16,7 +16,7 @@ import { type Method, methods } from "@quorate/client/cluster";
 import { askOwnMember, OwnMemberUnreachable, ROUTES } from "@quorate/host/pki/own-key-requests";
 import { nullOnError } from "@quorate/platform";
 import { RpcError } from "@quorate/rpc";
-import { CommandFailure } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import { type ConnectionOptions, STATUS_TIMEOUTS } from "../connection/connection-options.ts";
 import { type Address, addressText, adviceFor, type Credentials, Endpoint } from "../connection/endpoint-client.ts";
 import { ownMethod } from "../session/own-methods.ts";
@@ -24,14 +24,14 @@ import { ownMethod } from "../session/own-methods.ts";
 export type Listing = Omit<CertificateListResponse, "header">;
 export type RevocationOutcome = Omit<CertificateRevokeResponse, "header">;
 
-/** Both methods reject with {@link NoResponse}, or with a {@link CommandFailure} if the member refuses. */
+/** Both methods reject with {@link NoResponse}, or with a {@link CommandError} if the member refuses. */
 export interface RegistryClient {
   list(request: CertificateListRequest): Promise<Listing>;
   revoke(request: CertificateRevokeRequest): Promise<RevocationOutcome>;
 }
 
 /** The member did not respond. If the request was sent, it may have been carried out. */
-export class NoResponse extends CommandFailure {}
+export class NoResponse extends CommandError {}
 
 /** The timeout of a listing, for which the voter asks the other voters. */
 const LIST_TIMEOUT_MS = 10_000;
@@ -50,7 +50,7 @@ const UNSUPPORTED = "etcd, and members with your own certificates, use --client-
 export function ownMemberClient(directory: string): RegistryClient {
   const ask = <Response>(path: string, request: object, timeoutMs: number): Promise<Response> =>
     askOwnMember<Response>(directory, path, request, timeoutMs).catch((cause: Error) => {
-      throw new (cause instanceof OwnMemberUnreachable ? NoResponse : CommandFailure)(cause.message, { cause });
+      throw new (cause instanceof OwnMemberUnreachable ? NoResponse : CommandError)(cause.message, { cause });
     });
   return {
     list: (request) => ask(ROUTES.certificates.path, request, LIST_TIMEOUT_MS),
@@ -72,7 +72,7 @@ export function endpointsClient({ addresses, credentials }: ConnectionOptions): 
     request: Init<Request>,
     timeoutMs: number,
   ): Promise<Response> => {
-    const failures: CommandFailure[] = [];
+    const failures: CommandError[] = [];
     for (const address of selected === null ? await respondingFirst({ addresses, credentials }) : [selected]) {
       try {
         const response = await firstResponse([address], credentials, timeoutMs, (at) => at.call(method, request));
@@ -107,7 +107,7 @@ async function respondingFirst(options: Pick<ConnectionOptions, "addresses" | "c
 export async function probe(
   address: Address,
   { credentials }: Pick<ConnectionOptions, "credentials">,
-): Promise<CommandFailure | null> {
+): Promise<CommandError | null> {
   const anonymous = { ...credentials, user: undefined };
   return firstResponse([address], anonymous, PROBE_TIMEOUT_MS, (at) => at.call(methods.status, {})).then(
     () => null,
@@ -134,9 +134,9 @@ export function isRejectedAsRevoked(failure: Error): boolean {
 }
 
 /** `isFinal` is false if the call may succeed at another endpoint. */
-function failureOf(endpoint: string, cause: Error): { readonly failure: CommandFailure; readonly isFinal: boolean } {
+function failureOf(endpoint: string, cause: Error): { readonly failure: CommandError; readonly isFinal: boolean } {
   const { message } = cause;
-  const refusal = (text: string, isFinal: boolean) => ({ failure: new CommandFailure(text, { cause }), isFinal });
+  const refusal = (text: string, isFinal: boolean) => ({ failure: new CommandError(text, { cause }), isFinal });
   if (/user name is empty|permission denied|user name not found/.test(message)) return refusal(ROOT_ONLY, true);
   switch (statusOf(cause)?.code) {
     case StatusCode.Unimplemented:

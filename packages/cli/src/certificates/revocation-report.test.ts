@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Confirmation, Credential } from "@quorate/api/messages";
-import { printableLines } from "../command/terminal.ts";
+import { printableLines } from "../command/lines.ts";
 import { listingLines } from "./credential-table.ts";
 import type { RevocationOutcome } from "./registry-client.ts";
 import { adviceAfter, confirmationReport, planLines } from "./revocation-report.ts";

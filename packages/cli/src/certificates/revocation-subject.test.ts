@@ -6,8 +6,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { BuiltInCa } from "@quorate/host/pki/built-in-ca";
 import { inviteObservers } from "@quorate/host/pki/local-ca";
-import { CommandFailure } from "../command/confirmation.ts";
-import { UsageError } from "../command/option-parser.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
 import { newClientFile } from "./client-credentials-file.ts";
 import { subjectOf } from "./revocation-subject.ts";
 
@@ -63,12 +62,12 @@ test("a name stays a name beside an unrelated file or directory, and with --kind
 });
 
 test("a path that holds nothing to revoke gets one sentence", () => {
-  const fails = (run: () => unknown, type: typeof UsageError | typeof CommandFailure, message: RegExp): void =>
-    assert.throws(run, (error: Error) => error instanceof type && message.test(error.message));
+  const fails = (run: () => unknown, type: typeof UsageError | typeof CommandError, message: RegExp): void =>
+    assert.throws(run, (error: Error) => error.constructor === type && message.test(error.message));
   fails(() => subjectOf("keys/web.pem", ""), UsageError, /does not exist; .* such as "web"$/);
   fails(() => subjectOf("./authority", ""), UsageError, /is a directory/);
   fails(() => subjectOf("/dev/zero", ""), UsageError, /neither a certificate nor a join token$/);
   fails(() => subjectIn(""), UsageError, /neither a certificate nor a join token$/);
   fails(() => subjectIn(clientFile.slice(0, 400)), UsageError, /cannot be used/);
-  fails(() => subjectIn(readFileSync("authority/authority.pem")), CommandFailure, /--rotate-ca/);
+  fails(() => subjectIn(readFileSync("authority/authority.pem")), CommandError, /--rotate-ca/);
 });

@@ -7,8 +7,7 @@ import { certificatesInFile, pemText } from "@quorate/host/pki/certificate-inspe
 import { isIssuedByBuiltInCa } from "@quorate/host/pki/local-ca";
 import { isJoinTokenText, joinTokenIn } from "@quorate/lifecycle/join/join-token";
 import { nullOnError, quoted } from "@quorate/platform";
-import { CommandFailure } from "../command/confirmation.ts";
-import { UsageError } from "../command/option-parser.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
 
 export type Subject = Omit<CertificateRevokeRequest, "dryRun">;
 
@@ -17,7 +16,7 @@ const FILE_BYTES_MAX = 1024 * 1024;
 /**
  * Returns what to ask the cluster to revoke. The argument is a file if it is "-" for standard input, looks like a path,
  * or names a regular file that holds a credential. With a `kind`, it is never a file. A file's private key stays here.
- * Throws {@link UsageError} or {@link CommandFailure}.
+ * Throws {@link UsageError} or {@link CommandError}.
  */
 export function subjectOf(argument: string, kind: string): Subject {
   const name = argument.trim().replace(/^(["'])(.*)\1$/s, "$2");
@@ -50,14 +49,12 @@ function subjectIn(path: string): Subject {
   }
   const leaf = certificates.find(({ ca }) => !ca) ?? certificates[0]!;
   if (!isIssuedByBuiltInCa(leaf)) {
-    throw new CommandFailure(
+    throw new CommandError(
       `${shown} was not issued by a built-in CA: list it in the CRL that the members' --client-crl-file or --peer-crl-file names`,
     );
   }
   if (leaf.ca)
-    throw new CommandFailure(
-      `${shown} is the CA's certificate: "quorate cluster certificates --rotate-ca" replaces it`,
-    );
+    throw new CommandError(`${shown} is the CA's certificate: "quorate cluster certificates --rotate-ca" replaces it`);
   return { name: "", kind: "", certificate: leaf.toString() };
 }
 

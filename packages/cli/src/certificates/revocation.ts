@@ -11,8 +11,9 @@ import { certificatesInFile } from "@quorate/host/pki/certificate-inspection";
 import { directoryWithCa, hasMember, unreadableDirectory } from "@quorate/host/pki/local-ca";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
 import { isAcknowledged } from "@quorate/lifecycle/pki/registry-quorum";
-import { CommandFailure, confirmPlan, printLine, sleep } from "../command/confirmation.ts";
-import { type OptionValues, textOf, UsageError } from "../command/option-parser.ts";
+import { confirmPlan, printLine, sleep } from "../command/confirmation.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
+import { type OptionValues, textOf } from "../command/option-parser.ts";
 import {
   type ConnectionOptions,
   clientFileOf,
@@ -44,7 +45,7 @@ const OTHER_REJECTIONS_TIMEOUT_MS = 4000;
 const POLL_INTERVAL_MS = 200;
 const OWN_CERTIFICATES = "with your own certificates, revoke by --client-crl-file and --peer-crl-file";
 
-/** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
+/** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandError}. */
 export async function revoke(subject: Subject, values: OptionValues): Promise<number> {
   const connection = isRemote(values) ? await resolveConnection(values) : null;
   const directory = connection === null ? localDirectory(values) : null;
@@ -89,15 +90,15 @@ function localDirectory(values: OptionValues): string {
   if (directory !== null) return directory;
   const closed = unreadableDirectory(given, process.cwd());
   if (closed !== null)
-    throw new CommandFailure(
+    throw new CommandError(
       `you have no permission to read ${closed}: run it as the member's user, or give --client-file`,
     );
   if (given === undefined) {
     const missing = "no member that was started with --address or --join was found here";
-    throw new CommandFailure(`${missing}: give --data-dir or --client-file; ${OWN_CERTIFICATES}`);
+    throw new CommandError(`${missing}: give --data-dir or --client-file; ${OWN_CERTIFICATES}`);
   }
-  if (!hasMember(given)) throw new CommandFailure(`${given} is not the data directory of a member`);
-  throw new CommandFailure(`the member in ${given} has no built-in CA; ${OWN_CERTIFICATES}`);
+  if (!hasMember(given)) throw new CommandError(`${given} is not the data directory of a member`);
+  throw new CommandError(`the member in ${given} has no built-in CA; ${OWN_CERTIFICATES}`);
 }
 
 /** Returns the certificate that this command presents, if the user has named one. */
@@ -120,7 +121,7 @@ function coversCertificate({ revocations }: RevocationOutcome, own: X509Certific
 
 function throwAsUnknownOutcome(error: Error): never {
   if (!(error instanceof NoResponse)) throw error;
-  throw new CommandFailure(`${error.message}, so it may or may not be revoked: run the command again`, {
+  throw new CommandError(`${error.message}, so it may or may not be revoked: run the command again`, {
     cause: error,
   });
 }
@@ -137,7 +138,7 @@ async function revokeOwn(
 ): Promise<RevocationOutcome> {
   const ask = <Response>(call: (at: Endpoint) => Promise<Response>, what: (why: string) => string): Promise<Response> =>
     firstResponse(connection.addresses, connection.credentials, PROBE_TIMEOUT_MS, call).catch((cause: Error) => {
-      throw new CommandFailure(`no endpoint returned ${what(cause.message)}, and nothing was changed`, { cause });
+      throw new CommandError(`no endpoint returned ${what(cause.message)}, and nothing was changed`, { cause });
     });
   const { members } = await ask(
     (at) => at.call(methods.memberList, {}),

@@ -1,7 +1,7 @@
 /** Synchronous I/O on the standard streams, which may be pipes in non-blocking mode. */
 import { writeSync } from "node:fs";
 import { exitCommand } from "@quorate/host/system/process-exit";
-import { CommandError, EXIT } from "./command-tree.ts";
+import { CommandError } from "./errors.ts";
 
 /**
  * Writes synchronously, because the process may exit right afterwards. If the reader of stdout has closed the pipe, the
@@ -19,7 +19,7 @@ export function writeAll(descriptor: number, bytes: Uint8Array, outlivesReader =
       if (code === "EPIPE") exitCommand(0);
       // EAGAIN means that the pipe is full because its reader is slow: wait and retry.
       if (code !== "EAGAIN") {
-        throw new CommandError(EXIT.error, `the output cannot be written: ${(error as Error).message}`);
+        throw new CommandError(`the output cannot be written: ${(error as Error).message}`);
       }
       sleepBriefly();
     }

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { UTL_FORMATTER } from "../commands/utl/utl.ts";
-import { type Command, CommandError, type CommandGroup, runCommand } from "./command-tree.ts";
+import { type Command, type CommandGroup, runCommand } from "./command-tree.ts";
+import { CommandError } from "./errors.ts";
 import type { Flag } from "./flags.ts";
 
 const GLOBAL: readonly Flag[] = [{ name: "write-out", short: "w", type: "string", default: "simple", help: "how" }];
@@ -26,7 +27,7 @@ const ROOT: CommandGroup = {
     },
     command("hash", () => void calls.push("hash"), { operandCount: 1 }),
     command("halt", () => {
-      throw new CommandError(128, "no");
+      throw new CommandError("no", { code: 128 });
     }),
     command("needs", () => void calls.push("needs"), {
       flags: [{ name: "dir", type: "string", default: "", help: "where", isRequired: true }],

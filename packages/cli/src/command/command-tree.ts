@@ -7,30 +7,9 @@
  *        │            └─ restore <filename> [flags]
  *        └─ hashkv, defrag, migrate, ...
  */
-import { type Flag, FlagError, type FlagValues, flagConsumedByNpmError, readFlags } from "./flags.ts";
 
-/** Exit codes of etcd's tools. */
-export const EXIT = {
-  ok: 0,
-  error: 1,
-  badConnection: 2,
-  badInput: 3,
-  badFeature: 4,
-  interrupted: 5,
-  /** A dry run has found keys that differ. */
-  drift: 6,
-  badArguments: 128,
-} as const;
-
-/** A command failed. The message is printed on one line, and the process exits with `code`. */
-export class CommandError extends Error {
-  readonly kind = "Command";
-  readonly code: number;
-  constructor(code: number, message: string, options?: ErrorOptions) {
-    super(message, options);
-    this.code = code;
-  }
-}
+import { CommandError, EXIT, flagError, UsageError } from "./errors.ts";
+import { type Flag, type FlagValues, flagConsumedByNpmError, readFlags } from "./flags.ts";
 
 export interface Command {
   readonly name: string;
@@ -177,7 +156,7 @@ function showGroup(
   try {
     readFlags([...flags, HELP], args);
   } catch (error) {
-    if (!(error instanceof FlagError)) throw error;
+    if (!(error instanceof UsageError)) throw error;
     output.stderr(formatter.usageError(error.message, page));
     return EXIT.error;
   }
@@ -212,7 +191,7 @@ async function runOne(
   const flags = [...(command.flags ?? []), ...inherited, HELP];
   try {
     const errorMessage = flagConsumedByNpmError(flags.map(({ name }) => name));
-    if (errorMessage !== null) throw new FlagError(errorMessage);
+    if (errorMessage !== null) throw flagError(errorMessage);
     const { values, operands, dashAt } = readFlags(flags, args);
     if (values.isSet("help")) return help(output, page());
     checkOperandCount(command, operands.length);
@@ -220,7 +199,7 @@ async function runOne(
     await command.run(values, operands, dashAt);
     return EXIT.ok;
   } catch (error) {
-    if (error instanceof FlagError) {
+    if (error instanceof UsageError && error.isOfSyntax) {
       output.stderr(formatter.usageError(error.message, page()) + (formatter.hint?.(error, path, flags) ?? ""));
       return EXIT.error;
     }
@@ -240,13 +219,13 @@ function isPlainError(error: unknown): boolean {
 
 function checkOperandCount({ operandCount }: Command, count: number): void {
   if (operandCount === undefined || count === operandCount) return;
-  throw new FlagError(`accepts ${operandCount} arg(s), received ${count}`);
+  throw flagError(`accepts ${operandCount} arg(s), received ${count}`);
 }
 
 function checkRequired({ flags = [] }: Command, values: FlagValues): void {
   const missing = flags.filter(({ name, isRequired }) => isRequired === true && !values.isSet(name));
   if (missing.length === 0) return;
-  throw new FlagError(`required flag(s) ${missing.map(({ name }) => `"${name}"`).join(", ")} not set`);
+  throw flagError(`required flag(s) ${missing.map(({ name }) => `"${name}"`).join(", ")} not set`);
 }
 
 /** The `--help` flag, which every command and group accepts. */

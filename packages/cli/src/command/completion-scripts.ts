@@ -8,7 +8,7 @@
 
 import { COMPLETION_REQUEST } from "../commands/table.ts";
 import type { Command } from "./command-tree.ts";
-import { FlagError } from "./flags.ts";
+import { flagError } from "./errors.ts";
 
 /**
  * Creates the `completion` command. `path` is the command prefix: "quorate utl", or "etcdctl" if the program runs under
@@ -27,7 +27,7 @@ export function completion(path: string): Command {
     choices: shells,
     run(_values, [shell]) {
       if (!shells.includes(shell!)) {
-        throw new FlagError(`invalid argument ${JSON.stringify(shell)} for ${JSON.stringify(`${path} completion`)}`);
+        throw flagError(`invalid argument ${JSON.stringify(shell)} for ${JSON.stringify(`${path} completion`)}`);
       }
       process.stdout.write(SCRIPTS[shell!]!(program));
     },

@@ -19,7 +19,8 @@ import {
   type Output,
   TERMINAL,
 } from "./command-tree.ts";
-import { type Flag, FlagError, type FlagValues, readFlags } from "./flags.ts";
+import { UsageError } from "./errors.ts";
+import { type Flag, type FlagValues, readFlags } from "./flags.ts";
 
 /** The hidden completion commands of etcdctl. The second one omits descriptions. */
 const COMPLETE: readonly string[] = ["__complete", "__completeNoDesc"];
@@ -123,7 +124,7 @@ export function candidatesFor(
   try {
     read = readFlags(flags, rest);
   } catch (error) {
-    if (!(error instanceof FlagError)) throw error;
+    if (!(error instanceof UsageError)) throw error;
     return { ...NOTHING, problem: `Error while parsing flags from args [${rest.join(" ")}]: ${error.message}` };
   }
   const { values, operands, dashAt } = read;

@@ -4,10 +4,11 @@
  */
 
 import type { Session } from "../session/session.ts";
-import { CommandError, EXIT } from "./command-tree.ts";
+import { CommandError, UsageError } from "./errors.ts";
 import { type Flag, flag } from "./flags.ts";
-import { type OptionTable, type OptionValues, UsageError } from "./option-parser.ts";
-import { type Lines, printableLines } from "./terminal.ts";
+import type { Lines } from "./lines.ts";
+import { printableLines } from "./lines.ts";
+import type { OptionTable, OptionValues } from "./option-parser.ts";
 
 export const CONFIRMATION_OPTIONS: OptionTable = {
   "dry-run": { type: "boolean", help: "Show the plan without changing anything." },
@@ -22,24 +23,6 @@ export const CONFIRMATION_FLAGS: readonly Flag[] = [
 
 const DECLINED = "nothing was changed";
 const NO_TERMINAL = "there is no terminal to ask at: --yes goes on without asking";
-
-/** The command failed, fully or in part. The message is printed, and the process exits with 1. */
-export class CommandFailure extends Error {
-  readonly kind = "CommandFailure";
-
-  constructor(message: Lines, options?: ErrorOptions) {
-    super(printableLines(message), options);
-  }
-}
-
-/**
- * Rethrows an error about files or flags as a {@link CommandFailure} with the same message. A TypeError is a bug, and
- * keeps its stack trace.
- */
-export function throwAsFailure(error: Error): never {
-  const isKept = error instanceof UsageError || error instanceof CommandFailure || error instanceof TypeError;
-  throw isKept ? error : new CommandFailure(error.message, { cause: error });
-}
 
 export function printLine(lines: Lines): void {
   process.stdout.write(`${printableLines(lines)}\n`);
@@ -79,13 +62,13 @@ export function stepLines(steps: readonly string[]): string[] {
 
 /**
  * Asks the user to confirm the plan that was just printed. Resolves with false for --dry-run. Rejects with
- * {@link CommandFailure} if the user declines, and with {@link UsageError} if there is neither --yes nor a terminal.
+ * {@link CommandError} if the user declines, and with {@link UsageError} if there is neither --yes nor a terminal.
  */
 export async function confirmPlan(values: OptionValues): Promise<boolean> {
   if (values["dry-run"] === true) return false;
   if (values.yes === true) return true;
   if (process.stdin.isTTY !== true) throw new UsageError(NO_TERMINAL);
-  if (!(await ask(process.stdin, process.stdout))) throw new CommandFailure(DECLINED);
+  if (!(await ask(process.stdin, process.stdout))) throw new CommandError(DECLINED);
   return true;
 }
 
@@ -97,8 +80,8 @@ export async function confirmInSession({ values, io }: Pick<Session, "values" | 
   if (values.isTrue("dry-run")) return false;
   if (values.isTrue("yes")) return true;
   const { stdin } = io;
-  if ((stdin as NodeJS.ReadStream).isTTY !== true) throw new CommandError(EXIT.error, NO_TERMINAL);
-  if (!(await ask(stdin, process.stderr))) throw new CommandError(EXIT.error, DECLINED);
+  if ((stdin as NodeJS.ReadStream).isTTY !== true) throw new CommandError(NO_TERMINAL);
+  if (!(await ask(stdin, process.stderr))) throw new CommandError(DECLINED);
   return true;
 }
 

@@ -1,7 +1,8 @@
 /** Tests that flags are parsed and listed as by Go's pflag library. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Flag, FlagError, flagConsumedByNpmError, flagUsages, readFlags } from "./flags.ts";
+import { UsageError } from "./errors.ts";
+import { type Flag, flagConsumedByNpmError, flagUsages, readFlags } from "./flags.ts";
 
 const FLAGS: readonly Flag[] = [
   { name: "data-dir", type: "string", default: "", help: "where" },
@@ -68,7 +69,7 @@ test("an invalid value is rejected with Go's error message", () => {
   for (const [args, message] of formatError) {
     assert.throws(
       () => readFlags(FLAGS, args),
-      (error) => error instanceof FlagError && error.message === message,
+      (error) => error instanceof UsageError && error.message === message,
       args.join(" "),
     );
   }

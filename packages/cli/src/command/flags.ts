@@ -2,6 +2,7 @@
  * Parses and lists flags like Go's pflag library: `--name value`, `--name=value`, `-w json` and `-wjson`, before,
  * between or after operands. `--` ends the flags. Invalid values are rejected here, with Go's error messages.
  */
+import { flagError } from "./errors.ts";
 export interface Flag {
   readonly name: string;
   readonly short?: string;
@@ -27,11 +28,6 @@ export const WRITE_OUT: Flag = {
   ...flag("write-out", "string", "set the output format (fields, json, protobuf, simple, table)", "simple", "w"),
   choices: ["fields", "json", "protobuf", "simple", "table"],
 };
-
-/** The arguments are invalid. The message is printed together with the command's usage. */
-export class FlagError extends Error {
-  readonly kind = "Flag";
-}
 
 /** The parsed values of all flags. A flag that was not given has its default value. */
 export class FlagValues {
@@ -79,7 +75,7 @@ const FALSE: readonly string[] = ["0", "f", "F", "FALSE", "false", "False"];
 
 /**
  * Parses arguments into flag values and operands. `dashAt` is the number of operands before `--`, or null if there is
- * no `--`. Throws {@link FlagError}.
+ * no `--`. Throws {@link UsageError}.
  */
 export function readFlags(
   flags: readonly Flag[],
@@ -102,7 +98,7 @@ export function readFlags(
     const { flag, value } = parseFlagArgument(flags, arg);
     const text = value ?? (flag.type === "bool" ? "true" : args[++i]);
     if (text !== undefined) given.set(flag.name, mergedValue(given.get(flag.name), flag, checked(flag, text)));
-    else throw new FlagError(`flag needs an argument: ${arg.startsWith("--") ? arg : `'${flag.short}' in ${arg}`}`);
+    else throw flagError(`flag needs an argument: ${arg.startsWith("--") ? arg : `'${flag.short}' in ${arg}`}`);
   }
   return { values: new FlagValues(flags, given), operands, dashAt };
 }
@@ -118,16 +114,16 @@ function parseFlagArgument(flags: readonly Flag[], arg: string): { flag: Flag; v
   if (arg.startsWith("--")) {
     // Reject an argument such as "-----BEGIN CERTIFICATE-----", which looks like a malformed flag. Such a value must be
     // preceded by `--`.
-    if (/^--[-=]/.test(arg)) throw new FlagError(`bad flag syntax: ${arg}`);
+    if (/^--[-=]/.test(arg)) throw flagError(`bad flag syntax: ${arg}`);
     const equals = arg.indexOf("=");
     const name = arg.slice(2, equals < 0 ? undefined : equals);
     const flag = flags.find((each) => each.name === name);
-    if (flag === undefined) throw new FlagError(`unknown flag: --${name}`);
+    if (flag === undefined) throw flagError(`unknown flag: --${name}`);
     return { flag, value: equals < 0 ? null : arg.slice(equals + 1) };
   }
   const short = arg[1]!;
   const flag = flags.find((each) => each.short === short);
-  if (flag === undefined) throw new FlagError(`unknown shorthand flag: '${short}' in ${arg}`);
+  if (flag === undefined) throw flagError(`unknown shorthand flag: '${short}' in ${arg}`);
   const rest = arg.slice(2);
   const value = rest === "" ? null : rest.startsWith("=") ? rest.slice(1) : rest;
   return { flag, value };
@@ -137,7 +133,7 @@ function checked(flag: Flag, value: string): string {
   const problem = problemOf(flag, value);
   if (problem === null) return value;
   const written = flag.short === undefined ? `--${flag.name}` : `-${flag.short}, --${flag.name}`;
-  throw new FlagError(`invalid argument ${JSON.stringify(value)} for "${written}" flag: ${problem}`);
+  throw flagError(`invalid argument ${JSON.stringify(value)} for "${written}" flag: ${problem}`);
 }
 
 function problemOf({ type }: Flag, value: string): string | null {

@@ -10,7 +10,7 @@ import { readFileSync } from "node:fs";
 import type { Readable } from "node:stream";
 import { prefixEnd } from "@quorate/api";
 import { nullOnError } from "@quorate/platform";
-import { CommandError, EXIT } from "./command-tree.ts";
+import { CommandError, EXIT } from "./errors.ts";
 import { losslessText } from "./go-formatting.ts";
 
 /**
@@ -84,7 +84,7 @@ export async function* linesOf(stdin: Readable): AsyncGenerator<string, undefine
     unfinished = lines.pop()!;
     yield* lines.map(unmarked);
     if (unfinished.length > LINE_BYTES_MAX)
-      throw new CommandError(EXIT.badInput, `a line is longer than ${LINE_BYTES_MAX / 2 ** 20} MiB`);
+      throw new CommandError(`a line is longer than ${LINE_BYTES_MAX / 2 ** 20} MiB`, { code: EXIT.badInput });
   }
   if (unfinished !== "") yield unmarked(unfinished);
 }
@@ -110,7 +110,7 @@ export function wordsOf(line: string): string[] {
     if (word.startsWith("'")) return word.slice(1, -1);
     if (!word.startsWith('"')) return word;
     const text = unescaped(word.slice(1, -1));
-    if (text === null) throw new CommandError(EXIT.badInput, "invalid syntax");
+    if (text === null) throw new CommandError("invalid syntax", { code: EXIT.badInput });
     return text;
   });
 }

@@ -4,12 +4,8 @@
  * syntax.
  */
 import { parseArgs } from "node:util";
+import { UsageError } from "./errors.ts";
 import { type Flag, flagConsumedByNpmError } from "./flags.ts";
-
-/** The arguments are invalid. The message is printed with the usage, and the process exits with 2. */
-export class UsageError extends Error {
-  readonly kind = "Usage";
-}
 
 export interface Option {
   readonly type: "string" | "boolean";
@@ -37,7 +33,7 @@ export interface Subcommand {
   readonly epilog: string;
   /** Where operands are accepted. Default: anywhere. */
   readonly operands?: "nowhere" | "after-dashes";
-  /** Resolves with the exit code. Rejects with {@link UsageError} or `CommandFailure`. */
+  /** Resolves with the exit code. Rejects with {@link UsageError} or `CommandError`. */
   run(values: OptionValues, operands: readonly string[]): Promise<number>;
 }
 

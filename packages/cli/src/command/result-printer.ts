@@ -1,6 +1,6 @@
 /** Prints command results in the format that --write-out selects. */
 import type { KeyValue, MessageType, ResponseHeader } from "@quorate/api/messages";
-import { CommandError, EXIT } from "./command-tree.ts";
+import { CommandError, EXIT } from "./errors.ts";
 import { messageJson, quoted } from "./go-formatting.ts";
 
 /** Chunks of output: strings, and raw key or value bytes, which need not be valid text. */
@@ -117,7 +117,8 @@ export function rowResult(
 }
 
 function formatError(message: string, offered: readonly string[]): CommandError {
-  return new CommandError(EXIT.badFeature, message, {
+  return new CommandError(message, {
+    code: EXIT.badFeature,
     cause: new Error(`--write-out takes ${offered.join(", ")} here`),
   });
 }

@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 import { without } from "../../../../tests/harness/programs.ts";
-import { escapeForTerminal, printableLines } from "./terminal.ts";
+import { printableLines } from "./lines.ts";
+import { escapeForTerminal } from "./terminal.ts";
 
 const MODULE = JSON.stringify(import.meta.resolve("./terminal.ts"));
 /** Before Python 3.10, `pty.spawn` never returns on macOS. */

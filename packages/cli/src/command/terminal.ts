@@ -1,10 +1,9 @@
 /** Connects commands to the process's environment variables, stdin, stdout and stderr. */
 import { fchmodSync, fstatSync, readSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
-import { printable } from "@quorate/platform/terminal-text";
 import type { CommandIo } from "../session/session.ts";
 import { sleepBriefly, writeAll } from "./blocking-io.ts";
-import { CommandError, EXIT } from "./command-tree.ts";
+import { CommandError } from "./errors.ts";
 import { escaped, losslessText } from "./go-formatting.ts";
 
 interface TerminalOptions {
@@ -77,7 +76,7 @@ export async function askPassword(prompt: string): Promise<string> {
   report(isTyped, prompt);
   const password = isTyped ? await typedLine() : pipedLine();
   report(isTyped, "\n");
-  if (password === null) throw new CommandError(INTERRUPTED, "");
+  if (password === null) throw new CommandError("", { code: INTERRUPTED });
   return password;
 }
 
@@ -86,8 +85,7 @@ async function askPasswordWithoutStdout(prompt: string): Promise<string> {
   if (isatty(0)) return askPassword(prompt);
 
   const password = pipedLine();
-  if (password === "")
-    throw new CommandError(EXIT.error, "there is no terminal to ask for the password: set ETCDCTL_PASSWORD");
+  if (password === "") throw new CommandError("there is no terminal to ask for the password: set ETCDCTL_PASSWORD");
   return password;
 }
 
@@ -152,14 +150,4 @@ const UNSAFE_CHARACTERS = /[^\P{Cc}\n\t\r]|\r(?!\n)|[\u202a-\u202e\u2066-\u2069\
 export function escapeForTerminal(stored: Uint8Array | string): string {
   const bytes = typeof stored === "string" ? Buffer.from(stored) : stored;
   return losslessText(bytes).replace(UNSAFE_CHARACTERS, (character) => escaped(character));
-}
-
-export { printable };
-
-/** One line of output, or several. A newline inside a line is shown as `\n`. */
-export type Lines = string | readonly string[];
-
-/** Makes each line {@link printable}, and joins them without a final newline. */
-export function printableLines(lines: Lines): string {
-  return [lines].flat().map(printable).join("\n");
 }

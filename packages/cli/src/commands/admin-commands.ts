@@ -3,8 +3,9 @@
  * environment variables and client file (a kubeconfig-like credentials file) as `quorate ctl`. If none of these names a
  * cluster, all but `exec` connect to this machine's cluster, as `quorate cluster status` does.
  */
-import { EXIT, runCommand } from "../command/command-tree.ts";
+import { runCommand } from "../command/command-tree.ts";
 import { handleCommandCompletion } from "../command/completion.ts";
+import { EXIT } from "../command/errors.ts";
 import { exactArguments } from "../command/input-parsing.ts";
 import { GLOBAL_FLAGS } from "../session/global-flags.ts";
 import { ctlFormatter } from "../session/help-and-errors.ts";

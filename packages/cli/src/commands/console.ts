@@ -1,14 +1,14 @@
 /** `quorate console`: serves a remote cluster's web console on this machine, to the user's browser alone. */
 import { TlsDialer } from "@quorate/client/machine";
 import { handleCommandCompletion } from "../command/completion.ts";
-import { CommandFailure, printLine } from "../command/confirmation.ts";
+import { printLine } from "../command/confirmation.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
 import {
   completionFlagsOf,
   type OptionTable,
   type OptionValues,
   runSubcommand,
   type Subcommand,
-  UsageError,
   wholeNumber,
 } from "../command/option-parser.ts";
 import {
@@ -49,7 +49,7 @@ export async function consoleCommand(args: readonly string[]): Promise<number> {
   try {
     return await runSubcommand(COMMAND, args);
   } catch (error) {
-    if (!(error instanceof UsageError || error instanceof CommandFailure || error instanceof Unavailable)) throw error;
+    if (!(error instanceof CommandError || error instanceof Unavailable)) throw error;
     process.stderr.write(`quorate console: ${error.message}\n`);
     return error instanceof UsageError ? 2 : 1;
   }
@@ -70,7 +70,7 @@ async function serve(values: OptionValues): Promise<number> {
   );
   await server.listen(port).catch((error: NodeJS.ErrnoException) => {
     const cause = error.code === "EADDRINUSE" ? "is in use" : `cannot be used (${error.code})`;
-    throw new CommandFailure(`port ${port} ${cause}; without --port, a free one is chosen`, { cause: error });
+    throw new CommandError(`port ${port} ${cause}; without --port, a free one is chosen`, { cause: error });
   });
   const stopped = new Promise((resolve) => process.once("SIGINT", resolve).once("SIGTERM", resolve));
   // A script that has read the link may close the pipe.

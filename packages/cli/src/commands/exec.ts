@@ -6,11 +6,11 @@ import { methods } from "@quorate/client/cluster";
 import { storeOn } from "@quorate/client/on-cluster";
 import { type Lock, type LockOptions, lock, oncePer } from "@quorate/client/recipes";
 import { parseDurationMs } from "@quorate/platform";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError, EXIT, UsageError } from "../command/errors.ts";
 import { flag } from "../command/flags.ts";
 import { releaseHold, WaitNotifier } from "../session/lock-helpers.ts";
 import type { Session } from "../session/session.ts";
-import { badArguments, type CtlCommand } from "../session/session-command.ts";
+import type { CtlCommand } from "../session/session-command.ts";
 import { ChildProgram, codeOfSignal } from "./exec-child.ts";
 
 const DESCRIPTION = `Runs a command while it holds a lock, and exits with the command's exit code.
@@ -70,7 +70,7 @@ export const exec: CtlCommand = {
     // exec`. This check also catches two mistakes with empty shell variables. In `--lock $NAME -- COMMAND`, an empty
     // $NAME makes `--` the lock name. In `-- "$COMMAND"`, an empty $COMMAND leaves nothing to run.
     if ((command[0] ?? "") === "" || dashAt !== 0) {
-      throw badArguments("exec needs a command after two dashes: quorate exec --lock NAME -- COMMAND");
+      throw new UsageError("exec needs a command after two dashes: quorate exec --lock NAME -- COMMAND");
     }
     const { values, io } = session;
     const killAfterMs = durationOf(session, "kill-after");
@@ -114,7 +114,7 @@ async function runLocked(job: Job, options: LockOptions): Promise<void> {
 async function runOncePer(job: Job, period: string, options: LockOptions, isVerbose: boolean): Promise<void> {
   const outcome = await oncePer(job.store, job.name, period, (held) => runWith(held, job), options).catch((error) => {
     throw error instanceof RangeError
-      ? badArguments(
+      ? new UsageError(
           `--once-per takes a second or more, such as 5m, 1h, 1d, or 30d for a month, and not ${JSON.stringify(period)}`,
         )
       : error;
@@ -137,10 +137,10 @@ async function runWith(held: Lock, { program, waitNotifier, report }: Job): Prom
   held.signal.addEventListener("abort", lost);
   try {
     const code = await program.run({ QUORATE_LOCK_KEY: held.key, QUORATE_LOCK_TOKEN: String(held.token) });
-    if (code !== EXIT.ok) throw new CommandError(code, "");
+    if (code !== EXIT.ok) throw new CommandError("", { code });
     // The lock was lost, so another process may have held it during the last part of the work. The command counts as
     // failed.
-    if (held.signal.aborted) throw new CommandError(EXIT.error, "");
+    if (held.signal.aborted) throw new CommandError("");
   } finally {
     held.signal.removeEventListener("abort", lost);
   }
@@ -150,7 +150,8 @@ async function runWith(held: Lock, { program, waitNotifier, report }: Job): Prom
 const RESPONSE_TIMEOUT_MS = 1_000;
 
 async function notHeld(error: unknown, stopped: AbortSignal, session: Session): Promise<never> {
-  if (stopped.aborted) throw new CommandError(codeOfSignal(stopped.reason), "stopped while waiting for the lock");
+  if (stopped.aborted)
+    throw new CommandError("stopped while waiting for the lock", { code: codeOfSignal(stopped.reason) });
   if (error instanceof TimeoutError) {
     // The timeout may mean that no member was reachable, rather than that another process held the lock. Send a probe
     // request to tell the two cases apart.
@@ -158,15 +159,15 @@ async function notHeld(error: unknown, stopped: AbortSignal, session: Session): 
       .call(methods.range, { key: Buffer.alloc(1) }, { timeoutMs: RESPONSE_TIMEOUT_MS })
       .catch((problem: unknown) => {
         if (!(problem instanceof StoreError) || problem.code === "PERMISSION_DENIED") return;
-        throw new CommandError(EXIT.badConnection, problem.message, { cause: problem });
+        throw new CommandError(problem.message, { code: EXIT.badConnection, cause: problem });
       });
-    throw new CommandError(EXIT.error, `the lock was not free in time: ${error.message}`, { cause: error });
+    throw new CommandError(`the lock was not free in time: ${error.message}`, { cause: error });
   }
   throw error;
 }
 
 function durationOf(session: Session, name: string): number {
   const ms = parseDurationMs(session.values.text(name));
-  if (ms === null || ms < 0) throw badArguments(`--${name} is not a duration: ${session.values.text(name)}`);
+  if (ms === null || ms < 0) throw new UsageError(`--${name} is not a duration: ${session.values.text(name)}`);
   return ms;
 }

@@ -3,10 +3,8 @@ import { readEndpoints } from "@quorate/client/cluster";
 import { parseDurationMs } from "@quorate/platform";
 import {
   type Command,
-  CommandError,
   type CommandGroup,
   commandList,
-  EXIT,
   type HelpFormatter,
   helpFlagOf,
   type Output,
@@ -14,6 +12,7 @@ import {
   TERMINAL,
 } from "../command/command-tree.ts";
 import { handleCompletionRequest } from "../command/completion.ts";
+import { CommandError, EXIT } from "../command/errors.ts";
 import { type FlagValues, flag, flagUsages } from "../command/flags.ts";
 
 /** The delay that etcd uses if --retry-delay is 0. */
@@ -74,20 +73,20 @@ function listenAddressOf(text: string): { listenHost: string; listenPort: number
   if (port !== undefined && Number(port) <= 65_535)
     return { listenHost: inBrackets ?? host!, listenPort: Number(port) };
   const advice = "write a host and a port, such as 127.0.0.1:23790";
-  throw new CommandError(EXIT.error, `failed to validate listen address ${JSON.stringify(text)}: ${advice}`);
+  throw new CommandError(`failed to validate listen address ${JSON.stringify(text)}: ${advice}`);
 }
 
 function endpointsOf(text: string): { host: string; port: number }[] {
   if (text.trim() === "") return [];
   return readEndpoints(text).map(({ url, host, port, path }) => {
     if (path === null) return { host, port };
-    throw new CommandError(EXIT.error, `the gateway forwards to TCP addresses, and ${JSON.stringify(url)} is not one`);
+    throw new CommandError(`the gateway forwards to TCP addresses, and ${JSON.stringify(url)} is not one`);
   });
 }
 
 function retryDelayMsOf(values: FlagValues): number {
   const delayMs = parseDurationMs(values.text("retry-delay"));
-  if (delayMs === null || delayMs < 0) throw new CommandError(EXIT.error, "--retry-delay is negative or too long");
+  if (delayMs === null || delayMs < 0) throw new CommandError("--retry-delay is negative or too long");
   return delayMs === 0 ? RETRY_DELAY_OF_ZERO_MS : Math.max(delayMs, RETRY_DELAY_MS_MIN);
 }
 

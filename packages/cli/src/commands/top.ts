@@ -1,8 +1,9 @@
 /** `quorate top`: which clients, methods and prefixes keep the members busy. */
-import { CommandError, EXIT } from "../command/command-tree.ts";
+
+import { CommandError, UsageError } from "../command/errors.ts";
 import { flag } from "../command/flags.ts";
 import type { Session } from "../session/session.ts";
-import { badArguments, type CtlCommand } from "../session/session-command.ts";
+import type { CtlCommand } from "../session/session-command.ts";
 import { pastTimeOf } from "../time/time-arguments.ts";
 import { TrafficCollector, type TrafficReports } from "../top/traffic-collector.ts";
 import { FIGURES, FRAME_LINES, jsonOf, TABLE_COUNT, textOf, type View } from "../top/traffic-tables.ts";
@@ -48,9 +49,9 @@ export const topCommand: CtlCommand = {
   ],
   async run(session, operands) {
     const { values, io } = session;
-    if (operands.length > 0) throw badArguments("top takes no operands; pass a time with --since");
+    if (operands.length > 0) throw new UsageError("top takes no operands; pass a time with --since");
     const options = { sort: sortOf(values.text("sort")), limit: Number(values.integer("limit")) };
-    if (options.limit < 0) throw badArguments("--limit takes a number of rows");
+    if (options.limit < 0) throw new UsageError("--limit takes a number of rows");
     const nowMs = Date.now();
     const sinceMs = values.isSet("since") ? pastTimeOf("since", values.text("since"), nowMs) : null;
     const cluster = await session.connect();
@@ -75,7 +76,7 @@ export const topCommand: CtlCommand = {
 function sortOf(name: string): View["sort"] {
   if (name === "") return undefined;
   if (Object.hasOwn(FIGURES, name)) return FIGURES[name as keyof typeof FIGURES];
-  throw badArguments(`--sort takes ${Object.keys(FIGURES).join(", ")}, and not ${JSON.stringify(name)}`);
+  throw new UsageError(`--sort takes ${Object.keys(FIGURES).join(", ")}, and not ${JSON.stringify(name)}`);
 }
 
 /**
@@ -86,8 +87,8 @@ function checkComplete({ received, missing }: TrafficReports): void {
   const unreachable = missing
     .filter(({ hasNoStatistics, isObserver }) => !hasNoStatistics && !isObserver)
     .map(({ name }) => name);
-  if (unreachable.length > 0) throw new CommandError(EXIT.error, `the calls at ${unreachable.join(", ")} are missing`);
-  if (received.length === 0) throw new CommandError(EXIT.error, "no member keeps traffic statistics");
+  if (unreachable.length > 0) throw new CommandError(`the calls at ${unreachable.join(", ")} are missing`);
+  if (received.length === 0) throw new CommandError("no member keeps traffic statistics");
 }
 
 /**

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags";
-import { CommandFailure } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import { nextName, withMember, withVacancy } from "../local-cluster/member-slots.ts";
 import {
   checkAgainst,
@@ -61,7 +61,7 @@ test("a configuration is read back as it was written", (t) => {
 test("a non-empty directory without cluster.json is rejected", (t) => {
   const directory = freshDirectory(t);
   writeFileSync(join(directory, "thesis.txt"), "");
-  assert.throws(() => readClusterConfig(directory), CommandFailure);
+  assert.throws(() => readClusterConfig(directory), CommandError);
 });
 
 test("a corrupt cluster.json is rejected with the reason", (t) => {

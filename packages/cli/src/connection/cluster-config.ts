@@ -26,7 +26,7 @@ import { isSwapUnfinished } from "@quorate/lifecycle/directory/swap";
 import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import type { ListedMember } from "@quorate/local-cluster/member-probes";
 import { type Disk, writeFileDurably } from "@quorate/platform";
-import { CommandFailure } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import { directoryFlag, ownCommand } from "./suggested-commands.ts";
 
 export interface MemberConfig {
@@ -84,14 +84,14 @@ export function newClusterConfigOnPorts(ports: readonly number[]): ClusterConfig
 
 /**
  * Reads `cluster.json` from `directory`. Returns null if the directory is missing or empty. Throws
- * {@link CommandFailure}.
+ * {@link CommandError}.
  */
 export function readClusterConfig(directory: string): ClusterConfig | null {
   try {
     return configIn(directory);
   } catch (cause) {
     if (!isSystemError(cause)) throw cause;
-    throw new CommandFailure(`cannot use ${directory}: ${cause.message}`, { cause });
+    throw new CommandError(`cannot use ${directory}: ${cause.message}`, { cause });
   }
 }
 
@@ -99,10 +99,10 @@ function configIn(directory: string): ClusterConfig | null {
   const file = configFile(directory);
   if (!exists(file)) {
     if (exists(directory) && !statSync(directory).isDirectory()) {
-      throw new CommandFailure(`${directory} is no directory; choose another --data-dir`);
+      throw new CommandError(`${directory} is no directory; choose another --data-dir`);
     }
     if (exists(directory) && readdirSync(directory).length > 0) {
-      throw new CommandFailure(
+      throw new CommandError(
         `${directory} is not empty and has no cluster.json, so it is no cluster of this command; choose another --data-dir`,
       );
     }
@@ -112,7 +112,7 @@ function configIn(directory: string): ClusterConfig | null {
     return planOf(JSON.parse(readFileSync(file, "utf8").replace(/^\uFEFF/, "")));
   } catch (error) {
     const problem = (error as Error).message;
-    throw new CommandFailure(`cannot read ${file} (${problem}); repair it, or choose another --data-dir`, {
+    throw new CommandError(`cannot read ${file} (${problem}); repair it, or choose another --data-dir`, {
       cause: error,
     });
   }
@@ -124,7 +124,7 @@ export function writeClusterConfig(directory: string, config: ClusterConfig): vo
     makeDirectory(disk, directory);
     writeFileDurably(disk, configFile(directory), `${JSON.stringify({ format: 1, ...config }, null, 2)}\n`);
   } catch (error) {
-    throw new CommandFailure(`cannot use ${directory}: ${(error as Error).message}`, { cause: error });
+    throw new CommandError(`cannot use ${directory}: ${(error as Error).message}`, { cause: error });
   }
 }
 
@@ -145,7 +145,7 @@ function makeDirectory(disk: Disk, directory: string): void {
 }
 
 /**
- * Throws {@link CommandFailure} if the flags contradict the existing cluster, or if the members that still have
+ * Throws {@link CommandError} if the flags contradict the existing cluster, or if the members that still have
  * their data are not a quorum, even with the vote of a witness. Returns a warning instead if a member has to start
  * before the cluster can be recovered, and otherwise null.
  */
@@ -159,14 +159,14 @@ export function checkAgainst(
   const instead = "leave the flag out, or choose another --data-dir";
   if (asked.memberCount !== undefined && asked.memberCount !== count) {
     const change = '"cluster add" and "cluster remove" change that while it runs';
-    throw new CommandFailure(
+    throw new CommandError(
       `the cluster in ${directory} has ${count} members, not ${asked.memberCount}: ${instead}; ${change}`,
     );
   }
   const slots = [...config.members, ...(config.vacancies ?? [])];
   const first = (slots.find(({ name }) => name === "m1") ?? slots[0]!).clientPort;
   if (asked.basePort !== undefined && asked.basePort !== 0 && asked.basePort !== first) {
-    throw new CommandFailure(
+    throw new CommandError(
       `the cluster in ${directory} has its ports from ${first} on, not from ${asked.basePort}: ${instead}`,
     );
   }
@@ -187,7 +187,7 @@ export function checkAgainst(
   const problem = `the data of ${lost.join(" and ")} is gone from ${directory}, so ${quorumText(memberStates)}`;
   // Only its start finishes a member's interrupted swap, and a rescue is rejected until then.
   const swapping = config.members.find(({ name }) => isSwapUnfinished(join(directory, name), new NodeDisk()));
-  if (swapping === undefined) throw new CommandFailure(`${problem}. Put it back, or ${way}`);
+  if (swapping === undefined) throw new CommandError(`${problem}. Put it back, or ${way}`);
   const start = `Starting ${swapping.name} anyway, so that it finishes replacing its files`;
   return `${problem}. ${start}. If the cluster then keeps waiting, stop this command and ${way}`;
 }

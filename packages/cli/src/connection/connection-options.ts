@@ -12,7 +12,8 @@ import { TlsDialer, type TlsOptions } from "@quorate/client/machine";
 import { directoryWithCa, divergedDirectory, hasRunningMember, ownCertificates } from "@quorate/host/pki/local-ca";
 import { existsForThisUser } from "@quorate/host/system/file-lookup";
 import { ClientTls } from "@quorate/host/tls/client-tls";
-import { type OptionTable, type OptionValues, textOf, UsageError } from "../command/option-parser.ts";
+import { UsageError } from "../command/errors.ts";
+import { type OptionTable, type OptionValues, textOf } from "../command/option-parser.ts";
 import {
   type ClientFileChoice,
   chooseClientFile,

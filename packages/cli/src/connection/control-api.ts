@@ -23,7 +23,7 @@ import { join } from "node:path";
 import { text as textOf } from "node:stream/consumers";
 import { couldNotLook, isDenial } from "@quorate/host/system/file-lookup";
 import { throwIfBroken } from "@quorate/platform";
-import { CommandFailure } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import type { MemberConfig } from "./cluster-config.ts";
 
 // An ES import of node:http would load its lazy exports too, such as WebSocket, which slows down every start.
@@ -61,7 +61,7 @@ export interface ControlHandler {
   settle(): Promise<readonly Outcome[] | null>;
 }
 
-/** Calls the handler from another process. Each method rejects with {@link CommandFailure} if the request fails. */
+/** Calls the handler from another process. Each method rejects with {@link CommandError} if the request fails. */
 export type ControlClient = ControlHandler;
 
 const HOST = "127.0.0.1";
@@ -124,7 +124,7 @@ function dispatch(action: string, words: readonly string[], handler: ControlHand
 
 /**
  * Returns a client for the `quorate cluster up` that runs the cluster in `directory`, or null if this user runs none.
- * Rejects with {@link CommandFailure} if it cannot tell, because on null a command turns to another cluster.
+ * Rejects with {@link CommandError} if it cannot tell, because on null a command turns to another cluster.
  */
 export async function connectToSupervisor(
   directory: string,
@@ -141,7 +141,7 @@ export async function connectToSupervisor(
     if (!isUnreadable && !hasTimedOut) return null;
 
     const why = isUnreadable ? error.message : "it does not respond, and may be suspended";
-    throw new CommandFailure(
+    throw new CommandError(
       `cannot tell whether quorate cluster up runs in ${directory}: ${why}. If it does not, delete ${controlFile(directory)}`,
       { cause: error },
     );
@@ -156,7 +156,7 @@ export async function optionalSupervisor(directory: string): Promise<ControlClie
   try {
     return await connectToSupervisor(directory, OPTIONAL_TIMEOUT_MS);
   } catch (error) {
-    if (!(error instanceof CommandFailure)) throw error;
+    if (!(error instanceof CommandError)) throw error;
     process.stderr.write(`Warning: ${error.message}. Continuing without it.\n`);
     return null;
   }
@@ -166,7 +166,7 @@ function clientAt(port: number, secret: string, timeoutMs: number): ControlClien
   const send = <Answer>(path: string, method = "POST"): Promise<Answer> =>
     requestJson<Answer>({ host: HOST, port, method, path, headers: { authorization: secret } }, timeoutMs).catch(
       (cause: Error) => {
-        throw new CommandFailure(`quorate cluster up did not report the state of its members: ${cause.message}`, {
+        throw new CommandError(`quorate cluster up did not report the state of its members: ${cause.message}`, {
           cause,
         });
       },

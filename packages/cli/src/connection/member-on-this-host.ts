@@ -7,8 +7,8 @@ import { methods } from "@quorate/client/cluster";
 import { directoryWithCa, unreadableDirectory } from "@quorate/host/pki/local-ca";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { idText } from "@quorate/membership";
-import { CommandFailure } from "../command/confirmation.ts";
-import { type OptionTable, type OptionValues, UsageError } from "../command/option-parser.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
+import type { OptionTable, OptionValues } from "../command/option-parser.ts";
 import {
   addressOf,
   CONNECTION_OPTIONS,
@@ -30,12 +30,12 @@ export const HOST_MEMBER_OPTIONS: OptionTable = {
 
 const RPC_TIMEOUT_MS = 5_000;
 
-/** Runs `use` on the {@link signingDirectory}. Throws {@link CommandFailure}, whose message begins with `action`. */
+/** Runs `use` on the {@link signingDirectory}. Throws {@link CommandError}, whose message begins with `action`. */
 export function onVoter<Result>(action: string, values: OptionValues, use: (directory: string) => Result): Result {
   try {
     return use(signingDirectory(values));
   } catch (cause) {
-    throw new CommandFailure(`${action} on the machine of a voter: ${(cause as Error).message}`, { cause });
+    throw new CommandError(`${action} on the machine of a voter: ${(cause as Error).message}`, { cause });
   }
 }
 

@@ -11,15 +11,14 @@ import { isInRange } from "@quorate/backups/reading/past-revisions";
 import { isSharedByAll } from "@quorate/host/backups";
 import { memberIdsInSnapshot, visitSnapshotRecords } from "@quorate/host/offline-tools";
 import { throwIfBroken } from "@quorate/platform";
+import { printable } from "@quorate/platform/terminal-text";
 import { askCluster, errorOfLines, gatherCatalog, noDestinationText } from "../backup/cluster-catalog.ts";
 import { type PointInTime, writePointInTime } from "../backup/point-in-time.ts";
 import { selectionOf, sourceOf } from "../backup/source-arguments.ts";
-import { CommandError } from "../command/command-tree.ts";
-import { printable } from "../command/terminal.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
 import { FROM_ADVICE, identitiesOf } from "../history/backup-reader.ts";
 import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
 import { doubtsAboutOrigin, isOfReplaced, isOnRecord, writerOf } from "../history/provenance.ts";
-import { badArguments } from "../session/session-command.ts";
 import type { PastState, StateRequest } from "./state-request.ts";
 
 interface Snapshot {
@@ -48,13 +47,13 @@ async function snapshotFor(request: StateRequest, identities: readonly string[])
   const isLocalFile = source?.kind === "file" && !isSharedByAll(source.place);
   if (isLocalFile && (backup === null || moment === null)) {
     if (moment?.timeMs !== undefined) {
-      throw badArguments(`${printable(from)} is no directory with backups, so --${flagName} takes only a revision`);
+      throw new UsageError(`${printable(from)} is no directory with backups, so --${flagName} takes only a revision`);
     }
     return { path: join(source.place, source.name), revision: moment?.revision, notes: [] };
   }
 
   const wanted = moment ?? (backup && { revision: backup.revision });
-  if (wanted === null) throw badArguments(`say which moment, as in --${flagName} 14:05 or --${flagName} latest`);
+  if (wanted === null) throw new UsageError(`say which moment, as in --${flagName} 14:05 or --${flagName} latest`);
 
   const { place, name } = selectionOf(source);
   return restoreMoment(request, { catalog: await catalogFor(request, place), moment: wanted, name, identities });

@@ -3,7 +3,8 @@
  * right. A *doubt* is a clause that says what it cannot show. What a doubt concerns is held back, and the command fails.
  * --allow-incomplete accepts all doubts: the command then writes whatever it can, and succeeds.
  */
-import { CommandError, EXIT } from "../command/command-tree.ts";
+
+import { CommandError } from "../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../command/flags.ts";
 
 export const ALLOW_INCOMPLETE_FLAG: Flag = flag(
@@ -32,5 +33,5 @@ export function failIfInDoubt(values: FlagValues, doubts: readonly string[]): vo
 function throwUnlessAccepted(values: FlagValues, doubts: readonly string[], headline: string): void {
   if (doubts.length === 0 || acceptsDoubts(values)) return;
 
-  throw new CommandError(EXIT.error, `${headline}: ${doubts.join("; ")}`, { cause: new Error(ACCEPTANCE) });
+  throw new CommandError(`${headline}: ${doubts.join("; ")}`, { cause: new Error(ACCEPTANCE) });
 }

@@ -2,13 +2,12 @@
 
 import { type Format, KeyFileError } from "@quorate/key-files/key-file";
 import { throwIfBroken } from "@quorate/platform";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { printable } from "@quorate/platform/terminal-text";
+import { CommandError, EXIT, UsageError } from "../command/errors.ts";
 import { reasonOf } from "../command/go-formatting.ts";
-import { printable } from "../command/terminal.ts";
 import { byKeyAndRevision, ExternalSorter, type Version } from "../history/external-sort.ts";
 import { displayText } from "../history/output-format.ts";
 import { type FileEntry, readKeyFile } from "../key-files/reader.ts";
-import { badArguments } from "../session/session-command.ts";
 import { isOpenEnded, placeText } from "./prefix-operand.ts";
 
 export interface FileOptions {
@@ -120,24 +119,28 @@ export class FileState {
     const wasOpenEnded = source !== null && isOpenEnded(source);
     if (isOpenEnded(prefix) && !wasOpenEnded) {
       const hint = `end it with /, ${this.#relativeCount > 0 ? otherwise : "or repeat it in --strip-prefix"}`;
-      throw badArguments(
-        `the prefix ${shown} ends without a separator, and so also matches longer names`,
-        hintOf(hint),
-      );
+      throw new UsageError(`the prefix ${shown} ends without a separator, and so also matches longer names`, {
+        hint: hintOf(hint),
+      });
     }
     if (this.#doubledSlashCount === this.#count || (wasOpenEnded && !isOpenEnded(prefix))) {
       const hint = `export a prefix that ends with /, ${otherwise}`;
-      throw badArguments(`the names in the input would follow ${shown} with a second separator`, hintOf(hint));
+      throw new UsageError(`the names in the input would follow ${shown} with a second separator`, {
+        hint: hintOf(hint),
+      });
     }
     if (prefix.length > 0 && this.#prefixedCount === this.#count) {
       const message = `all names in the input begin with ${shown}, which they would then have twice`;
-      throw badArguments(message, `name that beginning in --strip-prefix, ${otherwise}`);
+      throw new UsageError(message, { hint: `name that beginning in --strip-prefix, ${otherwise}` });
     }
   }
 
   #errorAt(line: number | null, clause: string, hint?: string): CommandError {
     const place = `${this.#options.path ?? "the input"}${line === null ? "" : `, line ${line}`}`;
-    return new CommandError(EXIT.badInput, printable(`${place}: ${clause}`), hint ? { cause: new Error(hint) } : {});
+    return new CommandError(printable(`${place}: ${clause}`), {
+      code: EXIT.badInput,
+      ...(hint ? { cause: new Error(hint) } : {}),
+    });
   }
 }
 

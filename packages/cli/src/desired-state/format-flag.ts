@@ -1,8 +1,8 @@
 /** The --format flag of `export` and `import`. */
 
 import { FORMATS, type Format } from "@quorate/key-files/key-file";
+import { UsageError } from "../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../command/flags.ts";
-import { badArguments } from "../session/session-command.ts";
 
 export const FORMAT_FLAG: Flag = {
   ...flag("format", "string", `the file's format, if its name does not tell: ${FORMATS.join(", ")}`),
@@ -15,6 +15,6 @@ export function typedFormat(values: FlagValues): Format | null {
 
   const typed = values.text("format").toLowerCase().replace(/^\./, "").replace(/^yml$/, "yaml");
   const format = FORMATS.find((each) => each === typed);
-  if (format === undefined) throw badArguments(`--format takes ${FORMATS.join(", ")}`);
+  if (format === undefined) throw new UsageError(`--format takes ${FORMATS.join(", ")}`);
   return format;
 }

@@ -5,7 +5,7 @@
 import { methods } from "@quorate/client/cluster";
 import { formatOf } from "@quorate/kubernetes/decoding/formats";
 import { asBuffer, latin1Text } from "@quorate/platform/bytes";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 import type { Version } from "../history/external-sort.ts";
 import type { HistoryReader } from "../history/history-reader.ts";
 import { displayText } from "../history/output-format.ts";
@@ -56,5 +56,5 @@ function refusalOf(key: Uint8Array): CommandError {
     'use kubectl, or "quorate revert" or "quorate undelete" with --kubectl (docs/guides/undelete-kubernetes.md)',
   );
   const message = `${displayText(key)} belongs to Kubernetes, whose objects must be changed through its API server`;
-  return new CommandError(EXIT.error, message, { cause });
+  return new CommandError(message, { cause });
 }

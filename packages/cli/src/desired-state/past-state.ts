@@ -4,7 +4,7 @@
  */
 import { CompactedError } from "@quorate/client";
 import { zonedTimeText } from "@quorate/platform/formats";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 import { changesOf } from "../history/change-stream.ts";
 import { byKeyAndRevision, ExternalSorter } from "../history/external-sort.ts";
 import { type HistoryReader, retryIfCompacted } from "../history/history-reader.ts";
@@ -95,5 +95,5 @@ async function fromHistory(reader: HistoryReader, revision: number, request: Sta
 }
 
 function refusal(message: string, hint: string): CommandError {
-  return new CommandError(EXIT.error, message, { cause: new Error(hint) });
+  return new CommandError(message, { cause: new Error(hint) });
 }

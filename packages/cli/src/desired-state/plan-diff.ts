@@ -1,8 +1,8 @@
 /** Prints a plan as a diff, or as a line of JSON for each key. */
 import { isUtf8 } from "node:buffer";
 import { sizeText } from "@quorate/platform/formats";
+import { printable } from "@quorate/platform/terminal-text";
 import { quoted } from "../command/go-formatting.ts";
-import { printable } from "../command/terminal.ts";
 import type { Version } from "../history/external-sort.ts";
 import { batchesOf, bytesJson, counted, displayText, type Output } from "../history/output-format.ts";
 import type { Plan } from "./plan.ts";

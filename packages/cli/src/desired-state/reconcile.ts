@@ -5,16 +5,16 @@
  *     current keys ───┴─▶ plan ─▶ diff ─▶ question ─▶ one transaction, or several ─▶ the command that takes it back
  */
 import { methods } from "@quorate/client/cluster";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { printable } from "@quorate/platform/terminal-text";
 import { CONFIRMATION_FLAGS, confirmInSession } from "../command/confirmation.ts";
+import { CommandError, EXIT, UsageError } from "../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../command/flags.ts";
-import { printable } from "../command/terminal.ts";
 import type { Version } from "../history/external-sort.ts";
 import { type HistoryReader, isTxnTooLarge, retryIfCompacted } from "../history/history-reader.ts";
 import { counted, displayText, type Output } from "../history/output-format.ts";
 import { mayShowValues, VALUES_FLAG } from "../history/stored-values.ts";
 import type { Session } from "../session/session.ts";
-import { badArguments, errorKindOf } from "../session/session-command.ts";
+import { errorKindOf } from "../session/session-command.ts";
 import { joinStates } from "./comparison.ts";
 import { ALLOW_INCOMPLETE_FLAG, failIfInDoubt, refuseIfInDoubt } from "./doubts.ts";
 import { refuseKubernetesObject, refuseKubernetesPrefix } from "./kubernetes-guard.ts";
@@ -39,7 +39,7 @@ export const PLAN_FLAGS: readonly Flag[] = [
 
 /** Throws CommandError if {@link PLAN_FLAGS} contradict each other. */
 export function checkPlanFlags(values: FlagValues): void {
-  if (values.isTrue("exit-code") && !values.isTrue("dry-run")) throw badArguments("--exit-code needs --dry-run");
+  if (values.isTrue("exit-code") && !values.isTrue("dry-run")) throw new UsageError("--exit-code needs --dry-run");
 }
 
 export interface Reconciliation {
@@ -86,7 +86,7 @@ export async function reconcile(task: Reconciliation): Promise<void> {
     showPlan(task, plan, isAtomic);
 
     const hasDrift = plan.changeCount + plan.counts.blocked > 0;
-    if (session.values.isTrue("exit-code") && hasDrift) throw new CommandError(EXIT.drift, "");
+    if (session.values.isTrue("exit-code") && hasDrift) throw new CommandError("", { code: EXIT.drift });
     if (session.values.isTrue("dry-run")) return;
 
     refuseIfInDoubt(session.values, task.doubts);
@@ -224,14 +224,14 @@ async function apply(task: Reconciliation, plan: Plan, isAtomic: boolean): Promi
   if (done.has("conflict") && !mayHaveWritten) throw outdatedError(REFUSED);
   if (leftCount() > 0) {
     const message = `not applied: ${counted(leftCount(), "change")}`;
-    throw done.has("conflict") ? outdatedError(message) : new CommandError(EXIT.error, message);
+    throw done.has("conflict") ? outdatedError(message) : new CommandError(message);
   }
   if (guard.isOutdated) throw outdatedError("the plan was applied, but somebody else has written at the same time");
 }
 
 function outdatedError(message: string): CommandError {
   const cause = new Error("a rerun shows a new plan, which may overwrite what was written since");
-  return new CommandError(EXIT.error, message, { cause });
+  return new CommandError(message, { cause });
 }
 
 function showResult(done: Tallies<WriteOutcome>, undo: string | null, output: Output): void {

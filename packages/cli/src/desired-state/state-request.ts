@@ -1,12 +1,12 @@
 /** Which moment `export` and `revert` ask for, and what they get. */
 import type { Moment } from "@quorate/backups/catalog/archive";
+import { UsageError } from "../command/errors.ts";
 import type { FlagValues } from "../command/flags.ts";
 import type { KeyRange } from "../command/input-parsing.ts";
 import type { Version } from "../history/external-sort.ts";
 import type { HistoryReader } from "../history/history-reader.ts";
 import type { Output } from "../history/output-format.ts";
 import type { Session } from "../session/session.ts";
-import { badArguments } from "../session/session-command.ts";
 import { momentOf } from "../time/time-arguments.ts";
 
 export interface StateRequest {
@@ -34,13 +34,13 @@ export interface PastState {
 
 /** Parses the moment's flag; null if it is not given. Throws CommandError. */
 export function typedMoment(values: FlagValues, flagName: StateRequest["flagName"]): Moment | null {
-  if (values.isSet("from") && values.text("from") === "") throw badArguments("--from is empty");
+  if (values.isSet("from") && values.text("from") === "") throw new UsageError("--from is empty");
   if (!values.isSet(flagName)) return null;
 
   const moment = momentOf(values.text(flagName), Date.now(), flagName);
   const isLatest = moment.revision === undefined && moment.timeMs === undefined;
   if (isLatest && !namesBackups(values))
-    throw badArguments(`--${flagName} latest means the end of the backups, and needs --from`);
+    throw new UsageError(`--${flagName} latest means the end of the backups, and needs --from`);
   return moment;
 }
 

@@ -1,8 +1,8 @@
 /** Prints the plan and the result of `quorate undelete`, as text or as JSON. */
 import { rootOf } from "@quorate/kubernetes/recovery/storage-keys";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
+import { printable } from "@quorate/platform/terminal-text";
 import type { FlagValues } from "../command/flags.ts";
-import { printable } from "../command/terminal.ts";
 import { ownCommand, shellQuote, typedConnectionFlags } from "../connection/suggested-commands.ts";
 import type { DeletionRun, Deletions } from "../history/deletion-summary.ts";
 import type { HistoryReader } from "../history/history-reader.ts";

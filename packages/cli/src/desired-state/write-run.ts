@@ -2,7 +2,7 @@
 import type { Init, TxnRequest } from "@quorate/api/messages";
 import { NoSpaceError } from "@quorate/client";
 import { type Cluster, methods, pause } from "@quorate/client/cluster";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError, EXIT } from "../command/errors.ts";
 import type { Output } from "../history/output-format.ts";
 import { StopRequest } from "./stop-request.ts";
 import type { Target } from "./transaction.ts";
@@ -50,13 +50,13 @@ export async function runWrites<Result>(run: WriteRun, write: (target: Target) =
       "`quorate space` shows what fills the quota. Freeing space compacts the history that has the old values, so first run\n" +
         "`quorate snapshot save FILE`. `undelete` and `revert` read it with --from FILE",
     );
-    throw new CommandError(EXIT.error, error.message, { cause });
+    throw new CommandError(error.message, { cause });
   } finally {
     stop.close();
   }
 
   output.notice(`Stopped: ${state()}. ${resumeHint}`);
-  throw new CommandError(EXIT.interrupted, "");
+  throw new CommandError("", { code: EXIT.interrupted });
 }
 
 /**

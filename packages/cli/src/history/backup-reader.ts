@@ -9,9 +9,9 @@ import type { Gap, RevisionsRead, RevisionsRequest, RevisionVisitor } from "@quo
 import { checkMemory } from "@quorate/host/system/memory-check";
 import { throwIfBroken } from "@quorate/platform";
 import { zonedTimeText } from "@quorate/platform/formats";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { printable } from "@quorate/platform/terminal-text";
+import { CommandError } from "../command/errors.ts";
 import type { FlagValues } from "../command/flags.ts";
-import { printable } from "../command/terminal.ts";
 import type { Output } from "./output-format.ts";
 
 export type { Gap };
@@ -36,7 +36,7 @@ export async function identitiesOf(values: FlagValues): Promise<string[]> {
     // If the path cannot be examined, reading it reports why.
     return readIdentities(existsSync(text) ? [text] : text.split(",").filter(Boolean));
   } catch (error) {
-    throw new CommandError(EXIT.error, (error as Error).message);
+    throw new CommandError((error as Error).message);
   }
 }
 
@@ -171,5 +171,5 @@ function resultOf(
 
 function failure(text: string): CommandError {
   const cause = new Error("--from names another backup, and --from none continues without one");
-  return new CommandError(EXIT.error, printable(text), { cause });
+  return new CommandError(printable(text), { cause });
 }

@@ -14,6 +14,7 @@ import {
 } from "@quorate/backups/catalog/reading-plan";
 import { backupOf, isEncryptedName } from "@quorate/backups/format/backup-names";
 import type { FileAddress } from "@quorate/backups/reading/backup-files";
+import { printable } from "@quorate/platform/terminal-text";
 import {
   askCluster,
   type CatalogRequest,
@@ -22,13 +23,11 @@ import {
   noDestinationText,
 } from "../backup/cluster-catalog.ts";
 import { sourceOf } from "../backup/source-arguments.ts";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../command/flags.ts";
 import type { KeyRange } from "../command/input-parsing.ts";
-import { printable } from "../command/terminal.ts";
 import { shellQuote } from "../connection/suggested-commands.ts";
 import type { Session } from "../session/session.ts";
-import { badArguments } from "../session/session-command.ts";
 import { FROM_ADVICE } from "./backup-reader.ts";
 import { type HistoryReader, withHistoryReader } from "./history-reader.ts";
 import type { Output } from "./output-format.ts";
@@ -117,7 +116,7 @@ export function withReaderToShow(
   work: (reader: HistoryReader | null, backups: () => Promise<Selection>, output: Output) => Promise<void>,
 ): Promise<void> {
   const from = session.values.text("from");
-  if (from === "" && session.values.isSet("from")) throw badArguments("--from is empty");
+  if (from === "" && session.values.isSet("from")) throw new UsageError("--from is empty");
 
   const choose = async (reader: HistoryReader | null, output: Output): Promise<void> => {
     if (from === "") return work(reader, () => selectContinuous(session, reader!, output), output);
@@ -125,7 +124,7 @@ export function withReaderToShow(
     const selected = await selectBackups(session, reader, output);
     if (from === "none") return work(reader, async () => selected, output);
     if (selected.kind === "plan") return work(selected.isNamed ? null : reader, async () => selected, output);
-    if (reader === null) throw new CommandError(EXIT.error, selected.why);
+    if (reader === null) throw new CommandError(selected.why);
 
     output.notice("only the backups are read, because none is of the running cluster");
     return choose(null, output);

@@ -12,7 +12,7 @@ import { type KeyValue, WatchResponse } from "@quorate/api/messages";
 import { CompactedError, type StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { Reader } from "@quorate/protobuf";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 import type { HistoryReader } from "./history-reader.ts";
 
 export interface RevisionRange {
@@ -54,7 +54,7 @@ export async function* changesOf(reader: HistoryReader, revisions: RevisionRange
       const { lastRevision } = revisions;
       const { header, created, canceled, cancelReason, compactRevision, events } = response;
       const isTooLarge = compactRevision > 0 && cancelReason.startsWith(TOO_MANY_WATCH_EVENTS);
-      if (isTooLarge) throw new CommandError(EXIT.error, `the member has ${cancelReason}. ${TOO_LARGE_ADVICE}`);
+      if (isTooLarge) throw new CommandError(`the member has ${cancelReason}. ${TOO_LARGE_ADVICE}`);
       if (compactRevision > 0) throw new CompactedError(`revision ${revision} was compacted`, { code: "OUT_OF_RANGE" });
       if (canceled) {
         reason = cancelReason;
@@ -76,8 +76,7 @@ export async function* changesOf(reader: HistoryReader, revisions: RevisionRange
       if (wanted.length > 0) yield wanted;
       if (wanted.length < fresh.length) return;
     }
-    if (failures === STREAM_FAILURES_MAX)
-      throw new CommandError(EXIT.error, `the watch of the history fails: ${reason}`);
+    if (failures === STREAM_FAILURES_MAX) throw new CommandError(`the watch of the history fails: ${reason}`);
     // Make a unary call before opening a new watch stream, because the stream would wait forever for an unreachable
     // member. The unary call has a timeout, and also refreshes an expired auth token.
     await reader.header();

@@ -1,9 +1,9 @@
 /** Tells the user of `quorate get --rev` how to read a compacted revision from the members' continuous backup. */
 import { mayHaveIncrements } from "@quorate/backups/catalog/reading-plan";
 import { StoreError } from "@quorate/client";
+import { printable } from "@quorate/platform/terminal-text";
 import { askCluster } from "../backup/cluster-catalog.ts";
 import type { FlagValues } from "../command/flags.ts";
-import { printable } from "../command/terminal.ts";
 import { ownCommand, shellQuote, typedConnectionFlags } from "../connection/suggested-commands.ts";
 import type { Session } from "../session/session.ts";
 

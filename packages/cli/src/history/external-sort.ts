@@ -6,7 +6,7 @@
  *           time (8) │ caller (4) │ key │ value
  */
 import type { KeyValue, Stamp } from "@quorate/api/messages";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 import { SpillFile } from "./spill-file.ts";
 
 /** A version of a key. Its `createRevision` is 0 for a deletion. */
@@ -247,7 +247,7 @@ export class ExternalSorter<Tag extends string> implements Iterable<Row<Tag>> {
     for (let position = start; position < end;) {
       const block = Buffer.allocUnsafe(Math.min(end - position, Math.max(BLOCK_BYTES, neededBytes)));
       const readBytes = file.read(block, position);
-      if (readBytes < neededBytes) throw new CommandError(EXIT.error, "a temporary file is truncated");
+      if (readBytes < neededBytes) throw new CommandError("a temporary file is truncated");
       let at = 0;
       for (neededBytes = HEAD_BYTES; at + HEAD_BYTES <= readBytes; neededBytes = HEAD_BYTES) {
         const valueAt = at + HEAD_BYTES + block.readUInt32LE(at);

@@ -22,7 +22,7 @@ import { CompactedError, StoreError, TimeoutError, UnavailableError } from "@quo
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { RangeReader } from "@quorate/client/range-reader";
 import { RpcError } from "@quorate/rpc";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError, EXIT } from "../command/errors.ts";
 import type { KeyRange } from "../command/input-parsing.ts";
 import { withFlagNames } from "../session/connection-options.ts";
 import { nullIfUnimplemented, ownMethod } from "../session/own-methods.ts";
@@ -211,7 +211,7 @@ export async function withHistoryReader(
   const output = new Output(session.io, printer.format === "json");
   if (!["simple", "json", "yaml"].includes(printer.format)) {
     const cause = new Error("--write-out takes simple, json, yaml here");
-    throw new CommandError(EXIT.badFeature, `${printer.format} not supported as output format`, { cause });
+    throw new CommandError(`${printer.format} not supported as output format`, { code: EXIT.badFeature, cause });
   }
   if (isOnlyShown && hasBackups && statSync(from, { throwIfNoEntry: false })?.isFile()) return work(null, output);
   try {
@@ -251,7 +251,7 @@ export async function retryIfCompacted<Result>(output: Output, read: () => Promi
 
       if (attempt === READINGS_MAX) {
         const cause = new Error("a longer prefix has fewer keys to read");
-        throw new CommandError(EXIT.error, "the history is compacted faster than it can be read", { cause });
+        throw new CommandError("the history is compacted faster than it can be read", { cause });
       }
       output.notice("a compaction has removed history while it was read: retrying");
     }

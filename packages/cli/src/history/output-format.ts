@@ -4,8 +4,8 @@ import { isUtf8 } from "node:buffer";
 import type { Stamp } from "@quorate/api/messages";
 import { checkMemory } from "@quorate/host/system/memory-check";
 import { localTimeText, sizeText } from "@quorate/platform/formats";
+import { printable } from "@quorate/platform/terminal-text";
 import { losslessText, quoted } from "../command/go-formatting.ts";
-import { printable } from "../command/terminal.ts";
 import type { CommandIo } from "../session/session.ts";
 
 /**

@@ -15,7 +15,7 @@ import type { HistoryBackup } from "@quorate/backups/catalog/history";
 import { mayBeUnseen, narrowed, type ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { CompactedError } from "@quorate/client";
 import { checkMemory } from "@quorate/host/system/memory-check";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 import { type KeyRange, rangeOfPrefix } from "../command/input-parsing.ts";
 import type { Session } from "../session/session.ts";
 import {
@@ -96,7 +96,7 @@ export async function visitPast(
   const { reader, boundaries } = request;
   const identities = await identitiesOf(session.values);
   const found = request.source ?? (reader === null ? await selectBackups(session, null, output) : null);
-  if (found !== null && found.kind !== "plan") throw new CommandError(EXIT.error, found.why);
+  if (found !== null && found.kind !== "plan") throw new CommandError(found.why);
 
   let bounds: HistoryBounds = (await reader?.bounds()) ?? {
     clusterId: "",
@@ -110,7 +110,7 @@ export async function visitPast(
       coveredRevision = bounds.compactRevision;
       const listed = (pass === 1 ? found : null) ?? (await selectBackups(session, reader, output));
       const source = selectPeriod(session.values, listed, past.remainingPeriod, bounds.compactRevision);
-      if (source.kind !== "plan" && reader === null) throw new CommandError(EXIT.error, source.why);
+      if (source.kind !== "plan" && reader === null) throw new CommandError(source.why);
       await past.readBackups(source, bounds, { identities, environment: session.io.environment });
       if (reader === null || past.isComplete) break;
       // Reading the backups may have taken minutes.
@@ -122,7 +122,7 @@ export async function visitPast(
       break;
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
-      if (pass >= PASSES_MAX) throw new CommandError(EXIT.error, "the history is compacted faster than it can be read");
+      if (pass >= PASSES_MAX) throw new CommandError("the history is compacted faster than it can be read");
       bounds = await reader.bounds();
     }
   }

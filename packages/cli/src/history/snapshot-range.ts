@@ -3,7 +3,7 @@ import type { Init, KeyValue, RangeRequest, RangeResponse } from "@quorate/api/m
 import { isInRange } from "@quorate/backups/reading/past-revisions";
 import { visitSnapshotRecords } from "@quorate/host/offline-tools";
 import { NO_BYTES } from "@quorate/platform";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 import type { FlagValues } from "../command/flags.ts";
 import { identitiesOf } from "./backup-reader.ts";
 
@@ -26,7 +26,7 @@ export async function rangeOfSnapshot(values: FlagValues, request: Init<RangeReq
   const revision = Math.max(1, read.revision, read.compactRevision);
   if (wanted > revision || (wanted > 0 && wanted < read.compactRevision)) {
     const oldest = Math.max(1, read.compactRevision);
-    throw new CommandError(EXIT.error, `${path} has the revisions from ${oldest} to ${revision}, and not ${wanted}`);
+    throw new CommandError(`${path} has the revisions from ${oldest} to ${revision}, and not ${wanted}`);
   }
   const header = { clusterId: 0n, memberId: 0n, revision, raftTerm: 0 };
   const kvs = request.countOnly ? [] : [...found.values()].sort((a, b) => Buffer.compare(a.key, b.key));

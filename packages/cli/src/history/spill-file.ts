@@ -6,7 +6,7 @@
 import { closeSync, readSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { openUnlinked } from "@quorate/host/system/unlinked-file";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 import { reasonOf } from "../command/go-formatting.ts";
 
 export class SpillFile {
@@ -62,7 +62,7 @@ export class SpillFile {
     } catch (error) {
       const reason = reasonOf(error as NodeJS.ErrnoException);
       const cause = new Error("set the environment variable TMPDIR to use another directory");
-      throw new CommandError(EXIT.error, `so many keys need a temporary file in ${tmpdir()}: ${reason}`, { cause });
+      throw new CommandError(`so many keys need a temporary file in ${tmpdir()}: ${reason}`, { cause });
     }
   }
 }

@@ -8,9 +8,8 @@
 
 import type { MomentResponse, Stamp } from "@quorate/api/messages";
 import { localTimeText } from "@quorate/platform/formats";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../command/flags.ts";
-import { badArguments } from "../session/session-command.ts";
 import { isLaterToday, pastSpanOf } from "../time/time-arguments.ts";
 
 export const PERIOD_FLAGS: readonly Flag[] = [
@@ -66,7 +65,7 @@ export function boundariesOf(values: FlagValues, nowMs: number): Boundaries {
 function checkOrder(boundaries: Boundaries): void {
   const { since, until } = boundaries;
   if ((since.timeMs ?? 0) > (until.timeMs ?? Infinity) || (since.revision ?? 0) > (until.revision ?? Infinity)) {
-    throw badArguments(`${periodText(boundaries)} ends before it begins`);
+    throw new UsageError(`${periodText(boundaries)} ends before it begins`);
   }
 }
 
@@ -81,16 +80,16 @@ function isRevision(text: string): boolean {
 
 function boundariesOfRevisions(values: FlagValues): Boundaries {
   if (values.isSet("since") || values.isSet("until"))
-    throw badArguments("--revision takes the place of --since and --until");
+    throw new UsageError("--revision takes the place of --since and --until");
   const [first = "", last = first, ...more] = values.text("revision").split("-");
   if (!isRevision(first) || !isRevision(last) || more.length > 0) {
-    throw badArguments(`--revision takes 5120 or 5120-5300, and not ${JSON.stringify(values.text("revision"))}`);
+    throw new UsageError(`--revision takes 5120 or 5120-5300, and not ${JSON.stringify(values.text("revision"))}`);
   }
   return { since: { revision: Number(first) }, until: { revision: Number(last) } };
 }
 
 function boundariesOfFlags(values: FlagValues, nowMs: number): Boundaries {
-  if (!values.isSet("since")) throw badArguments("say from when on, as in --since 02:00 or --since 1h");
+  if (!values.isSet("since")) throw new UsageError("say from when on, as in --since 02:00 or --since 1h");
   const until = values.isSet("until") ? boundaryOf("until", values.text("until"), nowMs) : {};
   const since = boundaryOf("since", values.text("since"), nowMs);
   // At 15:00, "--until 5pm" is first parsed as 5pm yesterday. If --since is later than that, as in "--since 9am --until
@@ -140,15 +139,13 @@ export async function periodOf(
   checkOrder(boundaries);
   const { since, until } = boundaries;
   if ((since.revision ?? 0) > revision + 1) {
-    throw new CommandError(EXIT.error, `revision ${since.revision} is in the future: the store is at ${revision}`);
+    throw new CommandError(`revision ${since.revision} is in the future: the store is at ${revision}`);
   }
   const momentOf = async (timeMs: number) => {
     const moment = await reader.moment(timeMs);
     if (moment !== null) return { ...moment, revisionAfter: moment.revisionAfter || revision + 1 };
     const cause = new Error("give a revision in place of the time, as in --since 5120, or ask a member of Quorate");
-    throw new CommandError(EXIT.error, "this member records no revision times: it runs etcd", {
-      cause,
-    });
+    throw new CommandError("this member records no revision times: it runs etcd", { cause });
   };
   const start = since.timeMs === undefined ? null : await momentOf(since.timeMs);
   const end = until.timeMs === undefined ? null : await momentOf(until.timeMs + 1);

@@ -19,8 +19,8 @@ import { isMap } from "@quorate/kubernetes/decoding/values";
 import { inlineOf } from "@quorate/kubernetes/decoding/yaml";
 import type { ApiResponse, ApiServer, Method } from "@quorate/kubernetes/recovery/api-server";
 import { nullOnError } from "@quorate/platform";
-import { CommandError, EXIT } from "../command/command-tree.ts";
-import { printable } from "../command/terminal.ts";
+import { printable } from "@quorate/platform/terminal-text";
+import { CommandError } from "../command/errors.ts";
 
 /** A context of a kubeconfig. */
 export interface KubeContext {
@@ -51,10 +51,10 @@ export async function kubeContextOf(name: string, environment: NodeJS.ProcessEnv
   const words = ["config", "view", "--minify", "--output=json", ...(name === "" ? [] : [`--context=${name}`])];
   const { stdout } = await promisify(execFile)("kubectl", words, { env: environment, timeout: TIMEOUT_MS }).catch(
     (error: NodeJS.ErrnoException & { stderr?: string }) => {
-      if (error.code === "ENOENT") throw new CommandError(EXIT.error, "--kubectl needs the program kubectl on PATH");
+      if (error.code === "ENOENT") throw new CommandError("--kubectl needs the program kubectl on PATH");
 
       const reason = printable(error.stderr?.trim() || error.message);
-      throw new CommandError(EXIT.error, `kubectl finds no cluster; check KUBECONFIG and --kube-context: ${reason}`);
+      throw new CommandError(`kubectl finds no cluster; check KUBECONFIG and --kube-context: ${reason}`);
     },
   );
 
@@ -62,7 +62,7 @@ export async function kubeContextOf(name: string, environment: NodeJS.ProcessEnv
     const config = JSON.parse(stdout);
     return { name: config.contexts[0].name, server: config.clusters[0].cluster.server };
   });
-  if (!context?.name || !context.server) throw new CommandError(EXIT.error, "kubectl's configuration names no cluster");
+  if (!context?.name || !context.server) throw new CommandError("kubectl's configuration names no cluster");
   return context;
 }
 
@@ -84,7 +84,7 @@ export class KubectlProxy implements ApiServer {
       await proxy.#untilListening();
       return proxy;
     } catch (error) {
-      throw new CommandError(EXIT.error, `kubectl proxy did not start: ${printable((error as Error).message)}`);
+      throw new CommandError(`kubectl proxy did not start: ${printable((error as Error).message)}`);
     }
   }
 
@@ -159,5 +159,5 @@ export class KubectlProxy implements ApiServer {
 }
 
 function unreachable(reason: string): CommandError {
-  return new CommandError(EXIT.error, `the API server does not respond through kubectl: ${printable(reason)}`);
+  return new CommandError(`the API server does not respond through kubectl: ${printable(reason)}`);
 }

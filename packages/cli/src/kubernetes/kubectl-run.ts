@@ -10,11 +10,11 @@ import { executePlan } from "@quorate/kubernetes/recovery/plan-execution";
 import { Selection } from "@quorate/kubernetes/recovery/selection";
 import { rootOf } from "@quorate/kubernetes/recovery/storage-keys";
 import { checkStore, type Store } from "@quorate/kubernetes/recovery/store-check";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { printable } from "@quorate/platform/terminal-text";
 import { confirmInSession } from "../command/confirmation.ts";
+import { CommandError, EXIT, UsageError } from "../command/errors.ts";
 import type { FlagValues } from "../command/flags.ts";
 import { bytesOf } from "../command/input-parsing.ts";
-import { printable } from "../command/terminal.ts";
 import { shellQuote } from "../connection/suggested-commands.ts";
 import { acceptsDoubts, failIfInDoubt, refuseIfInDoubt } from "../desired-state/doubts.ts";
 import { StopRequest } from "../desired-state/stop-request.ts";
@@ -24,7 +24,6 @@ import { counted, type Output } from "../history/output-format.ts";
 import type { Decoder } from "../object-decoding/object-decoder.ts";
 import { ENCRYPTION_FLAG } from "../object-decoding/object-flags.ts";
 import type { Session } from "../session/session.ts";
-import { badArguments } from "../session/session-command.ts";
 import { type KubeContext, KubectlProxy, kubeContextOf } from "./kubectl-proxy.ts";
 
 export interface KubectlRun {
@@ -61,17 +60,18 @@ export function doubtsAboutObjects({ isComplete }: Plan): string[] {
 export function selectionOf(prefix: string, values: FlagValues): Selection {
   const root = rootOf(prefix);
   const mode = values.isTrue("kubectl") ? "--kubectl" : "-w yaml";
-  if (root === null) throw badArguments(`${mode} takes a prefix of Kubernetes' keys, such as /registry/`);
+  if (root === null) throw new UsageError(`${mode} takes a prefix of Kubernetes' keys, such as /registry/`);
 
   // An empty name may come from a shell variable that is unset by mistake.
   const namespace = values.text("namespace");
   if (values.isSet("namespace") && !/^[a-z\d-]+$/.test(namespace)) {
-    throw badArguments(`--namespace takes the name of one namespace, not ${JSON.stringify(namespace)}`);
+    throw new UsageError(`--namespace takes the name of one namespace, not ${JSON.stringify(namespace)}`);
   }
-  if (values.isSet("kube-context") && values.text("kube-context") === "") throw badArguments("--kube-context is empty");
+  if (values.isSet("kube-context") && values.text("kube-context") === "")
+    throw new UsageError("--kube-context is empty");
 
   const hasOtherFormat = values.isTrue("kubectl") && values.text("write-out") !== "simple";
-  if (hasOtherFormat) throw badArguments("--kubectl prints only text, and takes no --write-out");
+  if (hasOtherFormat) throw new UsageError("--kubectl prints only text, and takes no --write-out");
 
   return new Selection(root, prefix, namespace);
 }
@@ -145,7 +145,7 @@ async function requireSameStore(run: KubectlRun, proxy: KubectlProxy, context: K
   const finding = verdict.kind === "other" ? `does not use ${store}` : `cannot be shown to use ${store}`;
   const message = `nothing was changed, because ${clusterText(context)}, ${finding}: ${verdict.why}`;
   const cause = new Error("KUBECONFIG and --kube-context choose the API server, and --endpoints the store");
-  throw new CommandError(EXIT.error, printable(message), { cause });
+  throw new CommandError(printable(message), { cause });
 }
 
 function storeOf({ reader, selection, decode }: KubectlRun): Store {
@@ -171,7 +171,7 @@ async function isApproved({ session, output }: KubectlRun, { plan, doubts }: Pro
   if (values.isTrue("dry-run")) {
     const reportsDrift =
       (isComplete || acceptsDoubts(values)) && values.isSet("exit-code") && values.isTrue("exit-code");
-    if (reportsDrift) throw new CommandError(EXIT.drift, "");
+    if (reportsDrift) throw new CommandError("", { code: EXIT.drift });
     return false;
   }
 
@@ -229,16 +229,16 @@ export async function execute(run: KubectlRun, api: ApiServer, proposal: Proposa
   output.lines([`Applied ${state()}.`, ...(mayHaveWritten ? undoLines : [])]);
   if (doneCount === steps.length) {
     if (partialCount === 0) return;
-    throw new CommandError(EXIT.error, `the API server has dropped fields of ${counted(partialCount, "object")}`);
+    throw new CommandError(`the API server has dropped fields of ${counted(partialCount, "object")}`);
   }
 
   if (stop.isMade) {
     output.notice(`Stopped. ${resumeHint}`);
-    throw new CommandError(EXIT.interrupted, "");
+    throw new CommandError("", { code: EXIT.interrupted });
   }
 
   const heldCount = steps.length - doneCount - failedCount;
   if (heldCount > 0) output.notice(`Held back until the failed ones are done: ${counted(heldCount, "change")}.`);
   output.notice(`Remove the cause. ${resumeHint}`);
-  throw new CommandError(EXIT.error, `failed, as explained above: ${counted(failedCount, "change")}`);
+  throw new CommandError(`failed, as explained above: ${counted(failedCount, "change")}`);
 }

@@ -3,9 +3,9 @@ import type { Moment } from "@quorate/backups/catalog/archive";
 import type { Plan } from "@quorate/kubernetes/recovery/plan";
 import { planRevert, type StateVersion } from "@quorate/kubernetes/recovery/revert-plan";
 import { NAMESPACES } from "@quorate/kubernetes/recovery/storage-keys";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { printable } from "@quorate/platform/terminal-text";
+import { CommandError, UsageError } from "../command/errors.ts";
 import { bytesOf, rangeOfPrefix } from "../command/input-parsing.ts";
-import { printable } from "../command/terminal.ts";
 import { stateAt } from "../desired-state/past-state.ts";
 import type { PastState } from "../desired-state/state-request.ts";
 import { undoLines } from "../desired-state/undo-command.ts";
@@ -15,7 +15,6 @@ import { counted } from "../history/output-format.ts";
 import { mayShowValues } from "../history/stored-values.ts";
 import { decoderOf } from "../object-decoding/object-decoder.ts";
 import type { Session } from "../session/session.ts";
-import { badArguments } from "../session/session-command.ts";
 import {
   applyThroughKubectl,
   doubtsAboutObjects,
@@ -39,12 +38,12 @@ export async function revertObjects(session: Session, prefix: string, moment: Mo
   const selection = selectionOf(prefix, typed).withContents();
   if (!selection.isNarrow) {
     const hint = '"quorate cluster restore" takes a whole cluster back';
-    throw badArguments("--kubectl reverts one object or namespace: give the object's key, or --namespace", hint);
+    throw new UsageError("--kubectl reverts one object or namespace: give the object's key, or --namespace", { hint });
   }
   const decode = await decoderOf(session);
 
   await withHistoryReader(session, rangeOfPrefix(bytesOf(selection.root)), async (reader, output) => {
-    if (reader === null) throw new CommandError(EXIT.error, "nothing was changed, because that needs a running member");
+    if (reader === null) throw new CommandError("nothing was changed, because that needs a running member");
 
     const task = { session, typed, reader, output, prefix, selection, decode };
     let past: PastState | undefined;
@@ -98,7 +97,7 @@ async function requireSamePlan(task: Task, past: PastState, shown: Plan): Promis
   const reason = path === undefined ? "the plan has become incomplete" : `the plan for ${path} has become outdated`;
   const message = `nothing was changed, because ${reason}`;
   const cause = new Error(`the same command with --to ${past.revision} shows a new plan`);
-  throw new CommandError(EXIT.error, printable(message), { cause });
+  throw new CommandError(printable(message), { cause });
 }
 
 /** Rejects with CompactedError. */
@@ -117,7 +116,7 @@ async function planOf({ reader, selection, decode }: Task, past: PastState): Pro
     }
 
     const plan = planRevert(selection, versions, decode);
-    if ("why" in plan) throw new CommandError(EXIT.error, `nothing was changed, because ${printable(plan.why)}`);
+    if ("why" in plan) throw new CommandError(`nothing was changed, because ${printable(plan.why)}`);
     return plan;
   } finally {
     versions.close();

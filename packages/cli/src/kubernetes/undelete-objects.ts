@@ -9,9 +9,9 @@ import type { CreateStep, Plan, UpdateStep } from "@quorate/kubernetes/recovery/
 import { planRecovery } from "@quorate/kubernetes/recovery/recovery-plan";
 import type { Selection } from "@quorate/kubernetes/recovery/selection";
 import { definitionOf } from "@quorate/kubernetes/recovery/storage-keys";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { printable } from "@quorate/platform/terminal-text";
+import { CommandError, UsageError } from "../command/errors.ts";
 import { bytesOf, rangeOfPrefix } from "../command/input-parsing.ts";
-import { printable } from "../command/terminal.ts";
 import { failIfInDoubt, refuseIfInDoubt } from "../desired-state/doubts.ts";
 import { periodFlags, undeleteCommandLine } from "../desired-state/undelete-report.ts";
 import { gapText } from "../history/backup-reader.ts";
@@ -23,7 +23,6 @@ import { mayShowValues } from "../history/stored-values.ts";
 import { type Boundaries, boundariesOf, type Period, periodText, positionInPeriod } from "../history/time-range.ts";
 import { type Decoder, decoderOf } from "../object-decoding/object-decoder.ts";
 import type { Session } from "../session/session.ts";
-import { badArguments } from "../session/session-command.ts";
 import {
   applyThroughKubectl,
   doubtsAboutObjects,
@@ -53,7 +52,7 @@ export async function undeleteObjects(session: Session, prefix: string): Promise
   const typed = session.values;
   const selection = selectionOf(prefix, typed);
   const forKeys = ["by", "leased"].find((name) => typed.isSet(name));
-  if (forKeys !== undefined) throw badArguments(`--${forKeys} is not for -w yaml or --kubectl`);
+  if (forKeys !== undefined) throw new UsageError(`--${forKeys} is not for -w yaml or --kubectl`);
 
   const boundaries = boundariesOf(typed, Date.now());
   const decode = await decoderOf(session);
@@ -61,7 +60,7 @@ export async function undeleteObjects(session: Session, prefix: string): Promise
   await withHistoryReader(session, rangeOfPrefix(bytesOf(selection.root)), async (reader, output) => {
     const task = { session, typed, reader, output, prefix, selection, boundaries, decode };
     if (!typed.isTrue("kubectl")) return printObjects(task, await propose(task));
-    if (reader === null) throw new CommandError(EXIT.error, "nothing was changed, because that needs a running member");
+    if (reader === null) throw new CommandError("nothing was changed, because that needs a running member");
 
     await applyThroughKubectl({ ...task, reader }, () => propose(task));
   });
@@ -116,7 +115,7 @@ async function planOf(task: Task): Promise<{ plan: Plan; past: Past }> {
     const range = rangeOfPrefix(bytesOf(selection.root));
     const past = await visitPast(session, { reader, range, boundaries }, visit, output);
     if (isEmpty && past.uncovered.length === 0) {
-      throw new CommandError(EXIT.error, `no API server has stored anything under ${selection.root}`);
+      throw new CommandError(`no API server has stored anything under ${selection.root}`);
     }
 
     // With -w yaml, an empty output is the answer.
@@ -141,7 +140,7 @@ async function planOf(task: Task): Promise<{ plan: Plan; past: Past }> {
 function noSuchObject({ root }: Selection): CommandError {
   const message = "nothing was changed, because no such object exists or was deleted in that period";
   const hint = `a key has whole names, and may differ from kubectl's, as in ${root}services/specs/NAMESPACE/NAME. With the prefix ${root} and --dry-run, the plan lists what was deleted`;
-  return new CommandError(EXIT.error, message, { cause: new Error(printable(hint)) });
+  return new CommandError(message, { cause: new Error(printable(hint)) });
 }
 
 /** True if the deletion counts as in the period only because it has no time, as when etcd has made it. */

@@ -30,8 +30,8 @@ import {
 } from "@quorate/local-cluster/member-process";
 import { Supervisor } from "@quorate/local-cluster/supervisor";
 import { Backoff, throwIfBroken } from "@quorate/platform";
+import { printable } from "@quorate/platform/terminal-text";
 import { ignoresHangup } from "../command/launcher-environment.ts";
-import { printable } from "../command/terminal.ts";
 import { localMemberList } from "../connection/cached-members.ts";
 import {
   type ClusterConfig,

@@ -1,10 +1,9 @@
 /**
  * Converts command-line arguments into a membership change for the cluster that `quorate cluster up` runs. All
- * functions throw {@link UsageError} or {@link CommandFailure}.
+ * functions throw {@link UsageError} or {@link CommandError}.
  */
 import type { MemberState } from "@quorate/health";
-import { CommandFailure } from "../command/confirmation.ts";
-import { UsageError } from "../command/option-parser.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
 import type { ClusterConfig } from "../connection/cluster-config.ts";
 import { nextName, slotsOf } from "./member-slots.ts";
 import type { LocalChange, LocalView } from "./membership-change.ts";
@@ -17,7 +16,7 @@ export function localAddChange(view: LocalView, word: string | undefined): Local
   const unfinished = slotsOf(view.config).find(({ name }) => view.memberStateOf(name)?.isLearner === true);
   const name = word === undefined ? (unfinished?.name ?? nextName(view.config)) : view.nameFor(word);
   if (view.isLost(name) && !view.memberStateOf(name)!.isLearner) {
-    throw new CommandFailure(
+    throw new CommandError(
       `${name} is already a member: "cluster start ${name}" starts it, and "cluster replace ${name}" gives it new data`,
     );
   }
@@ -37,7 +36,7 @@ export function localReplaceChange(view: LocalView, word: string, replacement: s
   const next = replacement === undefined ? name : view.nameFor(replacement);
   if (next === name) return ensureMember(view, name);
   if (view.memberStateOf(name) !== undefined && view.memberStateOf(next)?.isLearner === false) {
-    throw new CommandFailure(`${next} is already a voter; "cluster remove ${name}" removes ${name}`);
+    throw new CommandError(`${next} is already a voter; "cluster remove ${name}" removes ${name}`);
   }
   return { comes: [next], goes: membersNamed(view, name) };
 }

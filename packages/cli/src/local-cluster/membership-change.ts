@@ -7,8 +7,9 @@ import { join } from "node:path";
 import { clientFileIn } from "@quorate/client/client-file";
 import { type Change, type MemberState, planOf } from "@quorate/health";
 import { existsForThisUser } from "@quorate/host/system/file-lookup";
-import { CommandFailure, printLine, sleep } from "../command/confirmation.ts";
-import { type OptionValues, textOf, UsageError } from "../command/option-parser.ts";
+import { printLine, sleep } from "../command/confirmation.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
+import { type OptionValues, textOf } from "../command/option-parser.ts";
 import { lifetimeOf } from "../commands/cluster/invite.ts";
 import {
   type ClusterConfig,
@@ -63,15 +64,15 @@ export interface LocalView {
 const SETTLED_WITHIN_MS = 20_000;
 const POLL_INTERVAL_MS = 200;
 
-/** Reads `cluster.json` from the directory. Throws {@link CommandFailure} if it is missing or invalid. */
+/** Reads `cluster.json` from the directory. Throws {@link CommandError} if it is missing or invalid. */
 export function requireClusterConfig(directory: string): ClusterConfig {
   const config = readClusterConfig(directory);
   if (config !== null) return config;
-  throw new CommandFailure(`there is no cluster in ${directory}; name its directory with --data-dir`);
+  throw new CommandError(`there is no cluster in ${directory}; name its directory with --data-dir`);
 }
 
 /**
- * Connects to the `cluster up` that runs the directory's cluster. Rejects with {@link CommandFailure} if none is
+ * Connects to the `cluster up` that runs the directory's cluster. Rejects with {@link CommandError} if none is
  * running.
  */
 export async function requireSupervisor(directory: string): Promise<ControlClient> {
@@ -80,9 +81,9 @@ export async function requireSupervisor(directory: string): Promise<ControlClien
   return control;
 }
 
-export function notRunning(directory: string): CommandFailure {
+export function notRunning(directory: string): CommandError {
   const up = `${ownCommand()} cluster up${directoryFlag(directory)}`;
-  return new CommandFailure(`the cluster in ${shownDirectory(directory)} is not running; start it with ${up}`);
+  return new CommandError(`the cluster in ${shownDirectory(directory)} is not running; start it with ${up}`);
 }
 
 /**
@@ -115,7 +116,7 @@ function hasLocalEndpoint(endpoints: string, config: ClusterConfig): boolean {
  * Member names such as m1 are common. So a stopped local cluster or a mistyped --data-dir must not send the removal to
  * another cluster.
  *
- * Rejects with {@link CommandFailure} if --data-dir names neither a local cluster nor a member's data directory.
+ * Rejects with {@link CommandError} if --data-dir names neither a local cluster nor a member's data directory.
  */
 export async function isLocalRemoval(values: OptionValues, word: string): Promise<boolean> {
   if (textOf(values, "data-dir") !== undefined) return isLocalClusterNamed(values);
@@ -126,7 +127,7 @@ export async function isLocalRemoval(values: OptionValues, word: string): Promis
 }
 
 /**
- * True if --data-dir names a local cluster, and no flag names other endpoints. Throws {@link CommandFailure} if it names
+ * True if --data-dir names a local cluster, and no flag names other endpoints. Throws {@link CommandError} if it names
  * neither a local cluster nor a member's data directory: the default endpoints could belong to any cluster.
  */
 export function isLocalClusterNamed(values: OptionValues): boolean {
@@ -134,7 +135,7 @@ export function isLocalClusterNamed(values: OptionValues): boolean {
   const directory = directoryOf(values);
   if (existsForThisUser(join(directory, "cluster.json"))) return true;
   if (existsForThisUser(join(directory, "member"))) return false;
-  throw new CommandFailure(`there is no cluster in ${directory}, and no member's data that this user can read`);
+  throw new CommandError(`there is no cluster in ${directory}, and no member's data that this user can read`);
 }
 
 function hasEndpointFlags(values: OptionValues): boolean {
@@ -163,7 +164,7 @@ function warnOfIgnoredVariables(values: OptionValues, config: ClusterConfig): vo
 
 /**
  * Prints the plan, asks for confirmation, and executes it. Resolves with the exit code. Rejects with
- * {@link UsageError} or {@link CommandFailure}.
+ * {@link UsageError} or {@link CommandError}.
  */
 export async function changeLocalMembership(
   values: OptionValues,
@@ -291,9 +292,7 @@ function rejectTooManyMembers(memberStates: readonly MemberState[], change: Chan
   for (const { step } of planOf(memberStates, change).steps) {
     count += Number(step.kind === "add") - Number(step.kind === "remove");
     if (step.kind === "add" && count > MEMBERS_MAX) {
-      throw new CommandFailure(
-        `that makes ${count} members, and a cluster has at most ${MEMBERS_MAX}: remove one first`,
-      );
+      throw new CommandError(`that makes ${count} members, and a cluster has at most ${MEMBERS_MAX}: remove one first`);
     }
   }
 }
@@ -322,7 +321,7 @@ function joinViaSupervisor(
 
 /**
  * Asks `cluster up` to update its processes to match the member list. Resolves with one outcome per member, which says
- * whether that member is running. Retries for up to SETTLED_WITHIN_MS, and then rejects with {@link CommandFailure}.
+ * whether that member is running. Retries for up to SETTLED_WITHIN_MS, and then rejects with {@link CommandError}.
  */
 async function untilSettled(control: ControlClient): Promise<readonly Outcome[]> {
   const deadlineMs = performance.now() + SETTLED_WITHIN_MS;
@@ -330,9 +329,9 @@ async function untilSettled(control: ControlClient): Promise<readonly Outcome[]>
     const outcomes = await control.settle();
     if (outcomes !== null) return outcomes;
   }
-  throw new CommandFailure(`no member serves: "${ownCommand()} cluster status" tells why; then call this again`);
+  throw new CommandError(`no member serves: "${ownCommand()} cluster status" tells why; then call this again`);
 }
 
 function throwIfFailed({ name, isDone, text }: Outcome): void {
-  if (!isDone) throw new CommandFailure(`${name} ${text}`);
+  if (!isDone) throw new CommandError(`${name} ${text}`);
 }

@@ -2,7 +2,7 @@
 import { PermissionType, prefixEnd } from "@quorate/api";
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 import { displayText } from "../history/output-format.ts";
 import type { Session } from "../session/session.ts";
 import { errorKindOf, failureOf } from "../session/session-command.ts";
@@ -23,7 +23,7 @@ export async function explainDenial(session: Session, denial: unknown): Promise<
   const prefixes = await readablePrefixes(session);
   const rule = "ls needs permission to read the whole prefix";
   const advice = prefixes.length === 0 ? rule : `${rule}. You may list: ${prefixes.join(" ")}`;
-  return new CommandError(EXIT.error, `${failureOf(denial).message}\n${advice}`);
+  return new CommandError(`${failureOf(denial).message}\n${advice}`);
 }
 
 /** Users may read their own roles, but must ask by name. Returns no prefixes without --user, or if a call fails. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { cluster, member } from "../../../health/src/testing/reports.ts";
-import { CommandFailure } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import type { ConnectionOptions } from "../connection/connection-options.ts";
 import type { StatusReport } from "../status/status-report.ts";
 import { ChangeExecutor } from "./change-executor.ts";
@@ -15,7 +15,7 @@ test("a change that was seen to be complete succeeds, even if no member responds
   const executor = new ChangeExecutor({ addresses: [] } as unknown as ConnectionOptions);
   const reports = [reportOf(1, 2)];
   t.mock.method(executor, "fetchStatus", async () => {
-    if (reports.length === 0) throw new CommandFailure("No endpoint answers.");
+    if (reports.length === 0) throw new CommandError("No endpoint answers.");
     return reports.shift()!;
   });
   const write = t.mock.method(process.stdout, "write", () => true);

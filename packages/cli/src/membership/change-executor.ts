@@ -33,7 +33,8 @@ import {
   stepText,
   witnessFindings,
 } from "@quorate/health";
-import { CommandFailure, confirmPlan, printLine, sleep, stepLines } from "../command/confirmation.ts";
+import { confirmPlan, printLine, sleep, stepLines } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import type { OptionValues } from "../command/option-parser.ts";
 import { type ConnectionOptions, STATUS_TIMEOUTS } from "../connection/connection-options.ts";
 import { type Address, addressText, adviceFor, Endpoint, parseAddress } from "../connection/endpoint-client.ts";
@@ -58,12 +59,12 @@ export interface JoinStrategy {
   expect?(change: Change, report: StatusReport): void | Promise<void>;
   /**
    * Called after each poll of the cluster's status, before the next step of the membership change. Rejects with
-   * {@link CommandFailure}.
+   * {@link CommandError}.
    */
   follow?(): Promise<void>;
   /**
    * Called once for each new learner that has never started, as soon as it appears in `report`. Rejects with
-   * {@link CommandFailure}.
+   * {@link CommandError}.
    */
   start?(peerUrl: string, report: StatusReport): void | Promise<void>;
 }
@@ -106,14 +107,14 @@ export class ChangeExecutor {
     for (const address of connection.addresses) this.#addresses.set(addressText(address), address);
   }
 
-  /** Fetches the status of all members. Rejects with {@link CommandFailure} if no member responds. */
+  /** Fetches the status of all members. Rejects with {@link CommandError} if no member responds. */
   async fetchStatus(): Promise<StatusReport> {
     const { credentials } = this.#connection;
     const seen = await collectStatus({ addresses: [...this.#addresses.values()], credentials, ...STATUS_TIMEOUTS });
     const { report } = seen;
-    if (report === null) throw new CommandFailure(sentencesOf(diagnoseStatus(seen, Date.now()).findings[0]!));
+    if (report === null) throw new CommandError(sentencesOf(diagnoseStatus(seen, Date.now()).findings[0]!));
     if (seen.foreign.length > 0)
-      throw new CommandFailure(`the endpoint ${seen.foreign[0]} belongs to another cluster than the others`);
+      throw new CommandError(`the endpoint ${seen.foreign[0]} belongs to another cluster than the others`);
     // Keep only the endpoints that responded, because the address of a removed member may later belong to another
     // cluster.
     const answering = report.members.filter((each) => each.kind === "reported" && !each.isLearner);
@@ -137,7 +138,7 @@ export class ChangeExecutor {
 
   /**
    * Prints the plan, asks for confirmation, and executes it. `waitMs` is how long each new member may take to start and
-   * catch up. Resolves with false for --dry-run. Rejects with {@link CommandFailure}.
+   * catch up. Resolves with false for --dry-run. Rejects with {@link CommandError}.
    */
   async execute(
     change: Change,
@@ -152,7 +153,7 @@ export class ChangeExecutor {
     for (const line of steps.length > 0 ? rejectionsIn(report) : [])
       printLine(`${line} It counts as down in this plan.`);
     if (steps.length > 0) printLine([`Now ${quorumText(memberStates)}.`, ...stepLines(steps.map(({ text }) => text))]);
-    if (refusal !== null) throw new CommandFailure(refusal);
+    if (refusal !== null) throw new CommandError(refusal);
     let after = report;
     if (steps.length > 0) {
       joinStrategy.remarks?.forEach(printLine);
@@ -215,7 +216,7 @@ export class ChangeExecutor {
     let haveClientsFollowed = false;
     let currentStep = { text: "", sinceMs: performance.now(), limitMs: STEP_TIMEOUT_MS };
     for (let problem = ""; ;) {
-      const report = await this.fetchStatus().catch((error: CommandFailure) => error);
+      const report = await this.fetchStatus().catch((error: CommandError) => error);
       const step = report instanceof Error ? null : nextStep(memberStatesIn(report), change);
       if (step?.kind === "done") return report as StatusReport;
       await joinStrategy.follow?.().catch((error: Error) => this.#rollBack(change, error.message));
@@ -267,7 +268,7 @@ export class ChangeExecutor {
   }
 
   /**
-   * Removes the learners that this change has added. Always rejects with a {@link CommandFailure} that contains `why`
+   * Removes the learners that this change has added. Always rejects with a {@link CommandError} that contains `why`
    * and what was rolled back.
    */
   async #rollBack({ toAdd: comes, toRemove: goes }: Change, why: string): Promise<never> {
@@ -282,7 +283,7 @@ export class ChangeExecutor {
       const learner = `the learner at ${memberState.peerUrls.join()}`;
       lines.push(problem === "" ? `${learner} was removed again` : `${learner} could not be removed again: ${problem}`);
     }
-    throw new CommandFailure(lines.join("; "));
+    throw new CommandError(lines.join("; "));
   }
 
   /**
@@ -301,7 +302,7 @@ export class ChangeExecutor {
       const { message } = error as Error;
       // Retrying cannot fix an authorization error.
       if (/permission denied|user name is empty/.test(message)) {
-        throw new CommandFailure(`${stepText(step)}: ${message}; this requires --user with the role root`, {
+        throw new CommandError(`${stepText(step)}: ${message}; this requires --user with the role root`, {
           cause: error,
         });
       }
@@ -327,7 +328,7 @@ function clientAdvice(gone: readonly string[], hasClientFiles: boolean): string[
   ];
 }
 
-/** Throws a {@link CommandFailure} that names the cause, unless a quorum of the voters has responded. */
+/** Throws a {@link CommandError} that names the cause, unless a quorum of the voters has responded. */
 export function requireMajority(report: StatusReport): void {
   const memberStates = memberStatesIn(report);
   if (hasMajority(memberStates)) return;
@@ -336,10 +337,10 @@ export function requireMajority(report: StatusReport): void {
   const refusal = `${quorumText(memberStates)}, so no member can be added or removed`;
   if (ofWitness.length > 0) {
     const status = `${refusal}. "${ownCommand()} cluster status" says how to go on.`;
-    throw new CommandFailure([status, ...rejectionsIn(report), ...ofWitness.map(sentencesOf)]);
+    throw new CommandError([status, ...rejectionsIn(report), ...ofWitness.map(sentencesOf)]);
   }
   const rescue = `they are permanently lost, "${ownCommand()} cluster rescue" recovers without them`;
-  if (isQuorumLost(members)) throw new CommandFailure(`${refusal}: start those that are down; if ${rescue}`);
+  if (isQuorumLost(members)) throw new CommandError(`${refusal}: start those that are down; if ${rescue}`);
   const silent = members.filter(({ kind }) => kind === "silent");
   const lines = [
     "nothing was changed, because this command cannot tell the state of most voters.",
@@ -354,7 +355,7 @@ export function requireMajority(report: StatusReport): void {
   ) {
     lines.push("This command needs a member's certificates: run it as the member's user, with --data-dir DIR.");
   }
-  throw new CommandFailure(lines);
+  throw new CommandError(lines);
 }
 
 /** Returns a message for each running member with which the TLS handshake or the login has failed. */

@@ -5,13 +5,12 @@
 import { isIP } from "node:net";
 import { type Change, type MemberState, memberWord, nameOf, placeOf } from "@quorate/health";
 import { parseUrl } from "@quorate/membership";
-import { CommandFailure } from "../command/confirmation.ts";
-import { UsageError } from "../command/option-parser.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
 import { MEMBERS_MAX } from "../connection/cluster-config.ts";
 
 /**
  * Returns the change that replaces the member named by `word`. `replacement` is the new member's address; default: the
- * old member's. `corruptIds` are the members with a CORRUPT alarm. Throws {@link CommandFailure} or {@link UsageError}.
+ * old member's. `corruptIds` are the members with a CORRUPT alarm. Throws {@link CommandError} or {@link UsageError}.
  */
 export function replaceChange(
   memberStates: readonly MemberState[],
@@ -32,12 +31,12 @@ export function replaceChange(
     const coming = peerUrl === undefined && learners.length === 1 ? learners[0] : there;
     if (coming !== undefined) return { toAdd: [coming.peerUrls[0]!], toRemove: [] };
     const all = memberStates.map(nameOf).join(", ");
-    throw new CommandFailure(
+    throw new CommandError(
       `the cluster has no member ${JSON.stringify(word)}, but ${all}; "cluster resize" adds members`,
     );
   }
   if (there !== undefined && there !== memberState && !there.isLearner) {
-    throw new CommandFailure(
+    throw new CommandError(
       `${nameOf(there)} is already a voter; "cluster remove ${memberWord(memberState, memberStates)}" removes ${nameOf(memberState)}`,
     );
   }
@@ -68,14 +67,14 @@ export function resizeChange(memberStates: readonly MemberState[], words: readon
 }
 
 /**
- * Returns the change that removes the member named by `word`. Throws {@link CommandFailure} if no member matches, and
+ * Returns the change that removes the member named by `word`. Throws {@link CommandError} if no member matches, and
  * {@link UsageError} if several members match.
  */
 export function removeChange(memberStates: readonly MemberState[], word: string): Change {
   const member = findMember(memberStates, word);
   if (member !== undefined) return { toAdd: [], toRemove: [member.id] };
   const all = memberStates.map(nameOf).join(", ");
-  throw new CommandFailure(`the cluster has no member ${JSON.stringify(word)}; its members are ${all}`);
+  throw new CommandError(`the cluster has no member ${JSON.stringify(word)}; its members are ${all}`);
 }
 
 /** Returns the member with this name, ID, address or peer URL. Throws {@link UsageError} if several members match. */

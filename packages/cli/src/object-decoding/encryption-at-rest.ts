@@ -11,7 +11,7 @@ import { readFileSync } from "node:fs";
 import { xsalsa20poly1305 } from "@noble/ciphers/salsa.js";
 import { fieldOf } from "@quorate/kubernetes/decoding/values";
 import { nullOnError } from "@quorate/platform";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 import { quoted, reasonOf } from "../command/go-formatting.ts";
 
 /** Throws if the secret does not fit. `key` is the key under which the value is stored. */
@@ -99,5 +99,5 @@ function listAt(parent: unknown, name: string): unknown[] {
 }
 
 function unusable(path: string, why: string): CommandError {
-  return new CommandError(EXIT.error, `--encryption-provider-config ${quoted(path)}: ${why}`);
+  return new CommandError(`--encryption-provider-config ${quoted(path)}: ${why}`);
 }

@@ -1,6 +1,7 @@
 /** The flags of the commands that handle Kubernetes' objects. They are apart from the code, which takes time to load. */
+
+import { UsageError } from "../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../command/flags.ts";
-import { badArguments } from "../session/session-command.ts";
 
 export const ENCRYPTION_FLAG: Flag = flag(
   "encryption-provider-config",
@@ -26,5 +27,5 @@ export function refuseWithoutKubectl(values: FlagValues, ...names: readonly stri
   if (values.isTrue("kubectl")) return;
 
   const given = names.find((name) => values.isSet(name));
-  if (given !== undefined) throw badArguments(`--${given} needs --kubectl`);
+  if (given !== undefined) throw new UsageError(`--${given} needs --kubectl`);
 }

@@ -8,7 +8,8 @@ import type { FileAddress } from "@quorate/backups/reading/backup-files";
 import { kindOf, openForReading, type ParsedSource, parseSource, savedDestination } from "@quorate/host/backups";
 import { exists } from "@quorate/host/system/file-lookup";
 import { placeOf } from "../backup/source-arguments.ts";
-import { CommandFailure, printLine } from "../command/confirmation.ts";
+import { printLine } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import { shellQuote } from "../connection/suggested-commands.ts";
 
 export interface BackupSearch {
@@ -51,7 +52,7 @@ export async function findBackup(typed: string, search: BackupSearch): Promise<F
   return isPlainPath ? { path, origin: path, timeMs: backupOf(source.name)?.timeMs ?? null } : fetched(source, search);
 }
 
-/** Combines the operand of `restore` with --from. Returns null if neither is given. Throws {@link CommandFailure}. */
+/** Combines the operand of `restore` with --from. Returns null if neither is given. Throws {@link CommandError}. */
 export function parsedOperand(
   typed: string | undefined,
   { from, environment }: Pick<BackupSearch, "environment" | "from">,
@@ -61,7 +62,7 @@ export function parsedOperand(
 
   const source = parsed("--from", from, environment, "destination");
   if (typed === undefined) return source;
-  if (typed.includes("/")) throw new CommandFailure("with --from, name the backup without a directory");
+  if (typed.includes("/")) throw new CommandError("with --from, name the backup without a directory");
 
   return { kind: "file", place: placeOf(source), name: typed };
 }
@@ -101,14 +102,14 @@ export async function fetched({ place, name }: FileAddress, search: BackupSearch
 
   const localPath = destination.localPath(name);
   if (localPath !== null) {
-    if (!exists(localPath)) throw new CommandFailure(`${destination.text} has no ${name}`);
+    if (!exists(localPath)) throw new CommandError(`${destination.text} has no ${name}`);
     return { path: localPath, origin, timeMs };
   }
 
   const path = search.downloadPath();
   printLine(`Fetching ${origin} ...`);
   await destination.fetch(name, path).catch((error: Error) => {
-    throw new CommandFailure(`cannot fetch ${origin}: ${error.message}`, { cause: error });
+    throw new CommandError(`cannot fetch ${origin}: ${error.message}`, { cause: error });
   });
   return { path, origin, timeMs };
 }
@@ -126,7 +127,7 @@ async function findByName(name: string, search: BackupSearch): Promise<FoundBack
 
   const why =
     problems.length === 0 ? `${name} is no file here, and no member here has --backup-to` : problems.join("; ");
-  throw new CommandFailure(
+  throw new CommandError(
     `${why}. --from names another backup destination; a backup in another machine's directory has to be copied here`,
   );
 }
@@ -135,19 +136,19 @@ function parsed(what: string, ...args: Parameters<typeof parseSource>): ParsedSo
   try {
     return parseSource(...args);
   } catch (error) {
-    throw new CommandFailure(`${what}: ${(error as Error).message}`, { cause: error });
+    throw new CommandError(`${what}: ${(error as Error).message}`, { cause: error });
   }
 }
 
 /** A directory of backups would otherwise be reported as a data directory without `member/`. */
 async function rejectUnlessDataDirectory(place: string, shown: string, environment: NodeJS.ProcessEnv): Promise<void> {
-  if (!kindOf(place).isOnFileSystem) throw new CommandFailure(`${place} is no single backup: ${choiceIn(place)}`);
+  if (!kindOf(place).isOnFileSystem) throw new CommandError(`${place} is no single backup: ${choiceIn(place)}`);
   if (exists(join(place, "member"))) return;
 
   const destination = await openForReading(place, environment);
   const backups = await destination.list();
   if (backups.length > 0) {
-    throw new CommandFailure(`${shown} holds backups, of which one has to be named: ${choiceIn(shown)}`);
+    throw new CommandError(`${shown} holds backups, of which one has to be named: ${choiceIn(shown)}`);
   }
 }
 

@@ -24,7 +24,8 @@ import {
   rejectBetterMember,
 } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { wasUsedBetween } from "@quorate/lifecycle/disaster-recovery/witness-loss";
-import { CommandFailure, printLine } from "../command/confirmation.ts";
+import { printLine } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import { textOf } from "../command/option-parser.ts";
 import { ownCommand } from "../connection/suggested-commands.ts";
 import { recreateCluster } from "./cluster-recreation.ts";
@@ -34,14 +35,14 @@ import { readBackup, readCopies, readObserver, scheduledBackupAt } from "./recov
 import { hasLeaderStill, rejectIfElectable, rejectIfStartable, voterStatesOf } from "./rescue-preconditions.ts";
 
 /**
- * `names` are the backup of a restore, or the further copies of a rescue. Rejects with {@link CommandFailure} or
+ * `names` are the backup of a restore, or the further copies of a rescue. Rejects with {@link CommandError} or
  * RefusedError.
  */
 export async function recover(context: RecoveryContext, isRescue: boolean, names: readonly string[]): Promise<void> {
   const { recoveryTarget: target, cachedMembers, waitNotice, isRunning, local } = context;
   // Half-swapped files would pass for a corrupt member or for none, and a recovery from them would replace the complete ones.
   if (!isRunning && target.isSwapUnfinished()) {
-    throw new CommandFailure(
+    throw new CommandError(
       `start the member here first: it was interrupted while it replaced its files in ${resolve(target.config.dataDirectory)}, and its next start finishes that`,
     );
   }
@@ -68,7 +69,7 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
     !target.hasMarker("diverged") &&
     (ownCopy.loss === undefined || (ownCopy.isLogIntact === true && running.some(hasIntactDatabase)));
   if (isRescue && target.hasMarker("superseded")) {
-    throw new CommandFailure(
+    throw new CommandError(
       `the cluster was already recovered without ${resolve(target.config.dataDirectory)}; if the recovered cluster is lost as well, "cluster restore" takes this data`,
     );
   }
@@ -83,7 +84,7 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
   const listens = isRescue ? !isRunning && running.length === 0 : old === null && local === null;
   const callers = listens ? await target.callersAt(own.peerUrls[0]!, old) : { member: null, observers: [] };
   if (callers.member !== null) {
-    throw new CommandFailure(
+    throw new CommandError(
       isRescue
         ? `a member at ${callers.member} runs, which the copies do not know, so it has newer data: start the member here instead`
         : `a member at ${callers.member} calls this machine as one of its cluster, which would keep running next to the new one (split brain): run this command ` +
@@ -121,7 +122,7 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
   });
   const { copy } = plan;
   if (isRunning && !running.some(({ member, report }) => member.id === own.id && report?.lastEntry !== undefined)) {
-    throw new CommandFailure(
+    throw new CommandError(
       `the member of ${target.config.dataDirectory} is running, but does not report its state: ${waitNotice ?? NO_REPORT_ADVICE}`,
     );
   }
@@ -140,11 +141,11 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
     // The operator may have taken a long time to confirm.
     const now = isRescue ? await target.findRunningMembers(old) : [];
     if (now.length > 0 && hasMajority(voterStatesOf(old!, now)))
-      throw new CommandFailure("most members run again, so nothing was changed");
+      throw new CommandError("most members run again, so nothing was changed");
     await rejectSecondRecovery(target, old);
     rejectBetterMember(now, copy, own);
     if (reading !== null && wasUsedBetween(reading, await witness!.read()))
-      throw new CommandFailure(
+      throw new CommandError(
         "a member has led the cluster with the witness since the plan was made, so nothing was changed",
       );
     // The password is printed before the new cluster is installed, so that a crash cannot leave it unknown.
@@ -180,7 +181,7 @@ async function compareWithBackups(
   [...warnings, ...newerDataLines(context, catalog, restored)].forEach(printLine);
 }
 
-/** Returns this machine's member, or else the one that the flags describe. Throws {@link CommandFailure}. */
+/** Returns this machine's member, or else the one that the flags describe. Throws {@link CommandError}. */
 function ownMember(
   { recoveryTarget: { config }, cachedMembers }: RecoveryContext,
   old: CachedMemberList | null,
@@ -189,12 +190,12 @@ function ownMember(
   // `old` may come from a newer copy, in which this member is removed.
   const known = [...(old?.members ?? []), ...(cachedMembers?.members ?? [])].find(({ id }) => id === old?.memberId);
   if (known === undefined && config.builtInCa === null && exists(join(dataDirectory, "authority")))
-    throw new CommandFailure(`${dataDirectory} no longer records the address of its member: give it with --address`);
+    throw new CommandError(`${dataDirectory} no longer records the address of its member: give it with --address`);
   return known ?? { id: 0n, name, peerUrls };
 }
 
 /**
- * Rejects with {@link CommandFailure} if the local member has deleted its keys on its removal, and a member of the `old`
+ * Rejects with {@link CommandError} if the local member has deleted its keys on its removal, and a member of the `old`
  * cluster is running. Without a certificate, the local member can neither take that member along nor turn it away, so a
  * recovery would cause a split brain.
  */
@@ -202,21 +203,21 @@ async function rejectIfRemoved(recoveryTarget: RecoveryTarget, old: CachedMember
   if (old === null || !hasDeletedKeys(recoveryTarget.config.dataDirectory)) return;
   const [running] = await recoveryTarget.findRunningMembers(old);
   if (running === undefined) return;
-  throw new CommandFailure(
+  throw new CommandError(
     `the member here was removed and has deleted its keys, and ${memberName(running.member)} at ${running.url} runs: ` +
       "run this command on that machine",
   );
 }
 
 /**
- * Rejects with {@link CommandFailure} if a recovery of the `old` cluster is already running elsewhere, or if
+ * Rejects with {@link CommandError} if a recovery of the `old` cluster is already running elsewhere, or if
  * {@link rejectIfRemoved} does. A second recovery would cause a split brain.
  */
 async function rejectSecondRecovery(recoveryTarget: RecoveryTarget, old: CachedMemberList | null): Promise<void> {
   await rejectIfRemoved(recoveryTarget, old);
   const url = old === null ? null : await recoveryTarget.replacementClusterOf(old);
   if (url === null) return;
-  throw new CommandFailure(
+  throw new CommandError(
     `the cluster was already recovered without this member, at ${url}: "cluster resize" there lets this machine in, and ` +
       '"cluster restore" there takes a copy of this data. If that machine was reinstalled instead, it lacks the data: stop its member, and run this command again',
   );

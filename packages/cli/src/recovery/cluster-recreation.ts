@@ -7,7 +7,8 @@ import type { NewClusterPlan, OldWitnessAccess, RecoveryTarget } from "@quorate/
 import { isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import { memberName } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { idText, type Member } from "@quorate/membership";
-import { CommandFailure, confirmPlan, printLine, sleep, stepLines } from "../command/confirmation.ts";
+import { confirmPlan, printLine, sleep, stepLines } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import { textOf } from "../command/option-parser.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import type { ControlClient } from "../connection/control-api.ts";
@@ -48,9 +49,7 @@ export async function recreateCluster(
   const { recoveryTarget, values, isRunning, local, kubeadm } = context;
   const isNewMember = !recoveryTarget.hasMember && context.cachedMembers === null && local === null && kubeadm === null;
   if (isNewMember && givenDirectory(values) === undefined && isBesideService() && isTyped())
-    throw new CommandFailure(
-      `say where the data goes: for this machine's service, use sudo and --data-dir ${INSTALLED}`,
-    );
+    throw new CommandError(`say where the data goes: for this machine's service, use sudo and --data-dir ${INSTALLED}`);
   const { by, copy, own, along, left, revision } = recreation;
   const taken = [own, ...along];
   const keptWarning = await keptWitnessWarning(witness, recreation);
@@ -118,7 +117,7 @@ export async function recreateCluster(
 
   const obstacle = await recoveryTarget.lockMembers(recreation, isRunning);
   if (obstacle !== null)
-    throw new CommandFailure(`${obstacle}. Nothing was changed here; see "${ownCommand()} cluster status"`);
+    throw new CommandError(`${obstacle}. Nothing was changed here; see "${ownCommand()} cluster status"`);
   await finalCheck();
   const lostVoters = keepsCa ? left.filter(({ isLearner }) => !isLearner) : [];
   if (fenced !== null) {
@@ -176,7 +175,7 @@ async function untilStarted(
       break;
     }
     if (performance.now() > deadlineMs) {
-      throw new CommandFailure(
+      throw new CommandError(
         `the new cluster was begun, but waits for ${names(late)}: see their logs, or call "cluster rescue" to recover without them`,
       );
     }
@@ -227,10 +226,10 @@ async function untilCaCanRotate(dataDirectory: string): Promise<void> {
   }
 }
 
-/** Makes `cluster up` start the members that are not running. Rejects with {@link CommandFailure}. */
+/** Makes `cluster up` start the members that are not running. Rejects with {@link CommandError}. */
 async function startAll(control: ControlClient): Promise<void> {
   const failed = (await control.restartMembers(await control.exitedMembers())).find(({ isDone }) => !isDone);
-  if (failed !== undefined) throw new CommandFailure(`the new cluster was begun, but ${failed.name} ${failed.text}`);
+  if (failed !== undefined) throw new CommandError(`the new cluster was begun, but ${failed.name} ${failed.text}`);
 }
 
 /** Prints who owns the new files. Under sudo that may not be the user who will start the member. */

@@ -15,7 +15,8 @@ import {
 } from "@quorate/host/recovery/recovery-target";
 import { foreignCopyError, preferredTo } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { isLostBytesError, lacksSpace } from "@quorate/platform";
-import { CommandFailure, printLine } from "../command/confirmation.ts";
+import { printLine } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import { fetched } from "./backup-lookup.ts";
 import { optionalCatalog } from "./recovery-catalog.ts";
 import { backupSearch, orSkip, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
@@ -35,7 +36,7 @@ const ERROR_KINDS_REPORTED_ON_OPEN: readonly unknown[] = ["StorageVersion", "Wal
 /**
  * Checks a data directory for corruption: the one at `path`, or by default this machine's. Resolves with null if the
  * directory's member is running, if no corruption is found, or if the problem can be diagnosed only by opening the
- * directory. Rejects with {@link CommandFailure} if the check fails for a reason unrelated to the data, such as
+ * directory. Rejects with {@link CommandError} if the check fails for a reason unrelated to the data, such as
  * permissions.
  */
 export async function corruptDirectoryAt(
@@ -55,7 +56,7 @@ export async function corruptDirectoryAt(
     if (ERROR_KINDS_REPORTED_ON_OPEN.includes(error.kind)) return null;
     const text = `${directory} cannot be verified: ${error.message}`;
     if (!isLostBytesError(error)) {
-      throw new CommandFailure(`${text}. It may have the newest data: correct that, and run this command again`, {
+      throw new CommandError(`${text}. It may have the newest data: correct that, and run this command again`, {
         cause: error,
       });
     }
@@ -68,7 +69,7 @@ export async function corruptDirectoryAt(
  * Salvages each corrupt data directory, that is, rebuilds a copy of the data from its readable parts, and prints a
  * report on it. `unreadPaths` are the paths that the user named and that could not be read as a complete copy.
  *
- * Rejects with {@link CommandFailure} if a snapshot in `intact` is from another cluster, or from before a restore. Also
+ * Rejects with {@link CommandError} if a snapshot in `intact` is from another cluster, or from before a restore. Also
  * rejects with any error that {@link throwUnlessAboutCopy} throws.
  */
 export async function salvageAndReport(

@@ -18,7 +18,8 @@ import type { Copy } from "@quorate/host/recovery/recovery-target";
 import { type AuthDifference, authDifferences } from "@quorate/lifecycle/disaster-recovery/auth-differences";
 import { type Choices, type Fork, forkAt, isChosen } from "@quorate/lifecycle/disaster-recovery/merge-plan";
 import { NO_BYTES } from "@quorate/platform";
-import { CommandFailure, printLine } from "../command/confirmation.ts";
+import { printLine } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import { rangeOfPrefix } from "../command/input-parsing.ts";
 import { saveSnapshot } from "../commands/ctl/snapshot.ts";
 import { onlyAt } from "../connection/address-choice.ts";
@@ -116,11 +117,10 @@ async function forkOf(snapshots: Sides<Snapshot>, options: MergeOptions): Promis
   const common = rescue === undefined && isSameCluster ? await findCommonRevision(snapshots) : null;
   const known = rescue ?? (common === null ? null : forkAt(common));
   if (afterRevision === undefined) return known;
-  if (known !== null)
-    throw new CommandFailure(`the last common revision is ${known.shared}: leave --after-revision out`);
+  if (known !== null) throw new CommandError(`the last common revision is ${known.shared}: leave --after-revision out`);
   const reached = Math.min(snapshots.copy.revision, snapshots.cluster.revision);
   if (afterRevision > reached)
-    throw new CommandFailure(`--after-revision: the last common revision is ${reached} at most`);
+    throw new CommandError(`--after-revision: the last common revision is ${reached} at most`);
   return { ...forkAt(afterRevision), isAssumed: true };
 }
 

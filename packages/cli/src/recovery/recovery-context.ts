@@ -8,8 +8,9 @@ import type { CachedMemberList, RecoveryTarget } from "@quorate/host/recovery/re
 import { exists, existsForThisUser } from "@quorate/host/system/file-lookup";
 import { waitNoticeAt } from "@quorate/host/system/wait-notice";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
-import { CommandFailure, printLine, sleep } from "../command/confirmation.ts";
-import { type OptionTable, type OptionValues, textOf, UsageError } from "../command/option-parser.ts";
+import { printLine, sleep } from "../command/confirmation.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
+import { type OptionTable, type OptionValues, textOf } from "../command/option-parser.ts";
 import { peerUrl as peerUrlOf, readClusterConfig } from "../connection/cluster-config.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import { type ControlClient, connectToSupervisor, optionalSupervisor } from "../connection/control-api.ts";
@@ -89,7 +90,7 @@ export async function openRecoveryContext(
   // running here too, it is unclear which one the user means. A stopped development cluster is ignored, because it may
   // be left over from an experiment.
   if (given === undefined && found !== undefined && (await connect(resolve(DIRECTORY_DEFAULT))) !== null) {
-    throw new CommandFailure(
+    throw new CommandError(
       `there are several data directories, of which --data-dir has to name one: ${found}, ${DIRECTORY_DEFAULT}`,
     );
   }
@@ -157,7 +158,7 @@ function clientAddressOf(list: CachedMemberList | null): { host: string; port: n
   return { host: "127.0.0.1", port: Number(/\d+$/.exec(url) ?? 0) };
 }
 
-/** Returns the local cluster in the directory `given`, or null if there is none. Throws CommandFailure. */
+/** Returns the local cluster in the directory `given`, or null if there is none. Throws CommandError. */
 async function localCluster(
   given: string | undefined,
   connect: typeof optionalSupervisor,

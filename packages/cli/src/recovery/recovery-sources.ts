@@ -7,7 +7,8 @@ import { kindOf } from "@quorate/host/backups";
 import type { CachedMemberList, Copy, CorruptDirectory } from "@quorate/host/recovery/recovery-target";
 import { exists } from "@quorate/host/system/file-lookup";
 import { BEFORE_STOP_WARNING } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
-import { CommandFailure, printLine } from "../command/confirmation.ts";
+import { printLine } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import { saveSnapshot } from "../commands/ctl/snapshot.ts";
 import { resolveConnection } from "../connection/connection-options.ts";
 import { Endpoint, parseAddress } from "../connection/endpoint-client.ts";
@@ -24,7 +25,7 @@ const SOURCE_TIMEOUT_MS = 10_000;
 /**
  * Reads the data directories on this machine and the `named` copies, and salvages the corrupt ones. `named` is null in a
  * restore, which only needs one intact directory to tell which revisions clients have seen. Rejects with
- * {@link CommandFailure}, also if a rescue finds no copy.
+ * {@link CommandError}, also if a rescue finds no copy.
  */
 export async function readCopies(context: RecoveryContext, named: readonly string[] | null): Promise<Copy[]> {
   const { recoveryTarget: target, local, isRunning } = context;
@@ -34,7 +35,7 @@ export async function readCopies(context: RecoveryContext, named: readonly strin
   const others = [...paths].filter((path) => resolve(path) !== resolve(dataDirectory));
   const halfSwapped = named === null ? undefined : others.find((path) => target.isSwapUnfinished(path));
   if (halfSwapped !== undefined) {
-    throw new CommandFailure(
+    throw new CommandError(
       `start the member of ${halfSwapped} first: it was interrupted while it replaced its files, and its next start finishes that`,
     );
   }
@@ -43,7 +44,7 @@ export async function readCopies(context: RecoveryContext, named: readonly strin
   const unreadPaths: string[] = [];
   for (const path of [...(target.hasMember ? [undefined] : []), ...others]) {
     if (named === null && (isRunning || intact.length > 0)) break;
-    if (path !== undefined && !exists(path) && !isBackupName(path)) throw new CommandFailure(`there is no ${path}`);
+    if (path !== undefined && !exists(path) && !isBackupName(path)) throw new CommandError(`there is no ${path}`);
     if (path !== undefined && !exists(path)) {
       intact.push(await readBackup(context, path));
       continue;
@@ -55,7 +56,7 @@ export async function readCopies(context: RecoveryContext, named: readonly strin
     } catch (cause) {
       throwUnlessAboutCopy(cause);
       if (path === undefined && !exists(walDirectory)) {
-        throw new CommandFailure(
+        throw new CommandError(
           `${dataDirectory} has no WAL: if its member was started with --wal-dir, give that. If the WAL is permanently lost, create the empty directory ${walDirectory}, and run this command again`,
           { cause },
         );
@@ -71,7 +72,7 @@ export async function readCopies(context: RecoveryContext, named: readonly strin
   const copies = [...intact, ...(await salvageAndReport(context, corrupt, intact, unreadPaths))];
   if (named === null || copies.length > 0) return copies;
   const quarantined = target.quarantines.map((path) => `  ${path}`);
-  throw new CommandFailure([
+  throw new CommandError([
     `there is no data to recover from: name copies of members' data directories or snapshots${target.hasMember ? "" : ", or give --data-dir"}` +
       (quarantined.length === 0 ? "" : ". These are in quarantine here, the newest first:"),
     ...quarantined,
@@ -89,7 +90,7 @@ export async function readBackup(context: RecoveryContext, given: string): Promi
   const { path, origin, timeMs } = await findBackup(given, search);
   const copy = await recoveryTarget.read(path).catch((error: Error) => {
     const reason = error.message.startsWith(`${path} is `) ? `it${error.message.slice(path.length)}` : error.message;
-    throw new CommandFailure(`cannot read ${origin}: ${reason.replaceAll(path, origin)}`, { cause: error });
+    throw new CommandError(`cannot read ${origin}: ${reason.replaceAll(path, origin)}`, { cause: error });
   });
   // A backup written by an older Quorate release does not record the cluster's backup settings, so guess the
   // destination. If the file name contains a time, this was a scheduled backup, and its directory is most likely the

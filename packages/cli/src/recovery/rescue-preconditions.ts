@@ -5,7 +5,8 @@ import type { CachedMemberList, Copy, OldWitnessAccess, RunningPeer } from "@quo
 import { BEFORE_STOP_WARNING, memberName, removedIdsOf } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { isElectableWithWitness, type WitnessReading } from "@quorate/lifecycle/disaster-recovery/witness-loss";
 import type { Member } from "@quorate/membership";
-import { CommandFailure, printLine, sleep } from "../command/confirmation.ts";
+import { printLine, sleep } from "../command/confirmation.ts";
+import { CommandError } from "../command/errors.ts";
 import { KUBEADM_ADDITION } from "../connection/kubeadm/kubeadm-advice.ts";
 import { directoryFlag, ownCommand } from "../connection/suggested-commands.ts";
 import type { RecoveryContext } from "./recovery-context.ts";
@@ -18,7 +19,7 @@ const LEADERLESS_WITHIN_MS = 10_000;
 const POLL_INTERVAL_MS = 200;
 
 /**
- * Rejects with {@link CommandFailure} if the stopped member here only needs to be started, because the witness would vote
+ * Rejects with {@link CommandError} if the stopped member here only needs to be started, because the witness would vote
  * for it and complete its quorum.
  */
 export async function rejectIfElectable(
@@ -38,7 +39,7 @@ export async function rejectIfElectable(
     return printLine(
       `${memberName(member)} needs no rescue if its original data directory can be started at ${member.peerUrls[0]}: the witness would vote for it there.`,
     );
-  throw new CommandFailure(
+  throw new CommandError(
     "start the member here instead: the witness's record shows that it has every acknowledged write, so it can lead with the " +
       `witness at its listed address, ${member.peerUrls[0]}. If it cannot use the witness, run this command again while it runs`,
   );
@@ -48,7 +49,7 @@ export async function rejectIfElectable(
  * Checks whether recovery from quorum loss is needed at all. If the cluster has a leader and a quorum, prints that and
  * resolves with true.
  *
- * Rejects with {@link CommandFailure} if the cluster could work without the recovery. That is the case if a quorum is
+ * Rejects with {@link CommandError} if the cluster could work without the recovery. That is the case if a quorum is
  * running, or if starting this machine's member would complete a quorum and `canStart` returns true.
  */
 export async function hasLeaderStill(
@@ -71,7 +72,7 @@ export async function hasLeaderStill(
     ) {
       if (running.every(({ report }) => report?.damage !== undefined)) {
         const stop = running.length === 1 ? "stop the member" : "stop the members";
-        throw new CommandFailure(
+        throw new CommandError(
           `the cluster runs, but has no intact database: to salvage the one here, ${stop} and run this command again. ${BEFORE_STOP_WARNING}`,
         );
       }
@@ -89,7 +90,7 @@ export async function hasLeaderStill(
     const mayElect = hasMajority(memberStates) || running.some(mayGetWitnessVote);
     if ((isLed || mayElect) && performance.now() < deadlineMs) continue;
     if (hasMajority(memberStates))
-      throw new CommandFailure(
+      throw new CommandError(
         `${quorumText(memberStates)}: "${ownCommand()} cluster status" tells what else is wrong${oldDataAdvice}`,
       );
     const withOwn = memberStates.map((memberState) => ({
@@ -97,13 +98,13 @@ export async function hasLeaderStill(
       isReachable: memberState.isReachable || memberState.id === cachedMembers.memberId,
     }));
     if (canStart(running) && hasMajority(withOwn))
-      throw new CommandFailure(`start the member here instead: with it ${quorumText(withOwn)}${oldDataAdvice}`);
+      throw new CommandError(`start the member here instead: with it ${quorumText(withOwn)}${oldDataAdvice}`);
     return false;
   }
 }
 
 /**
- * Throws {@link CommandFailure} if a cluster of `quorate cluster up` only needs to be started, because a quorum of its
+ * Throws {@link CommandError} if a cluster of `quorate cluster up` only needs to be started, because a quorum of its
  * members have intact data directories.
  */
 export function rejectIfStartable(
@@ -127,7 +128,7 @@ export function rejectIfStartable(
     .filter(({ isReachable }) => isReachable)
     .map(memberName)
     .sort();
-  throw new CommandFailure(
+  throw new CommandError(
     `the data of ${intactNames.join(", ")} is intact, and with that ${quorumText(memberStates)}. Start the cluster instead: ${start}`,
   );
 }

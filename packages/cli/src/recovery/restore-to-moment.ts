@@ -5,8 +5,8 @@ import { readIdentities } from "@quorate/host/offline-tools";
 import type { Copy } from "@quorate/host/recovery/recovery-target";
 import { writePointInTime } from "../backup/point-in-time.ts";
 import { selectionOf } from "../backup/source-arguments.ts";
-import { CommandFailure, printLine } from "../command/confirmation.ts";
-import { UsageError } from "../command/option-parser.ts";
+import { printLine } from "../command/confirmation.ts";
+import { CommandError, UsageError } from "../command/errors.ts";
 import { terminal } from "../command/terminal.ts";
 import { Output } from "../history/output-format.ts";
 import { momentOf } from "../time/time-arguments.ts";
@@ -29,7 +29,7 @@ export async function readMoment(context: RecoveryContext, to: string, given: st
   const running = await target.findRunningMembers(old);
   const catalog = await catalogForMoment(context, { old, running }, place);
   if (catalog.places.length === 0) {
-    throw new CommandFailure("no member here has --backup-to: --from names the backup destination");
+    throw new CommandError("no member here has --backup-to: --from names the backup destination");
   }
 
   const directory = dirname(target.freePath());
@@ -45,7 +45,7 @@ export async function readMoment(context: RecoveryContext, to: string, given: st
   });
   if (result.kind === "failed") {
     const needsName = result.offersChoice === true && given === undefined;
-    throw new CommandFailure(needsName ? [...result.lines, HOW_TO_NAME] : result.lines);
+    throw new CommandError(needsName ? [...result.lines, HOW_TO_NAME] : result.lines);
   }
 
   const { path, backup, lines, timeMs } = result;

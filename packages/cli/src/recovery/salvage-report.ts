@@ -6,7 +6,7 @@
 
 import type { Loss, SalvagedCopy } from "@quorate/host/recovery/recovery-target";
 import { type Corruption, quoted } from "@quorate/platform";
-import { printable } from "../command/terminal.ts";
+import { printable } from "@quorate/platform/terminal-text";
 
 /**
  * The most corruptions or revision ranges to list, because a failing disk produces thousands. `quorate utl verify`

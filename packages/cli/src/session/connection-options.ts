@@ -15,7 +15,7 @@ import {
 } from "@quorate/client/cluster";
 import { nodePlatform, type TlsOptions } from "@quorate/client/machine";
 import { nullOnError } from "@quorate/platform";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError, EXIT, UsageError } from "../command/errors.ts";
 import type { FlagValues } from "../command/flags.ts";
 import { reasonOf } from "../command/go-formatting.ts";
 import { withoutTlsVariables } from "./client-file-precedence.ts";
@@ -41,7 +41,7 @@ export function clientFileAt(given: string): ClientFileSource {
   try {
     return new ClientFileSource(given);
   } catch (error) {
-    throw new CommandError(EXIT.badArguments, (error as Error).message, { cause: error });
+    throw new UsageError((error as Error).message, { cause: error });
   }
 }
 
@@ -55,7 +55,7 @@ export function clusterAt(endpoints: string, values: FlagValues, access: Cluster
   const [requestBytesMax, answerBytesMax] = [limitOf(values, "max-request-bytes"), limitOf(values, "max-recv-bytes")];
   if (requestBytesMax !== undefined && answerBytesMax !== undefined && requestBytesMax > answerBytesMax) {
     const text = `gRPC message recv limit (${answerBytesMax} bytes) must be greater than send limit (${requestBytesMax} bytes)`;
-    throw new CommandError(EXIT.badConnection, text);
+    throw new CommandError(text, { code: EXIT.badConnection });
   }
 
   const usual = platformOf(values, flagPrefix, clientFile, access.program);
@@ -90,8 +90,8 @@ function endpointsIn(text: string, scheme: "http" | "https"): Endpoint[] {
   } catch (error) {
     if (!(error instanceof InvalidEndpoint)) throw error;
     throw text === ""
-      ? new CommandError(EXIT.badConnection, "etcdclient: no available endpoints", { cause: error })
-      : new CommandError(EXIT.error, "context deadline exceeded", { cause: error });
+      ? new CommandError("etcdclient: no available endpoints", { code: EXIT.badConnection, cause: error })
+      : new CommandError("context deadline exceeded", { cause: error });
   }
 }
 
@@ -128,7 +128,7 @@ function platformOf(
 ): ClientPlatform {
   for (const name of ["cert", "key", "cacert"]) {
     if (prefix === "" && values.isSet(name) && values.text(name) === "") {
-      throw new CommandError(EXIT.badArguments, `empty string is passed to --${name} option`);
+      throw new UsageError(`empty string is passed to --${name} option`);
     }
   }
   const given = tlsOf(values, prefix);
@@ -138,14 +138,14 @@ function platformOf(
   if ((cert === "") !== (key === "")) {
     const cause = new Error(withFlagNames("--cert and --key belong together: the certificate, and its key", prefix));
     const text = withoutTlsVariables(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
-    throw new CommandError(EXIT.badArguments, text, { cause });
+    throw new UsageError(text, { cause });
   }
   checkPair(textIn(cert, `${prefix}cert`), textIn(key, `${prefix}key`), prefix);
   textIn(ca, `${prefix}cacert`);
   try {
     return nodePlatform(clientFile === null ? tls : () => clientFile.tls(tls), program);
   } catch (error) {
-    if (error instanceof UnusableClientFile) throw new CommandError(EXIT.badArguments, error.message, { cause: error });
+    if (error instanceof UnusableClientFile) throw new UsageError(error.message, { cause: error });
     if (!(error instanceof TypeError)) throw error;
     throw tlsOptionError(error.message, prefix);
   }
@@ -158,9 +158,7 @@ function textIn(path: string, flag: string): string {
   } catch (error) {
     const fileError = error as NodeJS.ErrnoException;
     const text = `${fileError.syscall} ${withoutTlsVariables(path)}: ${reasonOf(fileError)}`;
-    throw new CommandError(EXIT.badArguments, text, {
-      cause: new Error(`--${flag} has to name a PEM file that this user may read`),
-    });
+    throw new UsageError(text, { cause: new Error(`--${flag} has to name a PEM file that this user may read`) });
   }
 }
 
@@ -171,11 +169,11 @@ function checkPair(cert: string, key: string, prefix: FlagPrefix): void {
   if (!cert.includes(CERTIFICATE) && cert.includes(KEY)) {
     const text =
       "tls: failed to find certificate PEM data in certificate input, but did find a private key; PEM inputs may have been switched";
-    throw new CommandError(EXIT.badArguments, text, { cause });
+    throw new UsageError(text, { cause });
   }
   if (cert.includes(CERTIFICATE) && !key.includes(KEY) && key.includes(CERTIFICATE)) {
     const text = "tls: found a certificate rather than a key in the PEM for the private key";
-    throw new CommandError(EXIT.badArguments, text, { cause });
+    throw new UsageError(text, { cause });
   }
 }
 
@@ -184,11 +182,11 @@ function tlsOptionError(message: string, prefix: FlagPrefix): CommandError {
   const cause = new Error(withFlagNames(message, prefix));
   // Report an invalid CA file as a timeout, to match etcdctl. With such a file etcdctl continues, trusts no member, and
   // times out.
-  if (message.startsWith("tls.ca")) return new CommandError(EXIT.error, "context deadline exceeded", { cause });
+  if (message.startsWith("tls.ca")) return new CommandError("context deadline exceeded", { cause });
   const text = message.includes("must be PEM")
     ? `failed to find any PEM data in ${message.startsWith("tls.key") ? "key" : "certificate"} input`
     : "private key does not match public key";
-  return new CommandError(EXIT.badArguments, `tls: ${text}`, { cause });
+  return new UsageError(`tls: ${text}`, { cause });
 }
 
 /** The prefix of the connection flags: "dest-" for the destination cluster of `make-mirror`. */

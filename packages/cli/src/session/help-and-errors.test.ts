@@ -2,8 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { StoreError, UnavailableError } from "@quorate/client";
 import { RpcError, StatusCode } from "@quorate/rpc";
-import { CommandError, EXIT } from "../command/command-tree.ts";
-import { FlagError } from "../command/flags.ts";
+import { CommandError, EXIT, flagError } from "../command/errors.ts";
 import { Printer } from "../command/result-printer.ts";
 import { withFlagNames } from "./connection-options.ts";
 import { GLOBAL_FLAGS } from "./global-flags.ts";
@@ -14,7 +13,7 @@ function adviceFor(error: Error): string {
 }
 
 function failed(cause: unknown): CommandError {
-  return new CommandError(EXIT.error, "context deadline exceeded", { cause });
+  return new CommandError("context deadline exceeded", { cause });
 }
 
 test("the hint for an unreachable member gives the cause, using flag names", () => {
@@ -59,7 +58,7 @@ test("a hint does not repeat the error message", () => {
   assert.equal(adviceFor(failed(missing)), "");
   const cause = new StoreError("larger than max (2 vs. 1)", { code: "RESOURCE_EXHAUSTED" });
   const text = "rpc error: code = ResourceExhausted desc = larger than max (2 vs. 1)";
-  assert.equal(adviceFor(new CommandError(EXIT.error, text, { cause })), "");
+  assert.equal(adviceFor(new CommandError(text, { cause })), "");
 });
 
 test("the hint for an unsupported output format lists the supported ones", () => {
@@ -72,12 +71,12 @@ test("the hint for an unsupported output format lists the supported ones", () =>
 
 test("invalid arguments point to the command's help, and a mistyped flag gets a suggestion", () => {
   for (const code of [EXIT.badArguments, EXIT.badFeature]) {
-    assert.match(adviceFor(new CommandError(code, "too many")), /quorate ctl get --help/);
+    assert.match(adviceFor(new CommandError("too many", { code })), /quorate ctl get --help/);
   }
-  assert.equal(adviceFor(new FlagError("unknown flag: --endpont")), "did you mean --endpoints?\n");
-  assert.equal(adviceFor(new FlagError("unknown flag: --frobnicate")), "");
-  assert.equal(adviceFor(new FlagError("unknown flag: --http-addr")), "did you mean --endpoints?\n");
-  assert.equal(adviceFor(new FlagError("unknown shorthand flag: 'e' in -endpoints")), "did you mean --endpoints?\n");
-  assert.match(adviceFor(new FlagError("unknown shorthand flag: '1' in -1")), /: -- -1\n$/);
-  assert.match(adviceFor(new FlagError('time: missing unit in duration "10"')), /: 10s\n$/);
+  assert.equal(adviceFor(flagError("unknown flag: --endpont")), "did you mean --endpoints?\n");
+  assert.equal(adviceFor(flagError("unknown flag: --frobnicate")), "");
+  assert.equal(adviceFor(flagError("unknown flag: --http-addr")), "did you mean --endpoints?\n");
+  assert.equal(adviceFor(flagError("unknown shorthand flag: 'e' in -endpoints")), "did you mean --endpoints?\n");
+  assert.match(adviceFor(flagError("unknown shorthand flag: '1' in -1")), /: -- -1\n$/);
+  assert.match(adviceFor(flagError('time: missing unit in duration "10"')), /: 10s\n$/);
 });

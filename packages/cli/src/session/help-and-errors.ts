@@ -9,15 +9,14 @@ import type { ErrorKind } from "@quorate/api";
 import { isUnfit } from "@quorate/client/cluster";
 import {
   type Command,
-  CommandError,
   type CommandGroup,
   commandList,
-  EXIT,
   HELP_COMMAND,
   type HelpFormatter,
   helpFlagOf,
 } from "../command/command-tree.ts";
-import { type Flag, FlagError, flagUsages } from "../command/flags.ts";
+import { CommandError, EXIT, UsageError } from "../command/errors.ts";
+import { type Flag, flagUsages } from "../command/flags.ts";
 import { isSimilar, suggestionFor } from "../commands/typo-suggestions.ts";
 import { withFlagNames } from "./connection-options.ts";
 import { DEADLINE_EXCEEDED, errorKindOf } from "./session-command.ts";
@@ -148,7 +147,7 @@ const USAGE_EXIT_CODES: readonly number[] = [EXIT.badArguments, EXIT.badFeature]
  * the flags that it accepts.
  */
 export function hintFor(error: unknown, path: string, flags: readonly Flag[]): string {
-  if (error instanceof FlagError) return hintForFlag(error.message, flags);
+  if (error instanceof UsageError && error.isOfSyntax) return hintForFlag(error.message, flags);
   const reason = error instanceof CommandError ? error.cause : error;
   if (reason instanceof AggregateError) {
     return [...new Set(reason.errors.map((each) => hintFor(each, path, flags)))].join("");

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Ahead, Hold } from "@quorate/client/recipes";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 
 /** How long to wait for the current holder of a lock or leadership before printing a notice. */
 const REPORT_AFTER_MS = 5_000;
@@ -82,7 +82,7 @@ export function firstOf(...signals: readonly AbortSignal[]): Promise<AbortSignal
 /** Returns a `catch` handler that turns an abort by `stop` into etcdctl's "context canceled" error. */
 export function canceled(stop: AbortSignal): (error: unknown) => never {
   return (error) => {
-    throw stop.aborted ? new CommandError(EXIT.error, "context canceled", { cause: error }) : error;
+    throw stop.aborted ? new CommandError("context canceled", { cause: error }) : error;
   };
 }
 

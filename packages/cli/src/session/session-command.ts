@@ -6,7 +6,8 @@ import { type ErrorKind, UNFIT_EXPLANATION } from "@quorate/api";
 import { StoreError, TimeoutError, UnavailableError } from "@quorate/client";
 import { type Cluster, isBehind, isUnfit, kindOf } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
-import { type Command, CommandError, type CommandGroup, EXIT } from "../command/command-tree.ts";
+import type { Command, CommandGroup } from "../command/command-tree.ts";
+import { CommandError, EXIT, UsageError } from "../command/errors.ts";
 import { type CommandIo, Session } from "./session.ts";
 
 export interface CtlCommand extends Omit<Command, "run" | "operandCount"> {
@@ -62,13 +63,13 @@ export function errorKindOf(error: unknown): ErrorKind | undefined {
 /** Converts a StoreError to a CommandError with the text of {@link textOf}. Rethrows any other error. */
 export function failureOf(error: unknown, code: number = EXIT.error, needsLeader = false): CommandError {
   if (!(error instanceof StoreError)) throw error;
-  return new CommandError(code, textOf(error, needsLeader), { cause: error });
+  return new CommandError(textOf(error, needsLeader), { code, cause: error });
 }
 
 /** Returns a `catch` handler that throws like {@link failureOf} returns, with the error's text put into `wording`. */
 export function explained(wording: (text: string) => string): (error: unknown) => never {
   return (cause) => {
-    throw new CommandError(EXIT.error, wording(failureOf(cause).message), { cause });
+    throw new CommandError(wording(failureOf(cause).message), { cause });
   };
 }
 
@@ -126,11 +127,6 @@ export async function atFitMember<Result>(cluster: Cluster, call: () => Promise<
 
 /** Returns the only operand. Throws CommandError with `errorMessage` unless there is exactly one. */
 export function onlyOperand(operands: readonly string[], errorMessage: string): string {
-  if (operands.length !== 1) throw badArguments(errorMessage);
+  if (operands.length !== 1) throw new UsageError(errorMessage);
   return operands[0]!;
-}
-
-/** Creates an error for invalid arguments. `hint` tells the user what to do. Default: refer to the command's help. */
-export function badArguments(message: string, hint?: string): CommandError {
-  return new CommandError(EXIT.badArguments, message, hint === undefined ? {} : { cause: new Error(hint) });
 }

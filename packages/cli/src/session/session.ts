@@ -8,7 +8,8 @@ import type { Init, KeyValue, RangeRequest, RangeResponse, ResponseHeader } from
 import type { ClientFileSource } from "@quorate/client/client-file";
 import type { CallLimits, Cluster, IssuedToken, Method, User } from "@quorate/client/cluster";
 import { HIDDEN, nullOnError, parseDurationMs } from "@quorate/platform";
-import { CommandError, EXIT, type Output } from "../command/command-tree.ts";
+import type { Output } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 import { type Flag, type FlagValues, readFlags } from "../command/flags.ts";
 import type { Screen } from "../command/progress-bar.ts";
 import { messageResult, Printer, type Result } from "../command/result-printer.ts";
@@ -319,9 +320,7 @@ export function withEnvironment(
       warn(logLine("warn", "unrecognized environment variable", `${variable}=${HIDDEN}`));
     } else if (values.isSet(name)) {
       warn(logLine("fatal", SHADOWED, variable));
-      throw new CommandError(EXIT.error, "", {
-        cause: new Error(`${variable} is set, and so is --${name}: unset one of them`),
-      });
+      throw new CommandError("", { cause: new Error(`${variable} is set, and so is --${name}: unset one of them`) });
     } else if (value !== undefined && value !== "" && isReadable(flag, value)) given.push(`--${name}=${value}`);
   }
   return given.length === 0 ? values : values.withDefaults(readFlags(flags, given).values);

@@ -1,7 +1,7 @@
 /** Renders the section that `quorate cluster status --security` adds to the table. */
 import type { SecurityCheck } from "@quorate/health";
 import { wrapped } from "@quorate/platform/terminal-text";
-import { printableLines } from "../command/terminal.ts";
+import { printableLines } from "../command/lines.ts";
 
 /**
  * Returns the section as complete lines, beginning with an empty one. `checks` is empty if no member responded. `width`

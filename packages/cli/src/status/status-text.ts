@@ -4,7 +4,7 @@
  */
 import { backupsText, type Diagnosis, type Finding, nameOf, sentencesOf } from "@quorate/health";
 import { printable, wrapped } from "@quorate/platform/terminal-text";
-import { printableLines } from "../command/terminal.ts";
+import { printableLines } from "../command/lines.ts";
 import type { CommandFormatter } from "../connection/suggested-commands.ts";
 import type { StatusReport } from "./status-report.ts";
 import { tablesOf } from "./status-tables.ts";

@@ -3,7 +3,7 @@ import { after, beforeEach, test } from "node:test";
 import { localTimeText } from "@quorate/platform/formats";
 import { property } from "@quorate/platform/testing";
 import * as fc from "fast-check";
-import { CommandError } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 import { pastSpanOf, pastTimeOf, unambiguousTimeText } from "./time-arguments.ts";
 
 const zone = process.env.TZ;

@@ -3,7 +3,7 @@
 import type { Moment } from "@quorate/backups/catalog/archive";
 import { MONTHS_OR_MINUTES, mayMeanMonths, SPAN_UNIT_MS } from "@quorate/platform";
 import { localTimeText } from "@quorate/platform/formats";
-import { badArguments } from "../session/session-command.ts";
+import { UsageError } from "../command/errors.ts";
 import { calendarSpanOf, type TimeSpan } from "./date-parser.ts";
 import { occurrencesOf, readingAt } from "./local-time.ts";
 
@@ -58,10 +58,12 @@ export function pastSpanOf(flagName: string, text: string, nowMs: number): TimeS
     const cause = span ?? CAUSES.find(([pattern]) => pattern.test(typed))?.[1];
     const examples = 'such as 02:00, yesterday, "2026-12-24 18:00" or 1h';
     const message = `--${flagName} takes a time, a date or a duration, ${examples}, and not ${JSON.stringify(text)}`;
-    throw badArguments(cause === undefined ? message : `${message}: ${cause}`);
+    throw new UsageError(cause === undefined ? message : `${message}: ${cause}`);
   }
   if (span.firstMs > nowMs) {
-    throw badArguments(`--${flagName} ${localTimeText(span.firstMs)} is in the future: it is ${localTimeText(nowMs)}`);
+    throw new UsageError(
+      `--${flagName} ${localTimeText(span.firstMs)} is in the future: it is ${localTimeText(nowMs)}`,
+    );
   }
   // Never return 0, which members interpret as an unknown time.
   return { firstMs: Math.max(1, span.firstMs), lastMs: Math.max(1, span.lastMs) };

@@ -7,7 +7,7 @@ import { StoreError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { type ClusterReport, observersOf, type SelfReport, shortened } from "@quorate/health";
 import { quoted } from "@quorate/platform";
-import { CommandError, EXIT } from "../command/command-tree.ts";
+import { CommandError } from "../command/errors.ts";
 import { withFlagNames } from "../session/connection-options.ts";
 import { ownMethod, REPORT } from "../session/own-methods.ts";
 import type { Session } from "../session/session.ts";
@@ -124,7 +124,7 @@ export class TrafficCollector {
       if (!(error instanceof StoreError || error instanceof CommandError)) throw error;
       if (errorKindOf(error) === "PermissionDenied") {
         const text = "only root may see what all clients do: ask with --user root, or as a user with the role root";
-        throw new CommandError(EXIT.error, text);
+        throw new CommandError(text);
       }
       return error.code === "UNIMPLEMENTED"
         ? { why: "keeps no traffic statistics: it runs etcd", hasNoStatistics: true }

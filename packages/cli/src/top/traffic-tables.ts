@@ -11,7 +11,7 @@ import {
   usageIdOf,
 } from "@quorate/api/messages";
 import { durationText, localTimeText, sizeText } from "@quorate/platform/formats";
-import { printable } from "../command/terminal.ts";
+import { printable } from "@quorate/platform/terminal-text";
 import type { TrafficReports } from "./traffic-collector.ts";
 
 /** The numeric columns, keyed by the names that --sort accepts. */

@@ -1,5 +1,6 @@
 /** `quorate backup list`: lists the backups that members have taken. */
 import { localTimeText, sizeText } from "@quorate/platform/formats";
+import { printable } from "@quorate/platform/terminal-text";
 import {
   type Inventory,
   inventoryOfDestination,
@@ -8,12 +9,11 @@ import {
 } from "../../backup/inventory.ts";
 import { seriesWarnings } from "../../backup/series-warnings.ts";
 import { placeOf, sourceOf } from "../../backup/source-arguments.ts";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
 import { Printer, type Result } from "../../command/result-printer.ts";
-import { printable } from "../../command/terminal.ts";
 import { adoptSettingsOfDestination } from "../../connection/kubeadm/kubeadm-member.ts";
 import { Columns } from "../../history/output-format.ts";
-import { badArguments, type CtlGroup } from "../../session/session-command.ts";
+import type { CtlGroup } from "../../session/session-command.ts";
 import { exportCommand } from "./export.ts";
 
 const OVERVIEW = `Members take backups automatically when they are started with
@@ -43,7 +43,7 @@ ${OVERVIEW}`,
 quorate backup list /var/backups/quorate
 quorate backup list s3://backups/quorate -w json`,
       async run(session, operands) {
-        if (operands.length > 1) throw badArguments("backup list takes at most one destination");
+        if (operands.length > 1) throw new UsageError("backup list takes at most one destination");
         const { environment, err, out } = session.io;
         const place = operands.length === 0 ? undefined : placeOf(sourceOf(operands[0]!, environment));
         if (place === undefined) await session.connect();
@@ -72,7 +72,7 @@ function noDestinationError({ problems }: Inventory): CommandError {
           "no member has listed its backups",
           '"quorate backup list DESTINATION" lists a directory or a bucket directly',
         ];
-  return new CommandError(EXIT.error, message, { cause: new Error(advice) });
+  return new CommandError(message, { cause: new Error(advice) });
 }
 
 export function resultOf({ clusterId, places, backups, problems }: Inventory): Result {

@@ -5,16 +5,16 @@ import type { Catalog } from "@quorate/backups/catalog/catalog";
 import type { OwnCluster } from "@quorate/backups/catalog/own-cluster";
 import { syncDirectory } from "@quorate/host/system/directory-sync";
 import { throwIfBroken } from "@quorate/platform";
+import { printable } from "@quorate/platform/terminal-text";
 import { askCluster, errorOfLines, gatherCatalog, noDestinationText, placesOf } from "../../backup/cluster-catalog.ts";
 import { selectionOf, sourceOf } from "../../backup/source-arguments.ts";
-import { CommandError } from "../../command/command-tree.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
-import { printable } from "../../command/terminal.ts";
 import { adoptSettingsOfDestination } from "../../connection/kubeadm/kubeadm-member.ts";
 import { identitiesOf } from "../../history/backup-reader.ts";
 import { Output } from "../../history/output-format.ts";
 import type { Session } from "../../session/session.ts";
-import { badArguments, type CtlCommand, failureOf, onlyOperand } from "../../session/session-command.ts";
+import { type CtlCommand, failureOf, onlyOperand } from "../../session/session-command.ts";
 import { momentOf } from "../../time/time-arguments.ts";
 
 export const exportCommand: CtlCommand = {
@@ -37,9 +37,9 @@ quorate backup export before.db --to 5119 --from s3://backups/quorate`,
   async run(session, operands) {
     const { values, io } = session;
     const path = onlyOperand(operands, "backup export takes the name of the new file");
-    if (!values.isSet("to")) throw badArguments("say which moment, as in --to 14:05, --to 5119 or --to latest");
+    if (!values.isSet("to")) throw new UsageError("say which moment, as in --to 14:05, --to 5119 or --to latest");
     if (path === "" || lstatSync(path, { throwIfNoEntry: false }) !== undefined)
-      throw badArguments(path === "" ? "the file's name is empty" : `${path} exists already`);
+      throw new UsageError(path === "" ? "the file's name is empty" : `${path} exists already`);
 
     const { writePointInTime } = await import("../../backup/point-in-time.ts");
     const { environment } = io;

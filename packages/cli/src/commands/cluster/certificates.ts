@@ -11,14 +11,9 @@ import { nullOnError } from "@quorate/platform";
 import { DAYS_MAX } from "../../certificates/client-credentials-file.ts";
 import { type CertificateFile, reportOn } from "../../certificates/expiry-report.ts";
 import type { LocalCa } from "../../certificates/trust-check.ts";
-import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../../command/confirmation.ts";
-import {
-  type OptionTable,
-  type OptionValues,
-  type Subcommand,
-  UsageError,
-  wholeNumber,
-} from "../../command/option-parser.ts";
+import { CONFIRMATION_OPTIONS, printLine } from "../../command/confirmation.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
+import { type OptionTable, type OptionValues, type Subcommand, wholeNumber } from "../../command/option-parser.ts";
 import {
   CONNECTION_OPTIONS,
   clientFileOf,
@@ -107,7 +102,7 @@ async function run(flags: OptionValues, names: readonly string[]): Promise<numbe
   if (flags.renew === true && files.length > 0) {
     const other = files.find(({ isClientFile }) => !isClientFile);
     if (other !== undefined) {
-      throw new CommandFailure(
+      throw new CommandError(
         `${other.name} is no client file: have its CA sign a new certificate with the same common name`,
       );
     }

@@ -16,13 +16,13 @@ import {
   newClientFile,
   replaceFile,
 } from "../../certificates/client-credentials-file.ts";
-import { printLine, throwAsFailure } from "../../command/confirmation.ts";
+import { printLine } from "../../command/confirmation.ts";
+import { throwAsFailure, UsageError } from "../../command/errors.ts";
 import {
   type OptionTable,
   type OptionValues,
   type Subcommand,
   textOf,
-  UsageError,
   wholeNumber,
 } from "../../command/option-parser.ts";
 import { HOST_MEMBER_OPTIONS, signingDirectory, voterEndpoints } from "../../connection/member-on-this-host.ts";

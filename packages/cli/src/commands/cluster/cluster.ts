@@ -4,9 +4,10 @@
  */
 
 import { isSystemError } from "@quorate/host/system/file-lookup";
-import { CommandFailure, outliveOutput } from "../../command/confirmation.ts";
-import { type ListedSubcommand, runSubcommand, UsageError } from "../../command/option-parser.ts";
-import { printable } from "../../command/terminal.ts";
+import { outliveOutput } from "../../command/confirmation.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
+import { printableLines } from "../../command/lines.ts";
+import { type ListedSubcommand, runSubcommand } from "../../command/option-parser.ts";
 import { COMPLETION_REQUEST } from "../table.ts";
 
 export const COMMANDS: Readonly<Record<string, ListedSubcommand>> = {
@@ -154,11 +155,11 @@ async function run([command, ...rest]: readonly string[]): Promise<number> {
         throw new UsageError(`unknown command ${JSON.stringify(command)}`);
     }
   } catch (cause) {
-    const error = isSystemError(cause) ? new CommandFailure(cause.message, { cause }) : cause;
-    if (!(error instanceof UsageError || error instanceof CommandFailure)) throw error;
-    const message = error instanceof UsageError ? printable(error.message) : error.message;
+    const error = isSystemError(cause) ? new CommandError(cause.message, { cause }) : cause;
+    if (!(error instanceof CommandError)) throw error;
+    const message = printableLines(error.lines);
     process.stderr.write(`quorate cluster${isKnown ? ` ${command}` : ""}: ${message}\n`);
-    if (error instanceof CommandFailure) return 1;
+    if (!(error instanceof UsageError)) return 1;
     process.stderr.write(isKnown ? `quorate cluster ${command} --help shows the flags\n` : `\n${USAGE}`);
     return 2;
   }

@@ -5,8 +5,9 @@
 import { type ClusterReport, newMemberFlags, unknownSettingsWarnings } from "@quorate/health";
 import { invite, inviteObservers } from "@quorate/host/pki/local-ca";
 import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
-import { CommandFailure, printLine } from "../../command/confirmation.ts";
-import { type OptionValues, type Subcommand, textOf, UsageError } from "../../command/option-parser.ts";
+import { printLine } from "../../command/confirmation.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
+import { type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
 import {
   HOST_MEMBER_OPTIONS,
   hostMemberEndpoint,
@@ -62,7 +63,7 @@ async function run(values: OptionValues): Promise<number> {
     printLine(`On ${where}, within ${lifetimeText(forMs)}:  ${ownCommand()} serve ${flags}`);
     return 0;
   } catch (error) {
-    throw error instanceof UsageError ? error : new CommandFailure((error as Error).message, { cause: error });
+    throw error instanceof UsageError ? error : new CommandError((error as Error).message, { cause: error });
   }
 }
 

@@ -3,8 +3,9 @@
 import { hasMajority, quorumText, type VoterState, witnessViewOf } from "@quorate/health";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { membersAt } from "@quorate/local-cluster/member-probes";
-import { CONFIRMATION_OPTIONS, CommandFailure, confirmPlan, printLine } from "../../command/confirmation.ts";
-import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../../command/option-parser.ts";
+import { CONFIRMATION_OPTIONS, confirmPlan, printLine } from "../../command/confirmation.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
+import type { OptionTable, OptionValues, Subcommand } from "../../command/option-parser.ts";
 import { localMemberList } from "../../connection/cached-members.ts";
 import { type ClusterConfig, peerUrl } from "../../connection/cluster-config.ts";
 import { CONNECTION_OPTIONS } from "../../connection/connection-options.ts";
@@ -95,7 +96,7 @@ async function add(values: OptionValues, names: readonly string[]): Promise<numb
 }
 
 /**
- * Rejects with {@link CommandFailure} unless `cluster up` is running in `directory`. The error message says which
+ * Rejects with {@link CommandError} unless `cluster up` is running in `directory`. The error message says which
  * commands to use instead for any other kind of cluster.
  */
 async function requireLocalCluster(directory: string): Promise<void> {
@@ -103,14 +104,14 @@ async function requireLocalCluster(directory: string): Promise<void> {
     requireClusterConfig(directory);
     await requireSupervisor(directory);
   } catch (error) {
-    if (!(error instanceof CommandFailure)) throw error;
+    if (!(error instanceof CommandError)) throw error;
     const lines = [
       error.message,
       '"cluster add" is only for a cluster of "cluster up". To add a member to any other cluster, on the machine of a voter:',
       `  ${ownCommand()} cluster resize ADDRESS...  (name all current members and the new one)`,
       `  ${ownCommand()} cluster invite  (creates a join token, if the cluster was started with --address)`,
     ];
-    throw new CommandFailure(lines, { cause: error });
+    throw new CommandError(lines, { cause: error });
   }
 }
 

@@ -19,14 +19,9 @@ import {
 } from "@quorate/health";
 import { invite, isBuiltInCaFile } from "@quorate/host/pki/local-ca";
 import { parseUrl } from "@quorate/membership";
-import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../../command/confirmation.ts";
-import {
-  type OptionTable,
-  type OptionValues,
-  type Subcommand,
-  textOf,
-  UsageError,
-} from "../../command/option-parser.ts";
+import { CONFIRMATION_OPTIONS, printLine } from "../../command/confirmation.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
+import { type OptionTable, type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
 import {
   CONNECTION_OPTIONS,
   type ConnectionOptions,
@@ -151,7 +146,7 @@ async function remove(values: OptionValues, names: readonly string[]): Promise<n
   return run(values, locally, (report) => removeChange(memberStatesIn(report), name));
 }
 
-/** Rejects with {@link CommandFailure} if the given data directory belongs to another cluster than `report`. */
+/** Rejects with {@link CommandError} if the given data directory belongs to another cluster than `report`. */
 export async function requireIntendedCluster(
   values: OptionValues,
   connection: ConnectionOptions,
@@ -160,7 +155,7 @@ export async function requireIntendedCluster(
   // $ETCD_DATA_DIR may be set for the whole shell, so it does not count against endpoints that the user has named.
   const directory = connection.areGiven ? textOf(values, "data-dir") : givenDirectory(values);
   const mismatch = await clusterMismatch(directory, report.clusterId);
-  if (mismatch !== null) throw new CommandFailure(`${mismatch}; nothing was changed. ${NAME_ENDPOINTS}`);
+  if (mismatch !== null) throw new CommandError(`${mismatch}; nothing was changed. ${NAME_ENDPOINTS}`);
 }
 
 async function run(
@@ -179,10 +174,10 @@ async function run(
   const waitMs = lifetimeOf(values, "wait");
   const connection = await resolveConnection(values);
   const executor = new ChangeExecutor(connection);
-  const report = await executor.fetchStatus().catch((error: CommandFailure) => {
+  const report = await executor.fetchStatus().catch((error: CommandError) => {
     throw local === null
       ? error
-      : new CommandFailure(`${error.message} And ${notRunning(local).message}`, { cause: error });
+      : new CommandError(`${error.message} And ${notRunning(local).message}`, { cause: error });
   });
   await requireIntendedCluster(values, connection, report);
   requireMajority(report);
@@ -195,7 +190,7 @@ async function run(
     return change.toAdd.some((url) => urls.includes(url));
   });
   if (moved !== undefined)
-    throw new CommandFailure(`${sentencesOf(moved)} "${ownCommand()} cluster status" prints the command`);
+    throw new CommandError(`${sentencesOf(moved)} "${ownCommand()} cluster status" prints the command`);
   const trustedCa = trustedCaOf(values, connection);
   const usesJoinTokens =
     (trustedCa === null ? hasOwnCa(report.members) : isBuiltInCaFile(trustedCa)) &&
@@ -230,7 +225,7 @@ function kubeadmRemarks({ toAdd }: Change): string[] {
 }
 
 /**
- * Returns the strategy that prints a join token for each new machine. Throws {@link CommandFailure} if this machine
+ * Returns the strategy that prints a join token for each new machine. Throws {@link CommandError} if this machine
  * cannot create the tokens.
  */
 function joinByToken(
@@ -244,7 +239,7 @@ function joinByToken(
   const blocked = missing.length === 0 ? null : blockedRotationFinding(members);
   if (blocked !== null) {
     const removal = commandFormatterFor(values, null).cluster(blocked.clusterCommand!);
-    throw new CommandFailure([sentencesOf(blocked), `  ${removal}`]);
+    throw new CommandError([sentencesOf(blocked), `  ${removal}`]);
   }
   const healthyPeerUrls = members
     .filter(({ isLearner, kind }) => !isLearner && kind === "reported")

@@ -19,20 +19,9 @@ import {
   recordsOfCopy,
 } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
-import {
-  CONFIRMATION_OPTIONS,
-  CommandFailure,
-  confirmPlan,
-  printLine,
-  throwAsFailure,
-} from "../../command/confirmation.ts";
-import {
-  type OptionTable,
-  type OptionValues,
-  type Subcommand,
-  textOf,
-  UsageError,
-} from "../../command/option-parser.ts";
+import { CONFIRMATION_OPTIONS, confirmPlan, printLine } from "../../command/confirmation.ts";
+import { CommandError, throwAsFailure, UsageError } from "../../command/errors.ts";
+import { type OptionTable, type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
 import {
   CONNECTION_OPTIONS,
   type ConnectionOptions,
@@ -116,7 +105,7 @@ async function targetOf(connection: ConnectionOptions): Promise<Target> {
   if (report === null) {
     const { endpoint, problem } = silent[0]!;
     const advice = adviceFor(problem) ?? "--endpoints names the cluster that gets the writes";
-    throw new CommandFailure(`${endpoint}: ${problem}. ${advice}`);
+    throw new CommandError(`${endpoint}: ${problem}. ${advice}`);
   }
   const records = report.members.flatMap((member) => member.report?.unmerged ?? []);
   return { connection, report, records: records.sort((a, b) => compareLogEnds(b.lastEntry, a.lastEntry)) };
@@ -135,21 +124,21 @@ function locationAdvice({ records, report }: Target): string | null {
 /**
  * Ends `cluster merge` when there is no old data on this machine to merge. That is a success only if every member
  * reports that it knows of no unmerged writes (writes that an old member holds and the cluster lacks). Otherwise throws
- * {@link CommandFailure}.
+ * {@link CommandError}.
  */
 function finishWithoutWork(target: Target, why: string): void {
   const advice = locationAdvice(target);
-  if (advice !== null) throw new CommandFailure(`${why}: ${advice}`);
+  if (advice !== null) throw new CommandError(`${why}: ${advice}`);
   const unreported = target.report.members
     .filter(({ report, reportProblem }) => report === null || reportProblem !== undefined)
     .map(({ endpoint }) => endpoint);
   if (unreported.length > 0)
-    throw new CommandFailure(`${unreported.join(", ")} may know of unmerged writes, and gives no report`);
+    throw new CommandError(`${unreported.join(", ")} may know of unmerged writes, and gives no report`);
 
   for (const member of target.report.members) {
     const file = member.report?.unreadableFiles?.find(({ holds }) => holds === "unmerged-writes");
     if (file === undefined) continue;
-    throw new CommandFailure(
+    throw new CommandError(
       `${nameOf(member)} may know of unmerged writes, and cannot read ${file.path}: ${file.problem}. See quorate cluster status`,
     );
   }
@@ -185,7 +174,7 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
     const { recoveryTarget, cachedMembers, isRunning } = context;
     const source = path ?? recoveryTarget.config.dataDirectory;
     if (!exists(source) && (path ?? givenDirectory(values)) !== undefined)
-      throw new CommandFailure(`${source} does not exist`);
+      throw new CommandError(`${source} does not exist`);
     if (path === undefined) {
       const isOwn = cachedMembers !== null && idText(cachedMembers.clusterId) === target.report.clusterId;
       const takesPart =
@@ -206,7 +195,7 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
       if (takesPart) return finishWithoutWork(target, `the member in ${source} takes part in the cluster`);
     }
     const copy = await recoveryTarget.read(path, textOf(values, "wal-dir")).catch((error: Error) => {
-      throw new CommandFailure(`cannot read ${source}: ${error.message}`, { cause: error });
+      throw new CommandError(`cannot read ${source}: ${error.message}`, { cause: error });
     });
     await mergeFrom(copy, context, target, values);
   } finally {
@@ -238,7 +227,7 @@ async function mergeFrom(
   const point: RescuePoint | undefined = record ?? points.find((each) => each?.clusterId === clusterId);
   if (point !== undefined && compareLogEnds(copy.lastEntry, point.upTo) <= 0) {
     const text = `${copy.path} has nothing beyond the data that was rescued`;
-    if (record !== undefined) throw new CommandFailure(`${text}: ${locationAdvice(target)}`);
+    if (record !== undefined) throw new CommandError(`${text}: ${locationAdvice(target)}`);
     return printLine(`${text}.`);
   }
   const isPart = record !== undefined && coverageOf(copy.lastEntry, record) === "part";
@@ -271,15 +260,15 @@ async function mergeFrom(
   const applied = `${counted(result.appliedCount, "change")} applied`;
   if (result.left.length > 0) {
     const ending = record !== undefined || releases ? ". --dismiss discards the rest, and clears the finding" : "";
-    throw new CommandFailure(`${applied}. Not merged: ${result.left.join("; ")}${ending}`);
+    throw new CommandError(`${applied}. Not merged: ${result.left.join("; ")}${ending}`);
   }
-  if (isPart) throw new CommandFailure(`${applied}, but ${lead}`);
+  if (isPart) throw new CommandError(`${applied}, but ${lead}`);
   for (const each of records) await dismiss(target, each, copy.revision);
   if (releases) (await import("@quorate/host/recovery/recovery-target")).markMerged(copy.path);
   const rest = target.records.filter((each) => !records.includes(each));
   const other =
     rest.length > 0 || (record === undefined && !releases) ? locationAdvice({ ...target, records: rest }) : null;
-  if (other !== null) throw new CommandFailure(`${applied}, but the cluster knows of other unmerged writes: ${other}`);
+  if (other !== null) throw new CommandError(`${applied}, but the cluster knows of other unmerged writes: ${other}`);
   printLine(`Done: ${applied}.`);
 }
 

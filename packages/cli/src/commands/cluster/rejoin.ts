@@ -7,16 +7,9 @@ import { directoryWithCa, directoryWithData } from "@quorate/host/pki/local-ca";
 import type { CachedMemberList } from "@quorate/host/recovery/recovery-target";
 import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
 import { idText } from "@quorate/membership";
-import {
-  CONFIRMATION_OPTIONS,
-  CommandFailure,
-  confirmPlan,
-  printLine,
-  sleep,
-  stepLines,
-  throwAsFailure,
-} from "../../command/confirmation.ts";
-import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../../command/option-parser.ts";
+import { CONFIRMATION_OPTIONS, confirmPlan, printLine, sleep, stepLines } from "../../command/confirmation.ts";
+import { CommandError, throwAsFailure, UsageError } from "../../command/errors.ts";
+import type { OptionTable, OptionValues, Subcommand } from "../../command/option-parser.ts";
 import { CONNECTION_OPTIONS, givenDirectory, resolveConnection } from "../../connection/connection-options.ts";
 import { announce, kubeadmMemberToRecover } from "../../connection/kubeadm/kubeadm-member.ts";
 import { HOST_MEMBER_OPTIONS } from "../../connection/member-on-this-host.ts";
@@ -80,19 +73,19 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
   const cachedMembers = directory === undefined ? null : readCachedMemberList(directory);
   if (directory === undefined || cachedMembers === null) {
     const location = directory === undefined ? "here" : `in ${directory}`;
-    throw new CommandFailure(
+    throw new CommandError(
       `no member was found ${location}: run this as the member's user, and name its directory with --data-dir`,
     );
   }
   if (cachedMembers.members.length > 1 && switchOutcomeIn(directory)?.isDone === true) {
-    throw new CommandFailure(
+    throw new CommandError(
       `the member of ${directory} has already rejoined: "${ownCommand()} cluster status" on a voter's machine names what is left to do`,
     );
   }
   // Reject an impossible request early. The member's process repeats this check, because only that process knows
   // whether it was started with --join-secret.
   const problem = switchProblem(cachedMembers, request, directoryWithCa(directory, "") !== null, text !== null);
-  if (problem !== null) throw new CommandFailure(`the member of ${directory} stays, because ${problem}`);
+  if (problem !== null) throw new CommandError(`the member of ${directory} stays, because ${problem}`);
   const steps = [
     `Shut down the cluster of ${directory}, and quarantine its data. Nothing is deleted.`,
     "Join the other cluster, and get its data.",
@@ -115,17 +108,16 @@ async function replaceAndSwitch(
 ): Promise<void> {
   const executor = new ChangeExecutor(await resolveConnection(values));
   const report = await executor.fetchStatus();
-  if (report.clusterId === idText(own.clusterId))
-    throw new CommandFailure("--endpoints names this member's own cluster");
+  if (report.clusterId === idText(own.clusterId)) throw new CommandError("--endpoints names this member's own cluster");
   const ownUrls = own.members.flatMap(({ peerUrls }) => peerUrls);
   const memberStates = memberStatesIn(report);
   const memberState = memberStates.find(({ peerUrls }) => ownUrls.includes(peerUrls[0]!));
   // The cluster at --endpoints must have an unreachable member with this machine's peer URL. Otherwise it could be an
   // unrelated cluster, or a cluster whose members use the same URLs on other machines.
   if (memberState === undefined)
-    throw new CommandFailure(`nothing was changed: that cluster has no member at ${ownUrls.join()}`);
+    throw new CommandError(`nothing was changed: that cluster has no member at ${ownUrls.join()}`);
   if (memberState.isReachable)
-    throw new CommandFailure(`nothing was changed: that cluster's member at ${memberState.peerUrls[0]} runs`);
+    throw new CommandError(`nothing was changed: that cluster's member at ${memberState.peerUrls[0]} runs`);
   const start = async (peerUrl: string, { members }: StatusReport): Promise<void> => {
     if (!ownUrls.includes(peerUrl)) return;
     const voters = members.filter(({ id, isLearner }) => !isLearner && id !== memberState.id);
@@ -158,7 +150,7 @@ async function switchMember(directory: string, text: string): Promise<void> {
   }
   for (const sinceMs = performance.now(); ; await sleep(POLL_INTERVAL_MS)) {
     const outcome = switchOutcomeIn(directory);
-    if (outcome?.isDone === false) throw new CommandFailure(`nothing was changed here: ${outcome.text}`);
+    if (outcome?.isDone === false) throw new CommandError(`nothing was changed here: ${outcome.text}`);
     if (outcome !== null) {
       // The advised merge asks this member.
       await untilServing(directory);
@@ -167,10 +159,12 @@ async function switchMember(directory: string, text: string): Promise<void> {
     }
     const waitedMs = performance.now() - sinceMs;
     if (waitedMs > TAKEN_WITHIN_MS && withdrawSwitch(directory)) {
-      throw new CommandFailure("nothing was changed here: the member has not taken the request");
+      throw new CommandError(
+        "nothing was changed here: the member has not taken the request",
+      );
     }
     if (waitedMs > DONE_WITHIN_MS)
-      throw new CommandFailure("the member has taken the request and has not finished: see its log");
+      throw new CommandError("the member has taken the request and has not finished: see its log");
   }
 }
 

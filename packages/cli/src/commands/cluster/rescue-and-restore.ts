@@ -1,8 +1,9 @@
 import { writeSync } from "node:fs";
 import { exitCommand } from "@quorate/host/system/process-exit";
 import { lacksSpace, nullOnError } from "@quorate/platform";
-import { CONFIRMATION_OPTIONS, CommandFailure, throwAsFailure } from "../../command/confirmation.ts";
-import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../../command/option-parser.ts";
+import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
+import { CommandError, throwAsFailure, UsageError } from "../../command/errors.ts";
+import type { OptionTable, OptionValues, Subcommand } from "../../command/option-parser.ts";
 import { adviceAfterRefusal } from "../../connection/kubeadm/kubeadm-advice.ts";
 import { ownMemory } from "../../memory/own-process.ts";
 import { IDENTITY_OPTIONS, openRecoveryContext } from "../../recovery/recovery-context.ts";
@@ -93,8 +94,10 @@ async function run(values: OptionValues, names: readonly string[], isRescue: boo
 
   try {
     await recover(context, isRescue, names).catch((error: Error) => {
-      if (context.kubeadm === null || !(error instanceof CommandFailure)) return throwRecoveryFailure(error);
-      throw new CommandFailure([...error.message.split("\n"), ...adviceAfterRefusal(error.message, context.kubeadm)], {
+      const isRefusal = error instanceof CommandError && !(error instanceof UsageError);
+      if (context.kubeadm === null || !isRefusal) return throwRecoveryFailure(error);
+
+      throw new CommandError([...error.lines, ...adviceAfterRefusal(error.message, context.kubeadm)], {
         cause: error,
       });
     });
@@ -120,7 +123,7 @@ function closeAtExit(target: { close(): void }): void {
 
 function throwRecoveryFailure(error: Error): never {
   if (!lacksSpace(error)) return throwAsFailure(error);
-  throw new CommandFailure(
+  throw new CommandError(
     "the volume of the data directory is full. This command needs free space for up to five copies of the database and one of the WAL, " +
       `and more if other copies are named: free some space, and run it again (${error.message})`,
     { cause: error },

@@ -1,6 +1,7 @@
 /** `quorate cluster revoke`: parses the flags. revocation.ts does the work. */
 import { CONFIRMATION_OPTIONS } from "../../command/confirmation.ts";
-import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../../command/option-parser.ts";
+import { UsageError } from "../../command/errors.ts";
+import type { OptionTable, OptionValues, Subcommand } from "../../command/option-parser.ts";
 import { CONNECTION_OPTIONS } from "../../connection/connection-options.ts";
 import { HOST_MEMBER_OPTIONS } from "../../connection/member-on-this-host.ts";
 

@@ -19,15 +19,9 @@ import {
   quorumText,
   witnessFindings,
 } from "@quorate/health";
-import {
-  CONFIRMATION_OPTIONS,
-  CommandFailure,
-  confirmPlan,
-  printLine,
-  sleep,
-  stepLines,
-} from "../../command/confirmation.ts";
-import { type OptionValues, type Subcommand, textOf, UsageError } from "../../command/option-parser.ts";
+import { CONFIRMATION_OPTIONS, confirmPlan, printLine, sleep, stepLines } from "../../command/confirmation.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
+import { type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
 import {
   CONNECTION_OPTIONS,
   type ConnectionOptions,
@@ -117,7 +111,7 @@ async function run(values: OptionValues): Promise<number> {
   printLine(planLines(report, template, snapshot));
   if (!(await confirmPlan(values))) return 0;
   if (snapshot !== null && (await saveSnapshot(snapshot, given, seen, values)) !== 0) {
-    throw new CommandFailure("nothing was restarted, because the snapshot failed; --no-snapshot goes without");
+    throw new CommandError("nothing was restarted, because the snapshot failed; --no-snapshot goes without");
   }
 
   // Also use the members' advertised endpoints, because the member at the user's endpoint is down during its own
@@ -136,10 +130,10 @@ async function run(values: OptionValues): Promise<number> {
   if (failure === null) return 0;
   const undo = textOf(values, "undo");
   if (undo === undefined || touched.length === 0) throw failure;
-  printLine(["", ...failure.message.split("\n"), "Rolling back."]);
+  printLine(["", ...failure.lines, "Rolling back."]);
   throw (
     (await roll(touched.reverse(), undo, rolling, null)) ??
-    new CommandFailure("a member did not come back, so the change was rolled back")
+    new CommandError("a member did not come back, so the change was rolled back")
   );
 }
 
@@ -177,7 +171,7 @@ async function roll(
   template: string,
   { connection, waitMs, observers, blocking }: Rolling,
   touched: MemberStatus[] | null,
-): Promise<CommandFailure | null> {
+): Promise<CommandError | null> {
   let left = members;
   // Fetch the status again: the leader and the unreachable members may have changed since the plan was printed.
   for (let seen = await fetchStatus(connection); left.length > 0;) {
@@ -370,6 +364,6 @@ function exitCodeOf(program: string, args: readonly string[], env: NodeJS.Proces
   });
 }
 
-function failureWith(reason: string, problems: readonly string[]): CommandFailure {
-  return new CommandFailure([reason, ...problems.map((each) => `  ${each}`)]);
+function failureWith(reason: string, problems: readonly string[]): CommandError {
+  return new CommandError([reason, ...problems.map((each) => `  ${each}`)]);
 }

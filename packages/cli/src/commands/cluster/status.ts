@@ -17,7 +17,8 @@ import {
 import { divergedDirectory } from "@quorate/host/pki/local-ca";
 import { waitNoticeAt } from "@quorate/host/system/wait-notice";
 import { lineWidth } from "@quorate/platform/terminal-text";
-import { type OptionValues, type Subcommand, textOf, UsageError } from "../../command/option-parser.ts";
+import { UsageError } from "../../command/errors.ts";
+import { type OptionValues, type Subcommand, textOf } from "../../command/option-parser.ts";
 import {
   CONNECTION_OPTIONS,
   givenDirectory,

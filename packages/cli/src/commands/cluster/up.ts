@@ -8,8 +8,8 @@ import { limitDebugger } from "@quorate/host/system/process-hardening";
 import { freePort, portProblem } from "@quorate/local-cluster/free-ports";
 import { flagAmong, PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags";
 import { type LogFields, silentLog } from "@quorate/platform";
-import { CommandFailure } from "../../command/confirmation.ts";
-import { type OptionValues, type Subcommand, textOf, UsageError, wholeNumber } from "../../command/option-parser.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
+import { type OptionValues, type Subcommand, textOf, wholeNumber } from "../../command/option-parser.ts";
 import { localMemberList } from "../../connection/cached-members.ts";
 import {
   type ClusterConfig,
@@ -117,7 +117,7 @@ function logDebuggerWarning(message: string, fields?: LogFields): void {
 
 /**
  * Returns the configuration of the cluster in the directory, or creates a configuration if there is none. Throws
- * {@link CommandFailure}, for example if one of the cluster's ports is in use.
+ * {@link CommandError}, for example if one of the cluster's ports is in use.
  */
 async function loadOrCreateConfig(
   directory: string,
@@ -156,7 +156,7 @@ const TLS_FLAGS: readonly string[] = [
 ];
 
 /**
- * Throws {@link CommandFailure} if another `quorate cluster up` runs this cluster. The message says how to restart
+ * Throws {@link CommandError} if another `quorate cluster up` runs this cluster. The message says how to restart
  * exited members.
  */
 async function rejectIfRunning(directory: string): Promise<void> {
@@ -168,7 +168,7 @@ async function rejectIfRunning(directory: string): Promise<void> {
     ended.length === 0
       ? "Ctrl-C there stops it"
       : `${ended.join(" and ")} ${ended.length === 1 ? "has" : "have"} exited; to restart the missing members: ${command}`;
-  throw new CommandFailure(
+  throw new CommandError(
     `the cluster in ${shownDirectory(directory)} is already running in another terminal. ${advice}`,
   );
 }
@@ -186,7 +186,7 @@ async function rejectPortsInUse(config: ClusterConfig, why: string): Promise<voi
     }
   }
   if (taken.length === 0) return;
-  throw new CommandFailure([
+  throw new CommandError([
     "cannot listen:",
     ...taken,
     `${why}--base-port PORT with another --data-dir starts a cluster elsewhere, --base-port 0 on any free ports`,

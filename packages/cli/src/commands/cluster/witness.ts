@@ -3,8 +3,9 @@ import { WitnessRemoveRequest, WitnessResponse, WitnessSetRequest } from "@quora
 import { diagnose, leaderOf } from "@quorate/health";
 import { readDestination } from "@quorate/host/backups";
 import { exists } from "@quorate/host/system/file-lookup";
-import { CommandFailure, printLine } from "../../command/confirmation.ts";
-import { type OptionValues, type Subcommand, UsageError } from "../../command/option-parser.ts";
+import { printLine } from "../../command/confirmation.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
+import type { OptionValues, Subcommand } from "../../command/option-parser.ts";
 import { CONNECTION_OPTIONS, resolveConnection } from "../../connection/connection-options.ts";
 import type { Endpoint } from "../../connection/endpoint-client.ts";
 import { HOST_MEMBER_OPTIONS } from "../../connection/member-on-this-host.ts";
@@ -90,12 +91,12 @@ async function change(endpoint: Endpoint, location: string | null): Promise<Witn
   } catch (cause) {
     const { message } = cause as Error;
     if (/^unknown (service|method)/.test(message)) {
-      throw new CommandFailure(`${endpoint.text} runs etcd, which supports no witness; replace it with Quorate first`, {
+      throw new CommandError(`${endpoint.text} runs etcd, which supports no witness; replace it with Quorate first`, {
         cause,
       });
     }
     const advice = ADVICE.find(([pattern]) => pattern.test(message))?.[1];
-    throw new CommandFailure(advice === undefined ? message : `${message}; ${advice}`, { cause });
+    throw new CommandError(advice === undefined ? message : `${message}; ${advice}`, { cause });
   } finally {
     endpoint.close();
   }

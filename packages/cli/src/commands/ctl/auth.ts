@@ -2,12 +2,13 @@
 import { PermissionType, prefixEnd } from "@quorate/api";
 import { AuthRoleGetResponse, type Permission } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
+import { UsageError } from "../../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../../command/flags.ts";
 import { quoted } from "../../command/go-formatting.ts";
 import { bytesOf, type KeyRange } from "../../command/input-parsing.ts";
 import { messageResult, type OutputChunks, type Result } from "../../command/result-printer.ts";
 import type { CommandIo, Session } from "../../session/session.ts";
-import { badArguments, type CtlGroup, failureOf, onlyOperand } from "../../session/session-command.ts";
+import { type CtlGroup, failureOf, onlyOperand } from "../../session/session-command.ts";
 
 export const auth: CtlGroup = {
   name: "auth",
@@ -18,7 +19,7 @@ export const auth: CtlGroup = {
       name: "enable",
       summary: "Enables authentication",
       async run(session, operands) {
-        if (operands.length > 0) throw badArguments("auth enable command does not accept any arguments");
+        if (operands.length > 0) throw new UsageError("auth enable command does not accept any arguments");
         await enable(session);
         session.printLine("Authentication Enabled");
       },
@@ -27,7 +28,7 @@ export const auth: CtlGroup = {
       name: "disable",
       summary: "Disables authentication",
       async run(session, operands) {
-        if (operands.length > 0) throw badArguments("auth disable command does not accept any arguments");
+        if (operands.length > 0) throw new UsageError("auth disable command does not accept any arguments");
         await session.call(methods.authDisable, {});
         session.printLine("Authentication Disabled");
       },
@@ -36,7 +37,7 @@ export const auth: CtlGroup = {
       name: "status",
       summary: "Returns authentication status",
       async run(session, operands) {
-        if (operands.length > 0) throw badArguments("auth status command does not accept any arguments");
+        if (operands.length > 0) throw new UsageError("auth status command does not accept any arguments");
         await session.show(methods.authStatus, {}, ({ enabled, authRevision }) => ({
           simple: () => [`Authentication Status: ${enabled}\nAuthRevision: ${authRevision}\n`],
         }));
@@ -76,14 +77,14 @@ export const user: CtlGroup = {
         flag("no-password", "bool", "Create a user without password (CN based auth only)"),
       ],
       async run(session, operands) {
-        if (operands.length !== 1) throw badArguments("user add command requires user name as its argument");
+        if (operands.length !== 1) throw new UsageError("user add command requires user name as its argument");
         const { values, io } = session;
         const noPassword = values.isTrue("no-password");
         let [name = ""] = operands;
         let password = noPassword ? "" : values.text("new-user-password");
         if (!noPassword && password === "") {
           const colon = name.indexOf(":");
-          if (colon === 0) throw badArguments("empty user name is not allowed");
+          if (colon === 0) throw new UsageError("empty user name is not allowed");
           if (colon > 0) [name, password] = [name.slice(0, colon), name.slice(colon + 1)];
           else password = await newPassword(name, values.isTrue("interactive"), io);
         }
@@ -124,7 +125,7 @@ export const user: CtlGroup = {
       name: "list",
       summary: "Lists all users",
       async run(session, operands) {
-        if (operands.length > 0) throw badArguments("user list command requires no arguments");
+        if (operands.length > 0) throw new UsageError("user list command requires no arguments");
         await session.show(methods.userList, {}, ({ users }) => ({ simple: () => users.map((name) => `${name}\n`) }));
       },
     },
@@ -145,7 +146,7 @@ export const user: CtlGroup = {
       summary: "Grants a role to a user",
       async run(session, operands) {
         if (operands.length !== 2) {
-          throw badArguments("user grant command requires user name and role name as its argument");
+          throw new UsageError("user grant command requires user name and role name as its argument");
         }
         const [name = "", role = ""] = operands;
         await session.change(methods.userGrantRole, { user: name, role }, `Role ${role} is granted to user ${name}`);
@@ -157,7 +158,7 @@ export const user: CtlGroup = {
       summary: "Revokes a role from a user",
       async run(session, operands) {
         if (operands.length !== 2) {
-          throw badArguments("user revoke-role requires user name and role name as its argument");
+          throw new UsageError("user revoke-role requires user name and role name as its argument");
         }
         const [name = "", role = ""] = operands;
         await session.change(methods.userRevokeRole, { name, role }, `Role ${role} is revoked from user ${name}`);
@@ -173,9 +174,9 @@ export const user: CtlGroup = {
 async function newPassword(user: string, isInteractive: boolean, { stdin, askPassword }: CommandIo): Promise<string> {
   if (!isInteractive) return await firstWord(stdin);
   const password = await askPassword(`Password of ${user}: `);
-  if (password === "") throw badArguments("empty password");
+  if (password === "") throw new UsageError("empty password");
   const again = await askPassword(`Type password of ${user} again for confirmation: `);
-  if (again !== password) throw badArguments("given passwords are different");
+  if (again !== password) throw new UsageError("given passwords are different");
   return password;
 }
 
@@ -231,7 +232,7 @@ export const role: CtlGroup = {
       name: "list",
       summary: "Lists all roles",
       async run(session, operands) {
-        if (operands.length > 0) throw badArguments("role list command requires no arguments");
+        if (operands.length > 0) throw new UsageError("role list command requires no arguments");
         await session.show(methods.roleList, {}, ({ header, roles }) => ({
           simple: () => roles.map((name) => `${name}\n`),
           fields: (printer) =>
@@ -246,13 +247,13 @@ export const role: CtlGroup = {
       flags: rangeFlags("grant"),
       async run(session, operands) {
         if (operands.length < 3) {
-          throw badArguments(
+          throw new UsageError(
             "role grant command requires role name, permission type, and key [endkey] as its argument",
           );
         }
         const [name = "", type = "", ...keys] = operands;
         const permType = TYPES[type.toLowerCase()];
-        if (permType === undefined) throw badArguments(`invalid permission type: ${type}`);
+        if (permType === undefined) throw new UsageError(`invalid permission type: ${type}`);
         const perm = { permType, ...permittedRange(session.values, keys) };
         await session.change(methods.roleGrantPermission, { name, perm }, `Role ${name} updated`);
       },
@@ -264,7 +265,7 @@ export const role: CtlGroup = {
       flags: rangeFlags("revoke"),
       async run(session, operands) {
         if (operands.length < 2) {
-          throw badArguments("role revoke-permission command requires role name and key [endkey] as its argument");
+          throw new UsageError("role revoke-permission command requires role name and key [endkey] as its argument");
         }
         const [name = "", ...keys] = operands;
         const range = permittedRange(session.values, keys);
@@ -317,13 +318,13 @@ function permissionLine({ key, rangeEnd }: Permission): OutputChunks {
 function permittedRange(values: FlagValues, [key = "", end]: readonly string[]): KeyRange {
   const [isPrefix, isFromKey] = [values.isTrue("prefix"), values.isTrue("from-key")];
   if (isPrefix && isFromKey && (key === "" || end === undefined)) {
-    throw badArguments("--from-key and --prefix flags are mutually exclusive");
+    throw new UsageError("--from-key and --prefix flags are mutually exclusive");
   }
   const open = Buffer.from([0]);
   if (key === "") return { key: open, rangeEnd: isPrefix || isFromKey ? open : Buffer.alloc(0) };
   if (end !== undefined) {
-    if (isPrefix) throw badArguments("unexpected endkey argument with --prefix flag");
-    if (isFromKey) throw badArguments("unexpected endkey argument with --from-key flag");
+    if (isPrefix) throw new UsageError("unexpected endkey argument with --prefix flag");
+    if (isFromKey) throw new UsageError("unexpected endkey argument with --from-key flag");
     return { key: bytesOf(key), rangeEnd: bytesOf(end) };
   }
   const first = bytesOf(key);

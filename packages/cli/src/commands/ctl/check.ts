@@ -3,7 +3,7 @@ import type { Socket } from "node:net";
 import type { Readable } from "node:stream";
 import { methods, readEndpoints } from "@quorate/client/cluster";
 import { TlsDialer } from "@quorate/client/machine";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, EXIT } from "../../command/errors.ts";
 import { type Flag, flag } from "../../command/flags.ts";
 import { quoted } from "../../command/go-formatting.ts";
 import { ProgressBar } from "../../command/progress-bar.ts";
@@ -156,7 +156,8 @@ const datascale: CtlCommand = {
       const [after] = await Promise.allSettled([memory]);
       const revision = await load.clean();
       if (after.status === "rejected") throw after.reason;
-      if (isInterrupted) throw new CommandError(EXIT.interrupted, "interrupted; the keys of the check are deleted");
+      if (isInterrupted)
+        throw new CommandError("interrupted; the keys of the check are deleted", { code: EXIT.interrupted });
       await compactIfRequested(session, revision);
       await defragmentIfRequested(session);
       const { errors } = load.measurements;

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, EXIT } from "../../command/errors.ts";
 import { runToCompletion } from "./child-process.ts";
 
 test("a program that cannot be started is reported with etcdctl's message", async (t) => {

@@ -1,6 +1,6 @@
 /** Runs the child processes of `quorate ctl lock` and `watch`, and reports their failures with etcdctl's messages. */
 import type { ChildProcess } from "node:child_process";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError } from "../../command/errors.ts";
 import { quoted, reasonOf } from "../../command/go-formatting.ts";
 import { withInheritedNohup } from "../../command/launcher-environment.ts";
 
@@ -27,12 +27,12 @@ const SIGNALS: Readonly<Record<string, string>> = {
  * it.
  */
 export function runToCompletion([name, ...rest]: readonly string[], environment: NodeJS.ProcessEnv): Promise<void> {
-  if (name === "") return Promise.reject(new CommandError(EXIT.error, "exec: no command"));
+  if (name === "") return Promise.reject(new CommandError("exec: no command"));
   const [program, args] = withInheritedNohup(name!, rest);
   const { spawn } = process.getBuiltinModule("node:child_process");
   return new Promise((resolve, reject) => {
     const fail = (error: NodeJS.ErrnoException): void => {
-      reject(new CommandError(EXIT.error, startError(name!, error), { cause: error }));
+      reject(new CommandError(startError(name!, error), { cause: error }));
     };
     let child: ChildProcess;
     try {
@@ -44,9 +44,9 @@ export function runToCompletion([name, ...rest]: readonly string[], environment:
     }
     child.once("error", fail);
     child.once("exit", (code, signal) => {
-      if (signal !== null) reject(new CommandError(KILLED_BY_SIGNAL, `signal: ${SIGNALS[signal] ?? signal}`));
+      if (signal !== null) reject(new CommandError(`signal: ${SIGNALS[signal] ?? signal}`, { code: KILLED_BY_SIGNAL }));
       else if (code === 0) resolve();
-      else reject(new CommandError(code!, `exit status ${code}`));
+      else reject(new CommandError(`exit status ${code}`, { code: code! }));
     });
   });
 }

@@ -3,9 +3,10 @@
  * bundle (build/build.js).
  */
 import { VERSIONS } from "@quorate/membership/versions";
-import { EXIT, runCommand } from "../../command/command-tree.ts";
+import { runCommand } from "../../command/command-tree.ts";
 import { handleCompletionRequest, withSubcommands } from "../../command/completion.ts";
 import { completion } from "../../command/completion-scripts.ts";
+import { EXIT } from "../../command/errors.ts";
 import { type Flag, flagUsages } from "../../command/flags.ts";
 import { exactArguments } from "../../command/input-parsing.ts";
 import { terminal } from "../../command/terminal.ts";

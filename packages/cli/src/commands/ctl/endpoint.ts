@@ -6,7 +6,7 @@ import { AccessError, StoreError, UnavailableError } from "@quorate/client";
 import { type Cluster, InvalidEndpoint, type Method, methods } from "@quorate/client/cluster";
 import { formatDuration } from "@quorate/platform";
 import { sizeText } from "@quorate/platform/formats";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError } from "../../command/errors.ts";
 import { type Flag, flag } from "../../command/flags.ts";
 import { messageJson, quoted, RawJson, valueJson } from "../../command/go-formatting.ts";
 import { fieldLines } from "../../command/result-printer.ts";
@@ -49,7 +49,7 @@ export const endpoint: CtlGroup = {
           ],
         });
         if (healthy.length < found.length) {
-          throw new CommandError(EXIT.error, "unhealthy cluster", { cause: new AggregateError(failures) });
+          throw new CommandError("unhealthy cluster", { cause: new AggregateError(failures) });
         }
       },
     },
@@ -208,7 +208,7 @@ const STATUS_LAYOUT: Layout<StatusResponse> = {
 /** A failure whose reasons the command has already printed, so its message is empty. */
 export class AlreadyReportedError extends CommandError {
   constructor(failures: readonly Error[] = []) {
-    super(EXIT.error, "", { cause: new AggregateError(failures) });
+    super("", { cause: new AggregateError(failures) });
   }
 }
 

@@ -15,21 +15,14 @@ import { UnknownOutcomeError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { checkMemory } from "@quorate/host/system/memory-check";
 import { parseDurationMs } from "@quorate/platform";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../../command/flags.ts";
 import { parseInt64, quoted, saturated } from "../../command/go-formatting.ts";
 import { bytesOf, type KeyRange, rangeOfPrefix, type Word } from "../../command/input-parsing.ts";
 import { messageResult, type Result } from "../../command/result-printer.ts";
 import { ENCRYPTION_FLAG } from "../../object-decoding/object-flags.ts";
 import type { Session } from "../../session/session.ts";
-import {
-  atFitMember,
-  badArguments,
-  type CtlCommand,
-  errorKindOf,
-  failureOf,
-  onlyOperand,
-} from "../../session/session-command.ts";
+import { atFitMember, type CtlCommand, errorKindOf, failureOf, onlyOperand } from "../../session/session-command.ts";
 import { leaseIdOf } from "./lease.ts";
 import { deletePiecesOf, PAGED_DELETE_RANGE } from "./paged-deletion.ts";
 import { batchesIn, encodePage, isWholeRange, type PagedRange, piecesOf, readInPages } from "./paged-range.ts";
@@ -89,7 +82,7 @@ export const get: CtlCommand = {
   async run(session, operands) {
     const { values } = session;
     const request = getRequest(values, operands);
-    if (values.isSet("identity") && !values.isSet("from")) throw badArguments("--identity is only for --from");
+    if (values.isSet("identity") && !values.isSet("from")) throw new UsageError("--identity is only for --from");
     if (values.isTrue("raw")) checkRawArguments(values, operands);
 
     const read = values.isSet("from") ? rangeOfFile : rangeOfCluster;
@@ -97,18 +90,19 @@ export const get: CtlCommand = {
       if (errorKindOf(error) !== "Compacted") throw error;
 
       const advice = await session.io.compactedAdvice?.(session, values, operands.map(String));
-      throw advice ? new CommandError(EXIT.error, `${failureOf(error).message}\n${advice}`) : error;
+      throw advice ? new CommandError(`${failureOf(error).message}\n${advice}`) : error;
     });
     const isYaml = session.printer.format === "yaml";
     if (values.isSet(ENCRYPTION_FLAG.name) && !isYaml) {
-      throw badArguments(`--${ENCRYPTION_FLAG.name} is only for \`--write-out=yaml\``);
+      throw new UsageError(`--${ENCRYPTION_FLAG.name} is only for \`--write-out=yaml\``);
     }
     if (values.isTrue("count-only") && session.printer.format !== "fields") {
-      throw badArguments("--count-only is only for `--write-out=fields`");
+      throw new UsageError("--count-only is only for `--write-out=fields`");
     }
     if (values.isTrue("raw")) return printRawValue(session, response, operands[0]!);
     if (values.isTrue("print-value-only")) {
-      if (session.printer.format !== "simple") throw badArguments("print-value-only is only for `--write-out=simple`");
+      if (session.printer.format !== "simple")
+        throw new UsageError("print-value-only is only for `--write-out=simple`");
       session.printer.isValueOnly = true;
     }
     await printRange(session, values, response);
@@ -129,12 +123,12 @@ async function printRange({ io, printer }: Session, values: FlagValues, range: P
 /** `values` are the typed flags alone, so --raw overrides an output format that comes from the environment. */
 function checkRawArguments(values: FlagValues, operands: readonly Word[]): void {
   for (const other of ["prefix", "from-key", "keys-only", "count-only", "hex"]) rejectBoth(values, "raw", other);
-  if (operands.length > 1) throw badArguments("--raw takes one key, not a range");
-  if (values.text("write-out") !== "simple") throw badArguments("--raw is only for `--write-out=simple`");
+  if (operands.length > 1) throw new UsageError("--raw takes one key, not a range");
+  if (values.text("write-out") !== "simple") throw new UsageError("--raw is only for `--write-out=simple`");
 }
 
 function printRawValue({ io }: Session, { kvs: [found] }: RangeResponse, key: Word): void {
-  if (found === undefined) throw new CommandError(EXIT.error, `there is no key ${quoted(bytesOf(key))}`);
+  if (found === undefined) throw new CommandError(`there is no key ${quoted(bytesOf(key))}`);
   io.out(found.value);
 }
 
@@ -160,9 +154,9 @@ async function rangeOfCluster(session: Session, request: ReturnType<typeof getRe
 
 function rangeOfFile(session: Session, request: Init<RangeRequest>): Promise<RangeResponse> {
   const { values } = session;
-  if (values.text("from") === "") throw badArguments("--from is empty");
+  if (values.text("from") === "") throw new UsageError("--from is empty");
   const needsMember = get.flags!.find(({ name }) => /^(min-|max-|order$|sort-by$)/.test(name) && values.isSet(name));
-  if (needsMember !== undefined) throw badArguments(`--${needsMember.name} does not work with --from`);
+  if (needsMember !== undefined) throw new UsageError(`--${needsMember.name} does not work with --from`);
   session.workOffline();
   return session.io.rangeOfSnapshot!(values, request);
 }
@@ -193,7 +187,7 @@ export function getRequest(
   operands: readonly Word[],
 ): Init<RangeRequest> & { serializable: boolean } {
   if (operands.length === 0) {
-    throw badArguments("get command needs one argument as key and an optional argument as range_end");
+    throw new UsageError("get command needs one argument as key and an optional argument as range_end");
   }
   rejectBoth(values, "prefix", "from-key");
   rejectBoth(values, "keys-only", "count-only");
@@ -201,16 +195,18 @@ export function getRequest(
   const whole = (name: string): number => saturated(values.integer(name));
   const range = rangeOf(values, operands);
   const sortOrder = ORDERS[values.text("order").toUpperCase()];
-  if (sortOrder === undefined) throw new CommandError(EXIT.badFeature, `bad sort order ${values.text("order")}`);
+  if (sortOrder === undefined)
+    throw new CommandError(`bad sort order ${values.text("order")}`, { code: EXIT.badFeature });
   const sortTarget = TARGETS[values.text("sort-by").toUpperCase()];
-  if (sortTarget === undefined) throw new CommandError(EXIT.badFeature, `bad sort target ${values.text("sort-by")}`);
+  if (sortTarget === undefined)
+    throw new CommandError(`bad sort target ${values.text("sort-by")}`, { code: EXIT.badFeature });
   for (const [minimum, maximum, name] of [
     ["min-create-rev", "max-create-rev", "CreateRev"],
     ["min-mod-rev", "max-mod-rev", "ModRev"],
   ] as const) {
     const [least, most] = [whole(minimum), whole(maximum)];
     if (most > 0 && least > most) {
-      throw new CommandError(EXIT.badFeature, `getMin${name}(=${least}) > getMax${name}(=${most})`);
+      throw new CommandError(`getMin${name}(=${least}) > getMax${name}(=${most})`, { code: EXIT.badFeature });
     }
   }
   // Like etcd's Go client, omit the sort options for ascending key order, which is the store's natural order.
@@ -307,13 +303,13 @@ export const put: CtlCommand = {
 function ttlSecondsOf(values: FlagValues): number | null {
   if (!values.isSet("ttl")) return null;
   if (values.isSet("lease") || values.isTrue("ignore-lease")) {
-    throw badArguments("--ttl creates a lease, so it does not go with --lease or --ignore-lease");
+    throw new UsageError("--ttl creates a lease, so it does not go with --lease or --ignore-lease");
   }
 
   const text = values.text("ttl");
   const ttlMs = parseDurationMs(/^[\d.]+$/.test(text) ? `${text}s` : text);
   if (ttlMs === null || ttlMs <= 0) {
-    throw badArguments(`--ttl takes a positive time, such as 30 (seconds), 5m or 24h, not ${quoted(text)}`);
+    throw new UsageError(`--ttl takes a positive time, such as 30 (seconds), 5m or 24h, not ${quoted(text)}`);
   }
   return Math.ceil(ttlMs / 1000);
 }
@@ -354,12 +350,12 @@ export async function putRequest(
   input: () => Promise<Uint8Array>,
 ): Promise<Init<PutRequest>> {
   const ignoreValue = values.isTrue("ignore-value");
-  if (key === undefined) throw badArguments(NEEDS);
+  if (key === undefined) throw new UsageError(NEEDS);
   if (ignoreValue && (value !== undefined || more.length > 0)) {
-    throw badArguments("put command needs only 1 argument when 'ignore-value' is set");
+    throw new UsageError("put command needs only 1 argument when 'ignore-value' is set");
   }
   const stored = ignoreValue ? undefined : value === undefined ? await input() : bytesOf(value);
-  if (value === undefined && stored?.length === 0) throw badArguments(NEEDS);
+  if (value === undefined && stored?.length === 0) throw new UsageError(NEEDS);
   return {
     key: bytesOf(key),
     value: stored,
@@ -414,7 +410,7 @@ export async function deleteRequest(
   err: (text: string) => void,
 ): Promise<Init<DeleteRangeRequest>> {
   if (operands.length === 0 || operands.length > 2) {
-    throw badArguments("del command needs one argument as key and an optional argument as range_end");
+    throw new UsageError("del command needs one argument as key and an optional argument as range_end");
   }
   rejectBoth(values, "prefix", "from-key");
   const request = { ...rangeOf(values, operands), prevKv: values.isTrue("prev-kv") };
@@ -433,7 +429,7 @@ export const compaction: CtlCommand = {
   flags: [flag("physical", "bool", "'true' to wait for compaction to physically remove all old revisions")],
   async run(session, operands) {
     const text = onlyOperand(operands, "compaction command needs 1 argument");
-    const revision = saturated(parseInt64(text, 10, (problem) => new CommandError(EXIT.error, problem)));
+    const revision = saturated(parseInt64(text, 10, (problem) => new CommandError(problem)));
     await session.call(methods.compact, { revision, physical: session.values.isTrue("physical") });
     session.printLine(`compacted revision ${revision}`);
   },
@@ -448,7 +444,7 @@ const NOTHING = Buffer.alloc(0);
 export function rangeOf(values: FlagValues, [first = "", end]: readonly Word[]): KeyRange {
   const [isPrefix, isFromKey] = [values.isTrue("prefix"), values.isTrue("from-key")];
   if (end !== undefined && (isPrefix || isFromKey)) {
-    throw badArguments("too many arguments, only accept one argument when `--prefix` or `--from-key` is set");
+    throw new UsageError("too many arguments, only accept one argument when `--prefix` or `--from-key` is set");
   }
   const key = bytesOf(first);
   if (isFromKey) return { key: key.length === 0 ? ZERO : key, rangeEnd: ZERO };
@@ -458,7 +454,7 @@ export function rangeOf(values: FlagValues, [first = "", end]: readonly Word[]):
 
 function rejectBoth(values: FlagValues, one: string, other: string): void {
   if (!values.isTrue(one) || !values.isTrue(other)) return;
-  throw badArguments(`\`--${one}\` and \`--${other}\` cannot be set at the same time, choose one`);
+  throw new UsageError(`\`--${one}\` and \`--${other}\` cannot be set at the same time, choose one`);
 }
 
 export function getResult(response: RangeResponse): Result {

@@ -4,18 +4,11 @@ import { LeaseKeepAliveResponse, ResponseHeader } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
 import { type Cluster, methods, type StreamHandler } from "@quorate/client/cluster";
 import { parseDurationMs, sleep } from "@quorate/platform";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { parseInt64, quoted, saturated, valueJson } from "../../command/go-formatting.ts";
 import type { Printer, Result } from "../../command/result-printer.ts";
-import {
-  atFitMember,
-  badArguments,
-  type CtlGroup,
-  explained,
-  failureOf,
-  onlyOperand,
-} from "../../session/session-command.ts";
+import { atFitMember, type CtlGroup, explained, failureOf, onlyOperand } from "../../session/session-command.ts";
 
 /** The fraction of a lease's TTL after which the lease is renewed. */
 const RENEWED_AFTER = 1 / 3;
@@ -39,7 +32,9 @@ export const lease: CtlGroup = {
       summary: "Creates leases",
       async run(session, operands) {
         const typed = onlyOperand(operands, "lease grant command needs TTL argument");
-        const TTL = saturated(parseInt64(typed, 10, (problem) => badArguments(`bad TTL (${problem})`, TTL_HINT)));
+        const TTL = saturated(
+          parseInt64(typed, 10, (problem) => new UsageError(`bad TTL (${problem})`, { hint: TTL_HINT })),
+        );
         const response = await session
           .call(methods.leaseGrant, { TTL })
           .catch(explained((text) => `failed to grant lease (${text})`));
@@ -112,7 +107,8 @@ export const lease: CtlGroup = {
         const cluster = await session.connect();
         if (session.values.isTrue("once")) {
           const answer = await atFitMember(cluster, () => renewed(cluster, ID)).catch(keepAliveFailed);
-          if (answer.TTL <= 0) throw new CommandError(EXIT.badConnection, "etcdserver: requested lease not found");
+          if (answer.TTL <= 0)
+            throw new CommandError("etcdserver: requested lease not found", { code: EXIT.badConnection });
           return session.print(keepAliveResult(answer));
         }
         const firstMs = parseDurationMs(session.values.text("dial-timeout"))! + FIRST_RENEWAL_EXTRA_MS;
@@ -163,13 +159,13 @@ function renewed(cluster: Cluster, ID: bigint, withinMs?: number): Promise<Lease
       },
       ended(error) {
         end();
-        reject(error ?? new CommandError(EXIT.badConnection, "EOF"));
+        reject(error ?? new CommandError("EOF", { code: EXIT.badConnection }));
       },
     };
     const stream = cluster.stream(methods.leaseKeepAlive, handler, { follows: withinMs !== undefined });
     const late = (): void => {
       end();
-      reject(new CommandError(EXIT.badConnection, "context deadline exceeded"));
+      reject(new CommandError("context deadline exceeded", { code: EXIT.badConnection }));
     };
     const timer = withinMs === undefined ? undefined : cluster.platform.timers.after(withinMs, late);
     stream.send({ ID });
@@ -247,8 +243,10 @@ const LEASE_ID_HINT =
  * Throws CommandError.
  */
 export function leaseIdOf(text: string, what = "lease ID"): bigint {
-  return parseInt64(text, 16, (problem) =>
-    badArguments(`bad ${what} (${problem}), expecting ID in Hex`, LEASE_ID_HINT),
+  return parseInt64(
+    text,
+    16,
+    (problem) => new UsageError(`bad ${what} (${problem}), expecting ID in Hex`, { hint: LEASE_ID_HINT }),
   );
 }
 

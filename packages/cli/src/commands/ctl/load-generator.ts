@@ -4,7 +4,7 @@
  */
 import { type Cluster, methods } from "@quorate/client/cluster";
 import type { Clock, Timers } from "@quorate/platform";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, EXIT } from "../../command/errors.ts";
 import { quoted } from "../../command/go-formatting.ts";
 import { rangeOfPrefix } from "../../command/input-parsing.ts";
 import type { Session } from "../../session/session.ts";
@@ -24,7 +24,7 @@ const SIZES: Readonly<Record<string, string>> = { small: "s", medium: "m", large
 export function loadOf<Load>(session: Session, loads: Readonly<Record<string, Load>>): Load {
   const name = session.values.text("load");
   const size = Object.hasOwn(SIZES, name) ? SIZES[name]! : name;
-  if (!Object.hasOwn(loads, size)) throw new CommandError(EXIT.badFeature, `unknown load option ${name}`);
+  if (!Object.hasOwn(loads, size)) throw new CommandError(`unknown load option ${name}`, { code: EXIT.badFeature });
   return loads[size]!;
 }
 
@@ -73,7 +73,7 @@ export class Load {
         // Name the program "etcdctl" when the output goes to a script, so that the script gets etcdctl's exact text.
         const program = session.io.showsHints ? "quorate ctl" : "etcdctl";
         const text = `prefix ${quoted(prefix)} has keys. Delete with ${hint(`${program} del --prefix ${prefix}`)} first`;
-        throw new CommandError(EXIT.badInput, text);
+        throw new CommandError(text, { code: EXIT.badInput });
       }
       return load;
     } catch (error) {

@@ -3,7 +3,7 @@
 import { methods } from "@quorate/client/cluster";
 import { storeOn } from "@quorate/client/on-cluster";
 import { type Election, election, lock as takeLock } from "@quorate/client/recipes";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import {
   canceled,
@@ -15,7 +15,7 @@ import {
   WaitNotifier,
 } from "../../session/lock-helpers.ts";
 import type { Session } from "../../session/session.ts";
-import { badArguments, type CtlCommand } from "../../session/session-command.ts";
+import type { CtlCommand } from "../../session/session-command.ts";
 import { runToCompletion } from "./child-process.ts";
 import { getResult } from "./key-value.ts";
 
@@ -26,7 +26,7 @@ export const lock: CtlCommand = {
   flags: [flag("ttl", "int", "timeout for session", "10")],
   async run(session, [name, ...command]) {
     if (name === undefined) {
-      throw badArguments("lock takes a lock name argument and an optional command to execute");
+      throw new UsageError("lock takes a lock name argument and an optional command to execute");
     }
     const store = storeOn(await session.connect(Number.POSITIVE_INFINITY));
     const stop = stopSignal();
@@ -43,9 +43,9 @@ export const lock: CtlCommand = {
       // The user's command keeps running if the lock is lost. `quorate exec`, in contrast, terminates the command.
       return runToCompletion(command, { ...variables, ...process.env }).finally(() => releaseHold(held));
     }
-    if (response.kvs.length === 0) throw new CommandError(EXIT.error, "lock lost on init");
+    if (response.kvs.length === 0) throw new CommandError("lock lost on init");
     session.print(getResult(response));
-    if ((await firstOf(stop, held.signal)) !== stop) throw new CommandError(EXIT.error, "session expired");
+    if ((await firstOf(stop, held.signal)) !== stop) throw new CommandError("session expired");
     await releaseHold(held);
   },
 };
@@ -58,11 +58,11 @@ export const elect: CtlCommand = {
   async run(session, operands) {
     const [name, proposal] = operands;
     if (name === undefined || operands.length > 2) {
-      throw badArguments("elect takes one election name argument and an optional proposal argument");
+      throw new UsageError("elect takes one election name argument and an optional proposal argument");
     }
     const isListening = session.values.isTrue("listen");
-    if (proposal === undefined && !isListening) throw badArguments("no proposal argument but -l not set");
-    if (proposal !== undefined && isListening) throw badArguments("proposal given but -l is set");
+    if (proposal === undefined && !isListening) throw new UsageError("no proposal argument but -l not set");
+    if (proposal !== undefined && isListening) throw new UsageError("proposal given but -l is set");
     const joined = election(storeOn(await session.connect(Number.POSITIVE_INFINITY)), name);
     await (proposal === undefined ? observe(session, joined, name) : campaign(session, joined, proposal));
   },
@@ -97,6 +97,6 @@ async function campaign(session: Session, joined: Election, proposal: string): P
     .catch(canceled(stop))
     .finally(() => waitNotifier.end());
   session.print(getResult(await session.call(methods.range, { key: Buffer.from(leadership.key) })));
-  if ((await firstOf(stop, leadership.signal)) !== stop) throw new CommandError(EXIT.error, "elect: session expired");
+  if ((await firstOf(stop, leadership.signal)) !== stop) throw new CommandError("elect: session expired");
   await releaseHold(leadership);
 }

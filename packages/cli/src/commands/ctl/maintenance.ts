@@ -3,11 +3,11 @@ import { AlarmAction, AlarmType, DowngradeAction } from "@quorate/api";
 import { type AlarmMember, AlarmResponse, DowngradeResponse, MoveLeaderResponse } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
 import { formatDuration } from "@quorate/platform";
-import type { CommandError } from "../../command/command-tree.ts";
+import { type CommandError, UsageError } from "../../command/errors.ts";
 import { parseUint64 } from "../../command/go-formatting.ts";
 import { fieldLines, messageResult } from "../../command/result-printer.ts";
 import type { Session } from "../../session/session.ts";
-import { badArguments, type CtlCommand, type CtlGroup, failureOf, onlyOperand } from "../../session/session-command.ts";
+import { type CtlCommand, type CtlGroup, failureOf, onlyOperand } from "../../session/session-command.ts";
 import { AlreadyReportedError, CLUSTER_FLAG, endpointsOf, withEndpoint } from "./endpoint.ts";
 
 export const alarm: CtlGroup = {
@@ -19,7 +19,7 @@ export const alarm: CtlGroup = {
       name: "disarm",
       summary: "Disarms all alarms",
       async run(session, operands) {
-        if (operands.length > 0) throw badArguments("alarm disarm command accepts no arguments");
+        if (operands.length > 0) throw new UsageError("alarm disarm command accepts no arguments");
         const active = await session.call(methods.alarm, { action: AlarmAction.GET });
         const alarms = [];
         for (const { memberID, alarm: type } of active.alarms) {
@@ -34,7 +34,7 @@ export const alarm: CtlGroup = {
       name: "list",
       summary: "Lists all alarms",
       async run(session, operands) {
-        if (operands.length > 0) throw badArguments("alarm list command accepts no arguments");
+        if (operands.length > 0) throw new UsageError("alarm list command accepts no arguments");
         print(session, await session.call(methods.alarm, { action: AlarmAction.GET }));
       },
     },
@@ -95,9 +95,9 @@ function command(name: string, action: number, summary: string): CtlCommand {
     summary,
     async run(session, operands) {
       const [version] = takesVersion ? operands : [""];
-      if (version === undefined) throw badArguments("TARGET_VERSION not provided");
-      if (takesVersion && operands.length > 1) throw badArguments("too many arguments");
-      if (takesVersion && version === "") throw badArguments("target version not provided");
+      if (version === undefined) throw new UsageError("TARGET_VERSION not provided");
+      if (takesVersion && operands.length > 1) throw new UsageError("too many arguments");
+      if (takesVersion && version === "") throw new UsageError("target version not provided");
       const response = await session.call(methods.downgrade, { action, version }, { mayLackLeader: true });
       const done = `Downgrade ${name} success, cluster version ${response.version}\n`;
       session.print(messageResult(DowngradeResponse, response, { simple: () => [done] }));
@@ -110,7 +110,11 @@ export const moveLeader: CtlCommand = {
   operands: "<transferee-member-id>",
   summary: "Transfers leadership to another etcd cluster member.",
   async run(session, operands) {
-    const targetID = parseUint64(onlyOperand(operands, "move-leader command needs 1 argument"), 16, badArguments);
+    const targetID = parseUint64(
+      onlyOperand(operands, "move-leader command needs 1 argument"),
+      16,
+      (message) => new UsageError(message),
+    );
     const endpoints = await endpointsOf(session, false);
     for (const name of endpoints) {
       const isDone = await withEndpoint(session, name, async (member) => {
@@ -123,6 +127,6 @@ export const moveLeader: CtlCommand = {
       });
       if (isDone) return;
     }
-    throw badArguments(`no leader endpoint given at [${endpoints.join(" ")}]`);
+    throw new UsageError(`no leader endpoint given at [${endpoints.join(" ")}]`);
   },
 };

@@ -4,11 +4,11 @@ import { CompactedError, StoreError, UnavailableError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { storeOn } from "@quorate/client/on-cluster";
 import { parseDurationMs } from "@quorate/platform";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { clusterAt, type FlagPrefix, withFlagNames } from "../../session/connection-options.ts";
 import { userOf } from "../../session/session.ts";
-import { badArguments, type CtlCommand } from "../../session/session-command.ts";
+import type { CtlCommand } from "../../session/session-command.ts";
 import { Mirror, type Side } from "./mirror.ts";
 
 /** The interval at which the number of mirrored changes is printed. */
@@ -57,7 +57,7 @@ export const makeMirror: CtlCommand = {
   ],
   async run(session, operands) {
     const { values, io } = session;
-    if (operands.length !== 1) throw badArguments("make-mirror takes one destination argument");
+    if (operands.length !== 1) throw new UsageError("make-mirror takes one destination argument");
     const ask = (): Promise<string> => io.askPassword("Destination Password: ");
     const user = await userOf(values.text("dest-user"), values.text("dest-password"), ask);
     const timeoutMs = parseDurationMs(values.text("command-timeout"))!;
@@ -71,7 +71,7 @@ export const makeMirror: CtlCommand = {
     const [prefix, given] = [values.text("prefix"), values.text("dest-prefix")];
     const isAtRoot = values.isTrue("no-dest-prefix");
     if (isAtRoot && given !== "") {
-      throw badArguments("`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one");
+      throw new UsageError("`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one");
     }
     const destinationPrefix = isAtRoot ? "" : given || prefix;
     const mirror = new Mirror(storeOn(cluster), destination, {
@@ -88,16 +88,18 @@ export const makeMirror: CtlCommand = {
         destinationPrefix.startsWith(prefix) &&
         (await isSameCluster(cluster, destination, mirror.retry.bind(mirror)))
       )
-        throw badArguments(SAME_CLUSTER);
+        throw new UsageError(SAME_CLUSTER);
       await mirror.run(Number(values.integer("rev")));
     } catch (error) {
       if (error instanceof CompactedError) {
         const text = "etcdserver: mvcc: required revision has been compacted";
-        throw new CommandError(EXIT.error, text, { cause: error });
+        throw new CommandError(text, { cause: error });
       }
       // Exit with an error if a cluster is unavailable, where etcdctl would keep retrying silently.
       if (error instanceof UnavailableError) {
-        throw new CommandError(EXIT.badConnection, withFlagNames(error.message, PREFIXES[mirror.failed ?? "source"]));
+        throw new CommandError(withFlagNames(error.message, PREFIXES[mirror.failed ?? "source"]), {
+          code: EXIT.badConnection,
+        });
       }
       throw error;
     } finally {

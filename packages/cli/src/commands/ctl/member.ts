@@ -8,13 +8,13 @@ import {
   type ResponseHeader,
 } from "@quorate/api/messages";
 import { type CallLimits, type Method, methods } from "@quorate/client/cluster";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { printable } from "@quorate/platform/terminal-text";
+import { CommandError, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { messageJson, parseUint64, quoted, valueJson } from "../../command/go-formatting.ts";
 import type { Result } from "../../command/result-printer.ts";
-import { printable } from "../../command/terminal.ts";
 import type { Session } from "../../session/session.ts";
-import { badArguments, type CtlGroup } from "../../session/session-command.ts";
+import type { CtlGroup } from "../../session/session-command.ts";
 import { isLinearizable } from "./staleness-flags.ts";
 
 export const member: CtlGroup = {
@@ -32,10 +32,10 @@ export const member: CtlGroup = {
       ],
       async run(session, operands) {
         const [name] = operands;
-        if (name === undefined) throw badArguments("member name not provided");
+        if (name === undefined) throw new UsageError("member name not provided");
         if (operands.length > 1) {
           const urls = operands.filter((each) => each.toLowerCase().startsWith("http"));
-          throw badArguments(`too many arguments${urls.map((url) => `, did you mean --peer-urls=${url}`).join("")}`);
+          throw new UsageError(`too many arguments${urls.map((url) => `, did you mean --peer-urls=${url}`).join("")}`);
         }
         const urls = urlsOf(session.values.text("peer-urls"));
         const request = { peerURLs: urls, isLearner: session.values.isTrue("learner") };
@@ -182,15 +182,17 @@ function rowOf({ ID, name, peerURLs, clientURLs, isLearner }: Member): string[] 
 }
 
 function idOf(operands: readonly string[]): bigint {
-  if (operands.length !== 1) throw badArguments("member ID is not provided");
+  if (operands.length !== 1) throw new UsageError("member ID is not provided");
   const hint = "`quorate ctl member list` shows the members, each with its ID first";
-  return parseUint64(operands[0]!, 16, (problem) =>
-    badArguments(`bad member ID arg (${problem}), expecting ID in Hex`, hint),
+  return parseUint64(
+    operands[0]!,
+    16,
+    (problem) => new UsageError(`bad member ID arg (${problem}), expecting ID in Hex`, { hint }),
   );
 }
 
 function urlsOf(text: string): string[] {
-  if (text === "") throw badArguments("member peer urls not provided");
+  if (text === "") throw new UsageError("member peer urls not provided");
   const urls = text.split(",");
   for (const url of urls) checkUrl(url.trim());
   return urls;
@@ -201,13 +203,13 @@ function checkUrl(text: string): void {
   const [, scheme = "", host = "", path = ""] = /^([a-z][a-z0-9+.-]*):\/\/([^/?#]*)([^?#]*)/i.exec(text) ?? [];
   const isLocal = /^unixs?$/i.test(scheme);
   if (!isLocal && !/^https?$/i.test(scheme)) {
-    throw new CommandError(EXIT.error, `URL scheme must be http, https, unix, or unixs: ${text}`);
+    throw new CommandError(`URL scheme must be http, https, unix, or unixs: ${text}`);
   }
   if (isLocal) return;
   if (!/^(\[[^[\]]*\]|[^:[\]]*):\d*$/.test(host)) {
-    throw new CommandError(EXIT.error, `URL address does not have the form "host:port": ${text}`);
+    throw new CommandError(`URL address does not have the form "host:port": ${text}`);
   }
-  if (path !== "") throw new CommandError(EXIT.error, `URL must not contain a path: ${text}`);
+  if (path !== "") throw new CommandError(`URL must not contain a path: ${text}`);
 }
 
 /** Formats an ID in hexadecimal, padded with spaces to 16 characters. */

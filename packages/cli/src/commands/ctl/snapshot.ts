@@ -9,7 +9,7 @@ import { type Cluster, methods, readEndpoints } from "@quorate/client/cluster";
 import { ipsOf } from "@quorate/client/machine";
 import { syncDirectory } from "@quorate/host/system/directory-sync";
 import { checkMemory } from "@quorate/host/system/memory-check";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { reasonOf } from "../../command/go-formatting.ts";
 import type { Session } from "../../session/session.ts";
 import { type CtlGroup, DEADLINE_EXCEEDED, onlyOperand, streamText } from "../../session/session-command.ts";
@@ -205,7 +205,7 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promi
     const end = (problem: string | null, cause?: unknown): void => {
       stopTimers();
       if (problem === null) resolve(version);
-      else reject(new MemberFailure(EXIT.interrupted, problem, { cause }));
+      else reject(new MemberFailure(problem, { code: EXIT.interrupted, cause }));
     };
     const stream = cluster.stream(methods.snapshot, {
       message(buffer, start, stop) {
@@ -274,7 +274,7 @@ export class SnapshotFile {
    */
   constructor(path: string) {
     const reason = attempt(`could not look at ${path}`, () => invalidTargetReason(path));
-    if (reason !== null) throw new CommandError(EXIT.badArguments, reason);
+    if (reason !== null) throw new UsageError(reason);
     this.#path = path;
     this.#part = `${path}.part`;
     // Remove any existing FILE.part instead of reusing it, because another process may still be writing to it.
@@ -287,7 +287,7 @@ export class SnapshotFile {
       for (let at = 0; at < bytes.length;) at += writeSync(this.#descriptor, bytes, at);
     } catch (error) {
       const message = `could not write snapshot: write ${this.#part}: ${reasonOf(error as NodeJS.ErrnoException)}`;
-      throw new CommandError(EXIT.interrupted, message, { cause: error });
+      throw new CommandError(message, { code: EXIT.interrupted, cause: error });
     }
   }
 
@@ -296,7 +296,7 @@ export class SnapshotFile {
     attempt("could not fsync snapshot", () => fsyncSync(this.#descriptor));
     if (!this.#hasName()) {
       const message = `another snapshot was saved to ${this.#path} meanwhile, or is being saved: this one is dropped`;
-      throw new CommandError(EXIT.interrupted, message);
+      throw new CommandError(message, { code: EXIT.interrupted });
     }
     attempt(`could not rename ${this.#part} to ${this.#path}`, () => renameSync(this.#part, this.#path));
     await syncDirectory(dirname(this.#path)).catch((error) => {
@@ -336,7 +336,7 @@ function attempt<Result>(what: string, step: () => Result): Result {
 
 function failureOf(what: string, error: NodeJS.ErrnoException & { dest?: string }): CommandError {
   const names = [error.syscall, error.path, error.dest].filter((each) => each !== undefined).join(" ");
-  return new CommandError(EXIT.interrupted, `${what} (${names}: ${reasonOf(error)})`, { cause: error });
+  return new CommandError(`${what} (${names}: ${reasonOf(error)})`, { code: EXIT.interrupted, cause: error });
 }
 
 /**

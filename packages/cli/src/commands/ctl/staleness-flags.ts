@@ -1,16 +1,15 @@
 /** The flags that allow stale reads. */
 import { type Bound, parseMaxAge, parseMinRevision } from "@quorate/api";
 import { methods } from "@quorate/client/cluster";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../../command/flags.ts";
 import type { Session } from "../../session/session.ts";
-import { badArguments } from "../../session/session-command.ts";
 
 /** Reads --consistency. Throws CommandError. */
 export function isLinearizable(values: FlagValues): boolean {
   const consistency = values.text("consistency");
   if (consistency === "l" || consistency === "s") return consistency === "l";
-  throw new CommandError(EXIT.badFeature, `unknown consistency flag "${consistency}"`);
+  throw new CommandError(`unknown consistency flag "${consistency}"`, { code: EXIT.badFeature });
 }
 
 /** The bounded-staleness flags of `get` and `watch`. etcdctl does not have them. */
@@ -24,7 +23,7 @@ export function boundOf(values: FlagValues): Bound | undefined {
   if (!values.isSet("max-age") && !values.isSet("min-revision")) return undefined;
   const read = (name: string, parse: (text: string) => number | string, unset: number): number => {
     const parsed = values.isSet(name) ? parse(values.text(name)) : unset;
-    if (typeof parsed === "string") throw badArguments(`--${name} ${parsed}`);
+    if (typeof parsed === "string") throw new UsageError(`--${name} ${parsed}`);
     return parsed;
   };
   return {

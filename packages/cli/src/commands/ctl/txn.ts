@@ -12,13 +12,14 @@ import {
   TxnResponse,
 } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
-import { type Command, CommandError, EXIT, runCommand } from "../../command/command-tree.ts";
+import { type Command, runCommand } from "../../command/command-tree.ts";
+import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { type FlagValues, flag } from "../../command/flags.ts";
 import { messageJson, parseInt64, quoted, RawJson, saturated, valueJson } from "../../command/go-formatting.ts";
 import { latin1Bytes, linesOf, quotedStart, readable, type Word, wordsOf } from "../../command/input-parsing.ts";
 import type { Result } from "../../command/result-printer.ts";
 import { ctlFormatter } from "../../session/help-and-errors.ts";
-import { badArguments, type CtlCommand } from "../../session/session-command.ts";
+import type { CtlCommand } from "../../session/session-command.ts";
 import {
   del,
   deleteRequest,
@@ -63,7 +64,7 @@ export const txn: CtlCommand = {
   description: DESCRIPTION,
   flags: [flag("interactive", "bool", "Input transaction in interactive mode", "", "i")],
   async run(session, operands) {
-    if (operands.length > 0) throw badArguments("txn command does not accept argument");
+    if (operands.length > 0) throw new UsageError("txn command does not accept argument");
     const { io, values } = session;
     await session.connect();
     if (!values.isTrue("interactive")) session.notice("type the transaction; txn --interactive asks for its parts");
@@ -99,7 +100,7 @@ async function listOf<T>(lines: Lines, name: string | null, read: (line: string)
   for (;;) {
     const line = (await lines.next()).value?.replace(/^[\t-\r ]+|[\t-\r ]+$/g, "");
     if (line === undefined && name !== null) {
-      throw new CommandError(EXIT.badInput, `EOF: an empty line has to end the ${name}, and there is none`);
+      throw new CommandError(`EOF: an empty line has to end the ${name}, and there is none`, { code: EXIT.badInput });
     }
     if (line === undefined || line === "") return list;
     list.push(await read(line));
@@ -111,7 +112,8 @@ async function listOf<T>(lines: Lines, name: string | null, read: (line: string)
  */
 async function requestOf(line: string, err: (text: string) => void): Promise<Init<RequestOp>> {
   const words = wordsOf(line);
-  if (words.length < 2) throw new CommandError(EXIT.badInput, `invalid txn compare request: ${readable(line)}`);
+  if (words.length < 2)
+    throw new CommandError(`invalid txn compare request: ${readable(line)}`, { code: EXIT.badInput });
   let request: Init<RequestOp> | null = null;
   const commands = REQUESTS.map(([{ name, operands = "", summary, flags = [] }, read]): Command => {
     const run = async (values: FlagValues, typed: readonly string[]): Promise<void> => {
@@ -126,8 +128,8 @@ async function requestOf(line: string, err: (text: string) => void): Promise<Ini
   });
   if (request !== null) return request;
   // The command has already printed why it rejected the arguments.
-  if (code > EXIT.error) throw new CommandError(code, "");
-  throw new CommandError(EXIT.badInput, `invalid txn request: ${readable(line)}`);
+  if (code > EXIT.error) throw new CommandError("", { code });
+  throw new CommandError(`invalid txn request: ${readable(line)}`, { code: EXIT.badInput });
 }
 
 type RequestOf = (values: FlagValues, words: readonly Word[], err: (text: string) => void) => Promise<Init<RequestOp>>;
@@ -221,7 +223,7 @@ function integerOf(text: string): number {
 }
 
 function badInput(message: string): CommandError {
-  return new CommandError(EXIT.badInput, message);
+  return new CommandError(message, { code: EXIT.badInput });
 }
 
 function txnResult(response: TxnResponse): Result {

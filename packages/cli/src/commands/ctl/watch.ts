@@ -5,8 +5,8 @@
 import { EventType, watchedKeyOf } from "@quorate/api";
 import { Event, type Init, ResponseHeader, type WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
 import type { StoreError } from "@quorate/client";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
-import { FlagError, type FlagValues, flag, readFlags } from "../../command/flags.ts";
+import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
+import { type FlagValues, flag, readFlags } from "../../command/flags.ts";
 import { messageJson, quoted, RawJson, saturated, valueJson } from "../../command/go-formatting.ts";
 import {
   bytesOf,
@@ -19,7 +19,7 @@ import {
 } from "../../command/input-parsing.ts";
 import type { Result } from "../../command/result-printer.ts";
 import type { Session } from "../../session/session.ts";
-import { badArguments, type CtlCommand, exitCodeOf, textOf } from "../../session/session-command.ts";
+import { type CtlCommand, exitCodeOf, textOf } from "../../session/session-command.ts";
 import { runToCompletion } from "./child-process.ts";
 import { BOUND_FLAGS, boundOf, revisionWithin } from "./staleness-flags.ts";
 import { type WatchListener, WatchStream } from "./watch-stream.ts";
@@ -48,7 +48,7 @@ export const watch: CtlCommand = {
     const preset = keysOf(io.environment);
     const bound = boundOf(values);
     if (values.isTrue("interactive")) {
-      if (bound !== undefined) throw badArguments("--max-age and --min-revision are not for interactive mode");
+      if (bound !== undefined) throw new UsageError("--max-age and --min-revision are not for interactive mode");
       return interactive(session, new WatchStream(await session.connect()), preset);
     }
     const { keys, command } = splitArguments(operands, dashAt, preset);
@@ -65,7 +65,10 @@ export const watch: CtlCommand = {
       const cause = await new Promise<StoreError | null>((resolve, reject) => {
         stream.watch({ ...request, startRevision }, eventPrinter(session, stream, command, resolve, reject));
       });
-      throw new CommandError(EXIT.interrupted, "watch is canceled by the server", cause === null ? {} : { cause });
+      throw new CommandError("watch is canceled by the server", {
+        code: EXIT.interrupted,
+        ...(cause === null ? {} : { cause }),
+      });
     } finally {
       stream.close();
     }
@@ -84,7 +87,7 @@ async function interactive(session: Session, stream: WatchStream, preset: readon
       const errorMessage = handleLine(line);
       if (errorMessage !== null) io.err(`Invalid command${errorMessage}\n`);
     }
-    throw new CommandError(EXIT.badInput, "error reading watch request line: EOF");
+    throw new CommandError("error reading watch request line: EOF", { code: EXIT.badInput });
   };
   /** Executes one input line. Returns an error text if the line is invalid, or else null. */
   const handleLine = (line: string): string | null => {
@@ -99,7 +102,7 @@ async function interactive(session: Session, stream: WatchStream, preset: readon
     if (words.length === 0 && preset.length === 0) return ` ${shown} (command type or key is not provided)`;
     const { values, operands, dashAt } = flagsOf(words);
     const { keys, command } = splitArguments(operands.map(latin1Bytes), dashAt, preset);
-    if (keys.length === 0 && command === null) throw badArguments("bad number of arguments");
+    if (keys.length === 0 && command === null) throw new UsageError("bad number of arguments");
     let request: ReturnType<typeof watchRequest>;
     try {
       request = watchRequest(values, keys);
@@ -129,7 +132,7 @@ function flagsOf(words: readonly string[]): ReturnType<typeof readFlags> {
       words,
     );
   } catch (error) {
-    throw error instanceof FlagError ? badArguments(error.message) : error;
+    throw error instanceof UsageError ? new UsageError(error.message) : error;
   }
 }
 
@@ -182,7 +185,7 @@ async function report(session: Session, response: WatchResponse, command: readon
   for (const event of events) {
     await runToCompletion(command, { ...environment, ...variablesOf(event, revision) }).catch((error: CommandError) => {
       err(`command [${command.map((word) => quoted(word)).join(" ")}] error (${error.message})\n`);
-      throw new CommandError(EXIT.error, "");
+      throw new CommandError("");
     });
   }
 }
@@ -190,7 +193,7 @@ async function report(session: Session, response: WatchResponse, command: readon
 /** Returns the key and range end that the environment variables supply. Throws CommandError. */
 function keysOf(environment: NodeJS.ProcessEnv): readonly string[] {
   const { [WATCH_KEY]: key = "", [WATCH_RANGE_END]: end = "" } = environment;
-  if (key === "" && end !== "") throw badArguments(`${WATCH_KEY} is empty but got ${WATCH_RANGE_END}=${quoted(end)}`);
+  if (key === "" && end !== "") throw new UsageError(`${WATCH_KEY} is empty but got ${WATCH_RANGE_END}=${quoted(end)}`);
   return [key, end].filter((each) => each !== "");
 }
 
@@ -210,11 +213,11 @@ function splitArguments<Text>(
   preset: readonly string[],
 ): WatchArguments<Text> {
   if (dashAt === words.length) {
-    throw badArguments("bad number of arguments (found separator --, but no commands)");
+    throw new UsageError("bad number of arguments (found separator --, but no commands)");
   }
   const given = words.slice(0, dashAt ?? words.length);
   if (given.length > 0 && preset.length > 0) {
-    throw badArguments("bad number of arguments (found conflicting environment key)");
+    throw new UsageError("bad number of arguments (found conflicting environment key)");
   }
   return { keys: preset.length > 0 ? preset : given, command: dashAt === null ? null : words.slice(dashAt) };
 }
@@ -222,9 +225,9 @@ function splitArguments<Text>(
 /** Builds the watch request from the flags and keys. Throws CommandError. */
 function watchRequest(values: FlagValues, keys: readonly Word[]): Init<WatchCreateRequest> {
   const [key, end] = keys.map(bytesOf);
-  if (key === undefined) throw badArguments("bad number of arguments");
+  if (key === undefined) throw new UsageError("bad number of arguments");
   const isPrefix = values.isTrue("prefix");
-  if (keys.length === 2 && isPrefix) throw badArguments("`range_end` and `--prefix` are mutually exclusive");
+  if (keys.length === 2 && isPrefix) throw new UsageError("`range_end` and `--prefix` are mutually exclusive");
   return {
     ...(isPrefix ? rangeOfPrefix(key) : { key, rangeEnd: keys.length === 2 ? end : undefined }),
     startRevision: saturated(values.integer("rev")),

@@ -5,7 +5,7 @@
  */
 import type { Stamp } from "@quorate/api/messages";
 import { CompactedError } from "@quorate/client";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { bytesOf, rangeOfPrefix } from "../../command/input-parsing.ts";
 import {
@@ -72,7 +72,7 @@ quorate diff app/ --since 1d --from s3://backups/main`,
         await show(comparison, session.values.isTrue("values"), yaml, output);
       } catch (error) {
         if (!(error instanceof CompactedError)) throw error;
-        throw new CommandError(EXIT.error, "a compaction has removed history while it was read: run this again");
+        throw new CommandError("a compaction has removed history while it was read: run this again");
       } finally {
         rows.close();
         output.endProgress();
@@ -129,14 +129,14 @@ async function compare(
   const isAllCompacted = lastRevision <= compactRevision;
   if (source.kind === "unseen") {
     const failure = `${compacted}, and its changes are not shown: ${source.why}. "--from none" accepts that`;
-    if (isAllCompacted) throw new CommandError(EXIT.error, `${compacted}, and ${source.why}`);
+    if (isAllCompacted) throw new CommandError(`${compacted}, and ${source.why}`);
     return { ...(await compareHistory(reader, retained, rows, output)), failure };
   }
 
   if (source.kind === "skipped") output.notice(source.why);
   if (isAllCompacted) {
     const cause = new Error("quorate undelete finds deleted keys in backups");
-    throw new CommandError(EXIT.error, `${compacted}, and with it all changes ${periodText(period)}`, { cause });
+    throw new CommandError(`${compacted}, and with it all changes ${periodText(period)}`, { cause });
   }
 
   output.notice(`${compacted}: only what has changed after it is shown`);
@@ -157,7 +157,7 @@ async function show(revisions: Comparison, hasValues: boolean, yaml: YamlWriter 
     else if (output.isJson) output.json(shown.map((each) => jsonOf(each, hasValues)));
     else output.lines(columns.lines(shown.map(asCells)));
   }
-  if (revisions.failure !== undefined) throw new CommandError(EXIT.error, revisions.failure);
+  if (revisions.failure !== undefined) throw new CommandError(revisions.failure);
   if (output.isJson || yaml !== null) return;
   const { added, changed, deleted, same } = counts;
   const others = same === 0 ? "" : `; ${counted(same)} written without a difference in the end`;
@@ -233,7 +233,7 @@ async function comparePast(
   const { period, baseRevision, revision, lacksUnseen } = past;
   const failure = lacksUnseen ? `changes may be missing or misplaced: ${UNSEEN_TEXT}` : undefined;
   if (period.lastRevision <= baseRevision && past.gaps.length > 0)
-    throw new CommandError(EXIT.error, failure ?? `nothing is kept of the changes ${periodText(period)}`);
+    throw new CommandError(failure ?? `nothing is kept of the changes ${periodText(period)}`);
 
   type Ends = { before?: Row; after?: Row };
   const ends = foldedByKey<Place, Ends>(rows, (known = {}, row) => {

@@ -5,7 +5,7 @@
 
 import { FORMATS, type Format } from "@quorate/key-files/key-file";
 import { KeyFileWriter, refusalOf } from "@quorate/key-files/writer";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError } from "../../command/errors.ts";
 import { type FlagValues, flag } from "../../command/flags.ts";
 import { rangeOfPrefix } from "../../command/input-parsing.ts";
 import { FORMAT_FLAG, typedFormat } from "../../desired-state/format-flag.ts";
@@ -92,9 +92,7 @@ function checkFormat(state: PastState, selection: Selection): void {
     if (why === null) continue;
 
     const cause = new Error("--format yaml holds any key and value");
-    throw new CommandError(EXIT.error, `${displayText(version.key)} cannot be exported as ${format}: ${why}`, {
-      cause,
-    });
+    throw new CommandError(`${displayText(version.key)} cannot be exported as ${format}: ${why}`, { cause });
   }
 }
 

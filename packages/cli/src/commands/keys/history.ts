@@ -5,7 +5,7 @@
 import type { Stamp } from "@quorate/api/messages";
 import type { ReadingPlan } from "@quorate/backups/catalog/reading-plan";
 import { CompactedError } from "@quorate/client";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { bytesOf } from "../../command/input-parsing.ts";
 import {
@@ -33,7 +33,7 @@ import {
 import { yamlWriterOf } from "../../history/yaml-output.ts";
 import { ENCRYPTION_FLAG } from "../../object-decoding/object-flags.ts";
 import type { Session } from "../../session/session.ts";
-import { badArguments, type CtlCommand, onlyOperand } from "../../session/session-command.ts";
+import { type CtlCommand, onlyOperand } from "../../session/session-command.ts";
 
 export const history: CtlCommand = {
   name: "history",
@@ -61,7 +61,7 @@ quorate history app/config --from snapshot.db`,
   writesYaml: true,
   async run(session, operands) {
     const key = bytesOf(onlyOperand(operands, "history takes one key"));
-    if (key.length === 0) throw badArguments("the key is empty");
+    if (key.length === 0) throw new UsageError("the key is empty");
     const limit = Number(session.values.integer("limit")) || Number.POSITIVE_INFINITY;
     const range = { key, rangeEnd: Buffer.alloc(0) };
     session.io.keepOutPrivate?.();
@@ -111,15 +111,12 @@ function compactedText({ compactRevision }: Coverage): string {
 
 function noVersionError(key: Uint8Array, coverage: Coverage): CommandError {
   if (!coverage.isCertain) {
-    return new CommandError(
-      EXIT.error,
-      `the key ${displayText(key)} is not in the part of the history that could be read`,
-    );
+    return new CommandError(`the key ${displayText(key)} is not in the part of the history that could be read`);
   }
 
   const compacted = coverage.compactRevision > 0 ? `; ${compactedText(coverage)}` : "";
   const cause = new Error("for the keys under a prefix: quorate diff PREFIX --since 1h");
-  return new CommandError(EXIT.error, `nothing is kept of the key ${displayText(key)}${compacted}`, { cause });
+  return new CommandError(`nothing is kept of the key ${displayText(key)}${compacted}`, { cause });
 }
 
 /** Prints versions, newest first. Returns true if more are wanted. */
@@ -252,7 +249,7 @@ async function* versionsOf(
     }
   } catch (error) {
     if (!(error instanceof CompactedError)) throw error;
-    throw new CommandError(EXIT.error, "a compaction has removed versions while they were read: run this again");
+    throw new CommandError("a compaction has removed versions while they were read: run this again");
   }
 }
 

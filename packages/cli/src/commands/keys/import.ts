@@ -1,6 +1,6 @@
 /** `quorate import PREFIX FILE`: makes a file (file-state.ts) the desired state (reconcile.ts). */
 import { createReadStream } from "node:fs";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { bytesOf, rangeOfPrefix } from "../../command/input-parsing.ts";
 import { FileState } from "../../desired-state/file-state.ts";
@@ -12,7 +12,7 @@ import { checkPlanFlags, PLAN_FLAGS, reconcile } from "../../desired-state/recon
 import { withHistoryReader } from "../../history/history-reader.ts";
 import { counted, Output } from "../../history/output-format.ts";
 import type { Session } from "../../session/session.ts";
-import { badArguments, type CtlCommand } from "../../session/session-command.ts";
+import type { CtlCommand } from "../../session/session-command.ts";
 
 const USAGE = "import takes a prefix and a file, as in: quorate import app/ app.yaml";
 
@@ -56,7 +56,9 @@ quorate export staging/ | quorate import production/ --yes`,
 
       // That is what a failed export leaves in a pipe or a file.
       if (file.permanentCount === 0) {
-        throw new CommandError(EXIT.badInput, "the input has no permanent keys, so nothing was imported or pruned");
+        throw new CommandError("the input has no permanent keys, so nothing was imported or pruned", {
+          code: EXIT.badInput,
+        });
       }
 
       const desire = {
@@ -86,13 +88,13 @@ function refuseUnrelatedInput({ counts }: Plan, prefix: Uint8Array): void {
 
   const cause = new Error("check the file and the prefix, or use --prune-all if that is meant");
   const message = `the input shares no key with the ${counted(counts.delete, "permanent key")} ${placeText(prefix)}, so nothing was imported or pruned`;
-  throw new CommandError(EXIT.badInput, message, { cause });
+  throw new CommandError(message, { code: EXIT.badInput, cause });
 }
 
 async function readInput(session: Session, path: string | null, file: FileState): Promise<void> {
   const { io } = session;
   const isTyped = path === null && (io.stdin as NodeJS.ReadStream).isTTY === true;
-  if (isTyped) throw badArguments(USAGE);
+  if (isTyped) throw new UsageError(USAGE);
 
   const output = new Output(io, false);
   try {

@@ -2,7 +2,7 @@
 import { CompactedError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { RangeReader } from "@quorate/client/range-reader";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { bytesOf, rangeOfPrefix } from "../../command/input-parsing.ts";
 import { HistoryReader } from "../../history/history-reader.ts";
@@ -11,7 +11,7 @@ import { longFormat, shortFormat } from "../../ls/formats.ts";
 import { type Entry, levelOf, SLASH } from "../../ls/level.ts";
 import { explainDenial, isDenied, nullIfDenied } from "../../ls/permissions.ts";
 import type { Session } from "../../session/session.ts";
-import { badArguments, type CtlCommand } from "../../session/session-command.ts";
+import type { CtlCommand } from "../../session/session-command.ts";
 
 export const ls: CtlCommand = {
   name: "ls",
@@ -32,14 +32,14 @@ quorate ls app/ -w json   # a line of JSON for each entry`,
     flag("long", "bool", "show each key's size and TTL, and the time and author of its last change", "false", "l"),
   ],
   async run(session, operands) {
-    if (operands.length > 1) throw badArguments("ls takes at most one prefix");
+    if (operands.length > 1) throw new UsageError("ls takes at most one prefix");
 
     try {
       await list(session, Buffer.from(bytesOf(operands[0] ?? "")));
     } catch (error) {
       if (isDenied(error)) throw await explainDenial(session, error);
       if (!(error instanceof CompactedError)) throw error;
-      throw new CommandError(EXIT.error, "the list is incomplete, because its revision was compacted: run this again");
+      throw new CommandError("the list is incomplete, because its revision was compacted: run this again");
     }
   },
 };
@@ -76,7 +76,7 @@ function outputFor({ printer: { format }, io }: Session): Output {
   if (format === "simple" || format === "json") return new Output(io, format === "json");
 
   const cause = new Error("--write-out takes simple, json here");
-  throw new CommandError(EXIT.badFeature, `${format} not supported as output format`, { cause });
+  throw new CommandError(`${format} not supported as output format`, { code: EXIT.badFeature, cause });
 }
 
 /** Returns `name` with a final slash, unless it is empty. */

@@ -1,5 +1,6 @@
 /** `quorate revert PREFIX --to …`: makes a past moment (past-state.ts) the desired state (reconcile.ts). */
-import { CommandError, EXIT } from "../../command/command-tree.ts";
+
+import { CommandError, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { rangeOfPrefix } from "../../command/input-parsing.ts";
 import { stateAt } from "../../desired-state/past-state.ts";
@@ -9,7 +10,7 @@ import { namesBackups, typedMoment } from "../../desired-state/state-request.ts"
 import { SOURCE_FLAGS } from "../../history/backup-selection.ts";
 import { withHistoryReader } from "../../history/history-reader.ts";
 import { ENCRYPTION_FLAG, KUBECTL_FLAGS, refuseWithoutKubectl } from "../../object-decoding/object-flags.ts";
-import { badArguments, type CtlCommand } from "../../session/session-command.ts";
+import type { CtlCommand } from "../../session/session-command.ts";
 
 export const revert: CtlCommand = {
   name: "revert",
@@ -39,7 +40,8 @@ quorate revert /registry/ --namespace shop --to 14:05 --kubectl`,
     const typed = session.values;
     const prefix = prefixOf(typed, operands, "revert takes one prefix");
     const moment = typedMoment(typed, "to");
-    if (moment === null && !namesBackups(typed)) throw badArguments("say to which moment, as in --to 14:05 or --to 1h");
+    if (moment === null && !namesBackups(typed))
+      throw new UsageError("say to which moment, as in --to 14:05 or --to 1h");
     checkPlanFlags(typed);
 
     refuseWithoutKubectl(typed, "namespace", "kube-context", ENCRYPTION_FLAG.name);
@@ -48,8 +50,7 @@ quorate revert /registry/ --namespace shop --to 14:05 --kubectl`,
 
     const range = rangeOfPrefix(prefix);
     await withHistoryReader(session, range, async (reader, output) => {
-      if (reader === null)
-        throw new CommandError(EXIT.error, "nothing was changed, because that needs a running member");
+      if (reader === null) throw new CommandError("nothing was changed, because that needs a running member");
 
       const past = await stateAt({ session, reader, output, range, moment, flagName: "to" });
       try {

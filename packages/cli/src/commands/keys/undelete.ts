@@ -4,8 +4,8 @@
  */
 import { CompactedError } from "@quorate/client";
 import { latin1Text } from "@quorate/platform/bytes";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
 import { CONFIRMATION_FLAGS, confirmInSession } from "../../command/confirmation.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
 import { type FlagValues, flag } from "../../command/flags.ts";
 import { rangeOfPrefix } from "../../command/input-parsing.ts";
 import { ALLOW_INCOMPLETE_FLAG, acceptsDoubts, failIfInDoubt, refuseIfInDoubt } from "../../desired-state/doubts.ts";
@@ -44,7 +44,7 @@ import { counted, displayText, type Output } from "../../history/output-format.t
 import { boundariesOf, PERIOD_FLAGS } from "../../history/time-range.ts";
 import { KUBECTL_FLAGS, refuseWithoutKubectl } from "../../object-decoding/object-flags.ts";
 import type { Session } from "../../session/session.ts";
-import { badArguments, type CtlCommand } from "../../session/session-command.ts";
+import type { CtlCommand } from "../../session/session-command.ts";
 
 export const undelete: CtlCommand = {
   name: "undelete",
@@ -95,7 +95,7 @@ quorate undelete /registry/ --namespace shop --since 2h --kubectl`,
     refuseWithoutKubectl(typed, "kube-context");
     if (format === "yaml" || typed.isTrue("kubectl"))
       return (await import("../../kubernetes/undelete-objects.ts")).undeleteObjects(session, operands[0] ?? "");
-    if (typed.isSet("namespace")) throw badArguments("--namespace needs -w yaml or --kubectl");
+    if (typed.isSet("namespace")) throw new UsageError("--namespace needs -w yaml or --kubectl");
     await withHistoryReader(session, options.range, async (reader, output) => {
       let plan = await retryIfCompacted(output, () => planOf(session, reader, options, output));
       try {
@@ -113,7 +113,7 @@ quorate undelete /registry/ --namespace shop --since 2h --kubectl`,
         if (reader !== null) return await finish({ session, typed, reader, output, prefix }, plan);
         if (output.isJson) output.json([reportJson(plan, null)]);
         if (session.values.isTrue("dry-run")) return;
-        throw new CommandError(EXIT.error, "nothing was put back, because that needs a running member");
+        throw new CommandError("nothing was put back, because that needs a running member");
       } finally {
         plan.keys.close();
       }
@@ -123,9 +123,9 @@ quorate undelete /registry/ --namespace shop --since 2h --kubectl`,
 
 function optionsOf(values: FlagValues): Omit<UndeleteOptions, "range"> {
   const leased = LEASED.find((each) => each === values.text("leased"));
-  if (leased === undefined) throw badArguments(`--leased takes ${LEASED.join(", ")}`);
+  if (leased === undefined) throw new UsageError(`--leased takes ${LEASED.join(", ")}`);
   for (const name of ["by", "from"])
-    if (values.isSet(name) && values.text(name) === "") throw badArguments(`--${name} is empty`);
+    if (values.isSet(name) && values.text(name) === "") throw new UsageError(`--${name} is empty`);
   const by = values.isSet("by") ? values.text("by") : null;
   return { boundaries: boundariesOf(values, Date.now()), by, leased, acceptsDoubts: acceptsDoubts(values) };
 }
@@ -169,7 +169,7 @@ async function finish(task: Task, shown: Plan): Promise<void> {
   if (result !== null && !output.isJson) await showResult(reader, result, output);
 
   const tooLarge = result?.done.count("too-large") ?? 0;
-  if (tooLarge > 0) throw new CommandError(EXIT.error, `too large to put back: ${counted(tooLarge)}`);
+  if (tooLarge > 0) throw new CommandError(`too large to put back: ${counted(tooLarge)}`);
 
   const { values } = session;
   if (!values.isTrue("dry-run")) failIfInDoubt(values, doubtsOf(plan, result, values.text("from") !== "none"));

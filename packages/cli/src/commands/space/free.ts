@@ -11,8 +11,8 @@ import { CompactedError, NoSpaceError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
 import { sizeText } from "@quorate/platform/formats";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
 import { confirmInSession, sleep, stepLines } from "../../command/confirmation.ts";
+import { CommandError } from "../../command/errors.ts";
 import { counted } from "../../history/output-format.ts";
 import type { Session } from "../../session/session.ts";
 import { explained } from "../../session/session-command.ts";
@@ -71,7 +71,7 @@ export async function free(session: Session, prefix: Uint8Array | null, sinceMs:
 
   const left = await usageByPrefix(session, NO_BYTES, sinceMs);
   if (left !== null) printLine(`\n${reportText(left, sinceMs)}`);
-  throw new CommandError(EXIT.error, `writes are still rejected: ${rejectionAdvice(voters, revision)}`);
+  throw new CommandError(`writes are still rejected: ${rejectionAdvice(voters, revision)}`);
 }
 
 /**
@@ -97,7 +97,7 @@ async function planOf(
   const counting = { key: prefix, rangeEnd: prefixEnd(prefix), countOnly: true };
   const keyCount =
     report?.total?.keyCount ?? (await session.call(methods.range, counting, longCallLimits(session))).count;
-  if (keyCount === 0) throw new CommandError(EXIT.error, `no key begins with ${nameText(prefix)}. ${RESUME_HINT}`);
+  if (keyCount === 0) throw new CommandError(`no key begins with ${nameText(prefix)}. ${RESUME_HINT}`);
   const size = report === null ? "" : `, ${sizeText(report.total!.liveBytes)}`;
   const deletion = `Delete all keys that begin with ${nameText(prefix)}: ${counted(keyCount)}${size}.`;
   const table = report === null ? [] : [tableText(report)];

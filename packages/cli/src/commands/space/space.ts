@@ -1,11 +1,11 @@
 /** `quorate space`: shows what fills the database, and frees space. */
 import { StoreError } from "@quorate/client";
-import { CommandError, EXIT } from "../../command/command-tree.ts";
 import { CONFIRMATION_FLAGS } from "../../command/confirmation.ts";
+import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { flag } from "../../command/flags.ts";
 import { bytesOf } from "../../command/input-parsing.ts";
 import type { Session } from "../../session/session.ts";
-import { badArguments, type CtlCommand } from "../../session/session-command.ts";
+import type { CtlCommand } from "../../session/session-command.ts";
 import { usageByPrefix, votersOf } from "../../space/member-usage.ts";
 import { reportJson, reportText, voterText } from "../../space/usage-report.ts";
 import { pastTimeOf } from "../../time/time-arguments.ts";
@@ -57,17 +57,17 @@ export const space: CtlCommand = {
     // `quorate space -- free` shows the prefix "free" instead of running the subcommand.
     const isFreeing = operands[0] === "free" && dashAt !== 0;
     const [prefix, ...more] = operands.slice(isFreeing ? 1 : 0);
-    if (more.length > 0) throw badArguments("space takes one prefix");
+    if (more.length > 0) throw new UsageError("space takes one prefix");
     const sinceMs = pastTimeOf("since", values.text("since"), Date.now());
     if (!isFreeing) {
       const misplaced = FREE_FLAGS.find(({ name }) => values.isSet(name));
-      if (misplaced !== undefined) throw badArguments(`--${misplaced.name} is for quorate space free`);
+      if (misplaced !== undefined) throw new UsageError(`--${misplaced.name} is for quorate space free`);
       return show(session, bytesOf(prefix ?? ""), sinceMs).catch(explainRootOnly);
     }
     // Reject an empty prefix, because it might come from an unset shell variable.
-    if (prefix === "") throw badArguments("the prefix is empty, which would delete all keys");
+    if (prefix === "") throw new UsageError("the prefix is empty, which would delete all keys");
     if ((prefix === undefined) !== values.isTrue("history")) {
-      throw badArguments("space free takes either a prefix to delete, or --history to delete no keys");
+      throw new UsageError("space free takes either a prefix to delete, or --history to delete no keys");
     }
     return free(session, prefix === undefined ? null : bytesOf(prefix), sinceMs).catch(explainRootOnly);
   },
@@ -79,7 +79,7 @@ export const space: CtlCommand = {
  */
 function explainRootOnly(error: unknown): never {
   if (!(error instanceof StoreError) || error.code !== "PERMISSION_DENIED") throw error;
-  throw new CommandError(EXIT.error, "permission denied: quorate space is for users with the role root");
+  throw new CommandError("permission denied: quorate space is for users with the role root");
 }
 
 async function show(session: Session, prefix: Uint8Array, sinceMs: number): Promise<void> {
@@ -88,7 +88,7 @@ async function show(session: Session, prefix: Uint8Array, sinceMs: number): Prom
     const lines = (await votersOf(session)).map((voter) => `${voterText(voter)}\n`);
     session.io.err(lines.join(""));
     const problem = "no reachable member reports usage by prefix: they run etcd";
-    throw new CommandError(EXIT.badFeature, `${problem}. "quorate space free" works with them all the same`);
+    throw new CommandError(`${problem}. "quorate space free" works with them all the same`, { code: EXIT.badFeature });
   }
   session.print({
     simple: () => [reportText(report, sinceMs)],

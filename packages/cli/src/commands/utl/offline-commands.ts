@@ -16,7 +16,8 @@ import {
   snapshotStatus as statusOf,
 } from "@quorate/host/offline-tools";
 import { sizeText } from "@quorate/platform/formats";
-import { type Command, CommandError, EXIT, TERMINAL } from "../../command/command-tree.ts";
+import { type Command, TERMINAL } from "../../command/command-tree.ts";
+import { CommandError, UsageError } from "../../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../../command/flags.ts";
 import { Printer, rowResult } from "../../command/result-printer.ts";
 
@@ -63,11 +64,11 @@ export const snapshotRestore: Command = {
   ],
   async run(values, operands) {
     if (operands.length !== 1) {
-      throw new CommandError(EXIT.badArguments, "snapshot restore requires exactly one argument");
+      throw new UsageError("snapshot restore requires exactly one argument");
     }
     const bump = values.integer("bump-revision");
     if (bump > 0n !== values.isTrue("mark-compacted")) {
-      throw new CommandError(EXIT.badArguments, "--mark-compacted required if --revision-bump > 0");
+      throw new UsageError("--mark-compacted required if --revision-bump > 0");
     }
     const name = values.text("name");
     await restoreSnapshot(
@@ -95,7 +96,7 @@ export const snapshotStatus: Command = {
   summary: "Gets backend snapshot status of a given file",
   async run(values, operands) {
     if (operands.length !== 1) {
-      throw new CommandError(EXIT.badArguments, "snapshot status requires exactly one argument");
+      throw new UsageError("snapshot status requires exactly one argument");
     }
     const path = operands[0]!;
     const printer = printerOf(values);
@@ -140,7 +141,7 @@ export const hashkv: Command = {
     const options = { path: operands[0]!, revision: Number(values.integer("rev")), ...accessOf(values) };
     const found = await keysHashOf(options).catch((error: { kind?: string }) => {
       const text = ETCD_MESSAGES.get(error.kind ?? "");
-      throw text === undefined ? error : new CommandError(EXIT.error, text, { cause: error });
+      throw text === undefined ? error : new CommandError(text, { cause: error });
     });
     const { hash, hashRevision, compactRevision } = found;
     printer.print(
@@ -176,7 +177,7 @@ export const defrag: Command = {
       // closing parenthesis along with that command.
       const [reason, ...advice] = (error as Error).message.split(/(?=; if (?:other|no) )/);
       const text = `Failed to defragment etcd data[${directory}] (${reason})${advice.join("")}`;
-      throw new CommandError(EXIT.error, text, { cause: error });
+      throw new CommandError(text, { cause: error });
     }
   },
 };
@@ -210,7 +211,7 @@ export const migrate: Command = {
 /** Validates a version and expands it, such as "3.6" to "3.6.0". Throws CommandError. */
 function targetVersionOf(text: string): string {
   const reject = (problem: string): never => {
-    throw new CommandError(EXIT.badArguments, problem);
+    throw new UsageError(problem);
   };
   const parts = text.split(".");
   if (parts.length !== 2) return reject(`wrong target version format, expected "X.Y", got ${JSON.stringify(text)}`);
@@ -260,10 +261,7 @@ export const exportEtcdCommand: Command = {
   async run(values, [from]) {
     if (values.isTrue("in-place")) return exportHere(values, from!);
     if (!values.isSet("data-dir")) {
-      throw new CommandError(
-        EXIT.error,
-        'required flag(s) "data-dir" not set; --in-place converts the directory itself',
-      );
+      throw new CommandError('required flag(s) "data-dir" not set; --in-place converts the directory itself');
     }
     const options = optionsOf(values, from!);
     print("exported", await exportEtcd(options));
@@ -274,10 +272,7 @@ export const exportEtcdCommand: Command = {
 async function exportHere(values: FlagValues, dataDirectory: string): Promise<void> {
   const walDirectories = new Set([values.text("wal-dir"), values.text("from-wal-dir")].filter((each) => each !== ""));
   if (values.isSet("data-dir") || walDirectories.size > 1) {
-    throw new CommandError(
-      EXIT.badArguments,
-      "--in-place keeps the directories: leave out --data-dir, and give one --wal-dir at most",
-    );
+    throw new UsageError("--in-place keeps the directories: leave out --data-dir, and give one --wal-dir at most");
   }
   const [walDirectory] = walDirectories;
   const converted = await exportInPlace({

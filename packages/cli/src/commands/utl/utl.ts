@@ -7,7 +7,6 @@ import {
   type Command,
   type CommandGroup,
   commandList,
-  EXIT,
   HELP_COMMAND,
   type HelpFormatter,
   helpFlagOf,
@@ -17,6 +16,7 @@ import {
 } from "../../command/command-tree.ts";
 import { handleCompletionRequest } from "../../command/completion.ts";
 import { completion } from "../../command/completion-scripts.ts";
+import { EXIT } from "../../command/errors.ts";
 import { type Flag, flag, flagUsages, WRITE_OUT } from "../../command/flags.ts";
 import {
   defrag,

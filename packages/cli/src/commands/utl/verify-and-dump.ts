@@ -2,7 +2,8 @@
 
 import { type DumpRow, InspectedDirectory } from "@quorate/host/offline-tools";
 import { quoted } from "@quorate/platform";
-import { type Command, CommandError, EXIT } from "../../command/command-tree.ts";
+import type { Command } from "../../command/command-tree.ts";
+import { CommandError, EXIT, UsageError } from "../../command/errors.ts";
 import { type Flag, type FlagValues, flag } from "../../command/flags.ts";
 import { terminal } from "../../command/terminal.ts";
 import { corruptionText, lossLines, revisionsText } from "../../recovery/salvage-report.ts";
@@ -46,10 +47,7 @@ export const dump: Command = {
   async run(values, operands) {
     const part = PARTS.find((each) => each === (operands[0] ?? "keys"));
     if (part === undefined || operands.length > 1) {
-      throw new CommandError(
-        EXIT.badArguments,
-        `dump takes one of ${PARTS.join(", ")}, and the directory as --data-dir`,
-      );
+      throw new UsageError(`dump takes one of ${PARTS.join(", ")}, and the directory as --data-dir`);
     }
     const lineOf = isJsonWanted(values) ? jsonLine : textLine;
     const directory = await open(values);
@@ -85,7 +83,7 @@ function open(values: FlagValues): Promise<InspectedDirectory> {
 function isJsonWanted(values: FlagValues): boolean {
   const format = values.text("write-out");
   if (format === "simple" || format === "json") return format === "json";
-  throw new CommandError(EXIT.badFeature, "this command writes the formats simple and json");
+  throw new CommandError("this command writes the formats simple and json", { code: EXIT.badFeature });
 }
 
 function problemLines({ corruptions, unreadableRevisions }: InspectedDirectory): string[] {
@@ -99,7 +97,7 @@ function failIfCorrupt({ corruptions, advice }: InspectedDirectory): void {
   if (corruptions.length === 0) return;
   const isHarmless = corruptions.every(({ severity }) => severity === "harmless");
   const harmless = "no data is affected: the member starts without these parts, and replaces them when it runs";
-  throw new CommandError(EXIT.error, `the data directory is corrupt; ${isHarmless ? harmless : advice}`);
+  throw new CommandError(`the data directory is corrupt; ${isHarmless ? harmless : advice}`);
 }
 
 /** Formats a row as name=value pairs, with bytes and strings quoted as in Go, and IDs in hexadecimal. */
